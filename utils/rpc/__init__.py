@@ -1,1 +1,1 @@
-"""RPC between services: `channel` and `cluster` are the clients, `server` is the server, `errors` has the errors."""
+"""RPC between services: `channel`, `cluster` and `replicas` are the clients, and `server` is the server."""

@@ -2,11 +2,20 @@
 
 All unary calls to a peer are batched on one bidirectional stream (utils/pb/multiplex.proto). Every call requires a
 timeout, and either returns the peer's response or raises an error from `utils.rpc.errors`.
+
+| the peer | calls in flight | later calls |
+|---|---|---|
+| is slow, but answers pings | wait until their timeout | use the same stream |
+| closes or refuses the connection | raise Unreachable | reconnect |
+| is silent for SILENCE_S_MAX | raise Unreachable | resolve the name again and use a new connection |
+
+Silence is measured from the first unanswered message, even if its call has since timed out or been cancelled.
 """
 
 import asyncio
 import itertools
 from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
 from typing import Any
 
 import grpc
@@ -15,7 +24,7 @@ from google.rpc import status_pb2
 from utils.observe import metrics, tracing
 from utils.observe.counters import count
 from utils.pb import multiplex_pb2, multiplex_pb2_grpc
-from utils.rpc.errors import DeadlineExceeded, Unavailable, from_status
+from utils.rpc.errors import STOPPING, DeadlineExceeded, ServiceError, Unavailable, Unreachable, from_status
 from utils.rpc.outbox import Outbox
 from utils.rpc.transport import Credentials, open_channel, own_credentials
 
@@ -57,7 +66,14 @@ class Channel(StubChannel):
         self._credentials = credentials or own_credentials()
         self._draining: set[asyncio.Task[None]] = set()
         self._stream: _Stream | None = None
+        self._contact = _Contact()
+        self._closed = False
         self._open()
+
+    @property
+    def failed_at(self) -> float | None:
+        """The event loop time at which the peer was last found unreachable, or None if it has responded since."""
+        return self._contact.failed_at
 
     def stream_stream(self, *arguments: Any, **options: Any) -> Any:
         """Generated stubs call this method. Streaming calls are not multiplexed: each has its own gRPC stream."""
@@ -66,21 +82,30 @@ class Channel(StubChannel):
     stream_unary = unary_stream = stream_stream
 
     async def call(self, method: str, request: bytes, *, timeout_s: float) -> bytes:
-        """Raises what the peer raised, Unavailable, or DeadlineExceeded."""
+        """Raises what the peer raised, Unreachable, Unavailable, or DeadlineExceeded."""
         if timeout_s <= 0:
             raise DeadlineExceeded(f"{method} was not called: the deadline has passed")
         count("rpc.client.calls")
-        silent = self._stream is not None and self._stream.fell_silent
-        if silent or self._version is not self._credentials.version:
-            self._replace()
+        if self._closed:
+            raise Unreachable(f"{self.address} is unavailable: the channel was closed")
         if expired := self._credentials.expiry_error():
             raise Unavailable(f"{method} was not called: {expired}")
-        if self._stream is None or self._stream.closed:
-            self._stream = _Stream(self.address, self._exchange(), self._linger_s)
-        return await self._stream.call(method, request, timeout_s)
+        return await self._live_stream().call(method, request, timeout_s)
+
+    def ping(self) -> None:
+        """Checks in the background whether the peer responds. The result appears in `failed_at`."""
+        if not self._closed:
+            self._live_stream().ping()
+
+    async def drain(self) -> None:
+        """Refuses new calls, and waits for the calls in flight. The channel must still be closed."""
+        self._closed = True
+        if self._stream is not None:
+            await self._stream.drained()
 
     async def close(self) -> None:
         """Closes the channel. Calls in flight raise Unavailable."""
+        self._closed = True
         for task in self._draining:
             task.cancel()
         await asyncio.gather(*self._draining, return_exceptions=True)
@@ -90,6 +115,14 @@ class Channel(StubChannel):
 
     # This alias lets contextlib.aclosing close the channel.
     aclose = close
+
+    def _live_stream(self) -> "_Stream":
+        silent = self._stream is not None and self._stream.fell_silent
+        if silent or self._version is not self._credentials.version:
+            self._replace()
+        if self._stream is None or self._stream.closed:
+            self._stream = _Stream(self.address, self._exchange(), self._linger_s, self._contact)
+        return self._stream
 
     def _open(self) -> None:
         self._version = self._credentials.version
@@ -119,11 +152,19 @@ async def _drain_and_close(stream: "_Stream | None", grpc_channel: grpc.aio.Chan
         await grpc_channel.close()
 
 
+@dataclass
+class _Contact:
+    """What the successive streams of a channel have learned about the peer."""
+
+    failed_at: float | None = None
+
+
 class _Stream:
     """A multiplexed stream to a peer. The first failure closes the stream permanently and fails all its calls."""
 
-    def __init__(self, address: str, exchange: Any, linger_s: float) -> None:
+    def __init__(self, address: str, exchange: Any, linger_s: float, contact: _Contact) -> None:
         self._address = address
+        self._contact = contact
         self._linger_s = linger_s
         self._exchange = exchange
         self._ids = itertools.count(1)
@@ -131,7 +172,10 @@ class _Stream:
         self._began_at: dict[int, float] = {}
         self._outbox: Outbox[multiplex_pb2.CallBatch] = Outbox()
         self._last_response_at = asyncio.get_running_loop().time()
-        self._has_calls = asyncio.Event()
+        # True if a call or a ping was sent after the peer's last message.
+        self._is_unanswered = False
+        self._is_watched = asyncio.Event()
+        self._is_peer_stopping = False
         # Set when the peer first responds and the stream is counted as an open connection. It stays True after the
         # stream closes.
         self._is_open = False
@@ -142,10 +186,7 @@ class _Stream:
     async def call(self, method: str, request: bytes, timeout_s: float) -> bytes:
         call_id = next(self._ids)
         future = asyncio.get_running_loop().create_future()
-        if not self._pending:
-            # No pings are sent while the stream is idle, so restart the silence timer now.
-            self._last_response_at = asyncio.get_running_loop().time()
-            self._has_calls.set()
+        self._expect_response()
         self._pending[call_id], self._began_at[call_id] = future, asyncio.get_running_loop().time()
         call = multiplex_pb2.Call(
             id=call_id,
@@ -167,6 +208,10 @@ class _Stream:
             if self._pending.pop(call_id, None) is not None:
                 self._outbox.put(multiplex_pb2.CallBatch(cancelled=[call_id]))
 
+    def ping(self) -> None:
+        self._expect_response()
+        self._outbox.put(multiplex_pb2.CallBatch(ping=1))
+
     async def drained(self) -> None:
         """Waits until no call is in flight. The caller must not start new calls on this stream."""
         while self._pending:
@@ -178,6 +223,19 @@ class _Stream:
         self._task.cancel()
         await asyncio.wait((self._task,))
 
+    def _is_idle(self) -> bool:
+        return not self._pending and not self._is_unanswered
+
+    def _expect_response(self) -> None:
+        if self._is_idle():
+            # No pings are sent while the stream is idle, so restart the silence timer now.
+            self._last_response_at = asyncio.get_running_loop().time()
+            self._is_watched.set()
+        self._is_unanswered = True
+
+    def _unreachable(self, why: str) -> Unreachable:
+        return Unreachable(f"{self._address} is unavailable: {why}")
+
     async def _run(self) -> None:
         why = "the channel was closed"
         try:
@@ -187,6 +245,7 @@ class _Stream:
         except ExceptionGroup as errors:
             error = errors.exceptions[0]
             why = error.details() or "no reason given" if isinstance(error, grpc.aio.AioRpcError) else str(error)
+            self._contact.failed_at = asyncio.get_running_loop().time()
         finally:
             self.closed = True
             if self._is_open:
@@ -194,7 +253,7 @@ class _Stream:
             self._exchange.cancel()
             for future in self._pending.values():
                 if not future.done():
-                    future.set_exception(Unavailable(f"{self._address} is unavailable: {why}"))
+                    future.set_exception(self._unreachable(why))
             self._pending.clear()
 
     async def _write(self) -> None:
@@ -222,25 +281,35 @@ class _Stream:
             if not self._is_open:
                 self._is_open = True
                 metrics.record("bookstore.connections.open", 1)
-            self._last_response_at = loop.time()
+            self._last_response_at, self._is_unanswered = loop.time(), False
+            if not self._is_peer_stopping:
+                self._contact.failed_at = None
             for outcome in batch.outcomes:
                 future = self._pending.pop(outcome.id, None)
                 if future is None or future.done():
                     continue
                 if outcome.WhichOneof("result") == "status":
-                    future.set_exception(from_status(status_pb2.Status.FromString(outcome.status)))
+                    future.set_exception(self._error(outcome.status))
                 else:
                     future.set_result(outcome.response)
         raise Unavailable("the peer closed the stream")
 
+    def _error(self, status: bytes) -> ServiceError:
+        error = from_status(status_pb2.Status.FromString(status))
+        if type(error) is not Unavailable or error.message != STOPPING:
+            return error
+        self._is_peer_stopping = True
+        self._contact.failed_at = asyncio.get_running_loop().time()
+        return self._unreachable(STOPPING)
+
     async def _watch(self) -> None:
         loop = asyncio.get_running_loop()
         for number in itertools.count(1):
-            await self._has_calls.wait()
+            await self._is_watched.wait()
             woken_at = loop.time()
             await asyncio.sleep(PING_INTERVAL_S)
-            if not self._pending:
-                self._has_calls.clear()
+            if self._is_idle():
+                self._is_watched.clear()
                 continue
             # A late wake-up means that this process was stalled, so do not count that time as silence from the peer.
             if loop.time() - woken_at > 2 * PING_INTERVAL_S:

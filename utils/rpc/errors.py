@@ -10,6 +10,8 @@ from google.protobuf import any_pb2
 from google.rpc import code_pb2, error_details_pb2, status_pb2
 
 DOMAIN = "bookstore"
+# A stopping server refuses new calls with Unavailable and exactly this message.
+STOPPING = "the service is stopping"
 _MESSAGE_LENGTH_MAX = 1_000
 # OpenTelemetry's conventions for gRPC count only these statuses as errors of a server span.
 _SERVER_FAULTS = (
@@ -78,6 +80,13 @@ class Unavailable(ServiceError):
     """The callee is unreachable or temporarily unavailable. The call may still have taken effect."""
 
     grpc_code = code_pb2.UNAVAILABLE
+
+
+class Unreachable(Unavailable):
+    """The callee refused the connection, fell silent or is stopping. Another replica may serve the call.
+
+    Only the caller's own channel raises this error. If a servicer lets it escape, its caller gets a plain Unavailable.
+    """
 
 
 class NotLeader(Unavailable):

@@ -17,7 +17,15 @@ from utils.observe.counters import count, counters
 from utils.observe.logging import get_logger
 from utils.pb import introspection_pb2, introspection_pb2_grpc, multiplex_pb2, multiplex_pb2_grpc
 from utils.rpc.dispatch import run_unary
-from utils.rpc.errors import InvalidArgument, ResourceExhausted, ServiceError, Unavailable, Unimplemented, to_status
+from utils.rpc.errors import (
+    STOPPING,
+    InvalidArgument,
+    ResourceExhausted,
+    ServiceError,
+    Unavailable,
+    Unimplemented,
+    to_status,
+)
 from utils.rpc.gate import certificate_of, check_caller
 from utils.rpc.outbox import Outbox
 from utils.rpc.transport import SERVER_OPTIONS, Credentials, bind, own_credentials
@@ -239,7 +247,7 @@ class _StreamCalls:
         outcome = multiplex_pb2.Outcome(id=call.id)
         try:
             if self._stopping.is_set():
-                raise Unavailable("the service is stopping")
+                raise Unavailable(STOPPING)
             if len(self._running) > CALLS_RUNNING_MAX:
                 raise ResourceExhausted(f"{CALLS_RUNNING_MAX} calls are running on this stream")
             timeout_s = call.timeout_ms / 1_000 if call.timeout_ms else TIMEOUT_S_DEFAULT

@@ -41,6 +41,7 @@ CHANNEL_OPTIONS = [
 ]
 # Internal calls ignore the environment's HTTP proxy. Only calls to an external etcd may use the proxy.
 PROXY_OPTIONS = [("grpc.enable_http_proxy", 0)]
+_EXPECTED_NAME = "grpc.ssl_target_name_override"
 
 
 class Credentials:
@@ -73,7 +74,7 @@ class MutualTls(Credentials):
         """`host` is the name to expect in the server's certificate, if it differs from the host in the address."""
         self._files = files
         if host:
-            self.options = [("grpc.ssl_target_name_override", host)]
+            self.options = [(_EXPECTED_NAME, host)]
         self.identity = files.current().certificate.identity
 
     @property
@@ -134,12 +135,18 @@ def credentials_from(config: TlsConfig) -> Credentials:
 
 
 def open_channel(address: str, credentials: Credentials | None = None) -> grpc.aio.Channel:
-    """Returns a gRPC channel to host:port, which connects when it is first used."""
+    """Returns a gRPC channel to host:port, which connects when it is first used.
+
+    With an address of the form name@ip:port, the channel connects to the IP address and TLS verifies the name.
+    """
+    name, _, address = address.rpartition("@")
     credentials = credentials or _own
     options = [*CHANNEL_OPTIONS, *PROXY_OPTIONS, *credentials.options]
     tls = credentials.channel()
     if tls is None:
         return grpc.aio.insecure_channel(address, options=options)
+    if name and _EXPECTED_NAME not in dict(credentials.options):
+        options.append((_EXPECTED_NAME, name))
     return grpc.aio.secure_channel(address, tls, options=options)
 
 

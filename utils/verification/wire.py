@@ -19,7 +19,7 @@ OVER_MAX = 256
 _RUN = re.compile(r"[0-9a-f]{16}")
 _NAME = re.compile(r"[a-z][a-z0-9_-]{0,63}")
 _CAUSE = re.compile(r"[a-z][a-z0-9_]{0,63}")
-_ADDRESS = re.compile(r"[A-Za-z0-9._\[\]:-]{1,255}:[0-9]{1,5}")
+_ADDRESS = re.compile(r"([A-Za-z0-9._-]{1,255}@)?[A-Za-z0-9._\[\]:-]{1,255}:[0-9]{1,5}")
 
 _EVENTS_TO_PROTO: Final = {event: verification_pb2.Event.Value(f"EVENT_{event}") for event in Event}
 _EVENTS_FROM_PROTO: Final = {number: event for event, number in _EVENTS_TO_PROTO.items()}
@@ -31,7 +31,7 @@ def peers_of(service: str, addresses: Mapping[str, str]) -> dict[str, str]:
     if len(peers) != len(SERVICES) - 1:
         raise InvalidArgument(f"peers must contain the address of each verification service other than {service}")
     if not all(_ADDRESS.fullmatch(address) for address in peers.values()):
-        raise InvalidArgument("peers must be host:port")
+        raise InvalidArgument("peers must be host:port or name@ip:port")
     return peers
 
 

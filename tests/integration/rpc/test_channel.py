@@ -1,6 +1,7 @@
 """RPCs over a real socket: responses, errors, deadlines, cancellation and peer failures."""
 
 import asyncio
+import contextlib
 from collections.abc import AsyncIterator
 from typing import Any
 
@@ -10,6 +11,7 @@ from google.rpc import status_pb2
 from grpc_health.v1 import health_pb2
 
 from tests.integration.rpc.payment_double import PaymentDouble
+from tests.support.relay import Relay, notice_silence_quickly
 from tests.support.waiting import eventually_async
 from utils.pb import payment_pb2, payment_pb2_grpc
 from utils.rpc import errors
@@ -47,41 +49,6 @@ async def channel(server: RpcServer) -> AsyncIterator[Channel]:
 
 def stub_of(channel: object) -> payment_pb2_grpc.PaymentServiceStub:
     return payment_pb2_grpc.PaymentServiceStub(channel)
-
-
-class Relay:
-    """A TCP proxy in front of a server. Calling `move` makes all existing connections silently drop their data."""
-
-    def __init__(self, port: int) -> None:
-        self._port = port
-        self._moves = 0
-        self._ends: list[asyncio.StreamWriter] = []
-
-    async def start(self) -> asyncio.Server:
-        return await asyncio.start_server(self._connected, "127.0.0.1", 0)
-
-    def move(self) -> None:
-        self._moves += 1
-
-    async def close(self) -> None:
-        for end in self._ends:
-            end.close()
-        await asyncio.gather(*(end.wait_closed() for end in self._ends), return_exceptions=True)
-
-    async def _connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        upstream_reader, upstream_writer = await asyncio.open_connection("127.0.0.1", self._port)
-        self._ends += writer, upstream_writer
-        moves = self._moves
-        await asyncio.gather(
-            self._pump(reader, upstream_writer, moves),
-            self._pump(upstream_reader, writer, moves),
-        )
-
-    async def _pump(self, source: asyncio.StreamReader, sink: asyncio.StreamWriter, moves: int) -> None:
-        while data := await source.read(65_536):
-            if moves == self._moves:
-                sink.write(data)
-        sink.close()
 
 
 async def test_call_returns_the_response(channel: Channel) -> None:
@@ -255,9 +222,8 @@ async def test_a_stopping_server_lets_calls_in_flight_finish(double: PaymentDoub
 
 async def test_an_unresponsive_connection_is_replaced(double: PaymentDouble, server: RpcServer) -> None:
     """A running container's address can change, which leaves its old connections open but dead."""
-    relay = Relay(server.port)
-    async with await relay.start() as front:
-        channel = Channel(f"127.0.0.1:{front.sockets[0].getsockname()[1]}")
+    async with Relay(server.port) as relay:
+        channel = Channel(relay.address)
         await stub_of(channel).GetPayment(Get(order_id="before"), timeout=20)
         relay.move()
         with pytest.raises(errors.Unavailable, match="silent"):
@@ -265,7 +231,26 @@ async def test_an_unresponsive_connection_is_replaced(double: PaymentDouble, ser
         response = await stub_of(channel).GetPayment(Get(order_id="after"), timeout=20)
         assert response.order_id == "after"
         await channel.close()
-        await relay.close()
+
+
+@pytest.mark.parametrize("is_cancelled", [False, True])
+async def test_calls_that_end_before_the_silence_limit_still_leave_a_dead_connection(
+    server: RpcServer, monkeypatch: pytest.MonkeyPatch, is_cancelled: bool
+) -> None:
+    silence_s = notice_silence_quickly(monkeypatch)
+    async with Relay(server.port) as relay, contextlib.aclosing(Channel(relay.address)) as channel:
+
+        async def is_served(timeout_s: float = silence_s / 3) -> bool:
+            with contextlib.suppress(errors.ServiceError, TimeoutError):
+                async with asyncio.timeout(timeout_s if is_cancelled else None):
+                    await stub_of(channel).GetPayment(Get(), timeout=20 if is_cancelled else timeout_s)
+                    return True
+            return False
+
+        await eventually_async(is_served, "the first response")
+        relay.move()
+        assert not await is_served()
+        await eventually_async(is_served, "a response on a new connection", 10)
 
 
 @pytest.mark.parametrize("are_calls_recent", [True, False])
