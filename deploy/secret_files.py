@@ -17,7 +17,7 @@ from utils.identity.distribution import CertificateOwner, distribute
 from utils.identity.files import CERTIFICATE, KEY, TRUSTED
 from utils.identity.permissions import OPERATOR
 
-# With this lifetime, an operator needs to renew the certificates only once a month.
+# With this lifetime, an operator needs to renew the certificates of Swarm only once a month.
 _CERTIFICATE_LIFETIME: Final = timedelta(days=90)
 _AUTHORITY_OVERLAP: Final = timedelta(days=1)
 
@@ -26,9 +26,10 @@ class SecretFiles:
     """A directory of secrets and certificates that only its owner can read."""
 
     def __init__(self, directory: Path) -> None:
-        self._directory = directory
-        self._granted = directory / "granted"
-        self._tls = directory / "tls"
+        # The script runs in another working directory.
+        self._directory = directory.absolute()
+        self._granted = self._directory / "granted"
+        self._tls = self._directory / "tls"
 
     def make(self, members: Iterable[CertificateOwner]) -> None:
         """Creates any missing secrets. Also issues or renews certificates for `members` and for the operator."""
@@ -54,6 +55,10 @@ class SecretFiles:
     def granted(self, holder: str) -> list[Path]:
         """Returns the secrets that docker/make-secrets.sh grants to a service."""
         return sorted((self._granted / holder).iterdir())
+
+    def authority(self) -> list[Path]:
+        """Returns the certificates and keys of the certificate authorities."""
+        return sorted(path for end in ("pem", "key") for path in self._directory.glob(f"authority/authority-*.{end}"))
 
     def tls(self, node_id: str) -> list[Path]:
         """Returns the files that a process has in TLS_DIR."""

@@ -14,6 +14,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from cryptography import x509
+from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import (
@@ -55,6 +56,14 @@ class Authority:
     def made_at(self) -> datetime:
         return self.certificate.not_valid_before_utc + SKEW
 
+    def has_signed(self, certificate_pem: bytes) -> bool:
+        """Checks the signature, because the CAs of two directories have the same names."""
+        try:
+            x509.load_pem_x509_certificate(certificate_pem).verify_directly_issued_by(self.certificate)
+        except (ValueError, TypeError, InvalidSignature):
+            return False
+        return True
+
 
 @dataclass(frozen=True)
 class Issued:
@@ -92,10 +101,10 @@ class Authorities:
 
     def refresh(self) -> None:
         """Creates a CA if there is none or the newest is near expiry, and deletes CAs that are no longer trusted."""
-        trusted = self._trusted()
+        trusted = self.trusted()
         if not trusted or trusted[-1].certificate.not_valid_after_utc - self.now() < AUTHORITY_LIFETIME / 4:
             self.replace()
-            trusted = self._trusted()
+            trusted = self.trusted()
         kept = {authority.name for authority in trusted}
         for authority in self._all():
             if authority.name not in kept:
@@ -136,13 +145,13 @@ class Authorities:
 
         This is the newest CA that is at least `overlap` old, so every process should already trust it.
         """
-        now, trusted = self.now(), self._trusted()
+        now, trusted = self.now(), self.trusted()
         return next((each for each in reversed(trusted) if each.made_at + self.overlap <= now), trusted[0])
 
     @property
     def bundle(self) -> bytes:
         """The certificates of all trusted authorities, in PEM."""
-        return b"".join(authority.certificate.public_bytes(Encoding.PEM) for authority in self._trusted())
+        return b"".join(authority.certificate.public_bytes(Encoding.PEM) for authority in self.trusted())
 
     def issue(self, identity: Identity, hosts: Collection[str]) -> Issued:
         """Creates a key and its certificate. `hosts` are the host names and IP addresses of the owner."""
@@ -164,7 +173,7 @@ class Authorities:
         )
         return Issued(certificate.public_bytes(Encoding.PEM), _key_pem(key))
 
-    def _trusted(self) -> list[Authority]:
+    def trusted(self) -> list[Authority]:
         """Returns the trusted CAs, oldest first."""
         now = self.now()
         authorities = [each for each in self._all() if each.certificate.not_valid_after_utc > now]

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from utils.config import ConfigError
 from utils.durable_files import write_file
-from utils.identity.authority import Authorities
+from utils.identity.authority import SKEW, Authorities
 from utils.identity.files import CERTIFICATE, KEY, TRUSTED, TlsFiles
 from utils.identity.spiffe import Identity
 
@@ -37,8 +37,8 @@ class CertificateOwner:
 def distribute(authorities: Authorities, owners: Iterable[CertificateOwner], to: Path) -> list[Identity]:
     """Writes missing or outdated TLS files to `to`/<node>, and returns the identities that got a new certificate.
 
-    The function is idempotent. A certificate is renewed after half its lifetime, when the signing CA changes, or when
-    the owner's hosts change.
+    The function is idempotent. A certificate is renewed after half its lifetime, when the signing CA or the owner's
+    hosts change, or when it would outlive a new certificate.
     """
     renewed = []
     with authorities.held():
@@ -60,11 +60,13 @@ def distribute(authorities: Authorities, owners: Iterable[CertificateOwner], to:
 
 def _is_due(directory: Path, owner: CertificateOwner, authorities: Authorities) -> bool:
     try:
-        certificate = TlsFiles(directory).current().certificate
+        material = TlsFiles(directory).current()
     except ConfigError:
         return True
+    certificate = material.certificate
+    left = certificate.not_after - authorities.now()
     return (
         (certificate.identity, certificate.hosts) != (owner.identity, owner.hosts)
-        or certificate.issuer != authorities.signer.name
-        or certificate.not_after - authorities.now() < authorities.lifetime / 2
+        or not authorities.signer.has_signed(material.certificate_pem)
+        or not authorities.lifetime / 2 <= left <= authorities.lifetime + SKEW
     )

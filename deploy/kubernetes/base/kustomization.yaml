@@ -5,6 +5,7 @@ kind: Kustomization
 namespace: bookstore
 resources:
   - namespace.yaml
+  - authority.yaml
   - order-queue.yaml
   - order-executor.yaml
   - db-node.yaml

@@ -1,0 +1,132 @@
+"""Renews the certificates in the cluster's Secrets, and rotates the certificate authority (CA).
+
+The Secrets are the only state. Each round copies them into a temporary directory, runs utils.identity there, and writes
+back what changed.
+
+| fault | what happens |
+|---|---|
+| A crash between two writes | The CA is written first, and each Secret is valid alone. The next round does the rest. |
+| Two instances | Writes are conditional on resourceVersion. The loser starts a new round. |
+| The API server is down for hours | Rounds fail. A certificate has at least half of its lifetime left at first. |
+| The same, during a rotation | The new CA signs only after an unbroken `overlap` of rounds found it in every Secret. |
+| A Secret is deleted or damaged | The next round writes it again. |
+| The seed is stale | It is read only while the CA's Secret is empty. |
+"""
+
+import tempfile
+from collections.abc import Callable, Iterable, Mapping
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Final
+
+from deploy.kubernetes.certificates import TLS_SECRETS
+from deploy.kubernetes.secret_store import Secret, SecretStore
+from utils.config import ConfigError
+from utils.identity.authority import AUTHORITY_LIFETIME, Authorities, Authority
+from utils.identity.distribution import distribute
+from utils.identity.files import CERTIFICATE, KEY, TRUSTED
+from utils.observe.logging import get_logger
+
+log = get_logger()
+
+CA_SECRET: Final = "authority-ca"  # noqa: S105 a name
+_CA_FILES: Final = "authority-*"
+_TLS_FILES: Final = (TRUSTED, CERTIFICATE, KEY)
+
+
+class _ObservedAuthorities(Authorities):
+    """Chooses the signer by what the pods have been given. A CA's age proves nothing if its distribution can fail."""
+
+    # The certificates that are in use, and the CA that every pod has had time to trust.
+    in_use: Iterable[bytes] = ()
+    distributed: Authority | None = None
+
+    @property
+    def signer(self) -> Authority:
+        newest_first = self.trusted()[::-1]
+        accepted = (
+            each
+            for each in newest_first
+            if (self.distributed and self.distributed.certificate == each.certificate)
+            or any(map(each.has_signed, self.in_use))
+        )
+        return next(accepted, newest_first[0])
+
+
+class Renewer:
+    def __init__(
+        self,
+        store: SecretStore,
+        seed: Path,
+        *,
+        lifetime: timedelta,
+        overlap: timedelta,
+        now: Callable[[], datetime] = lambda: datetime.now(UTC),
+    ) -> None:
+        """`seed` is a directory with the first CA. `overlap` is the time that kubelets get to deliver a new CA."""
+        self._store = store
+        self._seed = seed
+        self._lifetime = lifetime
+        self._overlap = overlap
+        self._now = now
+        # The newest CA, and since when all rounds have left it in every Secret.
+        self._published: tuple[Authority, datetime] | None = None
+
+    def renew(self) -> None:
+        """Runs one round. Raises ApiError, ConfigError, OSError, or ValueError if the CA's Secret is damaged."""
+        # A round that fails restarts the overlap, because kubelets may not have reached the API server either.
+        published, self._published = self._published, None
+        # The CA is read last. If another instance rotates it afterwards, its writes make those of this round conflict.
+        secrets = [self._store.read(name) for name in TLS_SECRETS]
+        ca = self._store.read(CA_SECRET)
+        with tempfile.TemporaryDirectory() as temporary:
+            ca_directory, tls_directory = Path(temporary, "ca"), Path(temporary, "tls")
+            _write(ca_directory, ca.data or self._read_seed())
+            # With this overlap, an old CA stays trusted until it expires.
+            authorities = _ObservedAuthorities(
+                ca_directory, lifetime=self._lifetime, overlap=AUTHORITY_LIFETIME, now=self._now
+            )
+            authorities.in_use = [
+                pem for each in secrets for key, pem in each.data.items() if key.endswith(CERTIFICATE)
+            ]
+            if published and self._now() - published[1] >= self._overlap:
+                authorities.distributed = published[0]
+            renewed = [(secret, _renewed(secret, authorities, tls_directory)) for secret in secrets]
+            changes = [(ca, _read_authorities(ca_directory)), *renewed]
+            newest = authorities.trusted()[-1]
+        for secret, data in changes:
+            if data != secret.data:
+                self._store.replace(secret, data)
+                changed = sorted(key for key in data if data[key] != secret.data.get(key))
+                log.info("a Secret was renewed", name=secret.name, files=changed)
+        is_same = published and published[0].certificate == newest.certificate
+        self._published = published if is_same else (newest, self._now())
+
+    def _read_seed(self) -> dict[str, bytes]:
+        # A CA of our own would lock out the pods that already have certificates from the seed.
+        if not (seed := _read_authorities(self._seed)):
+            raise ConfigError(f"{self._seed} has no certificate authority: run `python -m deploy.kubernetes.secrets`")
+        return seed
+
+
+def _renewed(secret: Secret, authorities: Authorities, directory: Path) -> dict[str, bytes]:
+    owners = TLS_SECRETS[secret.name]
+    for prefix, owner in owners.items():
+        files = {name: secret.data[prefix + name] for name in _TLS_FILES if prefix + name in secret.data}
+        _write(directory / owner.identity.node_id, files)
+    distribute(authorities, owners.values(), directory)
+    return {
+        prefix + name: (directory / owner.identity.node_id / name).read_bytes()
+        for prefix, owner in owners.items()
+        for name in _TLS_FILES
+    }
+
+
+def _read_authorities(directory: Path) -> dict[str, bytes]:
+    return {path.name: path.read_bytes() for path in directory.glob(_CA_FILES)}
+
+
+def _write(directory: Path, files: Mapping[str, bytes]) -> None:
+    directory.mkdir(parents=True)
+    for name, content in files.items():
+        (directory / name).write_bytes(content)
