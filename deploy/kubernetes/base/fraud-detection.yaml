@@ -1,34 +1,27 @@
-# This service runs verification events D and E. Replica n serves orchestrator n (orchestrator.yaml).
+# This service runs verification events D and E.
 apiVersion: v1
 kind: Service
 metadata: {name: fraud-detection}
 spec:
+  # The name resolves to every ready pod, and callers fail over between them.
   clusterIP: None
-  # An orchestrator needs the address of its own replica, ready or not.
-  publishNotReadyAddresses: true
   selector: {app: fraud-detection}
   ports: [{name: grpc, port: 50051, targetPort: grpc}]
 ---
 apiVersion: apps/v1
-kind: StatefulSet
+kind: Deployment
 metadata: {name: fraud-detection}
 spec:
-  serviceName: fraud-detection
   replicas: 1
-  podManagementPolicy: Parallel
   selector: {matchLabels: {app: fraud-detection}}
   template:
     metadata: {labels: {app: fraud-detection}}
     spec:
-      terminationGracePeriodSeconds: 10
       containers:
         - name: fraud-detection
           image: bookstore-services
           command: [python, -m, fraud_detection]
           ports: [{name: grpc, containerPort: 50051}]
-          envFrom:
-            - configMapRef: {name: addresses}
-            - configMapRef: {name: settings}
           env:
             - {name: NODE_ID, value: fraud_detection}
             - {name: PORT, value: "50051"}

@@ -8,7 +8,6 @@ spec:
   template:
     metadata: {labels: {app: frontend, edge: "true"}}
     spec:
-      terminationGracePeriodSeconds: 15
       containers:
         - name: frontend
           image: bookstore-frontend
@@ -24,8 +23,6 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 8
             failureThreshold: 6
-          lifecycle:
-            preStop: {exec: {command: [sleep, "3"]}}
           resources:
             requests: {cpu: 20m, memory: 16Mi}
             limits: {cpu: "1", memory: 64Mi}

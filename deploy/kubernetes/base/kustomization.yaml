@@ -9,16 +9,20 @@ resources:
   - order-queue.yaml
   - order-executor.yaml
   - db-node.yaml
-  - payment-service.yaml
+  - payment.yaml
   - transaction-verification.yaml
   - fraud-detection.yaml
   - suggestions.yaml
   - orchestrator.yaml
   - frontend.yaml
+  - back-office.yaml
+  - operator.yaml
+  - backups.yaml
   - postgres.yaml
   - shop.yaml
   - disruption-budgets.yaml
   - network-policies.yaml
+  - owner-policies.yaml
 # kustomize adds a hash of the content to the name, so a changed address restarts the pods that use it.
 configMapGenerator:
   - name: addresses
@@ -26,10 +30,14 @@ configMapGenerator:
       - ORDER_QUEUE=order-queue-1.order-queue:50054,order-queue-2.order-queue:50054,order-queue-3.order-queue:50054
       - ORDER_EXECUTOR=order-executor-1.order-executor:50051,order-executor-2.order-executor:50051,order-executor-3.order-executor:50051
       - DB_NODES=db-node-1.db-node:50052,db-node-2.db-node:50052,db-node-3.db-node:50052
-      - PAYMENT_SERVICE=payment-service:50053
+      - PAYMENT_SERVICE=payment-1.payment:50053,payment-2.payment:50053,payment-3.payment:50053
+      - TRANSACTION_VERIFICATION=dns:///transaction-verification:50052
+      - FRAUD_DETECTION=dns:///fraud-detection:50051
+      - SUGGESTIONS=dns:///suggestions:50053
       - DATA_DIR=/data
   - name: settings
     literals:
+      - SAMPLE_BOOKS=on
       - EXECUTOR_ELECTION=raft
       - LEADERSHIP_ROTATION=never
       - PAYMENT_CARD_SUCCESS_RATE=
@@ -42,23 +50,40 @@ configMapGenerator:
       - GOOGLE_MODEL=gemini-flash-lite-latest
       - CORS_ORIGINS=http://localhost:8080,http://127.0.0.1:8080
       - SHOP_URL=
+      - BACK_OFFICE_URL=
+      - ORCHESTRATOR_PORT=8081
       - TRUSTED_PROXIES=
+  - name: backups
+    literals:
+      - BACKUP_EVERY=6h
+      - BACKUP_KEEP=28
+      - BACKUP_ENCRYPT_TO=
 patches:
   - path: contained.yaml
     target: {kind: StatefulSet|Deployment}
-  - path: probes.yaml
-    target:
-      kind: StatefulSet
-      name: db-node|order-queue|order-executor|payment-service|fraud-detection|suggestions|transaction-verification
-  # Each pod has a volume of its own. ReadWriteOncePod would need a CSI driver. ReadWriteOnce lets two pods on one machine
-  # mount a volume, so each process locks its data.
-  - target: {kind: StatefulSet, name: db-node|order-queue|order-executor|payment-service|postgres}
+  - path: spread.yaml
+    target: {kind: StatefulSet|Deployment}
+  - path: stateful.yaml
+    target: {kind: StatefulSet}
+  - path: stateless.yaml
+    target: {kind: Deployment}
+  - target:
+      kind: StatefulSet|Deployment
+      name: db-node|order-queue|order-executor|payment|fraud-detection|suggestions|transaction-verification|orchestrator|back-office|operator|backups
     patch: |-
       - op: add
-        path: /spec/volumeClaimTemplates
-        value:
-          - metadata: {name: data}
-            spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 10Gi}}}
+        path: /spec/template/spec/containers/0/envFrom
+        value: [{configMapRef: {name: addresses}}, {configMapRef: {name: settings}}]
+  - path: raft-node.yaml
+    target: {kind: StatefulSet, name: db-node|order-queue|order-executor|payment}
+  - path: probes.yaml
+    target:
+      kind: StatefulSet|Deployment
+      name: db-node|order-queue|order-executor|payment|fraud-detection|suggestions|transaction-verification
+  - path: rollout.yaml
+    target: {kind: Deployment, name: fraud-detection|suggestions|transaction-verification|orchestrator|frontend|back-office}
+  - path: operator-commands.yaml
+    target: {kind: Deployment, name: operator|backups}
   # PostgreSQL's image runs as a different user: see docker/postgres.Dockerfile.
   - target: {kind: StatefulSet, name: postgres}
     patch: |-

@@ -1,5 +1,5 @@
 # All connections are denied, except those that the table in utils/identity/permissions.py needs. These policies do not
-# affect `kubectl exec` and `port-forward`.
+# affect probes, `kubectl exec` and `port-forward`. owner-policies.yaml has those of the back office and the operator.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: nobody}
@@ -58,7 +58,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: payment-provider}
 spec:
-  podSelector: {matchLabels: {app: payment-service}}
+  podSelector: {matchLabels: {app: payment}}
   policyTypes: [Egress]
   egress:
     - to:
@@ -160,6 +160,21 @@ spec:
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
+metadata: {name: payment}
+spec:
+  podSelector: {matchLabels: {app: payment}}
+  policyTypes: [Ingress, Egress]
+  ingress:
+    - from:
+        - podSelector: {matchLabels: {app: payment}}
+      ports: [{port: 50053}]
+  egress:
+    - to:
+        - podSelector: {matchLabels: {app: payment}}
+      ports: [{port: 50053}]
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
 metadata: {name: transaction-verification}
 spec:
   podSelector: {matchLabels: {app: transaction-verification}}
@@ -223,7 +238,7 @@ spec:
   policyTypes: [Ingress]
   ingress:
     - from:
-        - podSelector: {matchExpressions: [{key: app, operator: In, values: [order-queue, suggestions]}]}
+        - podSelector: {matchExpressions: [{key: app, operator: In, values: [order-queue, suggestions, operator, backups]}]}
       ports: [{port: 5432}]
 ---
 apiVersion: networking.k8s.io/v1
@@ -235,7 +250,7 @@ spec:
   # The frontend keeps its access if an overlay restricts the policy "customers".
   ingress:
     - from:
-        - podSelector: {matchExpressions: [{key: app, operator: In, values: [frontend]}]}
+        - podSelector: {matchExpressions: [{key: app, operator: In, values: [frontend, operator]}]}
       ports: [{port: 5000}]
   egress:
     - to:

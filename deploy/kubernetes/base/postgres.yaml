@@ -26,18 +26,15 @@ spec:
           ports: [{name: postgres, containerPort: 5432}]
           env:
             - {name: POSTGRES_PASSWORD_FILE, value: /run/secrets/postgres_password}
-          startupProbe:
-            exec: {command: ["timeout", "--signal=KILL", "8", "pg_isready", "--quiet", "--host=localhost"]}
-            periodSeconds: 5
-            timeoutSeconds: 10
-            failureThreshold: 36
+          # The server accepts connections during crash recovery too, so a long recovery is not interrupted.
           livenessProbe:
-            exec: {command: ["timeout", "--signal=KILL", "8", "pg_isready", "--quiet", "--host=localhost"]}
+            tcpSocket: {port: postgres}
             periodSeconds: 30
             timeoutSeconds: 10
             failureThreshold: 6
+          # The full path bypasses Debian's Perl wrapper. The program times out by itself, so nothing has to kill it.
           readinessProbe:
-            exec: {command: ["timeout", "--signal=KILL", "8", "pg_isready", "--quiet", "--host=localhost"]}
+            exec: {command: [/usr/lib/postgresql/17/bin/pg_isready, --quiet, --host=127.0.0.1, --timeout=5]}
             periodSeconds: 10
             timeoutSeconds: 10
           resources:

@@ -1,22 +1,17 @@
-# Liveness only requires a response to the health check. Readiness requires the status SERVING.
+# A patch for every gRPC service. The health port serves only these two paths, over plain HTTP, so a probe starts no
+# process and needs no certificate. Liveness requires only a response: a restart would not give a cluster a leader.
+- op: add
+  path: /spec/template/spec/containers/0/env/-
+  value: {name: HEALTH_PORT, value: "8090"}
+- op: add
+  path: /spec/template/spec/containers/0/ports/-
+  value: {name: health, containerPort: 8090}
 - op: add
   path: /spec/template/spec/containers/0/startupProbe
-  value:
-    exec: {command: [timeout, --signal=KILL, "8", sh, -c, "exec python -m utils.health_check --alive localhost:${PORT:-$DB_PORT}"]}
-    periodSeconds: 5
-    timeoutSeconds: 10
-    failureThreshold: 36
+  value: {httpGet: {path: /livez, port: health}, periodSeconds: 2, timeoutSeconds: 4, failureThreshold: 90}
 - op: add
   path: /spec/template/spec/containers/0/livenessProbe
-  value:
-    exec: {command: [timeout, --signal=KILL, "8", sh, -c, "exec python -m utils.health_check --alive localhost:${PORT:-$DB_PORT}"]}
-    periodSeconds: 30
-    timeoutSeconds: 10
-    failureThreshold: 6
+  value: {httpGet: {path: /livez, port: health}, periodSeconds: 30, timeoutSeconds: 10, failureThreshold: 6}
 - op: add
   path: /spec/template/spec/containers/0/readinessProbe
-  value:
-    exec: {command: [timeout, --signal=KILL, "8", sh, -c, "exec python -m utils.health_check localhost:${PORT:-$DB_PORT}"]}
-    periodSeconds: 10
-    timeoutSeconds: 10
-    failureThreshold: 3
+  value: {httpGet: {path: /readyz, port: health}, periodSeconds: 5, timeoutSeconds: 4, failureThreshold: 4}

@@ -1,35 +1,27 @@
-# This service runs verification event F, and serves search, recommendations and covers. Replica n serves orchestrator n
-# (orchestrator.yaml).
+# This service runs verification event F, and serves search, recommendations and covers.
 apiVersion: v1
 kind: Service
 metadata: {name: suggestions}
 spec:
+  # The name resolves to every ready pod, and callers fail over between them.
   clusterIP: None
-  # An orchestrator needs the address of its own replica, ready or not.
-  publishNotReadyAddresses: true
   selector: {app: suggestions}
   ports: [{name: grpc, port: 50053, targetPort: grpc}]
 ---
 apiVersion: apps/v1
-kind: StatefulSet
+kind: Deployment
 metadata: {name: suggestions}
 spec:
-  serviceName: suggestions
   replicas: 1
-  podManagementPolicy: Parallel
   selector: {matchLabels: {app: suggestions}}
   template:
     metadata: {labels: {app: suggestions}}
     spec:
-      terminationGracePeriodSeconds: 10
       containers:
         - name: suggestions
           image: bookstore-suggestions
           command: [python, -m, suggestions]
           ports: [{name: grpc, containerPort: 50053}]
-          envFrom:
-            - configMapRef: {name: addresses}
-            - configMapRef: {name: settings}
           env:
             - {name: NODE_ID, value: suggestions}
             - {name: PORT, value: "50053"}

@@ -1,33 +1,27 @@
-# This service runs verification events A, B and C. Replica n serves orchestrator n (orchestrator.yaml).
+# This service runs verification events A, B and C.
 apiVersion: v1
 kind: Service
 metadata: {name: transaction-verification}
 spec:
+  # The name resolves to every ready pod, and callers fail over between them.
   clusterIP: None
-  # An orchestrator needs the address of its own replica, ready or not.
-  publishNotReadyAddresses: true
   selector: {app: transaction-verification}
   ports: [{name: grpc, port: 50052, targetPort: grpc}]
 ---
 apiVersion: apps/v1
-kind: StatefulSet
+kind: Deployment
 metadata: {name: transaction-verification}
 spec:
-  serviceName: transaction-verification
   replicas: 1
-  podManagementPolicy: Parallel
   selector: {matchLabels: {app: transaction-verification}}
   template:
     metadata: {labels: {app: transaction-verification}}
     spec:
-      terminationGracePeriodSeconds: 10
       containers:
         - name: transaction-verification
           image: bookstore-services
           command: [python, -m, transaction_verification]
           ports: [{name: grpc, containerPort: 50052}]
-          envFrom:
-            - configMapRef: {name: addresses}
           env:
             - {name: NODE_ID, value: transaction_verification}
             - {name: PORT, value: "50052"}

@@ -1,9 +1,12 @@
-# This overlay needs three or more machines. Copy this directory, and set your registry, image tag and storefront URL.
+# This overlay needs three or more machines. Copy this directory, and set your registry, image tag and domain.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: bookstore
 resources:
   - ../../base
+components:
+  - ../../components/https
+  # - ../../components/external-postgres
 images:
   - {name: bookstore-services, newName: registry.example.org/bookstore-services, newTag: "1"}
   - {name: bookstore-suggestions, newName: registry.example.org/bookstore-suggestions, newTag: "1"}
@@ -13,38 +16,35 @@ configMapGenerator:
   - name: settings
     behavior: merge
     literals:
-      - CORS_ORIGINS=http://shop.example.org:8080
-      - SHOP_URL=http://shop.example.org:8080
-# Run two orchestrators, each with its own verification services, so that one can take orders while the other is down.
+      - SHOP_DOMAIN=shop.example.org
+      # The addresses from which the ingress controller connects. Narrow this to your pod network.
+      - TRUSTED_PROXIES=10.0.0.0/8,172.16.0.0/12,192.168.0.0/16
+      # Set this to "off" before the first start for a shop without the sample books. Do not change it later.
+      - SAMPLE_BOOKS=on
+  - name: backups
+    behavior: merge
+    literals:
+      - BACKUP_EVERY=6h
+      - BACKUP_KEEP=28
+      # The public key from `bookstore backup-key`.
+      - BACKUP_ENCRYPT_TO=
 replicas:
   - {name: orchestrator, count: 2}
   - {name: transaction-verification, count: 2}
   - {name: fraud-detection, count: 2}
   - {name: suggestions, count: 2}
 patches:
-  # Require the nodes of a cluster to run on different machines; with too few machines, a pod stays Pending. The base
-  # manifests only prefer different machines.
-  - target: {kind: StatefulSet, name: order-queue}
+  # Pods with the same `app` label never share a machine. With too few machines, a pod stays Pending.
+  - target: {kind: StatefulSet|Deployment}
+    patch: |-
+      - op: replace
+        path: /spec/template/spec/affinity/podAntiAffinity
+        value:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - {topologyKey: kubernetes.io/hostname, labelSelector: {}, matchLabelKeys: [app]}
+  # Old orders are only in PostgreSQL and in the backups, so one machine must not hold both.
+  - target: {kind: Deployment, name: backups}
     patch: |-
       - op: add
-        path: /spec/template/spec/affinity
-        value:
-          podAntiAffinity:
-            requiredDuringSchedulingIgnoredDuringExecution:
-              - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: order-queue}}}
-  - target: {kind: StatefulSet, name: order-executor}
-    patch: |-
-      - op: add
-        path: /spec/template/spec/affinity
-        value:
-          podAntiAffinity:
-            requiredDuringSchedulingIgnoredDuringExecution:
-              - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: order-executor}}}
-  - target: {kind: StatefulSet, name: db-node}
-    patch: |-
-      - op: add
-        path: /spec/template/spec/affinity
-        value:
-          podAntiAffinity:
-            requiredDuringSchedulingIgnoredDuringExecution:
-              - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: db-node}}}
+        path: /spec/template/spec/affinity/podAntiAffinity/requiredDuringSchedulingIgnoredDuringExecution/-
+        value: {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: postgres}}}
