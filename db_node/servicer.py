@@ -1,6 +1,6 @@
 """DatabaseService: reads and writes of the replicated database."""
 
-from itertools import accumulate
+from itertools import accumulate, takewhile
 from typing import Any
 
 from db_node.database_machine import Command, DatabaseMachine, DecrementStock, Transact, Write, WriteAll, encode
@@ -17,9 +17,9 @@ from db_node.keyspace import (
     Written,
 )
 from db_node.remembered_requests import RequestId
-from utils.db_client.keys import LAB_EDITION, STOCK_PREFIX, price_key, stock_key
+from utils.db_client.keys import LAB_EDITION, OFFICE_PREFIX, STOCK_PREFIX, price_key, stock_key
 from utils.domain.order import TITLE_LENGTH_MAX
-from utils.identity.permissions import LAB
+from utils.identity.permissions import BACK_OFFICE, LAB, OPERATOR
 from utils.identity.spiffe import Identity
 from utils.pb import database_pb2 as pb, database_pb2_grpc
 from utils.raft.consensus import Consensus
@@ -46,12 +46,14 @@ CLIENT_ID_LENGTH_MAX = 64
 # A write may be at most this large, which is half of the size limit of a log entry.
 WRITTEN_BYTES_MAX = 1024 * 1024
 _LAB_KEYS = (price_key(LAB_EDITION), stock_key(LAB_EDITION))
+# No key of the back office sorts after this one.
+_LAST_OFFICE_KEY = OFFICE_PREFIX.ljust(KEY_LENGTH_MAX, "\U0010ffff")
 
 
 class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
     """A replica serves only stale reads, and raises NotLeader for other requests.
 
-    A write raises Unavailable if its outcome is unknown.
+    A write raises Unavailable if its outcome is unknown. The back office's keys are hidden from the other services.
     """
 
     def __init__(self, node: Consensus, machine: DatabaseMachine, freshness: Freshness) -> None:
@@ -60,6 +62,8 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         self._freshness = freshness
 
     async def Read(self, request: pb.ReadRequest, context: Any) -> pb.ReadResponse:
+        if _is_hidden(request.key, context.caller):
+            raise PermissionDenied(f"{context.caller.uri} may not read the back office's keys")
         stale_ms = await self._consistent(request.consistency, context)
         entry = self._machine.keyspace.get(request.key)
         if entry is None and stale_ms is None:
@@ -74,7 +78,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         entries_max = min(request.max_entries or ENTRIES_MAX, ENTRIES_MAX)
         await self._require_revision(request.min_revision, context)
         stale_ms = await self._consistent(request.consistency, context)
-        entries, more = self._machine.keyspace.scan(request.prefix, request.after_key, entries_max)
+        entries, more = self._scan(request.prefix, request.after_key, entries_max, context.caller)
         page = _within_size(entries)
         return pb.ReadAllResponse(
             entries=map(_entry, page), more=more or len(page) < len(entries), stale_ms=stale_ms, revision=self._applied
@@ -86,7 +90,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         while changed := self._machine.changes.after(request.after_revision, applied, keys_max):
             keys, revision = changed
             found = (self._machine.keyspace.get(key) for key in keys if key.startswith(prefixes))
-            entries = [entry for entry in found if entry is not None]
+            entries = [entry for entry in found if entry is not None and not _is_hidden(entry.key, context.caller)]
             # Never split one transaction across responses. Its size was already limited when it was written.
             if keys_max == 1 or len(_within_size(entries)) == len(entries):
                 stale_ms = self._freshness.stale_ms
@@ -162,6 +166,15 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         # `status.last_applied` may lag behind the state machine, so take the higher of the two.
         return max(self._node.status.last_applied, self._machine.changes.revision)
 
+    def _scan(self, prefix: str, after_key: str, entries_max: int, caller: Identity | None) -> tuple[list[Entry], bool]:
+        entries, more = self._machine.keyspace.scan(prefix, after_key, entries_max)
+        before = list(takewhile(lambda entry: not _is_hidden(entry.key, caller), entries))
+        if len(before) == len(entries):
+            return entries, more
+        # A client continues after the last key of a page, so the page must reach past the hidden keys.
+        after, more = self._machine.keyspace.scan(prefix, _LAST_OFFICE_KEY, entries_max - len(before))
+        return before + after, more
+
     def _exceeds_released_limit(self, new_keys: int) -> bool:
         return len(self._machine.keyspace.stored) + new_keys > RELEASED_KEYS_MAX
 
@@ -231,6 +244,11 @@ def _operation(message: pb.Operation) -> Operation:
 def _check_key(key: str) -> None:
     if not 1 <= len(key) <= KEY_LENGTH_MAX:
         raise InvalidArgument(f"a key has from 1 to {KEY_LENGTH_MAX} characters")
+
+
+def _is_hidden(key: str, caller: Identity | None) -> bool:
+    """The orchestrator faces the internet, and has the key with which the back office encrypts its login."""
+    return key.startswith(OFFICE_PREFIX) and caller is not None and caller.service not in (BACK_OFFICE, OPERATOR)
 
 
 def _check_writer(caller: Identity | None, key: str) -> None:

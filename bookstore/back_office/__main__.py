@@ -3,6 +3,7 @@
 import asyncio
 import os
 import threading
+from collections.abc import Callable
 from typing import Final
 from wsgiref.types import WSGIApplication
 
@@ -27,12 +28,24 @@ HEADER_TIMEOUT_MS: Final = 15_000
 STOP_S_MAX: Final = 5.0
 
 
-def _load(config: BackOfficeConfig) -> WSGIApplication:
-    # The pages and their libraries take most of the process's memory and startup time.
-    from bookstore.back_office.app import connect, create_app  # noqa: PLC0415
+def _loader(config: BackOfficeConfig) -> Callable[[], WSGIApplication]:
+    """The pages and their libraries take most of the process's memory and startup time, so they are imported late."""
+    shared = None
+    if config.state == "database":
+        from bookstore.back_office.database_store import DatabaseStore  # noqa: PLC0415
+        from bookstore.shop.connection import Shop  # noqa: PLC0415
 
-    store = Store(config.directory)
-    return create_app(config, connect(config), store)
+        # The login is copied now, because the owner's first visit may be during an outage of the database.
+        shared = DatabaseStore(Shop(database_nodes=config.db_nodes), config.order_id_key)
+        threading.Thread(target=shared.rings.follow, name="state", daemon=True).start()
+
+    def load() -> WSGIApplication:
+        from bookstore.back_office.app import connect, create_app  # noqa: PLC0415
+
+        store = shared or Store(config.directory)
+        return create_app(config, connect(config), store)
+
+    return load
 
 
 async def main(stopping: asyncio.Event) -> None:
@@ -43,7 +56,7 @@ async def main(stopping: asyncio.Event) -> None:
     # Granian would silently share a port that is in use.
     listen(config.bind_host, config.port).close()
     server = Server(
-        Gateway(lambda: _load(config), config.trusted_proxies),
+        Gateway(_loader(config), config.trusted_proxies),
         address=config.bind_host,
         port=config.port,
         interface=Interfaces.ASGINL,

@@ -15,6 +15,7 @@ from werkzeug import Response
 from bookstore.back_office import activity, display, error_pages, forms, login, pages
 from bookstore.back_office.config import LOGIN_BYTES_MAX, PREFIX, BackOfficeConfig
 from bookstore.back_office.context import Office, config
+from bookstore.back_office.database_store import DatabaseStore
 from bookstore.back_office.store import SESSION_LIFETIME_S, Store
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
@@ -42,7 +43,7 @@ def connect(config: BackOfficeConfig) -> Shop:
     )
 
 
-def create_app(config: BackOfficeConfig, shop: Shop, store: Store) -> Flask:
+def create_app(config: BackOfficeConfig, shop: Shop, store: Store | DatabaseStore) -> Flask:
     app = Flask(__name__, static_url_path=f"{PREFIX}/static")
     app.request_class = _Request
     app.url_map.strict_slashes = False

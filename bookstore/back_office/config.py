@@ -16,12 +16,13 @@ LOGIN_BYTES_MAX: Final = 16_000
 
 @dataclass(frozen=True, kw_only=True)
 class SiteConfig:
-    """Where the back office is. This is all that `bookstore back-office link` needs."""
+    """Where the back office and its state are. With a file, this is all that `bookstore back-office link` needs."""
 
     data_dir: str = variable("DATA_DIR")
     port: int = variable("PORT", default=DEFAULT_PORT, minimum=1, maximum=65535)
     # The origin at which the owner's browser reaches the back office.
     url: str = variable("BACK_OFFICE_URL", default="")
+    state: str = variable("BACK_OFFICE_STATE", default="file", choices=("file", "database"))
 
     def __post_init__(self) -> None:
         _check_origin("BACK_OFFICE_URL", self.url)

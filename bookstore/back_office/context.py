@@ -10,6 +10,7 @@ from flask import current_app, g, request
 from flask_login import current_user
 
 from bookstore.back_office.config import BackOfficeConfig
+from bookstore.back_office.database_store import DatabaseStore
 from bookstore.back_office.store import Store
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
@@ -27,7 +28,7 @@ _SETTINGS_RETRY_S: Final = 30.0
 class Office:
     config: BackOfficeConfig
     shop: Shop
-    store: Store
+    store: Store | DatabaseStore
     # The settings as they were last read. They let a page show names and amounts while the database is down.
     last_settings: ShopSettings = DEMONSTRATION
     retry_settings_at_s: float = 0.0

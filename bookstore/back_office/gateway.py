@@ -14,7 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Final
 from wsgiref.types import WSGIApplication, WSGIEnvironment
 
-from bookstore.back_office.config import LOGIN_BYTES_MAX
+from bookstore.back_office.config import LOGIN_BYTES_MAX, PREFIX
 from orchestrator.proxies import TrustedProxies
 from orchestrator.wsgi import WsgiResponse, environ, run_app
 from utils.observe.logging import get_logger
@@ -87,7 +87,7 @@ class Gateway:
         await body.discard()
 
     async def _respond(self, scope: dict[str, Any], body: _Body) -> WsgiResponse:
-        if scope["path"] == "/healthz":
+        if scope["path"] in ("/healthz", f"{PREFIX}/healthz"):
             return _plain(200, "ok")
         try:
             await body.fill(LOGIN_BYTES_MAX + 1)

@@ -71,6 +71,8 @@ def index() -> ResponseReturnValue:
 
 @blueprint.post("/login")
 def log_in() -> ResponseReturnValue:
+    # This comes first, so that an attempt is not counted if the password cannot be read.
+    stored = office().store.password_hash()
     attempts, client = current_app.extensions["login_attempts"], _client_network()
     # The attempt is counted before the password is checked, so that concurrent guesses cannot exceed the limit.
     if not attempts.hit(ATTEMPTS, client):
@@ -79,12 +81,12 @@ def log_in() -> ResponseReturnValue:
         return _login_page(), 429, {"Retry-After": str(wait_s)}
     with _hashing:
         try:
-            is_right = bool(stored := office().store.password_hash()) and _hasher.verify(stored, _password())
+            is_right = bool(stored) and _hasher.verify(stored, _password())
         except VerificationError:
             is_right = False
-        # The session starts under the lock, so that a concurrent reset of the password ends it too.
+        # The session starts under the lock and names the hash, so that a concurrent reset of the password ends it too.
         if is_right:
-            _start_session()
+            _start_session(stored)
     if not is_right:
         log.warning("a login failed")
         forms.show_error("the password is incorrect", "password")
@@ -110,9 +112,9 @@ def set_password(token: str) -> ResponseReturnValue:
     if "errors" in g or not office().store.is_link(token):
         return password(token)
     with _hashing:
-        if not office().store.set_password(token, _hasher.hash(_password())):
+        if not office().store.set_password(token, password_hash := _hasher.hash(_password())):
             return password(token)
-    _start_session()
+        _start_session(password_hash)
     return forms.done("Set a new password.", f"{PREFIX}/")
 
 
@@ -135,13 +137,13 @@ def _password(field: str = "password") -> str:
     return unicodedata.normalize("NFKC", request.form.get(field, ""))
 
 
-def _start_session() -> None:
+def _start_session(password_hash: str) -> None:
     current_app.extensions["login_attempts"].clear(ATTEMPTS, _client_network())
     name = "".join(filter(str.isprintable, forms.text("name")))[:NAME_LENGTH_MAX].strip() or "Owner"
     # This also discards the CSRF token, which someone else may have known before the login.
     session.clear()
     session.permanent = True
-    login_user(Person(office().store.start_session(name), name))
+    login_user(Person(office().store.start_session(name, password_hash), name))
 
 
 def _next_page() -> str:

@@ -2,6 +2,7 @@
 
 It is not in the clusters, so the owner can log in and see what is wrong while they are down. The server and
 `bookstore back-office link` use the file concurrently. Links and sessions are stored only as hashes.
+`database_store` has the same methods, for a back office without a durable disk.
 """
 
 import contextlib
@@ -80,16 +81,18 @@ class Store:
         """Uses up the link and ends all sessions. Returns False, and changes nothing, if the link is not valid."""
         with self._transaction() as database:
             use = "DELETE FROM tokens WHERE kind = 'link' AND hash = ? AND expires_at_s > ?"
-            if not database.execute(use, (_hash(link), self._clock())).rowcount:
+            if not database.execute(use, (token_hash(link), self._clock())).rowcount:
                 return False
             database.execute("REPLACE INTO secrets VALUES ('password', ?)", (password_hash,))
             database.execute("DELETE FROM tokens WHERE kind = 'session'")
         return True
 
-    def start_session(self, name: str) -> str:
+    def start_session(self, name: str, password_hash: str | None = None) -> str:
+        """`password_hash` is the one that was checked. If it has been replaced since, the session is not valid."""
         token = secrets.token_urlsafe(32)
-        with self._transaction() as database:
-            self._add(database, "session", token, SESSION_LIFETIME_S, name)
+        if password_hash in (None, self.password_hash()):
+            with self._transaction() as database:
+                self._add(database, "session", token, SESSION_LIFETIME_S, name)
         return token
 
     def session_name(self, token: str) -> str:
@@ -98,7 +101,7 @@ class Store:
 
     def end_session(self, token: str) -> None:
         with self._transaction() as database:
-            database.execute("DELETE FROM tokens WHERE kind = 'session' AND hash = ?", (_hash(token),))
+            database.execute("DELETE FROM tokens WHERE kind = 'session' AND hash = ?", (token_hash(token),))
 
     def remember_form(self, token: str, location: str) -> None:
         """A form is valid only in the session that showed it, so it need not be remembered for longer."""
@@ -128,11 +131,13 @@ class Store:
     def _add(self, database: sqlite3.Connection, kind: str, token: str, lifetime_s: float, value: str = "-") -> None:
         now_s = self._clock()
         database.execute("DELETE FROM tokens WHERE expires_at_s <= ?", (now_s,))
-        database.execute("REPLACE INTO tokens VALUES (?, ?, ?, ?)", (kind, _hash(token), value, now_s + lifetime_s))
+        database.execute(
+            "REPLACE INTO tokens VALUES (?, ?, ?, ?)", (kind, token_hash(token), value, now_s + lifetime_s)
+        )
 
     def _find(self, kind: str, token: str) -> str:
         query = "SELECT value FROM tokens WHERE kind = ? AND hash = ? AND expires_at_s > ?"
-        return self._value(query, kind, _hash(token), self._clock())
+        return self._value(query, kind, token_hash(token), self._clock())
 
     def _value(self, query: str, *parameters: Any) -> str:
         with self._transaction() as database:
@@ -145,5 +150,5 @@ class Store:
             yield database
 
 
-def _hash(token: str) -> str:
+def token_hash(token: str) -> str:
     return hashlib.sha256(token.encode(errors="replace")).hexdigest()

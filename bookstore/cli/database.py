@@ -22,7 +22,7 @@ from bookstore.shop import catalogue
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import ShopError
 from utils.db_client.client import DatabaseEntry
-from utils.db_client.keys import PRICE_PREFIX, STOCK_PREFIX
+from utils.db_client.keys import OFFICE_PREFIX, PRICE_PREFIX, STOCK_PREFIX
 from utils.rpc.errors import ServiceError
 
 
@@ -30,7 +30,7 @@ def add_parser(commands: Commands) -> None:
     actions = add_command(commands, "db", "read and write the database", __doc__, run)
     get = actions.add_parser("get", help="show the value, version and reserved copies of a key")
     get.add_argument("key")
-    list_keys = actions.add_parser("list", help="show all keys, or those with a prefix")
+    list_keys = actions.add_parser("list", help="show all keys except the back office's, or those with a prefix")
     list_keys.add_argument("prefix", nargs="?", default="", help=f"such as {STOCK_PREFIX} or {PRICE_PREFIX}")
     for read in (get, list_keys):
         read.add_argument("--stale", action="store_true", help="read from any node, and show the maximum staleness")
@@ -64,9 +64,9 @@ def _act(shop: Shop, arguments: argparse.Namespace) -> None:
             _show([shop.run(database.read, arguments.key, timeout_s=TIMEOUT_S)])
         case "list" if arguments.stale:
             response = shop.run(database.read_all_stale, arguments.prefix, timeout_s=TIMEOUT_S)
-            _show(response.entries, response.stale_ms)
+            _show(_listed(response.entries), response.stale_ms)
         case "list":
-            _show(shop.run(database.read_all, arguments.prefix, timeout_s=TIMEOUT_S))
+            _show(_listed(shop.run(database.read_all, arguments.prefix, timeout_s=TIMEOUT_S)))
         case "set":
             key, value = arguments.key, arguments.value
             value = int(value) if re.fullmatch("-?[0-9]+", value) else value
@@ -77,6 +77,11 @@ def _act(shop: Shop, arguments: argparse.Namespace) -> None:
             print(f"{left} copies of {arguments.title} are left")
         case "status":
             _show_status(shop)
+
+
+def _listed(entries: Iterable[DatabaseEntry]) -> list[DatabaseEntry]:
+    """Leaves out the back office's keys, which hold its encrypted login."""
+    return [entry for entry in entries if not entry.key.startswith(OFFICE_PREFIX)]
 
 
 def _show(entries: Iterable[DatabaseEntry], stale_ms: int | None = 0) -> None:

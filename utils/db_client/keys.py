@@ -13,6 +13,10 @@ DETAILS_PREFIX = "book:"
 DETAILS_CHANGED = "books:changed"
 # The lab's simulated customers buy books whose titles have this prefix. These books are not in the shop's catalogue.
 LAB_EDITION = "Lab Edition"
+# The back office's login and activity log, with BACK_OFFICE_STATE=database. Only it and operators can read these keys.
+OFFICE_PREFIX = "office:"
+# The back office's sessions and login links. An empty value ends one.
+OFFICE_TOKENS_PREFIX = f"{OFFICE_PREFIX}1:token:"
 
 
 def stock_key(title: str) -> str:

@@ -38,6 +38,10 @@ _WORDING: Final = {
     "such as copies=0,": "such as 0 copies,",
     "another command": "someone else",
 }
+_GONE: Final = (
+    "That preview is no longer available, because a newer one replaced it or the back office restarted. "
+    "If an import was interrupted, upload the same file to resume it."
+)
 _CHOICE: Final = re.compile(rf'\b({"|".join(FIELDS)})="([^"]*)"')
 # Guards the start of a job or a step, so that only one runs.
 _lock = threading.Lock()
@@ -124,7 +128,7 @@ def _current() -> ImportJob | None:
 def _job(job_id: str) -> ImportJob:
     job = _current()
     if job is None or job.id != job_id:
-        flash("That preview is no longer available. An interrupted import resumes if you upload its file.", "notice")
+        flash(_GONE, "notice")
         abort(redirect(url_for(".index"), 303))
     return job
 

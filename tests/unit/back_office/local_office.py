@@ -18,6 +18,7 @@ from werkzeug.test import TestResponse
 
 from bookstore.back_office.app import connect, create_app
 from bookstore.back_office.config import BackOfficeConfig
+from bookstore.back_office.database_store import DatabaseStore
 from bookstore.back_office.pages import today
 from bookstore.back_office.store import Store
 from bookstore.shop import connection, health
@@ -108,10 +109,17 @@ class LocalOffice:
     def __init__(self, config: BackOfficeConfig, shop: connection.Shop, database: LocalDatabase, queue: LocalQueue):
         self.config, self.shop, self.database, self.queue = config, shop, database, queue
         self.now_s: float | None = None
-        self.store = Store(config.directory, lambda: self.now_s or time.time())
+        self.store: Store | DatabaseStore = (
+            DatabaseStore(shop, config.order_id_key, self._clock)
+            if config.state == "database"
+            else Store(config.directory, self._clock)
+        )
         self.app = create_app(config, shop, self.store)
         self.app.jinja_env.bytecode_cache = _CompiledTemplates()
         self.client = self.app.test_client()
+
+    def _clock(self) -> float:
+        return self.now_s or time.time()
 
     def log_in(self) -> None:
         """Starts a session without the cost of a password hash."""

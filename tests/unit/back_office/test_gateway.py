@@ -48,5 +48,6 @@ async def test_a_body_that_stalls_is_not_processed(monkeypatch: pytest.MonkeyPat
 async def test_the_pages_are_loaded_at_the_first_request_and_again_after_a_failure() -> None:
     load = mock.Mock(side_effect=[OSError("the disk is full"), echo])
     app = Gateway(load)
-    assert (await call(app, "/healthz"), load.call_count) == ((200, "ok\n"), 0)
+    for probe in ("/healthz", "/office/healthz"):
+        assert (await call(app, probe), load.call_count) == ((200, "ok\n"), 0)
     assert [(await call(app))[0] for _ in range(3)] == [503, 200, 200]

@@ -15,13 +15,14 @@ from tests.unit.back_office.local_office import LocalOffice, Page, local_office
 
 PASSWORD = "correct horse battery"
 ACTIVITY = "/office/activity/"
+with_a_file = pytest.mark.parametrize("office", ["file"], indirect=True)
 
 
-@pytest.fixture
-def office(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[LocalOffice]:
+@pytest.fixture(params=["file", "database"])
+def office(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[LocalOffice]:
     """A new back office, in which nobody is logged in."""
     monkeypatch.setattr(login, "_hasher", PasswordHasher.from_parameters(profiles.CHEAPEST))
-    with local_office(tmp_path) as office:
+    with local_office(tmp_path, state=request.param) as office:
         yield office
 
 
@@ -100,6 +101,13 @@ def test_a_copy_of_the_cookie_is_worthless_after_logging_out(office: LocalOffice
     assert not is_logged_in(office)
 
 
+def test_a_login_that_overlaps_a_reset_gets_no_session(office: LocalOffice) -> None:
+    set_password(office)
+    checked = office.store.password_hash()
+    office.store.set_password(office.store.new_link(), "another hash")
+    assert office.store.session_name(office.store.start_session("Mia", checked)) == ""
+
+
 def test_a_session_expires(office: LocalOffice) -> None:
     set_password(office)
     office.now_s = time.time() + SESSION_LIFETIME_S
@@ -107,6 +115,7 @@ def test_a_session_expires(office: LocalOffice) -> None:
 
 
 @pytest.mark.parametrize(("first", "same"), [("192.0.2.1", "192.0.2.1"), ("2001:db8::1", "2001:db8::2")])
+@with_a_file
 def test_guessing_is_throttled_without_locking_the_owner_out(office: LocalOffice, first: str, same: str) -> None:
     set_password(office)
     new_browser(office, first)
@@ -122,11 +131,13 @@ def test_guessing_is_throttled_without_locking_the_owner_out(office: LocalOffice
 
 
 @pytest.mark.parametrize("wanted", ["https://example.org/office/", "//example.org", "/office/../books", "/office/\n"])
+@with_a_file
 def test_the_login_leads_only_to_the_back_office(office: LocalOffice, wanted: str) -> None:
     office.log_in()
     assert office.client.get("/office/login", query_string={"next": wanted}).location == "/office/"
 
 
+@with_a_file
 def test_the_file_is_private_and_holds_no_password_or_link(office: LocalOffice, tmp_path: Path) -> None:
     set_password(office)
     link, file = office.store.new_link(), tmp_path / FILE_NAME
@@ -151,6 +162,7 @@ def run_link_command(monkeypatch: pytest.MonkeyPatch, folder: Path) -> None:
     arguments.run(hints.DATA_DIRECTORY.resolve(), arguments)
 
 
+@with_a_file
 def test_the_command_prints_a_link_that_works(
     office: LocalOffice, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -170,6 +182,7 @@ def test_the_command_explains_a_file_that_it_cannot_use(tmp_path: Path, monkeypa
         run_link_command(monkeypatch, tmp_path)
 
 
+@with_a_file
 def test_an_expired_login_form_does_not_echo_the_password(office: LocalOffice) -> None:
     set_password(office)
     office.client.environ_base["HTTP_SEC_FETCH_SITE"] = "same-origin"

@@ -1,6 +1,7 @@
 """DatabaseService and the primary's role in two-phase commit, on a fake consensus engine."""
 
 import asyncio
+import contextlib
 from collections.abc import Mapping
 from typing import Any
 
@@ -17,7 +18,7 @@ from utils.catalogue import load_catalogue
 from utils.clocks.history import unpack
 from utils.db_client.keys import details_key, price_key, stock_key
 from utils.domain.order import TITLE_LENGTH_MAX
-from utils.identity.permissions import LAB
+from utils.identity.permissions import BACK_OFFICE, LAB, OPERATOR, ORCHESTRATOR, SUGGESTIONS
 from utils.identity.spiffe import Identity
 from utils.pb import database_pb2 as pb, two_phase_commit_pb2
 from utils.raft.errors import OutcomeUnknownError, ProposalDroppedError, ProposalRefusedError, RaftError
@@ -134,6 +135,25 @@ async def test_the_lab_writes_only_its_own_books(primary: Primary) -> None:
     for key in (price_key("1984"), details_key("Lab Edition 1"), "Lab Edition 1"):
         with pytest.raises(PermissionDenied, match="its own books"):
             await write(key)
+
+
+@pytest.mark.parametrize("service", [ORCHESTRATOR, SUGGESTIONS, LAB, BACK_OFFICE, OPERATOR])
+async def test_only_the_back_office_and_operators_read_its_keys(primary: Primary, service: str) -> None:
+    revision = primary.db.changes.revision
+    primary.consensus.become(last_applied=revision)
+    await primary.write_all(dict.fromkeys(("oak", "office:1", "office:2", "office:3", "owl"), "text"))
+    is_allowed, context = service in (BACK_OFFICE, OPERATOR), Context(service)
+    expected = ["oak", "office:1", "office:2", "office:3", "owl"] if is_allowed else ["oak", "owl"]
+    keys, more = [""], True
+    while more:
+        page = await primary.ReadAll(pb.ReadAllRequest(prefix="o", after_key=keys[-1], max_entries=1), context)
+        keys, more = [*keys, *(entry.key for entry in page.entries)], page.more
+        assert page.entries
+    assert keys[1:] == expected
+    changes = await primary.ReadChanges(pb.ReadChangesRequest(prefixes=[""], after_revision=revision), context)
+    assert sorted(entry.key for entry in changes.entries) == expected
+    with contextlib.nullcontext() if is_allowed else pytest.raises(PermissionDenied):
+        await primary.Read(pb.ReadRequest(key="office:1"), context)
 
 
 async def test_an_unknown_consistency_is_refused(primary: Primary) -> None:
