@@ -15,7 +15,24 @@ for name in order_id_key fraud_key postgres_password; do
         sync "$secrets"
     fi
 done
-echo "postgresql://bookstore:$(cat "$secrets/postgres_password")@postgres:5432/postgres" >"$secrets/database_url"
+
+# Stores a setting of the owner's PostgreSQL. The arguments are its name, its file, and its value if that file is empty.
+# A run without the setting keeps the stored one: an unnoticed switch to the empty built-in server would hide all orders.
+keep() {
+    value=$(cat "$2")
+    [ -n "${value:=$3}" ] || return 0
+    printf '%s\n' "$value" >"$secrets/$1.partial"
+    sync "$secrets/$1.partial"
+    mv "$secrets/$1.partial" "$secrets/$1"
+}
+keep external_database_url "${DATABASE_URL_FILE:-/dev/null}" "${DATABASE_URL:-}"
+keep database_ca "${DATABASE_CA_FILE:-/dev/null}" ""
+if [ -s "$secrets/external_database_url" ]; then
+    echo "Using your PostgreSQL. To use the built-in one, delete $secrets/external_database_url." >&2
+    cp "$secrets/external_database_url" "$secrets/database_url"
+else
+    echo "postgresql://bookstore:$(cat "$secrets/postgres_password")@postgres:5432/postgres" >"$secrets/database_url"
+fi
 
 # Stores an optional secret of the owner's. The arguments are its name, its file, and its value if that file is empty.
 copy() {
@@ -42,3 +59,8 @@ grant order_queue database_url
 grant postgres postgres_password
 grant back_office order_id_key
 grant operator order_id_key fraud_key database_url
+if [ -s "$secrets/database_ca" ]; then
+    for holder in suggestions order_queue operator; do
+        grant "$holder" database_ca
+    done
+fi

@@ -147,7 +147,7 @@ class QueueNode:
         while waiting:
             for task in waiting:
                 task.cancel()
-            # If PostgreSQL hangs, psycopg takes 10 s to cancel a query, unless the task is cancelled twice.
+            # A PostgreSQL error that coincides with a cancellation hides the CancelledError.
             _, waiting = await asyncio.wait(waiting, timeout=_CANCEL_AGAIN_AFTER_S)
 
     def _run_in_background(self, part: Coroutine[Any, Any, None]) -> None:

@@ -16,6 +16,7 @@ from psycopg.types.json import Jsonb
 from order_queue import record_search as search
 from order_queue.order_filter import OrderFilter as OrderFilter  # noqa: PLC0414
 from order_queue.record_schema import COMPONENT as COMPONENT, STEPS as STEPS  # noqa: PLC0414
+from utils import postgres
 from utils.domain.order_record import OrderRecord
 from utils.domain.sales import Sales
 from utils.observe import metrics
@@ -24,8 +25,10 @@ from utils.schema import migrate
 
 log = get_logger()
 
-CONNECT_TIMEOUT_S: Final = 5
+CONNECT_TIMEOUT_S: Final = postgres.CONNECT_TIMEOUT_S
 TIMEOUT_S: Final = 10.0
+# A leader that freezes in a transaction must not keep the next leader from writing the same rows.
+_SESSION: Final = f"-c idle_in_transaction_session_timeout={TIMEOUT_S:.0f}s"
 # A migration builds indexes over all orders. If it timed out, it would start again from the beginning.
 _MIGRATION_TIMEOUT_S: Final = 120.0
 # Counting reads every order.
@@ -100,7 +103,9 @@ class RecordStore:
 
     def __init__(self, dsn: str) -> None:
         self._dsn = dsn
-        self._connection: psycopg.AsyncConnection[dict[str, Any]] | None = None
+        self._connection: postgres.Connection | None = None
+        # Identifies the server of the latest connection.
+        self.server = ""
         self._lock = asyncio.Lock()
         self._deriving: asyncio.Task[None] | None = None
 
@@ -203,15 +208,15 @@ class RecordStore:
         async with asyncio.timeout(timeout_s) as timeout, self._lock:
             try:
                 if self._connection is None:
-                    self._connection = await psycopg.AsyncConnection.connect(
-                        self._dsn, autocommit=True, connect_timeout=CONNECT_TIMEOUT_S, row_factory=dict_row
-                    )
+                    self._connection = await postgres.connect(self._dsn, "order_queue", options=_SESSION)
+                    self.server = self._connection.server
                     timeout.reschedule(asyncio.get_running_loop().time() + _MIGRATION_TIMEOUT_S)
                     await migrate(self._connection, COMPONENT, STEPS)
                     timeout.reschedule(asyncio.get_running_loop().time() + timeout_s)
-                async with self._connection.cursor() as cursor:
+                async with self._connection.cursor(row_factory=dict_row) as cursor:
                     with metrics.timed("db.client.operation.duration", {"db.system.name": "postgresql"}):
                         yield cursor
+                self._connection.require_writable()
             except BaseException:
                 await self._disconnect()
                 raise

@@ -1,35 +1,23 @@
-"""A PostgreSQL connection pool whose queries always return or fail within their timeout."""
+"""A PostgreSQL connection pool whose queries always return or fail within their timeout.
+
+The pool keeps no state about an outage, so the length of one does not matter: a query that finds no idle connection
+opens one. psycopg_pool is not used, because callers that have timed out stay in its queue until it stops reconnecting.
+"""
 
 import asyncio
-import logging
 from collections.abc import Awaitable, Callable
 from typing import Any, Final, TypeVar
 
 import psycopg
 from psycopg.rows import TupleRow
-from psycopg_pool import AsyncConnectionPool, PoolTimeout
 
 from utils.observe import metrics
+from utils.postgres import SILENCE_S, Connection as Connection, connect  # noqa: PLC0414
 
-# This timeout also limits the wait for a pooled connection. psycopg requires whole seconds, and at least two.
-_CONNECT_TIMEOUT_S: Final = 2
-_SETTINGS: Final[dict[str, Any]] = {
-    "autocommit": True,
-    "connect_timeout": _CONNECT_TIMEOUT_S,
-    # These TCP settings close a connection within seconds if the server's host becomes unreachable.
-    "tcp_user_timeout": 5_000,
-    "keepalives_idle": 2,
-    "keepalives_interval": 1,
-    "keepalives_count": 3,
-    "application_name": "suggestions",
-}
-_CLOSE_TIMEOUT_S: Final = 1.0
+# When this many queries are in progress or waiting for a connection, further ones fail immediately.
+QUERIES_MAX: Final = 100
 
 _T = TypeVar("_T")
-Connection = psycopg.AsyncConnection[TupleRow]
-
-# Silence the connection pool, which would log every connection attempt. The indexer already logs each outage once.
-logging.getLogger("psycopg.pool").setLevel(logging.CRITICAL)
 
 
 class StoreUnavailableError(Exception):
@@ -41,28 +29,23 @@ class Postgres:
 
     def __init__(self, database_url: str, *, connections_max: int, session: str) -> None:
         """`session` holds the server options of each connection, and must set a statement_timeout."""
-        self._pool: AsyncConnectionPool[Connection] = AsyncConnectionPool(
-            database_url,
-            kwargs={**_SETTINGS, "options": session},
-            min_size=1,
-            max_size=connections_max,
-            # When this many callers are waiting for a connection, further ones fail immediately.
-            max_waiting=100,
-            # The pool reconnects with exponential backoff, and starts over after this timeout. A short timeout keeps
-            # the backoff small, so the pool reconnects soon after PostgreSQL recovers.
-            reconnect_timeout=2.0,
-            open=False,
-        )
+        self._database_url = database_url
+        self._session = session
+        self._slots = asyncio.Semaphore(connections_max)
+        self._idle: list[Connection] = []
+        # The server of the newest connection. After a failover, older connections may still reach the old primary.
+        self._server = ""
         self._queries: set[asyncio.Task[Any]] = set()
 
     async def open(self) -> None:
-        """Connects in the background, and reconnects whenever a connection is lost."""
-        await self._pool.open(wait=False)
+        """Connects in the background, so that the first query need not."""
+        self._start(lambda connection: connection.execute("SELECT 1"), SILENCE_S)
 
     async def close(self) -> None:
         for task in self._queries:
             task.cancel()
-        await self._pool.close(timeout=_CLOSE_TIMEOUT_S)
+        await asyncio.gather(*self._queries, return_exceptions=True)
+        await self._close_idle()
 
     async def fetch(self, query: str, parameters: dict[str, Any], timeout_s: float) -> list[TupleRow]:
         async def run(connection: Connection) -> list[TupleRow]:
@@ -71,23 +54,63 @@ class Postgres:
         return await self.run(run, timeout_s)
 
     async def run(self, work: Callable[[Connection], Awaitable[_T]], timeout_s: float) -> _T:
-        async def query() -> _T:
-            async with self._pool.connection(timeout=min(timeout_s, _CONNECT_TIMEOUT_S)) as connection:
-                with metrics.timed("db.client.operation.duration", {"db.system.name": "postgresql"}):
-                    return await work(connection)
-
-        # The pool leaks a connection if a task is cancelled while acquiring or releasing it. So the query runs in its
-        # own task, which outlives the timeout. The server's statement_timeout ends long queries.
-        task = asyncio.create_task(query())
-        self._queries.add(task)
-        task.add_done_callback(self._end_query)
+        if len(self._queries) >= QUERIES_MAX:
+            raise StoreUnavailableError(f"{QUERIES_MAX} queries are waiting for PostgreSQL")
+        task = self._start(work, timeout_s)
         done, _ = await asyncio.wait((task,), timeout=timeout_s)
-        if not done:
+        if not done or task.cancelled() or isinstance(task.exception(), TimeoutError):
             raise StoreUnavailableError(f"PostgreSQL did not respond within {timeout_s} s")
         try:
             return task.result()
-        except (psycopg.Error, PoolTimeout) as error:
+        except psycopg.Error as error:
             raise StoreUnavailableError(str(error)) from error
+
+    def _start(self, work: Callable[[Connection], Awaitable[_T]], timeout_s: float) -> "asyncio.Task[_T]":
+        # The task outlives its caller's timeout. Otherwise a connection that takes longer to open than a query may take
+        # would never open, and every slow query would cost a connection.
+        task = asyncio.create_task(self._query(work, timeout_s))
+        self._queries.add(task)
+        task.add_done_callback(self._end_query)
+        return task
+
+    async def _query(self, work: Callable[[Connection], Awaitable[_T]], timeout_s: float) -> _T:
+        async with asyncio.timeout(timeout_s):
+            await self._slots.acquire()
+        try:
+            connection = self._idle.pop() if self._idle else await self._connect()
+            try:
+                async with asyncio.timeout(max(timeout_s, SILENCE_S)):
+                    with metrics.timed("db.client.operation.duration", {"db.system.name": "postgresql"}):
+                        result = await work(connection)
+                connection.require_writable()
+            except BaseException as error:
+                # After an error in the statement itself, the connection is as good as before.
+                await self._release(connection, is_healthy=isinstance(error, psycopg.ProgrammingError))
+                raise
+            await self._release(connection, is_healthy=True)
+            return result
+        finally:
+            self._slots.release()
+
+    async def _connect(self) -> Connection:
+        connection = await connect(self._database_url, "suggestions", options=self._session)
+        if connection.server != self._server:
+            self._server = connection.server
+            await self._close_idle()
+        return connection
+
+    async def _release(self, connection: Connection, *, is_healthy: bool) -> None:
+        if is_healthy and connection.server == self._server:
+            self._idle.append(connection)
+            return
+        await connection.close()
+        if connection.server == self._server:
+            # The idle connections have probably failed in the same way, and each would fail another query.
+            await self._close_idle()
+
+    async def _close_idle(self) -> None:
+        while self._idle:
+            await self._idle.pop().close()
 
     def _end_query(self, task: "asyncio.Task[Any]") -> None:
         self._queries.discard(task)

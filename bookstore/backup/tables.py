@@ -16,6 +16,7 @@ from bookstore.backup.archive import Table
 from bookstore.shop.errors import InvalidInputError, UnavailableError
 from order_queue import record_store
 from suggestions import cover_store
+from utils import postgres
 from utils.schema import migrate
 
 Connection: TypeAlias = psycopg.AsyncConnection[Any]
@@ -25,6 +26,11 @@ _STEPS: Final = {record_store.COMPONENT: record_store.STEPS, cover_store.COMPONE
 _TIMEOUT_S: Final = 10
 # A statement that copies a whole table gets this long.
 _TABLE_TIMEOUT_S: Final = 3_600
+# TCP also counts the time in which a busy peer reads nothing of a COPY.
+_SILENCE_S: Final = 60
+# A managed server may limit statements and transactions by default. A backup's snapshot is idle while the services'
+# captures are downloaded.
+_SESSION: Final = "-c DateStyle=ISO -c statement_timeout=0 -c idle_in_transaction_session_timeout=0"
 _COLUMNS: Final = """
 SELECT attname FROM pg_attribute
 WHERE attrelid = to_regclass(%s) AND attnum > 0 AND NOT attisdropped AND attgenerated = '' ORDER BY attnum
@@ -35,10 +41,9 @@ WHERE attrelid = to_regclass(%s) AND attnum > 0 AND NOT attisdropped AND attgene
 async def connect(database_url: str) -> AsyncIterator[Connection]:
     """Rolls back what the block has not committed. Turns PostgreSQL's errors and timeouts into UnavailableError."""
     try:
-        connection = await psycopg.AsyncConnection.connect(
-            database_url, connect_timeout=_TIMEOUT_S, client_encoding="UTF8", options="-c DateStyle=ISO"
-        )
+        connection = await postgres.connect(database_url, "backup", options=_SESSION, silence_s=_SILENCE_S)
         try:
+            await connection.set_autocommit(False)
             yield connection
         finally:
             await connection.close()

@@ -43,3 +43,25 @@ def test_only_payment_gets_stripe_s_key_and_only_the_orchestrator_the_mail_login
         "payment/stripe_secret_key": "sk_test_1\n",
         "orchestrator/smtp_url": smtp_url,
     }
+
+
+@pytest.mark.parametrize("variable", ["DATABASE_URL", "DATABASE_URL_FILE"])
+def test_the_owner_s_postgresql_stays_in_use_until_its_file_is_deleted(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, variable: str
+) -> None:
+    def granted(name: str) -> dict[str, str]:
+        SecretFiles(tmp_path).make([])
+        return {path.parent.name: path.read_text().strip() for path in tmp_path.glob(f"granted/*/{name}")}
+
+    url, holders = "postgresql://shop:a$b\\n@a,b/shop?sslmode=verify-full", ("suggestions", "order_queue", "operator")
+    (tmp_path / "url").write_text(f"{url}\n")
+    (tmp_path / "ca").write_text("certificate\n")
+    built_in = granted("database_url")
+    with monkeypatch.context() as patch:
+        patch.setenv(variable, url if variable == "DATABASE_URL" else str(tmp_path / "url"))
+        patch.setenv("DATABASE_CA_FILE", str(tmp_path / "ca"))
+        assert granted("database_url") == dict.fromkeys(holders, url)
+    assert granted("database_url") == dict.fromkeys(holders, url)
+    assert granted("database_ca") == dict.fromkeys(holders, "certificate")
+    (tmp_path / "secrets/external_database_url").unlink()
+    assert granted("database_url") == built_in

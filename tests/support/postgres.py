@@ -4,9 +4,10 @@ import os
 import signal
 import subprocess
 import tempfile
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
+from typing import Any, TypeVar
 
 import psutil
 import psycopg
@@ -23,13 +24,16 @@ _DIRECTORY_BYTES_MAX = 89
 _AS_ANOTHER_USER = ("unshare", "--user", "--map-user=65534", "--map-group=65534")
 _WITH_PARENT = ("setpriv", "--pdeathsig", "QUIT") if portability.is_linux() else ()
 _SETTINGS = ("-c", "listen_addresses=", "-c", "fsync=off", "-c", "shared_buffers=16MB")
+_Server = TypeVar("_Server", bound="PostgresServer")
 
 
 class PostgresServer:
     """Listens only on a Unix socket in `directory`, whose path must be shorter than 90 bytes."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, settings: Sequence[str] = ()) -> None:
+        """`settings` are further arguments of the server."""
         self.directory = directory
+        self.settings = settings
         self.dsn = f"host={directory} user=bookstore dbname=postgres"
         self._process: subprocess.Popen[bytes] | None = None
 
@@ -42,16 +46,17 @@ class PostgresServer:
         environment = {**os.environ, "LC_ALL": "C"}
         with log.open("ab") as output:
             if not data.exists():
-                settings = ("--auth=trust", "--username=bookstore", "--encoding=UTF8", "--no-locale", "--no-sync")
+                options = ("--auth=trust", "--username=bookstore", "--encoding=UTF8", "--no-locale", "--no-sync")
                 subprocess.run(
-                    (*prefix, programs() / "initdb", "-D", data, *settings),
+                    (*prefix, programs() / "initdb", "-D", data, *options),
                     env=environment,
                     stdout=output,
                     stderr=output,
                     check=True,
                 )
+            arguments = ("-D", data, "-k", self.directory, *_SETTINGS, *self.settings)
             self._process = subprocess.Popen(
-                (*prefix, *_WITH_PARENT, programs() / "postgres", "-D", data, "-k", self.directory, *_SETTINGS),
+                (*prefix, *_WITH_PARENT, programs() / "postgres", *arguments),
                 env=environment,
                 stdout=output,
                 stderr=output,
@@ -72,6 +77,19 @@ class PostgresServer:
             self._process.send_signal(signal.SIGINT)
             self._process.wait()
             self._process = None
+
+    def kill(self) -> None:
+        """Ends the server as a crash does, without a checkpoint."""
+        assert self._process is not None
+        self._process.send_signal(signal.SIGQUIT)
+        self._process.wait()
+        self._process = None
+
+    def sql(self, statement: str) -> list[Any]:
+        """Returns the first column of the result."""
+        with psycopg.connect(self.dsn, autocommit=True) as connection:
+            cursor = connection.execute(statement)
+            return [row[0] for row in cursor] if cursor.description else []
 
     def pause(self) -> None:
         """Simulates a hung server: connections stay open, but nothing responds."""
@@ -94,12 +112,44 @@ class PostgresServer:
         return True
 
 
+class Standby(PostgresServer):
+    """An asynchronous streaming replica. `both_dsn` names the primary first, and then the standby."""
+
+    def __init__(self, directory: Path, primary: PostgresServer) -> None:
+        super().__init__(directory)
+        self._primary = primary
+        self.both_dsn = f"{self.dsn} host={primary.directory},{directory}"
+        options = ("--write-recovery-conf", "--checkpoint=fast", "--no-sync", "--no-manifest")
+        subprocess.run(
+            (programs() / "pg_basebackup", "-d", primary.dsn, "-D", directory / "data", *options), check=True
+        )
+
+    def partition(self) -> None:
+        """Waits until the standby has all commits so far, and keeps it from receiving later ones."""
+        (position,) = self._primary.sql("SELECT pg_current_wal_lsn()")
+        eventually(lambda: self.sql(f"SELECT pg_last_wal_replay_lsn() >= '{position}'")[0], "the standby is current")
+        self.sql("ALTER SYSTEM SET primary_conninfo = ''")
+        self.sql("SELECT pg_reload_conf()")
+        eventually(lambda: not self.sql("SELECT pid FROM pg_stat_wal_receiver"), "the standby is disconnected")
+
+    def promote(self) -> None:
+        assert self.sql("SELECT pg_promote()") == [True]
+
+
+def running_postgres() -> AbstractContextManager[PostgresServer]:
+    return _running(PostgresServer)
+
+
+def running_standby(primary: PostgresServer) -> AbstractContextManager[Standby]:
+    return _running(lambda directory: Standby(directory, primary))
+
+
 @contextmanager
-def running_postgres() -> Iterator[PostgresServer]:
+def _running(make: Callable[[Path], _Server]) -> Iterator[_Server]:
     # Avoid tmp_path, because pytest's nested directories would make the socket path too long.
     fits = len(os.fsencode(f"{tempfile.gettempdir()}/bookstore-12345678")) <= _DIRECTORY_BYTES_MAX
     with tempfile.TemporaryDirectory(prefix="bookstore-", dir=None if fits else "/tmp") as directory:
-        server = PostgresServer(Path(directory))
+        server = make(Path(directory))
         server.start()
         try:
             yield server

@@ -200,7 +200,6 @@ async def test_it_survives_a_restart_of_postgresql(postgres: PostgresServer, sto
     assert len(rows(postgres)) == 2
 
 
-@pytest.mark.slow  # psycopg takes 10 s to cancel a query that hangs
 async def test_a_call_times_out_when_postgresql_hangs(
     postgres: PostgresServer, store: RecordStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -1,0 +1,165 @@
+"""How every part of the bookstore connects to PostgreSQL. docs/postgresql.md is the operator's side of this module.
+
+| what happens | the result |
+|---|---|
+| The URL names several hosts. | They are tried in overlapping attempts, and the first writable one wins. |
+| A host is silent. | It delays the attempt on the next host by HEAD_START_S. |
+| The server's machine dies silently. | TCP closes the connection after `silence_s`. |
+| The server hangs. | The caller's timeout cancels the query, which closes the connection within _CANCEL_TIMEOUT_S. |
+| The server comes back at another address. | Each attempt resolves the host name again. |
+| The server becomes read-only. | `Connection.require_writable` raises, and the caller connects again. |
+| The client's machine dies silently. | The server ends the session after `silence_s`, which releases its locks. |
+"""
+
+import asyncio
+import contextlib
+import math
+import os
+import socket
+import time
+from typing import Any, Final
+
+import psycopg
+from psycopg.conninfo import conninfo_to_dict
+
+# The timeout for one address. It applies unless the URL has a connect_timeout.
+CONNECT_TIMEOUT_S: Final = 4
+# The "connection attempt delay" of Happy Eyeballs (RFC 8305).
+HEAD_START_S: Final = 0.25
+SILENCE_S: Final = 5
+_CANCEL_TIMEOUT_S: Final = 0.5
+_REMINDER_INTERVAL_S: Final = 300.0
+_PER_HOST: Final = ("host", "hostaddr", "port")
+_INVALID_URL: Final = (
+    "DATABASE_URL is not valid: write postgresql://user:password@host:port,host:port/database?parameter=value "
+    "with libpq's parameters, and percent-encode any @ / ? % or space in the password"
+)
+
+
+class Connection(psycopg.AsyncConnection[Any]):
+    """Unusable after one of its queries has been cancelled."""
+
+    # Identifies the running server. It differs after a restart, and between a primary and its standby.
+    server = ""
+
+    def require_writable(self) -> None:
+        """Raises psycopg.OperationalError if the server was read-only at the last query. Its data may be stale."""
+        if self.info.parameter_status("default_transaction_read_only") == "on":
+            raise psycopg.OperationalError("the server has become read-only")
+
+    async def cancel_safe(self, *, timeout: float = _CANCEL_TIMEOUT_S) -> None:
+        """psycopg calls this when a task is cancelled, and would then wait 10 s for a silent server."""
+        try:
+            with contextlib.suppress(psycopg.Error):
+                await super().cancel_safe(timeout=min(timeout, _CANCEL_TIMEOUT_S))
+        finally:
+            # psycopg goes on to read from the socket, so it is shut down rather than closed.
+            with contextlib.suppress(psycopg.Error, OSError), socket.socket(fileno=os.dup(self.fileno())) as duplicate:
+                duplicate.shutdown(socket.SHUT_RDWR)
+
+
+class Outage:
+    """Keeps a retry loop from logging every failure of a long outage."""
+
+    def __init__(self) -> None:
+        self._logged_at = -math.inf
+
+    def should_log(self) -> bool:
+        """Call this after each failure. Returns True for the first one, and then every five minutes."""
+        if time.monotonic() < self._logged_at + _REMINDER_INTERVAL_S:
+            return False
+        self._logged_at = time.monotonic()
+        return True
+
+    def end(self) -> None:
+        self._logged_at = -math.inf
+
+
+async def connect(database_url: str, application: str, *, options: str = "", silence_s: int = SILENCE_S) -> Connection:
+    """Returns a connection to the writable server, in autocommit mode. `options` are added to those of the URL.
+
+    Raises psycopg.OperationalError, whose message is one line with each host's failure and never has the password.
+    """
+    hosts = _parameters_by_host(database_url, application, options, silence_s)
+    attempts: list[asyncio.Task[Connection]] = []
+    winner: asyncio.Task[Connection] | None = None
+    try:
+        while winner is None:
+            if len(attempts) < len(hosts):
+                attempts.append(asyncio.create_task(_connect_to(hosts[len(attempts)])))
+            if not (running := [attempt for attempt in attempts if not attempt.done()]):
+                causes = (f"{_name(host)}: {one.exception()}" for host, one in zip(hosts, attempts, strict=True))
+                raise psycopg.OperationalError(" ".join(f"no writable server: {'; '.join(causes)}".split()))
+            head_start_s = HEAD_START_S if len(attempts) < len(hosts) else None
+            await asyncio.wait(running, timeout=head_start_s, return_when=asyncio.FIRST_COMPLETED)
+            winner = next((attempt for attempt in attempts if attempt.done() and not attempt.exception()), None)
+        return winner.result()
+    finally:
+        for attempt in attempts:
+            if attempt is not winner:
+                attempt.cancel()
+                attempt.add_done_callback(_close_unused)
+
+
+async def _connect_to(parameters: dict[str, Any]) -> Connection:
+    connection = await Connection.connect(autocommit=True, **parameters)
+    try:
+        async with asyncio.timeout(CONNECT_TIMEOUT_S):
+            cursor = await connection.execute("SELECT extract(epoch FROM pg_postmaster_start_time())::text")
+            ((connection.server,),) = await cursor.fetchall()
+    except BaseException as error:
+        await connection.close()
+        if isinstance(error, TimeoutError):
+            raise psycopg.OperationalError("the server does not respond") from None
+        raise
+    return connection
+
+
+def _close_unused(attempt: "asyncio.Task[Connection]") -> None:
+    if not attempt.cancelled() and attempt.exception() is None:
+        attempt.result().pgconn.finish()
+
+
+def _name(parameters: dict[str, Any]) -> str:
+    return str(parameters.get("host") or parameters.get("hostaddr") or "the default host")
+
+
+def _parameters_by_host(database_url: str, application: str, options: str, silence_s: int) -> list[dict[str, Any]]:
+    """Returns libpq's connection parameters for each host. Raises psycopg.OperationalError."""
+    try:
+        given = conninfo_to_dict(database_url)
+    except (psycopg.Error, UnicodeError):
+        # libpq's message quotes the URL.
+        raise psycopg.OperationalError(_INVALID_URL) from None
+    lists = {name: str(given[name]).split(",") for name in _PER_HOST if name in given}
+    count = max(map(len, lists.values()), default=1)
+    if len(lists.get("port", ())) == 1:
+        lists["port"] *= count
+    # An @ or a / in the password moves a part of it into a host, a port or the database name, which errors quote.
+    if (
+        any(len(values) != count for values in lists.values())
+        or any("@" in host[1:] and not host.startswith("/") for host in lists.get("host", ()))
+        or any(port and not port.isdecimal() for port in lists.get("port", ()))
+        or ("@" in str(given.get("dbname", "")) and "%40" not in database_url.rpartition("/")[2])
+    ):
+        raise psycopg.OperationalError(_INVALID_URL)
+    idle_s, timeout_ms = max(1, silence_s - 3), silence_s * 1_000
+    defaults = {
+        "application_name": application,
+        "connect_timeout": CONNECT_TIMEOUT_S,
+        "keepalives_idle": idle_s,
+        "keepalives_interval": 1,
+        "keepalives_count": 3,
+        "tcp_user_timeout": timeout_ms,
+    }
+    server_side = (
+        f"-c tcp_keepalives_idle={idle_s} -c tcp_keepalives_interval=1 -c tcp_keepalives_count=3"
+        f" -c tcp_user_timeout={timeout_ms}"
+    )
+    # A standby may lack what the queue has already evicted, so even readers need the primary.
+    fixed = {
+        "target_session_attrs": "read-write",
+        "client_encoding": "UTF8",
+        "options": f"{server_side} {given.get('options', '')} {options}",
+    }
+    return [defaults | given | fixed | {name: lists[name][n] for name in lists} for n in range(count)]
