@@ -22,10 +22,8 @@ from utils.pb.database_pb2_grpc import add_DatabaseServiceServicer_to_server
 from utils.pb.decision_log_pb2_grpc import add_DecisionLogServiceServicer_to_server
 from utils.raft.consensus import Consensus
 from utils.raft.errors import RaftError
-from utils.rpc.cluster import ClusterChannel
 from utils.rpc.server import RpcServer
-from utils.two_phase_commit.io.inquiry import InDoubtInquiry
-from utils.two_phase_commit.io.participant_service import ParticipantServicer
+from utils.two_phase_commit.io.replica import Replica
 
 log = get_logger()
 
@@ -44,48 +42,23 @@ class DatabaseNode:
         measures.watch(self.consensus, self.machine)
         self._freshness = Freshness(self.consensus)
         self._server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
-        self.consensus.add_to(self._server)
         database = DatabaseServicer(self.consensus, self.machine, self._freshness)
         add_DatabaseServiceServicer_to_server(database, self._server)  # type: ignore[arg-type]
         decisions = DecisionLogServicer(self.consensus, self.machine)
         add_DecisionLogServiceServicer_to_server(decisions, self._server)  # type: ignore[arg-type]
-        participant = ReplicatedParticipant(self.consensus, self.machine)
-        ParticipantServicer(participant, DATABASE, lambda: self.consensus.status.leader_id == config.node_id).add_to(
-            self._server
-        )
         BackupServicer(partial(capture_machine, self.consensus, self.machine)).add_to(self._server)
-        self._executors = ClusterChannel(config.order_executor)
-        self._inquiry = InDoubtInquiry(self._executors, participant, in_doubt_s=config.in_doubt_s, name=DATABASE)
+        self._replica = Replica(
+            self.consensus,
+            self._server,
+            ReplicatedParticipant(self.consensus, self.machine),
+            name=DATABASE,
+            executors=config.order_executor,
+            in_doubt_s=config.in_doubt_s,
+        )
 
     async def run(self, stopping: asyncio.Event) -> None:
         """Runs until `stopping` is set. Raises LogDamagedError, and RuntimeError if the port is in use."""
-        await self.consensus.start()
-        await self._server.start()
-        parts = (
-            self._report_health(),
-            self._freshness.run(),
-            self._inquiry.run(),
-            seed(self.consensus, self.machine, self._books),
-        )
-        try:
-            async with asyncio.TaskGroup() as group:
-                tasks = [group.create_task(part) for part in parts]
-                await stopping.wait()
-                for task in tasks:
-                    task.cancel()
-        finally:
-            await self._server.set_serving(False)
-            await self.consensus.stop()
-            await self._server.stop()
-            await self._executors.close()
-
-    async def _report_health(self) -> None:
-        """Reports the node as healthy for as long as it knows which node is the primary."""
-        while True:
-            leader_id = self.consensus.status.leader_id
-            await self._server.set_serving(leader_id is not None)
-            if self.consensus.status.leader_id == leader_id:
-                await self.consensus.changed()
+        await self._replica.run(stopping, self._freshness.run, partial(seed, self.consensus, self.machine, self._books))
 
 
 async def seed(node: Consensus, machine: DatabaseMachine, books: Sequence[CatalogueBook]) -> None:

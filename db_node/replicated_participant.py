@@ -9,8 +9,8 @@ from db_node.keyspace import Quantities, Refusal
 from utils.clocks.history import EventHistory
 from utils.domain.order import PricedItem
 from utils.raft.consensus import Consensus
-from utils.raft.io.service_errors import raft_errors
 from utils.rpc.errors import FailedPrecondition
+from utils.two_phase_commit.io.replica import ReplicatedRecords
 from utils.two_phase_commit.messages import (
     Acknowledgement,
     Attempt,
@@ -20,19 +20,19 @@ from utils.two_phase_commit.messages import (
     Transaction,
     Vote,
 )
+from utils.two_phase_commit.participant import MemoryRecords
 
-TIMEOUT_S = 5.0
 
-
-class ReplicatedParticipant:
-    """A LocalParticipant (utils.two_phase_commit.io.participant_service).
-
-    Raises NotLeader on a replica, and Unavailable if a command's outcome is unknown.
-    """
+class ReplicatedParticipant(ReplicatedRecords[Quantities]):
+    """A LocalParticipant (utils.two_phase_commit.io.participant_service)."""
 
     def __init__(self, node: Consensus, machine: DatabaseMachine) -> None:
-        self._node = node
+        super().__init__(node)
         self._machine = machine
+
+    @property
+    def records(self) -> MemoryRecords[Quantities]:
+        return self._machine.records
 
     async def prepare(self, transactions: Sequence[Transaction], finished_below: int) -> Sequence[Vote]:
         orders = tuple(OrderedCopies(one.attempt, one.position, _copies(one.items), one.clock) for one in transactions)
@@ -53,19 +53,11 @@ class ReplicatedParticipant:
             raise FailedPrecondition(result.message, reason=result.reason)
         return Compensated(story=result)
 
-    async def in_doubt(self) -> Sequence[Attempt]:
-        """Returns the in-doubt attempts. A replica returns none, because only the primary resolves them."""
-        return self._machine.records.in_doubt if self._node.status.ready else ()
-
-    async def story(self, order_id: str) -> EventHistory:
-        with raft_errors():
-            await self._node.read_barrier(timeout_s=TIMEOUT_S)
-        record = self._machine.records.get(order_id)
-        return record.story if record is not None else ()
+    def _prepared(self) -> Sequence[Attempt]:
+        return self.records.in_doubt
 
     async def _propose(self, command: Command) -> Any:
-        with raft_errors():
-            return await self._node.propose(encode(command), timeout_s=TIMEOUT_S)
+        return await self._replicate(encode(command))
 
 
 def _copies(items: Iterable[PricedItem]) -> Quantities:

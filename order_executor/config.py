@@ -7,6 +7,7 @@ from utils.clocks.history import DATABASE, PAYMENT
 from utils.config import ConfigError, variable
 from utils.engines import ETCD, RAFT
 from utils.etcd.config import EtcdConfig
+from utils.topology import split_addresses
 
 # Bully measures all its timeouts in whole ping intervals, so it pings more often than Raft sends heartbeats.
 _BULLY_PING_INTERVAL_MS = 75
@@ -33,12 +34,16 @@ class ExecutorConfig(EtcdConfig):
         "PROVIDER_EVENTS_INTERVAL_S", default=3_600.0, minimum=0.05, maximum=86_400
     )
 
+    @property
+    def payment_nodes(self) -> tuple[str, ...]:
+        return split_addresses(self.payment_service)
+
     def __post_init__(self) -> None:
         if self.election == "bully" and not self.heartbeat_interval_ms:
             object.__setattr__(self, "heartbeat_interval_ms", _BULLY_PING_INTERVAL_MS)
         super().__post_init__()
         self.check_engine("EXECUTOR_ELECTION", self.election)
-        needed = {"ORDER_QUEUE": self.order_queue, "DB_NODES": self.db_nodes, "PAYMENT_SERVICE": self.payment_service}
+        needed = {"ORDER_QUEUE": self.order_queue, "DB_NODES": self.db_nodes, "PAYMENT_SERVICE": self.payment_nodes}
         for name, addresses in needed.items():
             if not addresses:
                 raise ConfigError(f"{name} names no address")

@@ -27,8 +27,8 @@ from utils.pb.order_executor_pb2_grpc import add_OrderExecutorServiceServicer_to
 from utils.pb.story_pb2_grpc import add_StoryServiceServicer_to_server
 from utils.pb.two_phase_commit_pb2_grpc import add_CoordinatorServiceServicer_to_server
 from utils.raft.consensus import ConsensusNode
-from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
+from utils.rpc.replicas import ReplicaChannel
 from utils.rpc.server import RpcServer
 from utils.two_phase_commit.decision_log import DecisionLog
 from utils.two_phase_commit.io.participant_service import ParticipantClient
@@ -54,12 +54,12 @@ class ExecutorNode:
         # until their deadline.
         participants = {
             DATABASE: ClusterChannel(config.db_nodes),
-            PAYMENT: ClusterChannel([config.payment_service]),
+            PAYMENT: ClusterChannel(config.payment_nodes),
             **{name: ClusterChannel([address]) for name, address in (config.participants or {}).items()},
         }
-        # This channel does not retry. The queue repeats a failed step with a backoff, which spares the provider.
-        to_provider = Channel(config.payment_service)
-        self._channels: tuple[Channel | ClusterChannel, ...] = (queue, to_provider, *participants.values())
+        # This channel only fails over. The queue repeats a failed step with a backoff, which spares the provider.
+        to_provider = ReplicaChannel(config.payment_nodes)
+        self._channels: tuple[ReplicaChannel | ClusterChannel, ...] = (queue, to_provider, *participants.values())
         claim(Path(config.data_dir), "election", "EXECUTOR_ELECTION", config.election, _HOW_TO_SWITCH)
         self.election, self._member = _elect(config, participants[DATABASE])
         clients = {

@@ -1,20 +1,24 @@
-"""`python -m payment`: the simulated bank, and the providers that collect real payments."""
+"""`python -m payment`: the simulated bank, and the providers that collect real payments.
+
+With RAFT_PEERS, the process is one node of a cluster. Otherwise it runs alone, with a journal on its disk.
+"""
 
 import asyncio
 from pathlib import Path
 
-from payment.config import PaymentConfig, StripeConfig
-from payment.payments import Charge, Payments, open_journal
+from payment.config import PaymentConfig, PaymentNodeConfig, StripeConfig, read_config
+from payment.node import serve_node
+from payment.payments import JOURNAL_FILE, Charge, Payments, open_journal
 from payment.provider_servicer import ProviderServicer
 from payment.rebuild import Rebuild, mark_if_new
 from payment.servicer import PaymentServicer
-from payment.simulated_gateway import SimulatedGateway
 from utils.clocks.history import PAYMENT
 from utils.config import from_environment
 from utils.observe.logging import configure_logging
 from utils.pb.billing_pb2_grpc import add_ProviderServiceServicer_to_server
 from utils.pb.payment_pb2_grpc import add_PaymentServiceServicer_to_server
 from utils.raft.io.failure import DISK_FAILED, INVARIANT_BROKEN, end_process
+from utils.rpc.server import RpcServer
 from utils.rpc.service import run_service
 from utils.two_phase_commit.io.journal import JournalledParticipant
 from utils.two_phase_commit.io.process import serve_participant
@@ -22,23 +26,34 @@ from utils.two_phase_commit.participant import Record
 
 
 async def main(stopping: asyncio.Event) -> None:
-    config = from_environment(PaymentConfig)
+    config = read_config()
     configure_logging("payment", config.node_id)
     stripe = None
     if (stripe_config := from_environment(StripeConfig)).key:
         from payment.stripe_provider import StripeProvider  # noqa: PLC0415 - the SDK is large, and most shops lack a key
 
         stripe = StripeProvider(stripe_config)
-    path = Path(config.data_dir) / "payment.sqlite"
+    server = config.server()
+    # The providers keep no state, so every node of a cluster serves them, with or without a leader.
+    add_ProviderServiceServicer_to_server(ProviderServicer(stripe), server)  # type: ignore[arg-type]
+    try:
+        if isinstance(config, PaymentNodeConfig):
+            await serve_node(config, server, stopping)
+        else:
+            await _serve_alone(config, server, stopping)
+    finally:
+        if stripe is not None:
+            await stripe.disconnect()
+
+
+async def _serve_alone(config: PaymentConfig, server: RpcServer, stopping: asyncio.Event) -> None:
+    path = Path(config.data_dir) / JOURNAL_FILE
     marker = mark_if_new(path)
     journal = open_journal(path)
-    gateway = SimulatedGateway(config.seed, config.card_success_rate, config.bank_success_rate)
-    payments = Payments(journal.database, gateway)
+    payments = Payments(journal.database, config.gateway)
     participant = JournalledParticipant(journal, payments, Record[Charge], host=PAYMENT)
-    server = config.server()
     add_PaymentServiceServicer_to_server(PaymentServicer(participant, payments, marker.exists), server)  # type: ignore[arg-type]
-    add_ProviderServiceServicer_to_server(ProviderServicer(stripe), server)  # type: ignore[arg-type]
-    rebuild = Rebuild(participant, payments, gateway)
+    rebuild = Rebuild(participant, payments, config.gateway)
     rebuilding = asyncio.create_task(rebuild.run_if_marked(marker, config.order_executor))
     rebuilding.add_done_callback(_exit_if_failed)
     # The rebuild must end before the journal closes.
@@ -48,8 +63,6 @@ async def main(stopping: asyncio.Event) -> None:
         await serve_participant(participant, server, config, stopping)
     finally:
         stopped.cancel()
-        if stripe is not None:
-            await stripe.disconnect()
 
 
 def _exit_if_failed(rebuilding: asyncio.Task[None]) -> None:

@@ -19,6 +19,8 @@ from utils.two_phase_commit.io.journal import RECORDS, Function, Journal
 from utils.two_phase_commit.messages import Attempt, Compensated, Compensation, Transaction, VoteKind
 from utils.two_phase_commit.participant import HoldResult, Phase, Record
 
+JOURNAL_FILE = "payment.sqlite"
+
 # The schema migrations are applied in order. A released migration must never change.
 SCHEMA = (
     """

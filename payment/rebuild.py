@@ -9,18 +9,18 @@ none. A lost vote needs no repair unless it led to a commit.
 | The executors, the queue or PostgreSQL is slow or down. | The page is requested again. |
 | PostgreSQL has lost orders. | The rebuild adds the others, and starts over once the loss is repaired or accepted. |
 | This process crashes. | The marker file is still there, so the rebuild starts over. Every step is idempotent. |
+| The leader of a cluster changes. | The log has no FinishRebuild yet, so the next leader starts over. |
 | A vote or a refund from the lost journal takes effect later. | Unsettled orders are read again until they settle. |
 """
 
 import asyncio
 import contextlib
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from msgspec.structs import replace
-
-from payment.payments import Charge, Payment, Payments, PaymentState
+from payment.commits import Commit, Commits, restore
+from payment.payments import Charge, Payments
 from payment.simulated_gateway import SimulatedGateway
 from utils.durable_files import sync_directory
 from utils.observe.logging import get_logger
@@ -32,7 +32,6 @@ from utils.rpc.transport import backoff_s
 from utils.two_phase_commit.convert import attempt_from_proto
 from utils.two_phase_commit.io.journal import REBUILDING_FILE, JournalledParticipant
 from utils.two_phase_commit.messages import Attempt
-from utils.two_phase_commit.participant import Phase, Record
 
 log = get_logger()
 
@@ -50,22 +49,13 @@ def mark_if_new(journal: Path) -> Path:
     return marker
 
 
-class Rebuild:
-    def __init__(
-        self, participant: JournalledParticipant[Charge], payments: Payments, gateway: SimulatedGateway
-    ) -> None:
-        self._participant = participant
-        self._payments = payments
-        self._gateway = gateway
-        self._restored = 0
+class CommitReader:
+    """Reads every committed order from the executors."""
 
-    async def run_if_marked(self, marker: Path, executors: Sequence[str]) -> None:
-        if not await asyncio.to_thread(marker.exists):
-            return
-        async with contextlib.aclosing(ClusterChannel(executors)) as channel:
-            await self.run(two_phase_commit_pb2_grpc.CoordinatorServiceStub(channel))  # type: ignore[arg-type]
-        await asyncio.to_thread(marker.unlink)
-        await asyncio.to_thread(sync_directory, marker.parent)
+    def __init__(self, store: Callable[[Commits], Awaitable[int]]) -> None:
+        """`store` runs payment.commits.restore durably. It is retried after a ServiceError."""
+        self._store = store
+        self._restored = 0
 
     async def run(self, coordinator: Any) -> None:
         """Returns once the journal has every committed order. `coordinator` is a stub of CoordinatorService."""
@@ -99,7 +89,7 @@ class Rebuild:
         while True:
             try:
                 page = await coordinator.ListCommits(pb.ListCommitsRequest(after=after), timeout=_TIMEOUT_S)
-                restored = await self._participant.ask(lambda: self._restore_all(page))  # noqa: B023 - awaited here
+                restored = await self._store(Commits(tuple(map(_commit, page.orders)), page.finished_below))
                 break
             except ServiceError as error:
                 tries += 1
@@ -111,32 +101,27 @@ class Rebuild:
         self._restored += restored
         return page  # type: ignore[no-any-return]
 
-    def _restore_all(self, page: pb.ListCommitsResponse) -> int:
-        self._participant.records.finish_below(page.finished_below)
-        return sum(self._restore(order) for order in page.orders)
 
-    def _restore(self, order: pb.CommittedOrder) -> bool:
-        """Returns whether the journal lacked anything."""
-        records, is_changed = self._participant.records, False
-        # The attempt of an evicted decision is unknown. Such an order is never prepared again, so it needs no record.
-        attempt, code = Attempt(order.order_id, 0, 0), order.confirmation_code
-        if order.HasField("attempt"):
-            attempt = attempt_from_proto(order.attempt)
-            code = code or self._gateway.confirmation_code(attempt)
-            record = records.get(order.order_id)
-            if record is not None and (record.attempt, record.phase) == (attempt, Phase.PREPARED):
-                # This journal has the vote, and the decision is on its way.
-                return False
-            if is_changed := record is None or record.phase is not Phase.COMMITTED:
-                records.put(Record(attempt, Phase.COMMITTED, order.position, confirmation_code=code))
-        charge = Charge(order.amount_cents, instrument_from_proto(order.instrument))
-        if not charge.instrument.method.is_simulated:
-            return is_changed
-        payment = before = self._payments.get(order.order_id)
-        if payment is None or not payment.was_captured:
-            payment = Payment(attempt, PaymentState.CAPTURED, charge, code)
-        if order.refund_code:
-            payment = replace(payment, state=PaymentState.REFUNDED, refund_code=order.refund_code)
-        if payment != before:
-            self._payments.put(payment)
-        return is_changed or payment != before
+class Rebuild(CommitReader):
+    """The rebuild of a single process. ReplicatedPayments.rebuild is that of a cluster."""
+
+    def __init__(
+        self, participant: JournalledParticipant[Charge], payments: Payments, gateway: SimulatedGateway
+    ) -> None:
+        super().__init__(
+            lambda commits: participant.ask(lambda: restore(commits, participant.records, payments, gateway))
+        )
+
+    async def run_if_marked(self, marker: Path, executors: Sequence[str]) -> None:
+        if not await asyncio.to_thread(marker.exists):
+            return
+        async with contextlib.aclosing(ClusterChannel(executors)) as channel:
+            await self.run(two_phase_commit_pb2_grpc.CoordinatorServiceStub(channel))  # type: ignore[arg-type]
+        await asyncio.to_thread(marker.unlink)
+        await asyncio.to_thread(sync_directory, marker.parent)
+
+
+def _commit(order: pb.CommittedOrder) -> Commit:
+    attempt = attempt_from_proto(order.attempt) if order.HasField("attempt") else Attempt(order.order_id, 0, 0)
+    charge = Charge(order.amount_cents, instrument_from_proto(order.instrument))
+    return Commit(attempt, order.position, charge, order.confirmation_code, order.refund_code)

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import Any
 
 from payment.payments import Charge, Payments, PaymentState
+from payment.replicated_payments import ReplicatedPayments
 from utils.pb import payment_pb2 as pb, payment_pb2_grpc
 from utils.rpc.convert import order_id_from_proto
 from utils.rpc.errors import NotFound
@@ -18,11 +19,11 @@ _STATES = {state: pb.GetPaymentResponse.State.Value(f"STATE_{state.name}") for s
 class PaymentServicer(payment_pb2_grpc.PaymentServiceServicer):
     def __init__(
         self,
-        participant: JournalledParticipant[Charge],
+        participant: JournalledParticipant[Charge] | ReplicatedPayments,
         payments: Payments,
         is_rebuilding: Callable[[], bool] = lambda: False,
     ) -> None:
-        self._in_doubt = participant.in_doubt
+        self._records = participant.records
         self._is_rebuilding = is_rebuilding
         self._ask = participant.ask
         self._payments = payments
@@ -44,9 +45,14 @@ class PaymentServicer(payment_pb2_grpc.PaymentServiceServicer):
 
     async def ListCaptures(self, request: pb.ListCapturesRequest, context: Any) -> pb.ListCapturesResponse:
         captures_max = min(request.max_captures or CAPTURES_MAX, CAPTURES_MAX)
-        is_rebuilding = self._is_rebuilding()
-        held = [] if request.after_order_id else [attempt.order_id for attempt in await self._in_doubt()]
-        payments = await self._ask(lambda: self._payments.captures(request.after_order_id, captures_max))
+        after = request.after_order_id
+        is_rebuilding, held, payments = await self._ask(
+            lambda: (
+                self._is_rebuilding(),
+                [] if after else [attempt.order_id for attempt in self._records.in_doubt()],
+                self._payments.captures(after, captures_max),
+            )
+        )
         captures = [
             pb.Capture(
                 order_id=payment.attempt.order_id,

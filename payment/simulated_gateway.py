@@ -27,6 +27,8 @@ class SimulatedGateway(msgspec.Struct, frozen=True):
 
     If `card_success_rate` is None, the test cards have fixed outcomes. Otherwise the rate applies to the test cards
     too.
+
+    A cluster replays its log through this class, so a change of any result needs a new version of payment's commands.
     """
 
     seed: str

@@ -10,7 +10,8 @@ ORCHESTRATOR: Final = "orchestrator"
 BACK_OFFICE: Final = permissions.BACK_OFFICE
 VERIFICATION_SERVICES: Final = ("transaction_verification", "fraud_detection", "suggestions")
 PAYMENT: Final = "payment-service"
-# The two-phase commit participants that are not replicated, as a map from process name to Python module.
+# The two-phase commit participants that keep a journal, as a map from process name to Python module. Backups use these
+# names, also where payment is a cluster.
 PARTICIPANTS: Final = {
     PAYMENT if module == permissions.PAYMENT else module: module for module in permissions.PARTICIPANTS
 }
@@ -22,6 +23,11 @@ CLUSTER_NODES_MAX: Final = 5
 
 def nodes_of(cluster: str, count: int = CLUSTER_NODES) -> tuple[str, ...]:
     return tuple(f"{NODE_PREFIXES[cluster]}{number}" for number in range(1, count + 1))
+
+
+def split_addresses(text: str) -> tuple[str, ...]:
+    """Returns the entries of a comma-separated list, such as PAYMENT_SERVICE."""
+    return tuple(entry.strip() for entry in text.split(",") if entry.strip())
 
 
 def cluster_of(node: str) -> str:

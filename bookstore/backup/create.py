@@ -1,5 +1,6 @@
 """Writes a backup of a running shop, and removes old backups."""
 
+import asyncio
 import contextlib
 import functools
 import glob
@@ -12,7 +13,7 @@ from pathlib import Path
 from typing import IO, Any, Final
 
 from bookstore.backup import archive, tables
-from bookstore.backup.cut import download, take_cut
+from bookstore.backup.cut import download, find_leader, take_cut
 from bookstore.shop import health
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError, UnavailableError
@@ -104,6 +105,9 @@ async def _write(source: Source, file: IO[bytes], recipients: Sequence[Any]) -> 
         for name, nodes in source.addresses.items():
             channel: Any = await stack.enter_async_context(contextlib.aclosing(ClusterChannel(nodes)))
             stubs[name] = BackupServiceStub(channel)
+        # The queue's first capture begins the pause, and finds its leader before that.
+        clusters = [name for name, nodes in source.addresses.items() if len(nodes) > 1 and name != ORDER_QUEUE]
+        await asyncio.gather(*(find_leader(stubs[name]) for name in clusters))
         cut = await take_cut(stubs, postgres)
         manifest = archive.Manifest(
             created_at=datetime.now(UTC),

@@ -12,6 +12,7 @@
 | what happens | the result |
 |---|---|
 | A service is down or slow. | The pause expires, and this attempt fails. |
+| One node of a cluster is dead. | `find_leader` passes over it before the pause. |
 | A participant is rebuilding its journal. | It refuses, and the queue resumes immediately. |
 | The queue's leader changes, or an old one comes back. | Step 4 fails. |
 | Another cluster's leader changes. | The new leader is captured. If the old one had a capture, its download fails. |
@@ -65,6 +66,15 @@ async def take_cut(stubs: Mapping[str, Any], postgres: tables.Connection) -> Cut
         # Unlike a service's refusal to be captured, this is worth another attempt.
         raise Unavailable(error.message) from error
     return Cut({ORDER_QUEUE: queue, **captures}, decisions, described)
+
+
+async def find_leader(stub: Any) -> None:
+    """Points a cluster's stub at the leader. Finding that a node is dead takes seconds, which the pause does not have.
+
+    The capture is only a request that the leader alone can serve, and `take_cut` reports any failure.
+    """
+    with contextlib.suppress(ServiceError):
+        await stub.CaptureState(pb.CaptureStateRequest(), timeout=PAUSE_S_MAX)
 
 
 async def download(stub: Any, capture: pb.CaptureStateResponse) -> AsyncIterator[bytes]:

@@ -48,12 +48,12 @@ def _count(text: str) -> int:
 
 def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     try:
-        queue, database, (payment, *_) = (
+        queue, database, payment = (
             addressed_nodes(data_directory, arguments, name) for name in ("order_queue", "db_node", PAYMENT)
         )
     except SystemExit as stopped:
         _give_up(str(stopped.code))
-    with Shop(queue_nodes=queue, database_nodes=database, payment_node=payment) as shop:
+    with Shop(queue_nodes=queue, database_nodes=database, payment_node=",".join(payment)) as shop:
         if arguments.accept_lost_orders:
             _accept_loss(shop, arguments.accept_lost_orders)
             return

@@ -71,7 +71,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
         elif arguments.action in ("cover", "covers"):
             covers.run(data_directory, arguments)
         elif arguments.action == "progress":
-            _show_indexing(addressed_nodes(data_directory, arguments, "suggestions")[0])
+            _show_indexing(",".join(addressed_nodes(data_directory, arguments, "suggestions")))
         else:
             with Shop(database_nodes=addressed_nodes(data_directory, arguments, "db_node")) as shop:
                 _act(shop, arguments)

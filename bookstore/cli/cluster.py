@@ -9,6 +9,7 @@
 
 The command connects to the local shop, or to the nodes given by --nodes. Under Compose, the nodes are on 127.0.0.1:
 order_queue uses ports 50071 to 50073, order_executor uses 50061 to 50063, and db_node uses 50066 to 50068.
+Payment is a cluster only on Kubernetes.
 """
 
 import argparse
@@ -22,14 +23,15 @@ from typing import Any
 
 from rich.console import Console
 
-from bookstore.cli.nodes import Commands, add_command, addressed_nodes
+from bookstore.cli.nodes import Commands, add_command, addressed_nodes, is_remote
 from bookstore.cli.table import print_table, table_of
 from utils.node_status import NodeStatus, ask_status
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.errors import DeadlineExceeded, ServiceError, Unavailable, Unimplemented
+from utils.topology import PAYMENT
 
-CLUSTERS = ("order_queue", "order_executor", "db_node")
+CLUSTERS = ("order_queue", "order_executor", "db_node", "payment")
 TIMEOUT_S = 15.0
 _STATUS_TIMEOUT_S = 2.0
 _POLL_INTERVAL_S = 0.5
@@ -61,7 +63,8 @@ def add_parser(commands: Commands) -> None:
 
 
 def run(data_directory: Path, arguments: argparse.Namespace) -> None:
-    addresses = addressed_nodes(data_directory, arguments, arguments.cluster)
+    service = PAYMENT if arguments.cluster == "payment" else arguments.cluster
+    addresses = addressed_nodes(data_directory, arguments, service)
     try:
         asyncio.run(act(addresses, arguments))
     except ServiceError as error:
@@ -75,9 +78,7 @@ async def act(addresses: Sequence[str], arguments: argparse.Namespace) -> None:
         try:
             await cluster.refresh()
         except _NoRaftCluster as error:
-            if arguments.action != "status":
-                sys.exit(str(error))
-            await _show_leader(cluster, addresses)
+            await _act_without_raft(cluster, addresses, arguments, str(error))
             return
         match arguments.action:
             case "status":
@@ -94,7 +95,7 @@ async def act(addresses: Sequence[str], arguments: argparse.Namespace) -> None:
             case "replace":
                 await cluster.call_leader("RemoveNode", raft_pb2.RemoveNodeRequest(node_id=arguments.node))
                 start = f"start it with an empty data directory and RAFT_JOIN={cluster.leader_address}"
-                if not arguments.nodes:
+                if not arguments.nodes and not is_remote():
                     start = "`up` starts it once its damaged data directory is moved aside"
                 print(f"{arguments.node} is removed. Waiting for its replacement: {start}")
                 await _until_voter(cluster, arguments)
@@ -215,6 +216,16 @@ class _Cluster:
 
     def _stub(self, address: str) -> Any:
         return raft_pb2_grpc.RaftAdminServiceStub(self.channel(address))  # type: ignore[arg-type]
+
+
+async def _act_without_raft(
+    cluster: _Cluster, addresses: Sequence[str], arguments: argparse.Namespace, why: str
+) -> None:
+    if arguments.cluster == "payment":
+        sys.exit("payment runs as a single process here, not as a cluster")
+    if arguments.action != "status":
+        sys.exit(why)
+    await _show_leader(cluster, addresses)
 
 
 async def _show_leader(cluster: _Cluster, addresses: Sequence[str]) -> None:

@@ -63,7 +63,7 @@ def _suggestions_node(data_directory: Path, arguments: argparse.Namespace) -> st
         return str(arguments.suggestions)
     if arguments.nodes:
         sys.exit("The suggestions service stores the images: with --nodes, also give --suggestions HOST:PORT.")
-    return addressed_nodes(data_directory, arguments, "suggestions")[0]
+    return ",".join(addressed_nodes(data_directory, arguments, "suggestions"))
 
 
 def _set_from_folder(shop: Shop, folder: Path, *, applies: bool, shown_max: int | None) -> None:

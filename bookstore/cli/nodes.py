@@ -23,7 +23,7 @@ Run = Callable[[Path, argparse.Namespace], None]
 
 @dataclass(frozen=True)
 class _Remote:
-    """Compose's `operator` service describes the shop with the services' own variables."""
+    """The operator's container describes the shop with the services' own variables."""
 
     switch: str = variable("REMOTE_SHOP", default="off", choices=("on", "off"))
 

@@ -26,10 +26,11 @@ from utils.pb import (
     refund_pb2_grpc,
 )
 from utils.rpc.blocking import BlockingRuntime
-from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
+from utils.rpc.replicas import ReplicaChannel
 from utils.rpc.transport import Credentials
+from utils.topology import split_addresses
 
 TIMEOUT_S: Final = 10.0
 _ERRORS: Final = {
@@ -61,6 +62,8 @@ class Shop:
 
     Addresses are host:port. Pass only the services that you use: `database_nodes` for books, `queue_nodes` for orders,
     `suggestions_node` for the search index and covers, and `payment_node` for the payment provider and the audit.
+    These two may be comma-separated lists, as in SUGGESTIONS and PAYMENT_SERVICE.
+
     `credentials` default to the process's TLS credentials. An operation raises NotConfiguredError if it needs a service
     that you did not pass, or if it needs the secret keys and you did not pass `customers`.
     """
@@ -131,13 +134,17 @@ class Shop:
             self.refunds = refund_pb2_grpc.RefundServiceStub(channel)
             self.bills = billing_pb2_grpc.BillServiceStub(channel)
             self.archive = archive_pb2_grpc.ArchiveServiceStub(channel)
-        if payment:
-            channel = Channel(payment, credentials)
+        if nodes := split_addresses(payment):
+            channel = ReplicaChannel(nodes, credentials)
             self._clients.push_async_callback(channel.aclose)
-            self.payments = payment_pb2_grpc.PaymentServiceStub(channel)
             self.provider = billing_pb2_grpc.ProviderServiceStub(channel)
-        if suggestions:
-            channel = Channel(suggestions, credentials)
+            # A single process has no leader to wait for, so a call to it fails as soon as it is unreachable.
+            if len(nodes) > 1:
+                channel = ClusterChannel(nodes, credentials)
+                self._clients.push_async_callback(channel.aclose)
+            self.payments = payment_pb2_grpc.PaymentServiceStub(channel)
+        if nodes := split_addresses(suggestions):
+            channel = ReplicaChannel(nodes, credentials)
             self._clients.push_async_callback(channel.aclose)
             self.suggestions = introspection_pb2_grpc.IntrospectionServiceStub(channel)
             self.covers = covers_pb2_grpc.CoverServiceStub(channel)

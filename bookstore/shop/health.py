@@ -16,6 +16,8 @@ from utils.config import variable
 from utils.pb.archive_pb2 import AcceptLossRequest, CheckArchiveRequest, CheckArchiveResponse, RecordBackupRequest
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
+from utils.rpc.replicas import DNS_PREFIX, resolve
+from utils.topology import split_addresses
 
 # A daily backup may be late by a day before the owner is told.
 BACKUP_DAYS_MAX: Final = 2
@@ -27,7 +29,7 @@ _ARCHIVE_TIMEOUT_S: Final = 60.0
 
 @dataclass(frozen=True, kw_only=True)
 class Nodes:
-    """The host:port of every process to check. `utils.config.from_environment` can read them."""
+    """The processes to check, as host:port or dns:///name:port. `utils.config.from_environment` can read them."""
 
     database: tuple[str, ...] = variable("DB_NODES", default=())
     queue: tuple[str, ...] = variable("ORDER_QUEUE", default=())
@@ -115,7 +117,9 @@ async def _archive_problems(shop: Shop) -> list[Problem]:
         return [Problem("records", "The order history is unavailable, so the last backup cannot be checked.")]
 
 
-async def _service_problems(shop: Shop, addresses: tuple[str, ...], name: str, effect: str) -> list[Problem]:
+async def _service_problems(shop: Shop, entries: tuple[str, ...], name: str, effect: str) -> list[Problem]:
+    resolved = await asyncio.gather(*map(_replicas, split_addresses(",".join(entries))))
+    addresses = [address for replicas in resolved for address in replicas]
     # A node of a cluster is healthy only while it knows a leader, so one healthy node means that the cluster works.
     healthy = await asyncio.gather(*(_is_healthy(shop, address) for address in addresses))
     down = [address for address, is_healthy in zip(addresses, healthy, strict=True) if not is_healthy]
@@ -127,7 +131,18 @@ async def _service_problems(shop: Shop, addresses: tuple[str, ...], name: str, e
     return [Problem("node", f"{servers} ({', '.join(down)}). The shop still works, but another failure may stop it.")]
 
 
+async def _replicas(entry: str) -> list[str]:
+    """Returns the addresses of an entry, or the entry itself if it is a name without any."""
+    if entry.startswith(DNS_PREFIX):
+        with contextlib.suppress(OSError, ValueError):
+            async with asyncio.timeout(_PROBE_TIMEOUT_S):
+                return await resolve(entry.removeprefix(DNS_PREFIX))
+    return [entry]
+
+
 async def _is_healthy(shop: Shop, address: str) -> bool:
+    if address.startswith(DNS_PREFIX):
+        return False
     async with contextlib.aclosing(Channel(address, shop.credentials)) as channel:
         stub: Any = health_pb2_grpc.HealthStub(channel)
         try:

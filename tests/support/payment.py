@@ -6,11 +6,9 @@ from pathlib import Path
 from payment.payments import Charge, Payments, PaymentState, open_journal
 from payment.simulated_gateway import SimulatedGateway
 from utils.clocks.history import PAYMENT
-from utils.two_phase_commit.io.journal import StoredRecords
+from utils.two_phase_commit.io.journal import IN_MEMORY, StoredRecords
 from utils.two_phase_commit.messages import Acknowledgement, Compensated, Compensation, Decision, Transaction, Vote
 from utils.two_phase_commit.participant import ParticipantCore, Record
-
-IN_MEMORY = Path(":memory:")
 
 
 class PaymentCore:

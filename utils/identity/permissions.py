@@ -17,7 +17,7 @@ ORDER_QUEUE: Final = "order_queue"
 ORDER_EXECUTOR: Final = "order_executor"
 DB_NODE: Final = "db_node"
 PAYMENT: Final = "payment"
-# The two-phase commit participants other than the database. Each is a single process. Add new participants here.
+# The two-phase commit participants other than the database. Add new participants here.
 PARTICIPANTS: Final = (PAYMENT,)
 # The identity of people who run `python -m bookstore`.
 OPERATOR: Final = "operator"

@@ -34,7 +34,7 @@ class PaymentProcess:
     """Runs `python -m payment` on its own port, keeping its data across restarts."""
 
     def __init__(self, directory: Path, **settings: str) -> None:
-        (self.port,) = reserve_ports(1)
+        self.port = int(settings.get("PORT") or reserve_ports(1)[0])
         self._settings = {
             "NODE_ID": "payment-service",
             "BIND_HOST": "127.0.0.1",
@@ -61,6 +61,10 @@ class PaymentProcess:
         assert self._process is not None
         self._process.kill()
         await self._process.wait()
+
+    def send(self, signal_number: int) -> None:
+        assert self._process is not None
+        self._process.send_signal(signal_number)
 
     async def stop(self) -> int:
         """Sends SIGTERM and returns the exit status."""
@@ -119,6 +123,13 @@ class ExecutorDouble(two_phase_commit_pb2_grpc.CoordinatorServiceServicer):
     def __init__(self) -> None:
         self.known: dict[Attempt, ResolutionKind] = {}
         self.asked: asyncio.Queue[Attempt] = asyncio.Queue()
+        # None while the order records are unavailable.
+        self.commits: pb.ListCommitsResponse | None = None
+
+    async def ListCommits(self, request: pb.ListCommitsRequest, context: Any) -> pb.ListCommitsResponse:
+        if self.commits is None:
+            raise Unavailable("PostgreSQL is unavailable")
+        return self.commits
 
     async def Resolve(self, request: pb.ResolveRequest, context: Any) -> pb.ResolveResponse:
         resolutions = []

@@ -32,6 +32,8 @@ _T = TypeVar("_T")
 # An SQL function that a schema migration can call.
 Function = Callable[[bytes], bytes | int | None]
 
+# The path of a journal that has no file, because a replicated log makes it durable.
+IN_MEMORY = Path(":memory:")
 # This file lies beside a journal that may still lack records, because it is being rebuilt after the loss of its disk.
 REBUILDING_FILE = "rebuilding"
 
@@ -64,6 +66,7 @@ class Journal:
 
         Raises JournalDamagedError, FormatTooNewError, or sqlite3.OperationalError if the file is locked.
         """
+        self._path, self._schema = path, schema
         path.parent.mkdir(parents=True, exist_ok=True)
         self.database = sqlite3.connect(path, isolation_level=None, check_same_thread=False, timeout=0)
         try:
@@ -75,7 +78,7 @@ class Journal:
             self.database.execute("PRAGMA synchronous = FULL")
             for name, function in functions.items():
                 self.database.create_function(name, 1, function)
-            self._upgrade(path, schema)
+            self._upgrade()
             ((verdict,), *_) = self.database.execute("PRAGMA quick_check(1)").fetchall()
             if verdict != "ok":
                 raise JournalDamagedError(path, verdict)
@@ -100,22 +103,35 @@ class Journal:
                 raise ResourceExhausted("the disk is full") from error
             raise
 
+    def load(self, content: bytes) -> None:
+        """Replaces the database with a result of `database.serialize`. Raises FormatTooNewError before any change."""
+        with contextlib.closing(sqlite3.connect(IN_MEMORY)) as loaded:
+            loaded.deserialize(content)
+            self._readable_version(loaded)
+            # A deserialized database cannot grow beyond 1 GiB, but a copy can.
+            loaded.backup(self.database)
+        self._upgrade()
+
     def close(self) -> None:
         self.database.close()
 
-    def _upgrade(self, path: Path, schema: Sequence[str]) -> None:
-        ((version,),) = self.database.execute("PRAGMA user_version").fetchall()
-        if version > len(schema):
-            raise FormatTooNewError("the journal", version, len(schema), str(path))
-        for number, script in enumerate(schema[version:], version + 1):
+    def _readable_version(self, database: sqlite3.Connection) -> int:
+        ((version,),) = database.execute("PRAGMA user_version").fetchall()
+        if version > len(self._schema):
+            raise FormatTooNewError("the journal", version, len(self._schema), str(self._path))
+        return int(version)
+
+    def _upgrade(self) -> None:
+        version = self._readable_version(self.database)
+        for number, script in enumerate(self._schema[version:], version + 1):
             self.database.executescript(f"BEGIN; {script} PRAGMA user_version = {number}; COMMIT;")
-        if version == 0:
+        if version == 0 and self._path != IN_MEMORY:
             # SQLite fsyncs the directory when it creates its write-ahead log, but not for a new database file.
-            sync_directory(path.parent)
+            sync_directory(self._path.parent)
 
 
 class StoredRecords(Generic[Work]):
-    """A participant's records, stored in its journal and never deleted."""
+    """A participant's records, stored in its journal. Only a journal in memory needs to evict them."""
 
     def __init__(self, database: sqlite3.Connection, kind: type[Record[Work]]) -> None:
         self._database = database
@@ -128,6 +144,13 @@ class StoredRecords(Generic[Work]):
 
     def finish_below(self, position: int) -> None:
         self._database.execute("UPDATE finished SET below = ? WHERE below < ?", (position, position))
+
+    def evict_finished(self) -> None:
+        """Evicts the same records as MemoryRecords.finish_below. It reads every record, so call it regularly."""
+        below = self.finished_below
+        rows = self._database.execute("SELECT order_id, record FROM records WHERE NOT prepared").fetchall()
+        finished = [(order_id,) for order_id, data in rows if 0 < self._decoder.decode(data).position < below]
+        self._database.executemany("DELETE FROM records WHERE order_id = ?", finished)
 
     def get(self, order_id: str) -> Record[Work] | None:
         row = self._database.execute("SELECT record FROM records WHERE order_id = ?", (order_id,)).fetchone()

@@ -14,6 +14,7 @@ from utils.backup_service import Capture
 from utils.rpc.errors import FailedPrecondition, Unavailable
 from utils.two_phase_commit.io.journal import REBUILDING_FILE, JournalledParticipant
 
+STILL_REBUILDING: Final = "its journal is new or was lost, and is still being rebuilt: try again afterwards"
 # This is SQLite's default.
 _CHECKPOINT_PAGES: Final = 1_000
 
@@ -46,7 +47,7 @@ class JournalCaptures:
     def _freeze(self, holder: object, database: sqlite3.Connection) -> Capture:
         journal = Path(database.execute("PRAGMA database_list").fetchall()[0][2])
         if journal.with_name(REBUILDING_FILE).exists():
-            raise FailedPrecondition("its journal is new or was lost, and is still being rebuilt: try again afterwards")
+            raise FailedPrecondition(STILL_REBUILDING)
         self._holder = holder
         try:
             # The journal is locked exclusively, so no reader can keep the checkpoint from completing.

@@ -1,0 +1,60 @@
+"""Puts committed orders into a journal that lacks them. payment/rebuild.py finds those orders."""
+
+import msgspec
+from msgspec.structs import replace
+
+from payment.payments import Charge, Payment, Payments, PaymentState
+from payment.simulated_gateway import SimulatedGateway
+from utils.two_phase_commit.io.journal import StoredRecords
+from utils.two_phase_commit.messages import Attempt
+from utils.two_phase_commit.participant import Phase, Record
+
+
+class Commit(msgspec.Struct, frozen=True):
+    """A committed order. The epoch and number of `attempt` are 0 if the decision log has evicted the order."""
+
+    attempt: Attempt
+    position: int
+    charge: Charge
+    # Empty until the queue has the order's result.
+    confirmation_code: str = ""
+    refund_code: str = ""
+
+
+class Commits(msgspec.Struct, frozen=True):
+    """A page of committed orders, and the decision log's watermark at the time."""
+
+    orders: tuple[Commit, ...]
+    finished_below: int
+
+
+def restore(commits: Commits, records: StoredRecords[Charge], payments: Payments, gateway: SimulatedGateway) -> int:
+    """Returns the number of orders of which the journal lacked anything. Idempotent."""
+    records.finish_below(commits.finished_below)
+    return sum(_restore(order, records, payments, gateway) for order in commits.orders)
+
+
+def _restore(order: Commit, records: StoredRecords[Charge], payments: Payments, gateway: SimulatedGateway) -> bool:
+    attempt, is_changed = order.attempt, False
+    code = order.confirmation_code or gateway.confirmation_code(attempt)
+    record = records.get(attempt.order_id)
+    if attempt.epoch and order.position >= records.finished_below:
+        if record is not None and (record.attempt, record.phase) == (attempt, Phase.PREPARED):
+            # This journal has the vote, and the decision is on its way.
+            return False
+        if is_changed := record is None or record.phase is not Phase.COMMITTED:
+            records.put(Record(attempt, Phase.COMMITTED, order.position, confirmation_code=code))
+    elif record is not None and record.phase is Phase.PREPARED:
+        # A fully acknowledged order needs no record. This hold is from a late Prepare that reached the empty journal,
+        # and releasing it later would void the restored capture.
+        records.put(Record(record.attempt, Phase.ABORTED, record.position))
+    if not order.charge.instrument.method.is_simulated:
+        return is_changed
+    payment = before = payments.get(attempt.order_id)
+    if payment is None or not payment.was_captured:
+        payment = Payment(attempt, PaymentState.CAPTURED, order.charge, code)
+    if order.refund_code:
+        payment = replace(payment, state=PaymentState.REFUNDED, refund_code=order.refund_code)
+    if payment != before:
+        payments.put(payment)
+    return is_changed or payment != before

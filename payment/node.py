@@ -1,0 +1,33 @@
+"""One node of a payment cluster. `__main__` runs it as a process if RAFT_PEERS is set."""
+
+import asyncio
+import contextlib
+from functools import partial
+
+from payment.config import PaymentNodeConfig
+from payment.payment_machine import PaymentMachine
+from payment.replicated_payments import ReplicatedPayments
+from payment.servicer import PaymentServicer
+from utils.backup_service import BackupServicer
+from utils.clocks.history import PAYMENT
+from utils.engines import RAFT, consensus_node
+from utils.pb.payment_pb2_grpc import add_PaymentServiceServicer_to_server
+from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceStub
+from utils.rpc.server import RpcServer
+from utils.two_phase_commit.io.replica import Replica
+
+
+async def serve_node(config: PaymentNodeConfig, server: RpcServer, stopping: asyncio.Event) -> None:
+    """Serves until `stopping` is set. Raises LogDamagedError, and RuntimeError if the port is in use."""
+    machine = PaymentMachine()
+    with contextlib.closing(machine.journal):
+        node = consensus_node(RAFT, config, machine)
+        participant = ReplicatedPayments(node, machine, config.gateway)
+        queries = PaymentServicer(participant, participant.payments, lambda: machine.is_rebuilding)
+        add_PaymentServiceServicer_to_server(queries, server)  # type: ignore[arg-type]
+        BackupServicer(participant.capture).add_to(server)
+        replica = Replica(
+            node, server, participant, name=PAYMENT, executors=config.order_executor, in_doubt_s=config.in_doubt_s
+        )
+        coordinator = CoordinatorServiceStub(replica.executors)  # type: ignore[arg-type]
+        await replica.run(stopping, partial(participant.rebuild, coordinator))

@@ -1,0 +1,125 @@
+"""The replicated state machine of a payment cluster, and the commands in its log.
+
+The state is the journal of the single process, in an in-memory SQLite database. The Raft log makes it durable. Every
+command carries the leader's simulated gateway, because the nodes' settings differ during a rollout.
+"""
+
+import zlib
+from collections.abc import Callable
+from typing import Final, assert_never
+
+import msgspec
+
+from payment.commits import Commits, restore
+from payment.payments import Charge, Payments, open_journal
+from payment.simulated_gateway import SimulatedGateway
+from utils.clocks.history import PAYMENT, PackedClock
+from utils.formats import Format
+from utils.rpc.errors import FailedPrecondition
+from utils.two_phase_commit.io.journal import IN_MEMORY, StoredRecords
+from utils.two_phase_commit.messages import Acknowledgement, Attempt, Compensated, Compensation, Decision, Vote
+from utils.two_phase_commit.participant import ParticipantCore, Record
+
+
+class ChargedOrder(msgspec.Struct, frozen=True):
+    """The part of a Transaction that payment needs. The log keeps no items and no hash of the customer."""
+
+    attempt: Attempt
+    position: int
+    charge: Charge
+    clock: PackedClock = b""
+
+
+class Prepare(msgspec.Struct, frozen=True, tag=True):
+    orders: tuple[ChargedOrder, ...]
+    finished_below: int
+
+
+class Decide(msgspec.Struct, frozen=True, tag=True):
+    decisions: tuple[Decision, ...]
+
+
+class Refund(msgspec.Struct, frozen=True, tag=True):
+    order_id: str
+    amount_cents: int
+    clock: PackedClock = b""
+
+
+class Restore(msgspec.Struct, frozen=True, tag=True):
+    commits: Commits
+
+
+class FinishRebuild(msgspec.Struct, frozen=True, tag=True):
+    """Records that the journal has every committed order."""
+
+
+Change = Prepare | Decide | Refund | Restore | FinishRebuild
+Result = tuple[Vote, ...] | tuple[Acknowledgement, ...] | Compensated | FailedPrecondition | int | None
+
+
+class Command(msgspec.Struct, frozen=True):
+    gateway: SimulatedGateway
+    change: Change
+
+
+class _State(msgspec.Struct, frozen=True):
+    # An SQLite database file, compressed with zlib. It has its own format version.
+    journal: bytes
+    is_rebuilding: bool
+
+
+COMMAND: Final[Format[Command]] = Format("a command of payment", Command, version=2)
+SNAPSHOT: Final[Format[_State]] = Format("a snapshot of payment", _State, version=2)
+
+
+class PaymentMachine:
+    """A utils.raft StateMachine. Its public attributes may be read between calls of `apply`. Close its `journal`."""
+
+    def __init__(self) -> None:
+        self.journal = open_journal(IN_MEMORY)
+        self.records = StoredRecords(self.journal.database, Record[Charge])
+        # A new cluster cannot tell a new shop from an old one, so it starts with a rebuild (payment/rebuild.py).
+        self.is_rebuilding = True
+
+    def apply(self, index: int, command: bytes) -> Result:
+        decoded = COMMAND.decode(command)
+        with self.journal.transaction():
+            finished_below = self.records.finished_below
+            result = self._apply(decoded.change, decoded.gateway)
+            if self.records.finished_below > finished_below:
+                self.records.evict_finished()
+        return result
+
+    def snapshot(self) -> bytes:
+        return self.capture()()
+
+    def capture(self) -> Callable[[], bytes]:
+        """Implements utils.raft.state_machine.Capturing."""
+        journal, is_rebuilding = self.journal.database.serialize(), self.is_rebuilding
+        return lambda: SNAPSHOT.encode(_State(zlib.compress(journal, level=1), is_rebuilding))
+
+    def restore(self, snapshot: bytes) -> None:
+        state = SNAPSHOT.decode(snapshot)
+        self.journal.load(zlib.decompress(state.journal))
+        self.is_rebuilding = state.is_rebuilding
+
+    def _apply(self, change: Change, gateway: SimulatedGateway) -> Result:
+        payments = Payments(self.journal.database, gateway)
+        core = ParticipantCore(payments, self.records, host=PAYMENT)
+        match change:
+            case Prepare(orders, finished_below):
+                self.records.finish_below(finished_below)
+                return tuple(core.prepare(one.attempt, one.position, one.charge, one.clock) for one in orders)
+            case Decide(decisions):
+                return tuple(core.decide(decision) for decision in decisions)
+            case Refund(order_id, amount_cents, clock):
+                try:
+                    return payments.compensate(Compensation(order_id, 0, (), amount_cents, clock))
+                except FailedPrecondition as refusal:
+                    return refusal
+            case Restore(commits):
+                return restore(commits, self.records, payments, gateway)
+            case FinishRebuild():
+                self.is_rebuilding = False
+                return None
+        assert_never(change)

@@ -1,0 +1,114 @@
+"""A payment cluster as a participant in two-phase commit. It responds only after the command is replicated."""
+
+import asyncio
+import io
+from collections.abc import Sequence
+from typing import Any
+
+from payment.commits import Commits
+from payment.payment_machine import (
+    COMMAND,
+    Change,
+    ChargedOrder,
+    Command,
+    Decide,
+    FinishRebuild,
+    PaymentMachine,
+    Prepare,
+    Refund,
+    Restore,
+)
+from payment.payments import JOURNAL_FILE, Charge, Payments
+from payment.rebuild import CommitReader
+from payment.simulated_gateway import SimulatedGateway
+from utils.backup_service import Capture
+from utils.observe.logging import get_logger
+from utils.raft.consensus import Consensus
+from utils.rpc.errors import FailedPrecondition, ServiceError
+from utils.two_phase_commit.io.journal import StoredRecords
+from utils.two_phase_commit.io.journal_capture import STILL_REBUILDING
+from utils.two_phase_commit.io.replica import ReplicatedRecords
+from utils.two_phase_commit.messages import (
+    Acknowledgement,
+    Attempt,
+    Compensated,
+    Compensation,
+    Decision,
+    Transaction,
+    Vote,
+)
+
+log = get_logger()
+
+
+class ReplicatedPayments(ReplicatedRecords[Charge]):
+    """A LocalParticipant (utils.two_phase_commit.io.participant_service)."""
+
+    def __init__(self, node: Consensus, machine: PaymentMachine, gateway: SimulatedGateway) -> None:
+        """`gateway` decides the payments that this node proposes as the leader."""
+        super().__init__(node)
+        self._machine = machine
+        self._gateway = gateway
+        # Only read the payments, and only inside `ask`.
+        self.payments = Payments(machine.journal.database, gateway)
+
+    @property
+    def records(self) -> StoredRecords[Charge]:
+        return self._machine.records
+
+    async def prepare(self, transactions: Sequence[Transaction], finished_below: int) -> Sequence[Vote]:
+        work = self.payments.work
+        orders = tuple(ChargedOrder(one.attempt, one.position, work(one), one.clock) for one in transactions)
+        votes: Sequence[Vote] = await self._propose(Prepare(orders, finished_below))
+        return votes
+
+    async def decide(self, decisions: Sequence[Decision]) -> Sequence[Acknowledgement]:
+        acknowledgements: Sequence[Acknowledgement] = await self._propose(Decide(tuple(decisions)))
+        return acknowledgements
+
+    async def compensate(self, compensation: Compensation) -> Compensated:
+        refund = Refund(compensation.order_id, compensation.amount_cents, compensation.clock)
+        result: Compensated | FailedPrecondition = await self._propose(refund)
+        if isinstance(result, FailedPrecondition):
+            raise result
+        return result
+
+    async def capture(self) -> Capture:
+        """Captures the journal as the single process's file, so that a backup fits either deployment."""
+        if await self.ask(lambda: self._machine.is_rebuilding):
+            raise FailedPrecondition(STILL_REBUILDING)
+        content = self._machine.journal.database.serialize()
+        return Capture(lambda: io.BytesIO(content), file_name=JOURNAL_FILE)
+
+    async def rebuild(self, coordinator: Any) -> None:
+        """Fills a new cluster's journal whenever this node leads. `coordinator` is a stub of CoordinatorService."""
+        while self._machine.is_rebuilding:
+            if not self._node.status.ready:
+                await self._node.changed()
+                continue
+            async with asyncio.TaskGroup() as group:
+                tasks = (group.create_task(self._fill(coordinator)), group.create_task(self._until_deposed()))
+                await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+                for task in tasks:
+                    task.cancel()
+
+    async def _fill(self, coordinator: Any) -> None:
+        await CommitReader(self._restore).run(coordinator)
+        try:
+            await self._propose(FinishRebuild())
+        except ServiceError as error:
+            log.warning("the end of the rebuild may not be recorded, so the leader repeats it", error=str(error))
+
+    async def _restore(self, commits: Commits) -> int:
+        restored: int = await self._propose(Restore(commits))
+        return restored
+
+    async def _until_deposed(self) -> None:
+        while self._node.status.ready:
+            await self._node.changed()
+
+    def _prepared(self) -> Sequence[Attempt]:
+        return self.records.in_doubt()
+
+    async def _propose(self, change: Change) -> Any:
+        return await self._replicate(COMMAND.encode(Command(self._gateway, change)))

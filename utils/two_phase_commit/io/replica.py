@@ -1,0 +1,112 @@
+"""A participant whose state is a replicated state machine, as in the database and in a payment cluster.
+
+| what happens | the result |
+|---|---|
+| A follower is slow or dead. | Nothing waits for it. It catches up from the log or from a snapshot. |
+| The leader dies. | The callers time out and find the next leader, which has every vote and acknowledgement. |
+| A deposed leader still gets requests. | It can neither commit a command nor confirm a read, so it only fails them. |
+| A majority is dead. | Requests fail after TIMEOUT_S at most, and the other nodes report themselves as unhealthy. |
+"""
+
+import asyncio
+from collections.abc import Callable, Coroutine, Sequence
+from typing import Any, Final, Generic, TypeVar
+
+from utils.clocks.history import EventHistory
+from utils.raft.consensus import Consensus, ConsensusNode
+from utils.raft.io.service_errors import raft_errors
+from utils.rpc.cluster import ClusterChannel
+from utils.rpc.server import RpcServer
+from utils.two_phase_commit.io.inquiry import InDoubtInquiry
+from utils.two_phase_commit.io.participant_service import LocalParticipant, ParticipantServicer
+from utils.two_phase_commit.messages import Attempt
+from utils.two_phase_commit.participant import Records, Work
+
+TIMEOUT_S: Final = 5.0
+
+_T = TypeVar("_T")
+
+
+class ReplicatedRecords(Generic[Work]):
+    """The base of a replicated LocalParticipant. A subclass adds the methods that propose commands.
+
+    Raises NotLeader on a follower, and Unavailable if a command's outcome is unknown.
+    """
+
+    def __init__(self, node: Consensus) -> None:
+        self._node = node
+
+    @property
+    def records(self) -> Records[Work]:
+        """This node's copy, which may be stale outside `ask`."""
+        raise NotImplementedError
+
+    async def in_doubt(self) -> Sequence[Attempt]:
+        """A follower returns no attempts, because only the leader resolves them."""
+        return self._prepared() if self._node.status.ready else ()
+
+    async def story(self, order_id: str) -> EventHistory:
+        record = await self.ask(lambda: self.records.get(order_id))
+        return record.story if record is not None else ()
+
+    async def ask(self, question: Callable[[], _T]) -> _T:
+        """A linearizable read of the state machine. `question` must change nothing."""
+        with raft_errors():
+            await self._node.read_barrier(timeout_s=TIMEOUT_S)
+        return question()
+
+    def _prepared(self) -> Sequence[Attempt]:
+        raise NotImplementedError
+
+    async def _replicate(self, command: bytes) -> Any:
+        with raft_errors():
+            return await self._node.propose(command, timeout_s=TIMEOUT_S)
+
+
+class Replica:
+    """Serves consensus and two-phase commit on `server`, to which the caller may add other services."""
+
+    def __init__(
+        self,
+        node: ConsensusNode,
+        server: RpcServer,
+        participant: LocalParticipant,
+        *,
+        name: str,
+        executors: Sequence[str],
+        in_doubt_s: float,
+    ) -> None:
+        """`name` identifies the participant in the lab's recording."""
+        self._node = node
+        self._server = server
+        node.add_to(server)
+        ParticipantServicer(participant, name, lambda: node.status.leader_id == node.status.node_id).add_to(server)
+        self.executors = ClusterChannel(executors)
+        self._inquiry = InDoubtInquiry(self.executors, participant, in_doubt_s=in_doubt_s, name=name)
+
+    async def run(self, stopping: asyncio.Event, *parts: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        """Runs the node and `parts` until `stopping` is set.
+
+        Raises LogDamagedError, and RuntimeError if the port is in use.
+        """
+        await self._node.start()
+        await self._server.start()
+        try:
+            async with asyncio.TaskGroup() as group:
+                tasks = [group.create_task(part()) for part in (self._report_health, self._inquiry.run, *parts)]
+                await stopping.wait()
+                for task in tasks:
+                    task.cancel()
+        finally:
+            await self._server.set_serving(False)
+            await self._node.stop()
+            await self._server.stop()
+            await self.executors.close()
+
+    async def _report_health(self) -> None:
+        """Reports the node as healthy for as long as it knows which node is the leader."""
+        while True:
+            leader_id = self._node.status.leader_id
+            await self._server.set_serving(leader_id is not None)
+            if self._node.status.leader_id == leader_id:
+                await self._node.changed()
