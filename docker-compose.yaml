@@ -39,6 +39,11 @@ x-healthcheck: &healthcheck
   retries: 6
   start_period: 180s
 
+# `?full` also waits for what the service can do without, such as PostgreSQL for suggestions.
+x-grpc-healthcheck: &grpc-healthcheck
+  <<: *healthcheck
+  test: ["CMD", "timeout", "--signal=KILL", "8", "docker/probe.sh", "8090", "/readyz?full"]
+
 x-addresses: &addresses
   ORDER_QUEUE: order_queue_1:50054,order_queue_2:50054,order_queue_3:50054
   ORDER_EXECUTOR: ${ORDER_EXECUTOR:-order_executor_1:50051,order_executor_2:50051,order_executor_3:50051}
@@ -48,6 +53,7 @@ x-addresses: &addresses
   FRAUD_DETECTION: fraud_detection:50051
   SUGGESTIONS: suggestions:50053
   DATA_DIR: /data
+  HEALTH_PORT: 8090
   # "off" starts a new shop without the sample books (docs/containers.md).
   SAMPLE_BOOKS: ${SAMPLE_BOOKS:-on}
   # Services authenticate each other. "off" is for teaching (utils/identity/README.md).
@@ -122,9 +128,7 @@ x-order-queue: &order-queue
   command: python -m order_queue
   mem_limit: 512m
   networks: [core, order_records]
-  healthcheck:
-    <<: *healthcheck
-    test: ["CMD", "timeout", "--signal=KILL", "8", "python", "-m", "utils.health_check", "localhost:50054"]
+  healthcheck: *grpc-healthcheck
 
 x-order-queue-environment: &order-queue-environment
   <<: [*addresses, *joining]
@@ -138,9 +142,7 @@ x-order-executor: &order-executor
   command: python -m order_executor
   mem_limit: 512m
   networks: [core, payments]
-  healthcheck:
-    <<: *healthcheck
-    test: ["CMD", "timeout", "--signal=KILL", "8", "python", "-m", "utils.health_check", "localhost:50051"]
+  healthcheck: *grpc-healthcheck
 
 x-order-executor-environment: &order-executor-environment
   <<: [*addresses, *joining]
@@ -156,9 +158,7 @@ x-db-node: &db-node
   # While a node installs a snapshot of 200,000 books, it holds both the old and the new state.
   mem_limit: 1024m
   networks: [core, stock]
-  healthcheck:
-    <<: *healthcheck
-    test: ["CMD", "timeout", "--signal=KILL", "8", "python", "-m", "utils.health_check", "localhost:50052"]
+  healthcheck: *grpc-healthcheck
 
 x-db-node-environment: &db-node-environment
   <<: [*addresses, *joining]
@@ -238,7 +238,7 @@ services:
         condition: service_completed_successfully
     healthcheck:
       <<: *healthcheck
-      test: ["CMD", "timeout", "--signal=KILL", "8", "python", "-m", "utils.identity", "show", "/granted/operator"]
+      test: ["CMD", "timeout", "--signal=KILL", "8", "docker/check-certificate.sh", "/granted/operator"]
 
   postgres:
     <<: *contained
@@ -344,9 +344,7 @@ services:
       - payment-service_identity:/run/identity:ro
       - *recording
     networks: [payments, payment_provider]
-    healthcheck:
-      <<: *healthcheck
-      test: ["CMD", "timeout", "--signal=KILL", "8", "python", "-m", "utils.health_check", "localhost:50053"]
+    healthcheck: *grpc-healthcheck
 
   transaction_verification:
     <<: *service
@@ -355,9 +353,7 @@ services:
     volumes: [transaction_verification_identity:/run/identity:ro, *recording]
     networks: [verification]
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}52:50052"]
-    healthcheck:
-      <<: *healthcheck
-      test: ["CMD", "timeout", "--signal=KILL", "8", "python", "-m", "utils.health_check", "localhost:50052"]
+    healthcheck: *grpc-healthcheck
 
   fraud_detection:
     <<: *service
@@ -373,9 +369,7 @@ services:
     volumes: [fraud_detection_secrets:/run/secrets:ro, fraud_detection_identity:/run/identity:ro, *recording]
     networks: [verification]
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}51:50051"]
-    healthcheck:
-      <<: *healthcheck
-      test: ["CMD", "timeout", "--signal=KILL", "8", "python", "-m", "utils.health_check", "localhost:50051"]
+    healthcheck: *grpc-healthcheck
 
   suggestions:
     <<: *service
@@ -404,9 +398,7 @@ services:
     volumes: [suggestions_secrets:/run/secrets:ro, suggestions_identity:/run/identity:ro, *recording]
     networks: [verification, book_vectors, stock]
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}53:50053"]
-    healthcheck:
-      <<: *healthcheck
-      test: ["CMD", "timeout", "--signal=KILL", "8", "python", "-m", "utils.health_check", "localhost:50053"]
+    healthcheck: *grpc-healthcheck
 
   orchestrator:
     <<: *service
@@ -430,17 +422,7 @@ services:
     healthcheck:
       <<: *healthcheck
       interval: 5s
-      test:
-        - CMD
-        - timeout
-        - --signal=KILL
-        - "8"
-        - python
-        - -c
-        # Bypass any HTTP proxy that Docker sets in the environment: a proxy cannot reach this container.
-        - >-
-          from urllib.request import ProxyHandler, build_opener;
-          build_opener(ProxyHandler({})).open("http://localhost:5000/readyz", timeout=4)
+      test: ["CMD", "timeout", "--signal=KILL", "8", "docker/probe.sh", "5000", "/readyz"]
 
   frontend:
     <<: *contained

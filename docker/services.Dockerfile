@@ -9,7 +9,7 @@ ENV SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt
 WORKDIR /app
 COPY pyproject.toml uv.lock docker/uv.txt ./
 RUN python3 -m venv /opt/uv && /opt/uv/bin/pip install --no-cache-dir --require-hashes --requirement uv.txt
-# Precompile bytecode. Otherwise every health check would recompile the packages that it imports.
+# Precompile bytecode. Otherwise every start would recompile the packages that it imports.
 ENV UV_PROJECT_ENVIRONMENT=/opt/venv UV_PYTHON_DOWNLOADS=never UV_NO_CACHE=1 UV_COMPILE_BYTECODE=1
 
 FROM uv AS packages
@@ -31,6 +31,7 @@ FROM runtime AS services
 COPY --from=packages /opt/venv /opt/venv
 COPY . .
 RUN python3 -m compileall -q /app
+COPY docker/bookstore /usr/local/bin/
 USER bookstore
 
 FROM uv AS packages-torch
@@ -60,4 +61,5 @@ ENV HF_HOME=/opt/hub HF_HUB_OFFLINE=1
 COPY --from=packages-torch /opt/venv /opt/venv
 COPY --from=model /opt/hub /opt/hub
 COPY --from=services /app /app
+COPY docker/bookstore /usr/local/bin/
 USER bookstore

@@ -91,6 +91,7 @@ async def main(stopping: asyncio.Event) -> None:
         await searcher.set_vectors(False)
         await store.open()
         await writer.open()
+        server.stay_ready()
         async with asyncio.TaskGroup() as group:
             tasks = [group.create_task(part) for part in (indexer.run(), vectoriser.run(), stock.run(), load_encoder())]
             if ai is not None:

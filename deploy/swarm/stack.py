@@ -149,10 +149,7 @@ def _healthcheck(healthcheck: Spec) -> Spec:
     nodes could never find each other to elect one.
     """
     *command, target = healthcheck["test"]
-    if found := re.fullmatch(r"localhost:(\d+)", target):
-        connects = f"exec 3<>/dev/tcp/127.0.0.1/{found[1]}"
-        command, target = ["CMD", "timeout", "--signal=KILL", "8", "bash", "-c"], connects
-    target = target.replace("/readyz", "/healthz")
+    target = {"/readyz?full": "/livez", "/readyz": "/healthz"}.get(target, target)
     # Swarm adds a task to DNS only after a health check passes, so check often. To compensate for the short interval,
     # allow more retries.
     return {**healthcheck, "test": [*command, target], "interval": "2s", "retries": 30}

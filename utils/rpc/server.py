@@ -10,7 +10,7 @@ import grpc
 from grpc_health.v1 import health, health_pb2, health_pb2_grpc
 from grpc_reflection.v1alpha import reflection, reflection_pb2_grpc
 
-from utils.config import ConfigError
+from utils.config import ConfigError, from_environment
 from utils.identity.certificate import Certificate
 from utils.observe import tracing
 from utils.observe.counters import count, counters
@@ -28,6 +28,7 @@ from utils.rpc.errors import (
 )
 from utils.rpc.gate import certificate_of, check_caller
 from utils.rpc.outbox import Outbox
+from utils.rpc.probes import ProbeConfig, ProbeServer
 from utils.rpc.transport import SERVER_OPTIONS, Credentials, bind, own_credentials
 
 log = get_logger()
@@ -41,7 +42,7 @@ _STREAMS = ("unary_stream", "stream_unary", "stream_stream")
 
 
 class RpcServer:
-    """Serves gRPC services on one address.
+    """Serves gRPC services on one address, and HTTP health checks on HEALTH_PORT if that is set.
 
     server = RpcServer("0.0.0.0:50051", node_id="order_queue_1")
     add_OrderQueueServiceServicer_to_server(servicer, server)
@@ -64,6 +65,15 @@ class RpcServer:
         multiplex = _Multiplex(self._respond, self._stopping)
         multiplex_pb2_grpc.add_MultiplexServiceServicer_to_server(multiplex, self)  # type: ignore[arg-type]
         self._bind_address = bind_address
+        self._is_serving = self._has_fallback = False
+        self._probe_port = from_environment(ProbeConfig).port
+        self._probes = ProbeServer(
+            {
+                "/livez": lambda: True,
+                "/readyz": lambda: (self._is_serving or self._has_fallback) and not self._stopping.is_set(),
+                "/readyz?full": lambda: self._is_serving and not self._stopping.is_set(),
+            }
+        )
         self.port = bind(self._grpc_server, bind_address, credentials)
 
     def add_generic_rpc_handlers(self, handlers: Sequence[grpc.GenericRpcHandler]) -> None:
@@ -92,6 +102,8 @@ class RpcServer:
         reflection_pb2_grpc.add_ServerReflectionServicer_to_server(reflection_servicer, self)
         await self.set_serving(False)
         await self._grpc_server.start()
+        if self._probe_port is not None:
+            await self._probes.start(self._bind_address.rpartition(":")[0].strip("[]"), self._probe_port)
         log.info("serving", address=self._bind_address, port=self.port)
 
     async def set_serving(self, serving: bool, part: str = "") -> None:
@@ -99,15 +111,22 @@ class RpcServer:
 
         If `part` is omitted, sets the status of the process and all its services.
         """
+        if not part:
+            self._is_serving = serving
         status = health_pb2.HealthCheckResponse.SERVING if serving else health_pb2.HealthCheckResponse.NOT_SERVING
         for name in [part] if part else ["", *self._services]:
             await self._health.set(name, status)
+
+    def stay_ready(self) -> None:
+        """Keeps GET /readyz at 200 whatever the health status, for a service with fallbacks for its dependencies."""
+        self._has_fallback = True
 
     async def stop(self, grace_s: float = 2.0) -> None:
         """Rejects new calls, and gives calls in flight `grace_s` seconds to finish."""
         self._stopping.set()
         await self._health.enter_graceful_shutdown()
         await self._grpc_server.stop(grace_s)
+        self._probes.close()
 
     async def _respond(self, method: str, data: bytes, caller: Certificate | None, timeout_s: float) -> bytes:
         """Takes and returns serialized messages. Raises ServiceError."""

@@ -90,7 +90,9 @@ class Service:
 
 
 @asynccontextmanager
-async def running(postgres: PostgresServer, db_nodes: Sequence[str] = (NOWHERE,)) -> AsyncIterator[Service]:
+async def running(
+    postgres: PostgresServer, db_nodes: Sequence[str] = (NOWHERE,), **settings: str
+) -> AsyncIterator[Service]:
     environment = {
         **os.environ,
         "NODE_ID": "suggestions",
@@ -99,6 +101,7 @@ async def running(postgres: PostgresServer, db_nodes: Sequence[str] = (NOWHERE,)
         "DATABASE_URL": postgres.dsn,
         "DB_NODES": ",".join(db_nodes),
         "OPENBLAS_NUM_THREADS": "1",
+        **settings,
     }
     process = await asyncio.create_subprocess_exec(
         sys.executable, "-m", "suggestions", env=environment, stderr=asyncio.subprocess.PIPE

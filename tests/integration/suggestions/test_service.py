@@ -10,9 +10,11 @@ import signal
 import sys
 from typing import Any
 
+import httpx
 import numpy as np
 import pytest
 
+from bookstore.launcher.ports import reserve_ports
 from suggestions.book_rows import text_of
 from suggestions.encoder import DIMENSIONS
 from tests.integration.suggestions.service_process import NOT_SERVING, SERVING, running, store_vectors
@@ -70,8 +72,18 @@ async def test_failed_event_stops_suggestions(postgres: PostgresServer) -> None:
 
 async def test_an_outage_fails_the_health_check_but_not_suggestions(postgres: PostgresServer) -> None:
     postgres.stop()
-    async with running(postgres) as service:
+    [port] = reserve_ports(1)
+    async with (
+        running(postgres, HEALTH_PORT=str(port)) as service,
+        httpx.AsyncClient(base_url=f"http://127.0.0.1:{port}", trust_env=False) as probe,
+    ):
+
+        async def is_ready() -> bool:
+            return (await probe.get("/readyz")).is_success
+
         await service.eventually_healthy(NOT_SERVING)
+        await eventually_async(is_ready, "the service is ready without PostgreSQL")
+        assert (await probe.get("/readyz?full")).status_code == 503
         response = await service.suggest("Dune")
         assert (response.source, len(response.books)) == ("static", 3)
         assert dict(response.outcome.clock.entries) == FINAL_CLOCK
