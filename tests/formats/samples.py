@@ -10,7 +10,10 @@ from db_node import database_machine as database
 from db_node.keyspace import Operation
 from db_node.remembered_requests import RequestId
 from order_queue import commands as queue
+from payment import payment_machine as payment
+from payment.commits import Commit, Commits
 from payment.payments import Charge, Payment, PaymentState
+from payment.simulated_gateway import SimulatedGateway
 from utils.catalogue.details import BookDetails
 from utils.clocks.history import ORDER_EXECUTOR, ORDER_QUEUE, PAYMENT, HistoryEvent, pack, pack_clock
 from utils.clocks.vector_clock import VectorClock
@@ -212,6 +215,25 @@ PAYMENTS: Final[tuple[tuple[Record[Charge], Payment | None], ...]] = (
     ),
 )
 FINISHED_BELOW: Final = 1
+_GATEWAY = SimulatedGateway("seed", None, 0.0)
+_ACCOUNT = Charge(900, PaymentInstrument(PaymentMethod.BANK_TRANSFER, "", "4321"))
+PAYMENT_COMMANDS: Final = {
+    type(change).__name__: payment.Command(_GATEWAY, change)
+    for change in (
+        payment.Prepare(
+            (
+                payment.ChargedOrder(_ATTEMPTS[0], 2, _CHARGE, _DECIDED_CLOCK),
+                payment.ChargedOrder(_ATTEMPTS[1], 3, _ACCOUNT),
+                payment.ChargedOrder(_ATTEMPTS[2], 4, _CHARGE),
+            ),
+            finished_below=1,
+        ),
+        payment.Decide((Decision(_ATTEMPTS[0], commit=True, position=2, clock=_DECIDED_CLOCK),)),
+        payment.Refund(_FIRST, 4_998, _DECIDED_CLOCK),
+        payment.Restore(Commits((Commit(_FOURTH, 5, _CHARGE, "PAY-4", "REF-4"),), finished_below=3)),
+        payment.FinishRebuild(),
+    )
+}
 
 RAFT_CONFIGURATION: Final = Configuration({"node_1": "node_1:50054", "node_2": "node_2:50054"}, {"node_3": "n:1"})
 RAFT_SNAPSHOT: Final = RaftSnapshot(2, 1, RAFT_CONFIGURATION.encoded(), b"the state of a machine")

@@ -1,8 +1,9 @@
 """Encodes the samples with the current code. Results are keyed by golden file name (format plus version)."""
 
+import contextlib
 import json
 import sqlite3
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final, Protocol
 
@@ -14,6 +15,7 @@ from order_queue import record_store
 from order_queue.commands import COMMAND as QUEUE_COMMAND
 from order_queue.queue_machine import SNAPSHOT as QUEUE_SNAPSHOT, QueueMachine
 from payment import payments
+from payment.payment_machine import COMMAND as PAYMENT_COMMAND, SNAPSHOT as PAYMENT_SNAPSHOT, PaymentMachine
 from payment.simulated_gateway import SimulatedGateway
 from suggestions import book_writer, cover_store
 from tests.formats import samples
@@ -98,6 +100,25 @@ def payment_journal(directory: Path) -> str:
     return "\n".join(statements)
 
 
+@contextlib.contextmanager
+def payment_machine(count: int) -> Iterator[PaymentMachine]:
+    """Yields the state machine of a payment node that has applied the first `count` samples."""
+    machine = PaymentMachine()
+    with contextlib.closing(machine.journal):
+        for index, command in enumerate(list(samples.PAYMENT_COMMANDS.values())[:count], 1):
+            machine.apply(index, PAYMENT_COMMAND.encode(command))
+        yield machine
+
+
+def payment_log() -> dict[str, bytes]:
+    """An existing golden snapshot is kept, because another version of SQLite or zlib writes other bytes."""
+    commands = {name: PAYMENT_COMMAND.encode(command) for name, command in samples.PAYMENT_COMMANDS.items()}
+    golden = GOLDEN / f"payment_state-{PAYMENT_SNAPSHOT.version}.json"
+    with payment_machine(len(commands)) as machine:
+        state = read(golden) if golden.exists() else {f"after {len(commands)} samples": machine.snapshot()}
+    return {f"payment_log-{PAYMENT_COMMAND.version}.json": _json(commands), golden.name: _json(state)}
+
+
 def etcd_layout() -> dict[str, bytes]:
     """Returns the serialized etcd requests that a leader sends to write each kind of key."""
     layout, term = Layout(CLUSTER_ID), samples.ETCD_TERM
@@ -117,6 +138,7 @@ def written(directory: Path) -> dict[str, bytes]:
         f"raft_log-{log_file.VERSION}.raft": log.read_bytes(),
         f"raft_snapshot-{snapshot_file.VERSION}.raft": snapshot.read_bytes(),
         f"payment_journal-{len(payments.SCHEMA)}.sql": payment_journal(directory).encode(),
+        **payment_log(),
         f"etcd_layout-{ETCD_LAYOUT}.json": _json(etcd_layout()),
         f"book_details-{details.VERSION}.json": _json(
             {details_key(title): details.encode(book).encode() for title, book in samples.BOOK_DETAILS.items()}

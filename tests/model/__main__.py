@@ -6,6 +6,7 @@ import time
 
 from tests.model.bill_explorer import BILL_SCENARIOS, SHORT_BILLS, explore_bill
 from tests.model.bill_mutants import BILL_MUTANTS
+from tests.model.payment_explorer import PAYMENT_MUTANTS, PAYMENT_SCENARIOS, explore_payment
 from tests.model.rules import RULES, Rule
 from tests.model.scenarios import SCENARIOS, SHORT, VIOLATIONS, explore, explore_without
 
@@ -15,11 +16,11 @@ QUIET_S = 10
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.model", description=__doc__)
-    known = [*SCENARIOS, *BILL_SCENARIOS]
+    known = [*SCENARIOS, *BILL_SCENARIOS, *PAYMENT_SCENARIOS]
     parser.add_argument("scenarios", nargs="*", help=f"{', '.join(known)}, or all (default: the short ones)")
     parser.add_argument("--list", action="store_true", help="list the rules that can be disabled")
     parser.add_argument("--without", type=Rule, metavar="RULE", help="print what breaks without this rule")
-    parser.add_argument("--mutant", choices=BILL_MUTANTS, help="print what breaks with this mutant of the bill rules")
+    parser.add_argument("--mutant", choices=[*BILL_MUTANTS, *PAYMENT_MUTANTS], help="print what this mutant breaks")
     parser.add_argument("--model-only", action="store_true", help="do not run the real code beside the model")
     arguments = parser.parse_args()
     if arguments.list:
@@ -34,14 +35,18 @@ def main() -> int:
     unknown = [name for name in names if name not in known]
     if unknown:
         parser.error(f"there is no scenario {unknown[0]}")
-    names = names or [it.name for it in (*SHORT, *SHORT_BILLS)]
+    names = names or [*(it.name for it in (*SHORT, *SHORT_BILLS)), *PAYMENT_SCENARIOS]
     return max(_explore(name, with_code=not arguments.model_only) for name in names)
 
 
 def _print_mutant(name: str) -> int:
-    mutant = BILL_MUTANTS[name]
-    explored = explore_bill(BILL_SCENARIOS[mutant.scenario], mutant.rules)
-    print(f"Scenario {mutant.scenario}:")
+    if name in PAYMENT_MUTANTS:
+        scenario = next(iter(PAYMENT_SCENARIOS))
+        explored = explore_payment(scenario, PAYMENT_MUTANTS[name][0])
+    else:
+        scenario = BILL_MUTANTS[name].scenario
+        explored = explore_bill(BILL_SCENARIOS[scenario], BILL_MUTANTS[name].rules)
+    print(f"Scenario {scenario}:")
     print(explored.counter_example or f"Nothing breaks in {explored.states:,} states.")
     return 0 if explored.counter_example is not None else 1
 
@@ -66,6 +71,8 @@ def _explore(name: str, *, with_code: bool) -> int:
 
     if name in BILL_SCENARIOS:
         explored = explore_bill(BILL_SCENARIOS[name])
+    elif name in PAYMENT_SCENARIOS:
+        explored = explore_payment(name)
     else:
         explored = explore(SCENARIOS[name], with_code=with_code, progress=progress)
     elapsed_s = time.monotonic() - started

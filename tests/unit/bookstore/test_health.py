@@ -46,6 +46,25 @@ def test_services_that_are_down_are_named_with_their_effect(
     ]
 
 
+def test_every_replica_of_a_list_or_a_name_is_checked(
+    shop: Shop, servers: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    up, _, stopped = servers
+
+    async def resolve(name: str) -> list[str]:
+        if name == "gone:1":
+            raise OSError("no such name")
+        return [up, stopped]
+
+    monkeypatch.setattr(health, "_PROBE_TIMEOUT_S", 60)
+    monkeypatch.setattr(health, "resolve", resolve)
+    nodes = health.Nodes(payment=(f"{up},{up}",), verification=("dns:///gone:1",), fraud_detection=("dns:///fraud:1",))
+    assert [problem.text.partition(".")[0] for problem in health.problems(shop, nodes)[:-1]] == [
+        "The order check is down",
+        "1 of the 2 servers for fraud check is down (127",
+    ]
+
+
 @pytest.mark.parametrize(
     ("status", "texts"),
     [
