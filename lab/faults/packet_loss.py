@@ -32,7 +32,7 @@ class PacketLoss:
     def __init__(self, pid: int, others: Iterable[int], *, share: float) -> None:
         self._pid = pid
         self._others = others
-        self._filter = _filter(share)
+        self._share = share
         self._known: set[str] = set()
         self._sockets: list[socket.socket] = []
 
@@ -70,11 +70,17 @@ class PacketLoss:
         self._take(_tcp_sockets(self._pid, self._known))
 
     def _take(self, ends: Iterable[socket.socket]) -> None:
-        program = ctypes.create_string_buffer(self._filter)
         for end in ends:
             self._sockets.append(end)
-            length = len(self._filter) // 8
-            end.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, struct.pack("HP", length, ctypes.addressof(program)))
+            drop_incoming(end, self._share)
+
+
+def drop_incoming(end: socket.socket, share: float) -> None:
+    """Drops a `share` of the packets that reach the socket, before TCP can acknowledge them. Only Linux can."""
+    instructions = _filter(share)
+    program = ctypes.create_string_buffer(instructions)
+    description = struct.pack("HP", len(instructions) // 8, ctypes.addressof(program))
+    end.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, description)
 
 
 def _filter(share: float) -> bytes:

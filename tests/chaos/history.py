@@ -77,6 +77,7 @@ class Exchange(msgspec.Struct, frozen=True):
     amount_cents: int | None = None
     bill_state: str = ""
     bill_url: str = ""
+    has_suggestions: bool = False
 
     @property
     def accepted(self) -> bool:

@@ -1,10 +1,14 @@
 """Injects faults one at a time, and records when each one was active."""
 
 from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
 
 from bookstore.testing.shop_client import CLUSTERS
+from tests.chaos.checker import Violation
+from tests.chaos.healing import Healing
 from tests.chaos.history import Disturbance, Recorder
-from tests.chaos.machines import Machines
+from tests.chaos.machines import Machines, Supervised
+from tests.chaos.memory import bounded_growth
 from tests.chaos.observer import Observer
 from tests.chaos.schedule import LEADER, Fault, Kind, Target
 from tests.chaos.shop_client import ShopClient
@@ -15,7 +19,10 @@ RECOVERY_TIMEOUT_S = 120.0
 
 
 class Injector:
-    """When `inject` returns, the fault is over, but the affected processes may still be starting."""
+    """When `inject` returns, the fault is over, but the affected processes may still be starting.
+
+    After a silent death or an outage, `inject` also waits until the shop has healed.
+    """
 
     def __init__(
         self,
@@ -31,9 +38,12 @@ class Injector:
         self._shop = shop
         self._recorder = recorder
         self._say = say
+        reported = machines.reported_unhealthy if isinstance(machines, Supervised) else list
+        self.healing = Healing(shop, recorder, lambda: machines.database_url, reported)
+        self.violations: list[Violation] = []
 
     def inject(self, fault: Fault) -> None:
-        """Blocks until the fault is over. Raises TimeoutError if the system has not recovered from earlier faults."""
+        """Blocks until the fault is over. Raises TimeoutError if the system does not recover."""
         if not fault.into_recovery:
             self.wait_until_healthy()
         nodes = [self._node(target) for target in fault.targets]
@@ -44,9 +54,13 @@ class Injector:
         from_s = self._recorder.now_s()
         if not nodes:
             self._shop.closed()
-        self._machines.harms[fault.kind](nodes, fault.duration_s)
+        with self._watching_memory(fault, nodes):
+            self._machines.harms[fault.kind](nodes, fault.duration_s)
         self._shop.opened(self._machines.shop_port)
         self._recorder.disturbed(Disturbance(what, fault.one_node, from_s, self._recorder.now_s()))
+        if fault.kind in (Kind.SILENT_DEATH, Kind.OUTAGE):
+            took_s = self.healing.wait(what, RECOVERY_TIMEOUT_S)
+            self._say(f"  healed by itself in {max(took_s.values()):.1f} s; last: {max(took_s, key=took_s.get)}")
 
     def wait_until_running(self) -> None:
         """Waits until every process is running. Raises TimeoutError."""
@@ -61,6 +75,18 @@ class Injector:
             eventually(lambda: not missing(), f"everything is {what}", RECOVERY_TIMEOUT_S)
         except AssertionError as error:
             raise TimeoutError(f"not {what} after {RECOVERY_TIMEOUT_S:.0f} s: {missing()}") from error
+
+    def _watching_memory(self, fault: Fault, nodes: list[str]) -> AbstractContextManager[None]:
+        machines = self._machines
+        if fault.kind is not Kind.OUTAGE or not isinstance(machines, Supervised):
+            return nullcontext()
+        return bounded_growth(
+            lambda: {name: size for name, size in machines.memory_bytes().items() if name not in nodes},
+            lambda: self._recorder.counts()[0],
+            fault.duration_s,
+            self.violations,
+            self._say,
+        )
 
     def _node(self, target: Target) -> str:
         return self._observer.leader(target.cluster) if target.node == LEADER else target.node
@@ -78,7 +104,8 @@ class Injector:
         if len(nodes) == 1:
             return f"{fault.kind} {fault.targets[0].cluster}{again}"
         if len(clusters) == 1:
-            return f"{fault.kind} all of {clusters.pop()}{again}"
+            cluster = clusters.pop()
+            return f"{fault.kind} {'all' if len(nodes) == len(CLUSTERS[cluster]) else 'a majority'} of {cluster}{again}"
         if clusters:
-            return f"{fault.kind} one node each" + (f" and {nodes[-1]}" if len(nodes) > len(CLUSTERS) else "") + again
+            return f"{fault.kind} one node each" + "".join(f" and {node}" for node in nodes[len(CLUSTERS) :]) + again
         return f"{fault.kind}{again}"

@@ -1,7 +1,7 @@
 """The interface between a chaos run and the bookstore under test, which runs as processes or in containers."""
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 from tests.chaos.schedule import Kind
 
@@ -36,3 +36,14 @@ class Machines(Protocol):
 
     def unhealthy(self) -> list[str]:
         """Returns the processes that fail their health check."""
+
+
+@runtime_checkable
+class Supervised(Protocol):
+    """Machines whose supervisor can be asked about its processes without disturbing them."""
+
+    def memory_bytes(self) -> dict[str, int]:
+        """Returns the memory of each running process."""
+
+    def reported_unhealthy(self) -> list[str]:
+        """Returns the processes that failed the supervisor's latest health check."""

@@ -4,7 +4,7 @@ import asyncio
 import itertools
 import signal
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -13,6 +13,7 @@ import psutil
 
 from bookstore.launcher import state
 from bookstore.launcher.health import Prober
+from bookstore.launcher.memory import memory_by_process
 from bookstore.launcher.postgres import database_url
 from bookstore.launcher.system import BACK_OFFICE, HOST, ORCHESTRATOR, PAGE, PORTS, POSTGRES, ProcessSpec
 from bookstore.testing.running import RunningSystem
@@ -23,6 +24,7 @@ from tests.chaos.machines import Harm
 from tests.chaos.schedule import Kind
 from tests.support.network import NetworkThread
 from tests.support.waiting import eventually
+from utils import portability
 
 _END_TIMEOUT_S = 60.0
 # It can take a long time to reach a crash point, because orders may have to wait for a cluster to elect a leader.
@@ -35,6 +37,8 @@ class Processes(RunningSystem):
 
     def __init__(self, data_directory: Path, settings: Mapping[str, str]) -> None:
         self.data_directory = data_directory
+        # For each dependency outside the shop, a function that takes it down for a number of seconds.
+        self.provider_outages: Mapping[str, Callable[[float], None]] = {}
         self._points = data_directory / "inner_faults"
         self._network = NetworkThread(EVERYBODY, self._addresses)
         super().__init__(data_directory, settings, {name: self._proxy_settings(name) for name in PORTS})
@@ -46,6 +50,7 @@ class Processes(RunningSystem):
 
     @property
     def harms(self) -> Mapping[Kind, Harm]:
+        silent = {Kind.SILENT_DEATH: self._die_silently, Kind.OUTAGE: self._outage}
         return {
             Kind.KILL: self._kill,
             Kind.CRASH: self._crash,
@@ -54,6 +59,7 @@ class Processes(RunningSystem):
             Kind.POWER_CUT: self._cut_power,
             Kind.RESTART: self._restart,
             **{kind: partial(self._cut, kind) for kind in CUTS},
+            **({} if portability.why_no_packet_loss() else silent),
         }
 
     @property
@@ -76,6 +82,12 @@ class Processes(RunningSystem):
     def unhealthy(self) -> list[str]:
         """Probes the processes now. The supervisor probes too rarely to notice a short pause or partition."""
         return runtime().run(self._probe())
+
+    def reported_unhealthy(self) -> list[str]:
+        return [process.name for process in self.state.processes if not process.healthy]
+
+    def memory_bytes(self) -> dict[str, int]:
+        return memory_by_process(self.state)
 
     async def _probe(self) -> list[str]:
         kinds = {POSTGRES: "postgres", **dict.fromkeys((ORCHESTRATOR, PAGE, BACK_OFFICE), "http")}
@@ -110,9 +122,29 @@ class Processes(RunningSystem):
     def _keep_down(self, nodes: list[str], duration_s: float) -> None:
         ends_at = time.monotonic() + duration_s
         while time.monotonic() < ends_at:
-            back = [node for node in nodes if self.state.process(node).pid is not None]
-            _signal(self._trees(back), signal.SIGKILL)
+            pids = [process.pid for process in self.state.processes if process.name in nodes and process.pid]
+            _signal([member for pid in pids for member in _tree(pid)], signal.SIGKILL)
             time.sleep(_POLL_S)
+
+    def _die_silently(self, nodes: list[str], duration_s: float) -> None:
+        members, survivors = self._trees(nodes), EVERYBODY - set(nodes)
+        try:
+            self._network.cut(nodes, survivors)
+            self._network.cut(survivors, nodes)
+            # The clients are only partitioned. They are not under test, and would sit out their own long timeouts.
+            self._network.sever(nodes, survivors - {CLIENTS})
+            _signal(members, signal.SIGKILL)
+            self._keep_down(nodes, duration_s)
+        finally:
+            self._network.heal()
+
+    def _outage(self, nodes: list[str], duration_s: float) -> None:
+        if nodes[0] in self.provider_outages:
+            self.provider_outages[nodes[0]](duration_s)
+        else:
+            # Timeouts fill queues of waiters, and refusals use up counts of retries.
+            self._die_silently(nodes, duration_s / 2)
+            self._keep_down(nodes, duration_s / 2)
 
     def _pause(self, nodes: list[str], duration_s: float) -> None:
         members = self._trees(nodes)

@@ -6,13 +6,14 @@ import secrets
 import threading
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 import msgspec
 
 from tests.chaos.actor import Actor
+from tests.chaos.browser import Browser
 from tests.chaos.checker import END_S_MAX, Violation, check
 from tests.chaos.evidence import Evidence
 from tests.chaos.gaps import longest_by_phase
@@ -22,12 +23,13 @@ from tests.chaos.inventory import SIMULATED_METHODS, Inventory
 from tests.chaos.machines import Machines
 from tests.chaos.observer import Observer
 from tests.chaos.refunder import Refunder
-from tests.chaos.schedule import Fault, schedule
+from tests.chaos.schedule import Fault, Kind, outages, schedule
 from tests.chaos.shop_client import ShopClient
 from tests.chaos.shopper import Shopper
 from tests.chaos.verdict import Verdict
 
 SHOPPERS = 16
+BROWSERS = 4
 # A run is inconclusive if the average time between its faults exceeds this many seconds.
 SECONDS_PER_CYCLE_MAX = 30.0
 WARM_UP_S = 3.0
@@ -47,7 +49,8 @@ class Plan:
     """A run lasts for `cycles` faults, or for `seconds` if `cycles` is None.
 
     `where` is the command-line option that selects the environment. `gap_s_max` is the longest allowed time without a
-    completed order. Leave `gap_s_max` unlimited on a shared machine.
+    completed order. Leave `gap_s_max` unlimited on a shared machine. If `outages` names dependencies, the only faults
+    are their outages of `outage_s` each.
     """
 
     seed: int
@@ -55,6 +58,11 @@ class Plan:
     cycles: int | None = None
     where: str = ""
     gap_s_max: float = math.inf
+    outages: tuple[str, ...] = ()
+    outage_s: float = 0.0
+
+    def faults(self, possible: Collection[Kind]) -> Iterator[Fault]:
+        return outages(self.seed, self.outages, self.outage_s) if self.outages else schedule(self.seed, possible)
 
     def enough(self, done: int, elapsed_s: float) -> bool:
         return elapsed_s >= self.seconds if self.cycles is None else done >= self.cycles
@@ -68,6 +76,8 @@ class Plan:
         """The command that replays this run."""
         length = f"--seconds {self.seconds:.0f}" if self.cycles is None else f"--cycles {self.cycles}"
         where = f" {self.where}" if self.where else ""
+        if self.outages:
+            where += f" --outages {' '.join(self.outages)} --outage-s {self.outage_s:g}"
         return f"python -m tests.chaos{where} --seed {self.seed} {length}"
 
 
@@ -78,7 +88,7 @@ def new_seed() -> int:
 def run(plan: Plan, machines: Machines, directory: Path, say: Callable[[str], None]) -> Verdict:
     """Runs `plan` with the faults that its seed generates, and saves the history and the evidence in `directory`."""
     say(f"seed {plan.seed}; replay with: {plan.command}")
-    return play(plan, schedule(plan.seed, machines.harms.keys()), machines, directory, say)
+    return play(plan, plan.faults(machines.harms.keys()), machines, directory, say)
 
 
 def play(
@@ -89,7 +99,7 @@ def play(
         stage = Stage(plan, machines, observer, SIMULATED_METHODS, say)
         recorder, closing = stage.recorder, stage.closing
         shoppers = [Shopper(plan.seed + n, stage.inventory, stage.shop, recorder, closing) for n in range(SHOPPERS)]
-        stage.perform(faults, [*shoppers, Refunder(plan.seed, observer.refund, recorder, closing)])
+        stage.perform(faults, [*shoppers, *stage.browsers(), Refunder(plan.seed, observer.refund, recorder, closing)])
         evidence = stage.gather(directory)
     verdict = stage.judge(evidence, check(recorder.history, evidence))
     verdict.responses[REFUNDED] = _refunded(recorder.history)
@@ -110,7 +120,7 @@ class Stage:
         say: Callable[[str], None],
     ) -> None:
         self._plan, self._observer, self._say = plan, observer, say
-        expected_s = plan.seconds if plan.cycles is None else plan.cycles * SECONDS_PER_CYCLE_MAX
+        expected_s = plan.seconds if plan.cycles is None else plan.cycles * (SECONDS_PER_CYCLE_MAX + plan.outage_s)
         self.inventory = Inventory(5 + int(expected_s / 60 * EDITIONS_PER_MINUTE), plan.seed, methods)
         observer.write_inventory(self.inventory.copies(), self.inventory.prices_cents())
         self._before = observer.gather(set(), settle_s=END_S_MAX)
@@ -118,10 +128,14 @@ class Stage:
         self.shop = ShopClient(machines.shop_port, self.recorder)
         self.closing = threading.Event()
         self._injector = Injector(machines, observer=observer, shop=self.shop, recorder=self.recorder, say=self.say)
+        self.healing = self._injector.healing
         self._unrecovered = ""
 
     def say(self, line: str) -> None:
         self._say(f"{self.recorder.now_s():7.1f} s  {line}")
+
+    def browsers(self) -> list[Actor]:
+        return [Browser(self._plan.seed + number, self.shop, self.closing) for number in range(BROWSERS)]
 
     def perform(
         self, faults: Iterator[Fault], actors: Sequence[Actor], linger: Callable[[], None] = lambda: None
@@ -158,7 +172,7 @@ class Stage:
         return Verdict(
             orders=len(history.order_ids()),
             fault_cycles=len(history.disturbances),
-            violations=violations,
+            violations=violations + self._injector.violations,
             gaps=longest_by_phase(history),
             responses=responses_of(history),
             cycles_min=self._plan.cycles_min,

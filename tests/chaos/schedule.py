@@ -1,12 +1,13 @@
 """The fault schedule. It depends only on the seed, so that a run can be replayed."""
 
 import enum
+import itertools
 import random
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import TypeVar
 
-from bookstore.launcher.system import ORCHESTRATOR, PAYMENT, POSTGRES, VERIFICATION_SERVICES
+from bookstore.launcher.system import BACK_OFFICE, ORCHESTRATOR, PAGE, PAYMENT, POSTGRES, VERIFICATION_SERVICES
 from bookstore.testing.shop_client import CLUSTERS
 from lab.faults.in_process import points_of
 
@@ -17,7 +18,17 @@ WHOLE_CLUSTER_S_MAX = 4.0
 CALM_ORDERS = (10, 100)
 # The fraction of faults that start without waiting for recovery from the previous fault.
 INTO_RECOVERY_SHARE = 0.25
+# Every sixth fault is a silent death, and the tenth fault is the schedule's only outage.
+SILENT_DEATH_EVERY = 6
+SILENT_DEATH_S = (1.0, 8.0)
+SHORT_OUTAGE_AT = 10
+SHORT_OUTAGE_S = 30.0
 LEADER = "leader"
+STRIPE = "stripe"
+MAIL = "mail"
+# What can have an outage. A cluster's name means a majority of its nodes. Only a live shop has providers.
+DEPENDENCIES = (POSTGRES, *VERIFICATION_SERVICES, PAYMENT, *CLUSTERS)
+PROVIDERS = (STRIPE, MAIL)
 
 _T = TypeVar("_T")
 
@@ -55,6 +66,11 @@ class Kind(enum.StrEnum):
     MOVE = "another address"
     # The node's disk is full for `duration_s`.
     FULL_DISK = "full disk"
+    # The process is dead for `duration_s`, and new connections to it hang. Its peers' open connections get neither FIN
+    # nor RST, and never work again.
+    SILENT_DEATH = "silent death"
+    # A dependency is down for `duration_s`. A process dies silently, and refuses connections in the second half.
+    OUTAGE = "outage"
 
 
 # The kinds of fault that target specific nodes. Each value is (weight in the random draw, range of durations in
@@ -113,6 +129,50 @@ def schedule(seed: int, possible: Collection[Kind]) -> Iterator[Fault]:
     `possible` must include KILL, PAUSE, POWER_CUT and RESTART. Most faults target one node. Some target a node of each
     cluster, a whole cluster, or everything.
     """
+    # Silent deaths and the outage have fixed places, so that a run of ordinary length meets every victim.
+    random_source = random.Random(f"deaths {seed}")
+    drawn, deaths = _drawn(seed, possible), _silent_deaths(random_source)
+    for number in itertools.count(1):
+        if number == SHORT_OUTAGE_AT and Kind.OUTAGE in possible:
+            yield _outage(random_source, random_source.choice(DEPENDENCIES), SHORT_OUTAGE_S)
+        elif number % SILENT_DEATH_EVERY == 0 and Kind.SILENT_DEATH in possible:
+            yield next(deaths)
+        else:
+            yield next(drawn)
+
+
+def outages(seed: int, dependencies: Collection[str], duration_s: float) -> Iterator[Fault]:
+    """Yields an outage of each dependency in turn, endlessly."""
+    random_source = random.Random(seed)
+    return (_outage(random_source, name, duration_s) for name in itertools.cycle(dependencies))
+
+
+def _outage(random_source: random.Random, name: str, duration_s: float) -> Fault:
+    nodes = CLUSTERS.get(name, (name,))
+    majority = sorted(random_source.sample(nodes, len(nodes) // 2 + 1))
+    return Fault(Kind.OUTAGE, tuple(Target(name, node) for node in majority), duration_s, CALM_ORDERS[1])
+
+
+def _silent_deaths(random_source: random.Random) -> Iterator[Fault]:
+    """Draws the victims without replacement: each kind of process, and two machines with a node of each cluster."""
+    services = (POSTGRES, PAYMENT, ORCHESTRATOR, *VERIFICATION_SERVICES, BACK_OFFICE, PAGE)
+    while True:
+        victims = [
+            *((Target(name, name),) for name in services),
+            *((_node(random_source, cluster),) for cluster in CLUSTERS),
+            tuple(Target(cluster, LEADER) for cluster in CLUSTERS),
+            (
+                *(_node(random_source, cluster) for cluster in CLUSTERS),
+                *(Target(name, name) for name in random_source.sample(services, 2)),
+            ),
+        ]
+        random_source.shuffle(victims)
+        for targets in victims:
+            duration_s = random_source.uniform(*SILENT_DEATH_S)
+            yield Fault(Kind.SILENT_DEATH, targets, duration_s, random_source.randint(*CALM_ORDERS))
+
+
+def _drawn(seed: int, possible: Collection[Kind]) -> Iterator[Fault]:
     random_source = random.Random(seed)
     one_node = _one_node(random_source, possible)
     makers: dict[Callable[[], Fault], int] = {

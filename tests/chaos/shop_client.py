@@ -60,6 +60,10 @@ class ShopClient:
         http_request = _Request("POST", f"/v2/orders/{order_id}/cancel", {})
         return self._exchange(purchase_key, Route.CANCEL, http_request, timeout_s)
 
+    def get(self, path: str, timeout_s: float) -> tuple[int, dict[str, Any]]:
+        """Sends a GET that is not recorded. Returns the status and the JSON body, or (0, {}) without a response."""
+        return self._send(_Request("GET", path, {}), timeout_s)
+
     def _exchange(self, key: str, route: Route, http_request: _Request, timeout_s: float) -> Exchange:
         sent_at_s = self._recorder.now_s()
         status, body = self._send(http_request, timeout_s)
@@ -79,6 +83,7 @@ class ShopClient:
             amount_cents=body.get("amountCents"),
             bill_state=body.get("bill", {}).get("state", ""),
             bill_url=body.get("bill", {}).get("url", ""),
+            has_suggestions=bool(body.get("suggestedBooks")),
         )
         self._recorder.saw(exchange)
         return exchange

@@ -1,18 +1,23 @@
 """A seed determines the schedule, which contains every kind of fault and mostly targets single nodes."""
 
 import itertools
+import shlex
 from collections import Counter
 
 import pytest
 
-from bookstore.launcher.system import ORCHESTRATOR, PAYMENT, POSTGRES, VERIFICATION_SERVICES
+from bookstore.launcher.system import ORCHESTRATOR, PAYMENT, PORTS, POSTGRES, VERIFICATION_SERVICES
 from bookstore.testing.shop_client import CLUSTERS
 from lab.faults.in_process import POINTS
+from tests.chaos.__main__ import parse
 from tests.chaos.cuts import CUTS, EVERYBODY, blocked_links
-from tests.chaos.schedule import LEADER, PAUSE_S, Fault, Kind, schedule
+from tests.chaos.schedule import DEPENDENCIES, LEADER, PAUSE_S, PROVIDERS, SHORT_OUTAGE_S, Fault, Kind, schedule
+from utils import portability
 
 # The faults that local processes support.
 LOCALLY = (Kind.KILL, Kind.CRASH, Kind.PAUSE, Kind.KEEP_DOWN, Kind.POWER_CUT, Kind.RESTART, *CUTS)
+LOCALLY += (Kind.SILENT_DEATH, Kind.OUTAGE)
+needs_linux = pytest.mark.skipif(bool(portability.why_no_packet_loss()), reason="outages need packet filters")
 
 
 def first(count: int, seed: int = 7, possible: tuple[Kind, ...] = tuple(Kind)) -> list[Fault]:
@@ -29,7 +34,7 @@ def test_enough_cycles_cover_every_process_and_kind_of_fault(cycles: int, possib
     faults = first(cycles, possible=possible)
     assert {fault.kind for fault in faults} == set(possible)
     alone = {(fault.kind, fault.targets[0].cluster) for fault in faults if len(fault.targets) == 1}
-    kinds = set(possible) - {Kind.POWER_CUT, Kind.RESTART, Kind.SPLIT, Kind.CUT_CLIENTS}
+    kinds = set(possible) - {Kind.POWER_CUT, Kind.RESTART, Kind.SPLIT, Kind.CUT_CLIENTS, Kind.OUTAGE}
     assert alone >= {(kind, cluster) for kind in kinds for cluster in CLUSTERS}
     crashes = {
         target.node for fault in first(9_000, possible=possible) if fault.kind is Kind.CRASH for target in fault.targets
@@ -114,3 +119,39 @@ def test_pauses_last_as_long_as_they_should() -> None:
     pauses = [fault.duration_s for fault in first(500) if fault.kind is Kind.PAUSE and len(fault.targets) == 1]
     assert all(PAUSE_S[0] <= duration_s <= PAUSE_S[1] for duration_s in pauses)
     assert max(pauses) - min(pauses) > 6
+
+
+def test_every_kind_of_process_and_a_whole_machine_die_silently_within_80_faults() -> None:
+    deaths = [fault.targets for fault in first(80) if fault.kind is Kind.SILENT_DEATH]
+    services = PORTS.keys() - set(itertools.chain.from_iterable(CLUSTERS.values()))
+    assert {targets[0].cluster for targets in deaths if len(targets) == 1} == services | CLUSTERS.keys()
+    assert any([target.node for target in targets] == [LEADER] * len(CLUSTERS) for targets in deaths)
+
+
+def test_the_ordinary_schedule_has_one_short_outage() -> None:
+    assert [fault.duration_s for fault in first(1_000) if fault.kind is Kind.OUTAGE] == [SHORT_OUTAGE_S]
+
+
+@needs_linux
+@pytest.mark.parametrize(("options", "names"), [([], DEPENDENCIES), (["--live"], DEPENDENCIES + PROVIDERS)])
+def test_outages_take_down_each_dependency_and_a_majority_of_each_cluster(
+    options: list[str], names: tuple[str, ...]
+) -> None:
+    plan, _ = parse([*options, "--outages"])
+    faults = list(itertools.islice(plan.faults(LOCALLY), plan.cycles))
+    assert {(fault.kind, fault.duration_s) for fault in faults} == {(Kind.OUTAGE, 300)}
+    down = Counter(target.cluster for fault in faults for target in set(fault.targets))
+    assert down == {name: 2 if name in CLUSTERS else 1 for name in names}
+
+
+@needs_linux
+def test_the_printed_command_replays_a_run_of_outages() -> None:
+    plan, _ = parse(["--live", "--outages", "mail", "postgres", "--outage-s", "90"])
+    assert (plan.outages, plan.outage_s, plan.cycles) == (("mail", "postgres"), 90, 2)
+    assert parse(shlex.split(plan.command)[3:])[0] == plan
+
+
+@pytest.mark.parametrize("options", ["--outages stripe", "--outages --containers", "--outage-s 5"])
+def test_options_that_would_have_no_effect_are_refused(options: str) -> None:
+    with pytest.raises(SystemExit):
+        parse(options.split())

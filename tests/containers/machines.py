@@ -1,7 +1,6 @@
 """Injects faults into containers, through Docker or from a sidecar in their network namespace."""
 
 import json
-import re
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
@@ -13,6 +12,7 @@ import httpx
 
 from bookstore.launcher.system import ORCHESTRATOR, PAYMENT, POSTGRES, VERIFICATION_SERVICES
 from bookstore.testing.shop_client import CLUSTERS
+from tests.chaos.healing import unready_components
 from tests.chaos.machines import Harm
 from tests.chaos.schedule import Kind
 from tests.containers.compose import ORCHESTRATOR_URL, Compose, docker, docker_logs, is_ready
@@ -31,7 +31,6 @@ _PORTS = {
 # Nothing listens on this port. It is used as the target when a container currently has no IP address.
 _CLOSED_PORT = "127.0.0.1:9"
 _TOOLS = "bookstore-chaos"
-_MISSING_FOLLOWERS = re.compile(r"leads (\d+) of (?!\1)\d+ nodes")
 
 
 class Containers:
@@ -234,5 +233,4 @@ def _unready() -> list[str]:
         body = httpx.get(f"{ORCHESTRATOR_URL}/readyz", timeout=5, trust_env=False).json()
     except (httpx.HTTPError, ValueError):
         return [ORCHESTRATOR]
-    parts = body["components"].items()
-    return [name for name, part in parts if not part["ready"] or _MISSING_FOLLOWERS.search(part["detail"])]
+    return list(unready_components(body))

@@ -5,12 +5,17 @@ services normally ignore that variable, so tests/inside/sitecustomize.py patches
 
 A partition behaves like packet loss: the proxy accepts bytes but delivers none, and neither refuses nor closes
 connections. After healing, the buffered bytes arrive when TCP would have retransmitted them.
+
+A severed connection is what a power failure leaves behind. The survivor gets no data, FIN or RST, and its packets are
+not acknowledged, so only its own timeouts and TCP keepalives can end the connection. Healing does not revive it.
 """
 
 import asyncio
+import itertools
 from collections.abc import Callable, Collection, Coroutine, Mapping
 from typing import Any
 
+from lab.faults.packet_loss import drop_incoming
 from tests import inside
 from utils.rpc.blocking import BlockingRuntime
 
@@ -48,10 +53,28 @@ class _Direction:
             await asyncio.sleep(retransmitted_at - loop.time())
 
 
+class _Tunnel:
+    """An established connection. `near` leads to the process that opened it, and `far` to its target."""
+
+    def __init__(self, near: asyncio.StreamWriter, far: asyncio.StreamWriter) -> None:
+        self.near, self.far = near, far
+        self.pumps: list[asyncio.Task[None]] = []
+        self.is_severed = False
+
+    def sever(self, *, survivor: asyncio.StreamWriter) -> None:
+        self.is_severed = True
+        for pump in self.pumps:
+            pump.cancel()
+        if not survivor.is_closing():
+            drop_incoming(survivor.get_extra_info("socket"), 1.0)
+        (self.far if survivor is self.near else self.near).transport.abort()
+
+
 class _Link:
     def __init__(self) -> None:
         self.outbound = _Direction()
         self.inbound = _Direction()
+        self.tunnels: set[_Tunnel] = set()
 
     async def opened(self) -> None:
         await self.outbound.opened()
@@ -134,14 +157,20 @@ class _Proxy:
             far_reader, far_writer = await asyncio.open_connection(host, int(port))
             writers.append(far_writer)
             writer.write(greeting)
-            pumps = [
+            tunnel = _Tunnel(writer, far_writer)
+            link.tunnels.add(tunnel)
+            pumps = tunnel.pumps = [
                 asyncio.create_task(_pump(reader, far_writer, link.outbound)),
                 asyncio.create_task(_pump(far_reader, writer, link.inbound)),
             ]
             try:
                 await asyncio.wait(pumps, return_when=asyncio.FIRST_COMPLETED)
                 await link.opened()
+                if tunnel.is_severed:
+                    # Closing the survivor's socket would notify it, so the socket stays until the network closes.
+                    await asyncio.Event().wait()
             finally:
+                link.tunnels.discard(tunnel)
                 for pump in pumps:
                     pump.cancel()
                 await asyncio.gather(*pumps, return_exceptions=True)
@@ -203,6 +232,17 @@ class Network:
                 if address := addresses.get(sender):
                     self._proxies[receiver].link(address).inbound.cut()
 
+    def sever(self, dead: Collection[str], survivors: Collection[str]) -> None:
+        """Silences the open connections between the two groups for ever. New ones are not affected. Needs Linux."""
+        addresses = self._where()
+        for one, survivor in itertools.product(dead, survivors):
+            if address := addresses.get(one):
+                for tunnel in self._proxies[survivor].link(address).tunnels:
+                    tunnel.sever(survivor=tunnel.near)
+            if address := addresses.get(survivor):
+                for tunnel in self._proxies[one].link(address).tunnels:
+                    tunnel.sever(survivor=tunnel.far)
+
     def heal(self) -> None:
         for proxy in self._proxies.values():
             proxy.heal()
@@ -234,6 +274,12 @@ class NetworkThread:
             self._network.cut(senders, receivers)
 
         self._runtime.run(cut())
+
+    def sever(self, dead: Collection[str], survivors: Collection[str]) -> None:
+        async def sever() -> None:
+            self._network.sever(dead, survivors)
+
+        self._runtime.run(sever())
 
     def heal(self) -> None:
         async def heal() -> None:

@@ -2,7 +2,9 @@
 
 import random
 import threading
+import time
 from collections import Counter
+from collections.abc import Callable
 
 from tests.chaos.actor import Actor
 from tests.support.fake_stripe import FakeStripe
@@ -24,6 +26,8 @@ class Providers(Actor):
         super().__init__("providers", closing)
         self._seed, self._random, self._stripe, self._mail = seed, random.Random(seed), stripe, mail
         self._outages: Counter[str] = Counter()
+        # Held during an outage, so that the end of a short one cannot end a long one.
+        self._in_outage = threading.Lock()
 
     def faults(self) -> Counter[str]:
         return (
@@ -37,6 +41,23 @@ class Providers(Actor):
         self._stripe.advance(JUMP_S)
         self._stripe.advance(-JUMP_S)
 
+    def take_stripe_down(self, duration_s: float) -> None:
+        self._fail("Stripe: outage", lambda: time.sleep(duration_s))
+
+    def take_mail_down(self, duration_s: float) -> None:
+        self._fail("mail: outage", lambda: time.sleep(duration_s))
+
+    def _fail(self, outage: str, wait: Callable[[], object]) -> None:
+        stripe, mail = self._stripe, self._mail
+        with self._in_outage:
+            self._outages[outage] += 1
+            stripe.is_down, stripe.is_key_revoked = outage == "Stripe: outage", outage == "Stripe: key revoked"
+            if outage == "mail: outage":
+                mail.stop()
+            wait()
+            stripe.is_down = stripe.is_key_revoked = False
+            mail.start()
+
     def _work(self) -> None:
         stripe, mail = self._stripe, self._mail
         stripe.inject_randomly(STRIPE_FAULT_RATE, seed=self._seed)
@@ -46,13 +67,7 @@ class Providers(Actor):
             if self._random.random() < 0.6:
                 self.expire_pages()
             if outage := self._random.choice(("Stripe: outage", "Stripe: key revoked", "mail: outage", "", "")):
-                self._outages[outage] += 1
-                stripe.is_down, stripe.is_key_revoked = outage == "Stripe: outage", outage == "Stripe: key revoked"
-                if outage == "mail: outage":
-                    mail.stop()
-                self._closing.wait(self._random.uniform(*OUTAGE_S))
-                stripe.is_down = stripe.is_key_revoked = False
-                mail.start()
+                self._fail(outage, lambda: self._closing.wait(self._random.uniform(*OUTAGE_S)))
         stripe.heal()
         stripe.refund_status = "succeeded"
         mail.fail_randomly(0)

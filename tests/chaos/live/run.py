@@ -7,13 +7,14 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 from email.parser import BytesHeaderParser
+from functools import partial
 from pathlib import Path
 
 import httpx
 import msgspec
 
 from tests.chaos.checker import Violation, check_orders
-from tests.chaos.history import APPROVED, PENDING, REJECTED, History, PaymentMethod
+from tests.chaos.history import APPROVED, PENDING, REJECTED, Exchange, History, PaymentMethod
 from tests.chaos.live.checker import OWNER_EMAIL, check_live
 from tests.chaos.live.customer import Customer
 from tests.chaos.live.journal import Account, Deed, Deeds, Letter, Outcome, ProviderRefund
@@ -22,7 +23,7 @@ from tests.chaos.live.providers import Providers
 from tests.chaos.observer import Observer
 from tests.chaos.processes import Processes
 from tests.chaos.run import Plan, Stage, responses_of
-from tests.chaos.schedule import Fault, Kind, schedule
+from tests.chaos.schedule import MAIL, STRIPE, Fault, Kind
 from tests.chaos.shop_client import COLLECTION
 from tests.chaos.verdict import ORDERS_MIN, Verdict
 from tests.support.fake_stripe import FakeStripe
@@ -85,12 +86,15 @@ def run(plan: Plan, directory: Path, say: Callable[[str], None]) -> Verdict:
         eventually(lambda: _is_live(machines.orchestrator_url), "the shop is live")
         history, deeds, desk = stage.recorder.history, Deeds(), Desk(stage.recorder)
         providers = Providers(plan.seed, stage.closing, stripe, mail)
+        machines.provider_outages = {STRIPE: providers.take_stripe_down, MAIL: providers.take_mail_down}
+        stage.healing.checks |= {"payment pages": _has_payment_page, "email": partial(_has_email, mail, history)}
         customers = [Customer(plan.seed + number, stage, stripe, deeds) for number in range(CUSTOMERS)]
         *owners, last_owner = (
             Owner(plan.seed - number, stage.closing, desk=desk, observer=observer, stripe=stripe, deeds=deeds)
             for number in range(OWNERS + 1)
         )
-        stage.perform(_faults(plan, machines), [providers, *customers, *owners], lambda: _linger(history, deeds))
+        actors = [providers, *customers, *stage.browsers(), *owners]
+        stage.perform(_faults(plan, machines), actors, lambda: _linger(history, deeds))
         world = _World(observer, stripe, mail, desk.accounts)
         outcome, violations = _settle(stage, world, providers, last_owner)
         evidence = stage.gather(directory)
@@ -138,8 +142,18 @@ def _is_live(url: str) -> bool:
     return httpx.get(f"{url}/shop", trust_env=False, timeout=30).json().get("live", False)
 
 
+def _has_payment_page(approvals: list[Exchange]) -> str:
+    return "" if any(approval.bill_url for approval in approvals) else "no new order has one"
+
+
+def _has_email(mail: MailServer, history: History, approvals: list[Exchange]) -> str:
+    customers = {history.purchases[approval.key].contact for approval in approvals}
+    has_arrived = any(customers.intersection(message.recipients) for message in mail.messages)
+    return "" if has_arrived else "none has arrived for a new order"
+
+
 def _faults(plan: Plan, machines: Processes) -> Iterator[Fault]:
-    for fault in schedule(plan.seed, machines.harms.keys()):
+    for fault in plan.faults(machines.harms.keys()):
         if not (fault.kind is Kind.CRASH and fault.targets[0].node.startswith(_UNREACHABLE)):
             yield fault
 

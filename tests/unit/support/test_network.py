@@ -2,16 +2,19 @@
 
 import asyncio
 import contextlib
+import socket
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 
 import pytest
 
 from tests.support.network import Network
+from utils import portability
 
 # A test waits this long to confirm that nothing arrives. Normal delivery is much faster.
 SILENCE_S = 0.5
 ARRIVAL_S_MAX = 30.0
+needs_linux = pytest.mark.skipif(bool(portability.why_no_packet_loss()), reason="severing needs packet filters")
 
 
 @dataclass
@@ -142,3 +145,28 @@ async def test_a_partition_fails_if_traffic_bypasses_the_proxies(pair: Pair) -> 
     pair.network.settings_of("caller")
     with pytest.raises(RuntimeError, match="bypass their proxies"):
         pair.network.cut(["caller"], ["caller"])
+
+
+@needs_linux
+@pytest.mark.parametrize(("dead", "survivor"), [("caller", "server"), ("server", "caller")])
+async def test_a_severed_connection_stays_silent_while_new_ones_work(pair: Pair, dead: str, survivor: str) -> None:
+    ends = dict(zip(("caller", "server"), await pair.connected(), strict=True))
+    pair.network.sever([dead], [survivor])
+    ends[dead].writer.transport.abort()
+    pair.network.heal()
+    ends[survivor].send(b"lost")
+    await ends[survivor].receives_nothing()
+    caller, server = await pair.connected()
+    caller.send(b"new")
+    await server.receives(b"new")
+
+
+@needs_linux
+async def test_a_severed_connection_acknowledges_nothing_so_that_tcp_timeouts_work(pair: Pair) -> None:
+    caller, _ = await pair.connected()
+    caller.writer.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 100)
+    pair.network.sever(["server"], ["caller"])
+    caller.send(b"lost")
+    async with asyncio.timeout(ARRIVAL_S_MAX):
+        with pytest.raises(TimeoutError, match="timed out"):
+            await caller.reader.read()
