@@ -21,7 +21,7 @@ log = get_logger()
 
 _CODES = {404: "not_found", 405: "method_not_allowed"}
 _METHODS = frozenset({"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"})
-_HEALTH_PATHS = frozenset({"/healthz", "/readyz"})
+_HEALTH_PATHS = frozenset({"/healthz", "/readyz", "/readyz/checkout"})
 _QUIET_ROUTES = _HEALTH_PATHS | {
     "/books",
     "/books/<book_id>",

@@ -31,6 +31,7 @@ from orchestrator.verification import Verification
 from utils.catalogue import sample_books
 from utils.clocks.history import DATABASE, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.rpc.blocking import BlockingRuntime
+from utils.rpc.replicas import entries
 from utils.sealing import Sealer
 
 
@@ -48,7 +49,11 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
     guide = stack.enter_context(closing(BookGuideClient(runtime, config.suggestions)))
     queue = stack.enter_context(closing(BlockingOrderQueue(runtime, config.order_queue)))
     database = stack.enter_context(closing(BlockingDatabase(runtime, config.db_nodes)))
-    participants = {"payment": config.payment_service, **(config.participants or {})}
+    participants = dict(config.participants or {})
+    if len(payment_nodes := entries(config.payment_service)) > 1:
+        clusters["payment"] = tuple(payment_nodes)
+    else:
+        participants = {"payment": payment_nodes[0], **participants}
     # PostgreSQL needs no probe: the suggestions service is healthy only once PostgreSQL has the books.
     services = {str(name): address for name, address in verifiers.items()} | participants
     prober = stack.enter_context(closing(ReadinessProber(runtime, clusters, services)))
@@ -81,7 +86,9 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
             start_mailer(runtime, config.order_queue, config.smtp_url, sealer, catalogue.known_settings).close
         )
     histories = stack.enter_context(closing(HistoryClient(runtime, clusters, participants)))
-    routes = Routes(checkout, catalogue, Discovery(guide, finder), histories, prober, finder=finder)
+    routes = Routes(
+        checkout, catalogue, Discovery(guide, finder), histories, prober, finder=finder, checkout_probe=prober.checkout
+    )
     images = stack.enter_context(closing(CoverClient(runtime, config.suggestions)))
     covers = Covers(images.image, catalogue.book)
     pages = Pages(catalogue, config.shop_url, catalogue.listed_settings)

@@ -3,6 +3,7 @@ from dataclasses import dataclass
 
 from orchestrator.proxies import TrustedProxies
 from utils.config import ConfigError, variable
+from utils.rpc.replicas import DNS_PREFIX, entries
 from utils.web_page import HOST
 
 # ORDER_ID_KEY must be hard to guess, because anyone who knows it can compute order ids and fingerprints.
@@ -11,7 +12,10 @@ ORDER_ID_KEY_LENGTH_MIN = 16
 
 @dataclass(frozen=True, kw_only=True)
 class OrchestratorConfig:
-    """Addresses are host:port. A cluster's setting lists the addresses of all its nodes."""
+    """Addresses are host:port. A cluster's setting lists the addresses of all its nodes.
+
+    The settings of the verification services and payment are comma-separated lists too. See `ReplicaChannel`.
+    """
 
     order_id_key: str = variable("ORDER_ID_KEY", secret=True)
     # The keys that encrypt customers' names and addresses, separated by whitespace. New data is encrypted with the
@@ -67,6 +71,13 @@ class OrchestratorConfig:
             ("ORDER_QUEUE", self.order_queue),
             ("ORDER_EXECUTOR", self.order_executor),
             ("DB_NODES", self.db_nodes),
+            ("TRANSACTION_VERIFICATION", entries(self.transaction_verification)),
+            ("FRAUD_DETECTION", entries(self.fraud_detection)),
+            ("SUGGESTIONS", entries(self.suggestions)),
+            ("PAYMENT_SERVICE", entries(self.payment_service)),
         ):
             if not addresses:
                 raise ConfigError(f"{name} names no address")
+            for address in addresses:
+                if address.startswith(DNS_PREFIX) and not re.fullmatch(rf"{DNS_PREFIX}[\w.-]+:\d{{1,5}}", address):
+                    raise ConfigError(f"{name} must have the form {DNS_PREFIX}name:port, not {address!r}")

@@ -72,13 +72,16 @@ class Routes:
         probe: Probe,
         *,
         finder: BookFinder,
+        checkout_probe: Probe | None = None,
     ) -> None:
+        """`checkout_probe` covers only what accepting an order needs. It defaults to `probe`."""
         self._checkout = checkout
         self._cache = cache
         self._finder = finder
         self._discovery = discovery
         self._histories = histories
         self._probe = probe
+        self._checkout_probe = checkout_probe or probe
         self._api = API_FILE.read_bytes()
 
     def blueprint(self) -> Blueprint:
@@ -103,6 +106,7 @@ class Routes:
         routes.get("/api/database/stock/<path:book>")(self.get_stock)
         routes.get("/healthz")(self.get_health)
         routes.get("/readyz")(self.get_readiness)
+        routes.get("/readyz/checkout")(self.get_checkout_readiness)
         return routes
 
     def get_index(self) -> Response:
@@ -207,8 +211,14 @@ class Routes:
         return json_response({"status": "ok"})
 
     def get_readiness(self) -> Response:
+        return self._readiness(self._probe)
+
+    def get_checkout_readiness(self) -> Response:
+        return self._readiness(self._checkout_probe)
+
+    def _readiness(self, probe: Probe) -> Response:
         # The response calls the catalogue cache "shelf", because that name is part of the released API.
-        components = {**self._probe(), "shelf": self._cache.component()}
+        components = {**probe(), "shelf": self._cache.component()}
         if not shows_internals(self._cache.known_settings()):
             components = {name: component.without_node_name() for name, component in components.items()}
         unready = [name for name, component in components.items() if not component.ready]

@@ -11,7 +11,14 @@ from contextvars import copy_context
 from dataclasses import dataclass
 from typing import Final
 
-from orchestrator.clients.verification import Finding, Service, ServiceResult, VerificationClient, VerificationRun
+from orchestrator.clients.verification import (
+    REQUIRED,
+    Finding,
+    Service,
+    ServiceResult,
+    VerificationClient,
+    VerificationRun,
+)
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.model.schemas import PricedCheckout
 from utils.clocks.history import EventHistory, HistoryEvent, pack
@@ -27,7 +34,6 @@ log = get_logger()
 COLLECT_S: Final = 0.3
 # Suggestions are optional. A verified order waits only this long for them.
 SUGGESTIONS_S: Final = 0.5
-_REQUIRED: Final = (Service.TRANSACTION_VERIFICATION, Service.FRAUD_DETECTION)
 
 
 @dataclass(frozen=True)
@@ -60,7 +66,7 @@ class _Collected:
         error = call.exception() if not call.cancelled() else CancelledError()
         if error is not None:
             self.failures[service] = error
-            cause = "unavailable" if service in _REQUIRED else None
+            cause = "unavailable" if service in REQUIRED else None
         else:
             finding = self.findings[service] = call.result()
             reasons = finding.outcome.reasons
@@ -70,7 +76,7 @@ class _Collected:
     @property
     def verified(self) -> bool:
         """Whether all required services have approved the order."""
-        return self.first_failure is None and all(service in self.findings for service in _REQUIRED)
+        return self.first_failure is None and all(service in self.findings for service in REQUIRED)
 
     def reasons(self) -> tuple[Reason, ...]:
         """Returns the reasons of all services without duplicates, in the order of the events."""
@@ -156,7 +162,7 @@ def _verdict(order_id: str, collected: _Collected, final_clock: VectorClock, his
     reasons = collected.reasons()
     if not reasons and not collected.verified:
         _raise_defect(collected.failures)
-        missing = ", ".join(service.replace("_", " ") for service in _REQUIRED if service not in collected.findings)
+        missing = ", ".join(service.replace("_", " ") for service in REQUIRED if service not in collected.findings)
         raise ComponentUnavailable(
             f"The order could not be verified ({missing or 'verification'} is not available); "
             "nothing was ordered. Please try again."
@@ -176,7 +182,7 @@ def _verdict(order_id: str, collected: _Collected, final_clock: VectorClock, his
 
 def _raise_defect(failures: Mapping[Service, BaseException]) -> None:
     """Re-raises a non-retryable error, such as InvalidArgument, which indicates a bug."""
-    for service in _REQUIRED:
+    for service in REQUIRED:
         error = failures.get(service)
         if error and not isinstance(error, Unavailable | DeadlineExceeded | ResourceExhausted | CancelledError):
             raise error

@@ -172,7 +172,7 @@ groups:
               refId: A
               instant: true
               expr: >-
-                sum(rate(http_server_request_duration_seconds_count{http_response_status_code=~"5..", http_route!~"/(healthz|readyz)"}[5m])) or vector(0)
+                sum(rate(http_server_request_duration_seconds_count{http_response_status_code=~"5..", http_route!~"/(healthz|readyz|readyz/checkout)"}[5m])) or vector(0)
           - refId: B
             datasourceUid: __expr__
             model:

@@ -8,8 +8,8 @@ import msgspec
 from utils.domain.order import Book
 from utils.pb import suggestions_pb2 as pb, suggestions_pb2_grpc
 from utils.rpc.blocking import BlockingRuntime
-from utils.rpc.channel import Channel
 from utils.rpc.convert import book_from_proto
+from utils.rpc.replicas import ReplicaChannel, entries
 
 # This timeout is longer than the suggestions service's own timeouts for its text encoder and PostgreSQL.
 TIMEOUT_S: Final = 2.0
@@ -37,7 +37,7 @@ class BookGuideClient:
         runtime.run(self._open(address))
 
     async def _open(self, address: str) -> None:
-        self._channel = Channel(address)
+        self._channel = ReplicaChannel(entries(address))
         self._stub: Any = suggestions_pb2_grpc.DiscoveryServiceStub(self._channel)  # type: ignore[arg-type]
 
     def search(self, query: str, limit: int) -> FoundBooks:

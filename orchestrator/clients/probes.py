@@ -2,51 +2,96 @@
 
 import asyncio
 import itertools
-from collections.abc import Mapping, Sequence
-from typing import Any, Final
+from collections.abc import Awaitable, Coroutine, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import Any, Final, TypeVar
 
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
+from orchestrator.clients.verification import REQUIRED
 from orchestrator.model.readiness import Component, cluster_component
+from utils.clocks.history import ORDER_QUEUE
 from utils.node_status import NodeStatus, ask_status
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
+from utils.rpc.replicas import ReplicaChannel, entries
+
+_T = TypeVar("_T")
 
 _TIMEOUT_S: Final = 1.0
+# How long the checkout probe keeps asking a queue that has no leader.
+ELECTION_S: Final = 2.0
+_RETRY_DELAY_S: Final = 0.2
 
 
 class ReadinessProber:
+    """All probes run concurrently, block for a bounded time, and never raise."""
+
     def __init__(
         self, runtime: BlockingRuntime, clusters: Mapping[str, Sequence[str]], services: Mapping[str, str]
     ) -> None:
-        """`clusters` maps each cluster to its nodes' addresses, and `services` each service to its address."""
+        """`clusters` maps each cluster to its nodes' addresses, and `services` each service to its address setting."""
         self._runtime = runtime
         runtime.run(self._open(clusters, services))
 
     async def _open(self, clusters: Mapping[str, Sequence[str]], services: Mapping[str, str]) -> None:
         self._nodes = {name: [Channel(address) for address in addresses] for name, addresses in clusters.items()}
-        self._services = {name: Channel(address) for name, address in services.items()}
+        self._services = {name: ReplicaChannel(entries(setting)) for name, setting in services.items()}
 
     def __call__(self) -> dict[str, Component]:
-        """Probes all nodes and services concurrently. Blocks for a bounded time and never raises."""
-        return self._runtime.run(self._probe())
+        """Probes every node and service."""
+        clusters = {name: _cluster(channels) for name, channels in self._nodes.items()}
+        services = {name: _service(replicas) for name, replicas in self._services.items()}
+        return self._runtime.run(_gathered(clusters | services))
+
+    def checkout(self) -> dict[str, Component]:
+        """Probes only what accepting an order needs, and does not wait for a dead minority."""
+        services = {str(name): _service(self._services[name]) for name in REQUIRED}
+        return self._runtime.run(_gathered({ORDER_QUEUE: _quorum(self._nodes[ORDER_QUEUE]), **services}))
 
     def close(self) -> None:
-        for channel in itertools.chain(self._services.values(), *self._nodes.values()):
+        for replicas in self._services.values():
+            self._runtime.run(replicas.close())
+        for channel in itertools.chain(*self._nodes.values()):
             self._runtime.run(channel.close())
 
-    async def _probe(self) -> dict[str, Component]:
-        components = await asyncio.gather(
-            *(_cluster(channels) for channels in self._nodes.values()),
-            *(_service(channel) for channel in self._services.values()),
-        )
-        return dict(zip((*self._nodes, *self._services), components, strict=True))
+
+async def _gathered(probes: Mapping[str, Awaitable[Component]]) -> dict[str, Component]:
+    return dict(zip(probes, await asyncio.gather(*probes.values()), strict=True))
+
+
+@contextmanager
+def _as_completed(probes: Iterable[Coroutine[Any, Any, _T]]) -> Iterator[Iterator[Awaitable[_T]]]:
+    """Runs the probes concurrently, and cancels those that are still running at the end of the block."""
+    tasks = [asyncio.create_task(probe) for probe in probes]
+    try:
+        yield asyncio.as_completed(tasks)
+    finally:
+        for task in tasks:
+            task.cancel()
 
 
 async def _cluster(channels: Sequence[Channel]) -> Component:
     responses = await asyncio.gather(*(_status(channel) for channel in channels))
     return cluster_component([status for status in responses if status is not None], len(channels))
+
+
+async def _quorum(channels: Sequence[Channel]) -> Component:
+    """Returns as soon as a majority follows a ready leader. Like an order, it waits for an election to end."""
+    loop = asyncio.get_running_loop()
+    deadline = loop.time() + ELECTION_S
+    while True:
+        statuses: list[NodeStatus] = []
+        with _as_completed(_status(channel) for channel in channels) as responses:
+            for response in responses:
+                if (status := await response) is not None:
+                    statuses.append(status)
+                if (component := cluster_component(statuses, len(channels))).ready:
+                    return component
+        if loop.time() + _RETRY_DELAY_S >= deadline:
+            return component
+        await asyncio.sleep(_RETRY_DELAY_S)
 
 
 async def _status(channel: Channel) -> NodeStatus | None:
@@ -56,7 +101,20 @@ async def _status(channel: Channel) -> NodeStatus | None:
         return None
 
 
-async def _service(channel: Channel) -> Component:
+async def _service(replicas: ReplicaChannel) -> Component:
+    """A service is ready as soon as one of its replicas is."""
+    try:
+        channels = await replicas.replicas(timeout_s=_TIMEOUT_S)
+    except ServiceError as error:
+        return Component(ready=False, detail=f"has no address ({error.code})")
+    with _as_completed(_replica(channel) for channel in channels) as responses:
+        for response in responses:
+            if (component := await response).ready:
+                break
+    return component
+
+
+async def _replica(channel: Channel) -> Component:
     stub: Any = health_pb2_grpc.HealthStub(channel)
     try:
         response = await stub.Check(health_pb2.HealthCheckRequest(), timeout=_TIMEOUT_S)

@@ -1,7 +1,14 @@
-"""The client for the three verification services."""
+"""The client for the three verification services. Each run uses one replica of each service.
+
+| fault | this run | later runs, including the order's retry |
+|---|---|---|
+| a required replica is down or silent | fails within 2 s | use another replica of that service |
+| the required replicas cannot reach each other, or one hangs | fails at its deadline | use another pair |
+| the suggestions replica is down, silent or slow | has no suggestions | use another suggestions replica |
+| a name has never resolved | treats that service as down | use the first replica that appears |
+"""
 
 import asyncio
-import contextlib
 import enum
 from collections import deque
 from collections.abc import Collection, Mapping
@@ -30,7 +37,8 @@ from utils.pb import (
 from utils.rpc import convert
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
-from utils.rpc.errors import ServiceError
+from utils.rpc.errors import ServiceError, Unavailable
+from utils.rpc.replicas import DNS_PREFIX, ReplicaChannel, entries
 from utils.verification import wire
 
 log = get_logger()
@@ -40,6 +48,8 @@ SUGGESTIONS_MAX: Final = 5
 _NOTICE_TIMEOUT_S: Final = 2.0
 # Forget requests are piggybacked on the next order. If none arrives within this time, they are sent as separate RPCs.
 FORGET_AFTER_S: Final = 0.2
+# Just after a start, a run waits this long for each service's first DNS response.
+_FIRST_LOOKUP_S: Final = 0.5
 
 
 class Service(enum.StrEnum):
@@ -50,6 +60,10 @@ class Service(enum.StrEnum):
     SUGGESTIONS = "suggestions"
 
 
+# An order cannot be accepted without these services.
+REQUIRED: Final = (Service.TRANSACTION_VERIFICATION, Service.FRAUD_DETECTION)
+
+
 class VerificationRun(msgspec.Struct, frozen=True):
     """One attempt to verify an order."""
 
@@ -58,6 +72,8 @@ class VerificationRun(msgspec.Struct, frozen=True):
     run: str
     clock: VectorClock
     timeout_s: float
+    # The client fills this in when the run's first call starts. A service that has no address maps to None.
+    replicas: dict[Service, Channel | None] = msgspec.field(default_factory=dict)
 
 
 class ServiceResult(msgspec.Struct, frozen=True):
@@ -89,41 +105,32 @@ class Finding(msgspec.Struct, frozen=True):
 class VerificationClient:
     """Calls the three verification services.
 
-    The services also call each other. Each request carries `addresses`, so that an order stays on the same replicas.
+    The services also call each other. Each request carries the replicas' addresses, so that a run stays on them.
     """
 
     def __init__(self, runtime: BlockingRuntime, addresses: Mapping[Service, str]) -> None:
+        """Each value of `addresses` is a comma-separated list of `ReplicaChannel` entries."""
         self._runtime = runtime
-        self._addresses = dict(addresses)
-        # The Forget requests that have not been sent yet, by service. Any thread may append and pop.
-        self._unsent: dict[Service, deque[verification_pb2.ForgetRequest]] = {service: deque() for service in Service}
+        self._addresses = {service: entries(setting) for service, setting in addresses.items()}
+        # The Forget requests that have not been sent yet, by service. Any thread appends, and only the loop pops.
+        self._unsent: dict[Service, deque[tuple[Channel, verification_pb2.ForgetRequest]]] = {
+            service: deque() for service in Service
+        }
         self._is_flush_scheduled = False
         self._scheduled_flush: Future[None] | None = None
+        # How many pairs of the required services' replicas have been left since a run last had both results.
+        self._pairs_left = 0
         runtime.run(self._open())
 
     async def _open(self) -> None:
-        self._channels = {service: Channel(address) for service, address in self._addresses.items()}
-        channels: dict[Service, Any] = dict(self._channels)
-        self._peers = {
-            service: verification_pb2_grpc.VerificationPeerStub(channel) for service, channel in channels.items()
-        }
-        self._transaction_verification = transaction_verification_pb2_grpc.TransactionVerificationServiceStub(
-            channels[Service.TRANSACTION_VERIFICATION]
-        )
-        self._fraud_detection = fraud_detection_pb2_grpc.FraudDetectionServiceStub(channels[Service.FRAUD_DETECTION])
-        self._suggestions = suggestions_pb2_grpc.SuggestionsServiceStub(channels[Service.SUGGESTIONS])
+        self._services = {service: ReplicaChannel(addresses) for service, addresses in self._addresses.items()}
 
     def begin(self, service: Service, order: PricedCheckout, run: VerificationRun) -> "Future[Finding]":
         """Starts one service's part of a run. Cancelling the future cancels the RPC.
 
         The future completes with a Finding or a `utils.rpc.errors.ServiceError` within the run's timeout.
         """
-        calls = {
-            Service.TRANSACTION_VERIFICATION: self._verify_transaction,
-            Service.FRAUD_DETECTION: self._detect_fraud,
-            Service.SUGGESTIONS: self._suggest_books,
-        }
-        return self._runtime.submit(calls[service](order, run))
+        return self._runtime.submit(self._call(service, order, run))
 
     def stop(self, run: VerificationRun, cause: str) -> None:
         """Tells all three services to stop the run after a failure. Returns immediately and never raises."""
@@ -133,18 +140,25 @@ class VerificationClient:
         """Tells all three services to discard their state for this run. Returns immediately and never raises.
 
         `services` lists the services whose results were merged into the final clock. Each listed service checks its own
-        clock against the final clock.
+        clock against the final clock. If a service is missing, later runs use other replicas.
         """
         clock = convert.clock_to_proto(final_clock.entries)
-        for service, unsent in self._unsent.items():
-            # Send the final clock only to the services whose results were merged, because it may not include the events
-            # of the other services.
-            unsent.append(
-                verification_pb2.ForgetRequest(run_id=_run_id(run), final_clock=clock if service in services else None)
-            )
+        for service in Service:
+            if (channel := run.replicas.get(service)) is not None:
+                # Send the final clock only to the services whose results were merged, because it may not include the
+                # events of the other services.
+                final = clock if service in services else None
+                request = verification_pb2.ForgetRequest(run_id=_run_id(run), final_clock=final)
+                self._unsent[service].append((channel, request))
         if not self._is_flush_scheduled:
             self._is_flush_scheduled = True
             self._scheduled_flush = self._runtime.submit(self._flush_later())
+        if any(service not in services for service in REQUIRED):
+            self._runtime.submit(self._leave_pair(run))
+            return
+        self._pairs_left = 0
+        if Service.SUGGESTIONS not in services:
+            self._runtime.submit(self._leave_suggestions(run))
 
     def close(self) -> None:
         if self._scheduled_flush is not None:
@@ -153,12 +167,53 @@ class VerificationClient:
 
     async def _close(self) -> None:
         await self._flush()
-        await asyncio.gather(*(channel.close() for channel in self._channels.values()))
+        await asyncio.gather(*(replicas.close() for replicas in self._services.values()))
+
+    async def _call(self, service: Service, order: PricedCheckout, run: VerificationRun) -> Finding:
+        if not run.replicas:
+            chosen = {each: await self._choose(each) for each in Service}
+            # Another call of this run may have chosen while this one waited for DNS.
+            if not run.replicas:
+                run.replicas.update(chosen)
+        if (channel := run.replicas[service]) is None:
+            raise Unavailable(f"{service} has no address")
+        calls = {
+            Service.TRANSACTION_VERIFICATION: self._verify_transaction,
+            Service.FRAUD_DETECTION: self._detect_fraud,
+            Service.SUGGESTIONS: self._suggest_books,
+        }
+        return await calls[service](channel, order, run)
+
+    async def _choose(self, service: Service) -> Channel | None:
+        try:
+            return await self._services[service].choose(timeout_s=_FIRST_LOOKUP_S)
+        except ServiceError:
+            return None
+
+    async def _leave_suggestions(self, run: VerificationRun) -> None:
+        self._services[Service.SUGGESTIONS].leave(run.replicas.get(Service.SUGGESTIONS))
+
+    async def _leave_pair(self, run: VerificationRun) -> None:
+        """Moves on after a failed run, unless a replica has failed visibly or a concurrent run has already moved on.
+
+        Either replica, or only the link between them, may be at fault. Leaving both and leaving one in turns tries all
+        four pairs of two replicas each, and usually succeeds on the first move.
+        """
+        if not all(self._services[service].is_current(run.replicas.get(service)) for service in REQUIRED):
+            return
+        self._pairs_left += 1
+        for service in REQUIRED:
+            if self._services[service].leave(run.replicas[service]) and self._pairs_left % 2 == 0:
+                return
 
     async def _stop(self, run: VerificationRun, cause: str) -> None:
         request = verification_pb2.StopRequest(run_id=_run_id(run), cause=cause)
         await asyncio.gather(
-            *(self._notify(service, run.order_id, peer.Stop, request) for service, peer in self._peers.items())
+            *(
+                self._notify(service, run.order_id, _peer(channel).Stop, request)
+                for service, channel in run.replicas.items()
+                if channel is not None
+            )
         )
 
     async def _flush_later(self) -> None:
@@ -167,20 +222,21 @@ class VerificationClient:
         await self._flush()
 
     async def _flush(self) -> None:
-        """Sends the Forget requests that were not piggybacked on an order."""
-        while rest := [(service, request) for service in Service for request in self._pop_unsent(service)]:
-            await asyncio.gather(
-                *(
-                    self._notify(service, request.run_id.order_id, self._peers[service].Forget, request)
-                    for service, request in rest
-                )
+        """Sends the Forget requests that were not piggybacked on an order. Each is tried once, so none pile up."""
+        rest = [(service, *unsent.popleft()) for service, unsent in self._unsent.items() for _ in range(len(unsent))]
+        await asyncio.gather(
+            *(
+                self._notify(service, request.run_id.order_id, _peer(channel).Forget, request)
+                for service, channel, request in rest
             )
+        )
 
-    def _pop_unsent(self, service: Service) -> list[verification_pb2.ForgetRequest]:
+    def _pop_unsent(self, service: Service, channel: Channel | None) -> list[verification_pb2.ForgetRequest]:
+        """Removes and returns the oldest requests, as long as they are for this replica."""
+        unsent = self._unsent[service]
         taken: list[verification_pb2.ForgetRequest] = []
-        with contextlib.suppress(IndexError):
-            while len(taken) < wire.OVER_MAX:
-                taken.append(self._unsent[service].popleft())
+        while unsent and unsent[0][0] is channel and len(taken) < wire.OVER_MAX:
+            taken.append(unsent.popleft()[1])
         return taken
 
     async def _notify(self, service: Service, order_id: str, method: Any, request: Any) -> None:
@@ -189,9 +245,10 @@ class VerificationClient:
         except ServiceError as error:
             log.warning("a Stop or Forget call failed", order_id=order_id, peer=service, error=error.message)
 
-    async def _verify_transaction(self, order: PricedCheckout, run: VerificationRun) -> Finding:
+    async def _verify_transaction(self, channel: Any, order: PricedCheckout, run: VerificationRun) -> Finding:
         delivery = order.request.delivery
-        response = await self._transaction_verification.VerifyTransaction(
+        stub = transaction_verification_pb2_grpc.TransactionVerificationServiceStub(channel)
+        response = await stub.VerifyTransaction(
             transaction_verification_pb2.VerifyTransactionRequest(
                 **self._order_fields(order, run, Service.TRANSACTION_VERIFICATION),
                 unknown_titles=order.unknown_titles,
@@ -204,8 +261,8 @@ class VerificationClient:
         instrument = convert.instrument_from_proto(response.instrument) if response.HasField("instrument") else None
         return Finding(_outcome(Service.TRANSACTION_VERIFICATION, response.outcome), instrument=instrument)
 
-    async def _detect_fraud(self, order: PricedCheckout, run: VerificationRun) -> Finding:
-        response = await self._fraud_detection.DetectFraud(
+    async def _detect_fraud(self, channel: Any, order: PricedCheckout, run: VerificationRun) -> Finding:
+        response = await fraud_detection_pb2_grpc.FraudDetectionServiceStub(channel).DetectFraud(
             fraud_detection_pb2.DetectFraudRequest(
                 **self._order_fields(order, run, Service.FRAUD_DETECTION),
                 amount_cents=order.amount_cents,
@@ -220,8 +277,8 @@ class VerificationClient:
             review_reasons=_review_reasons(response),
         )
 
-    async def _suggest_books(self, order: PricedCheckout, run: VerificationRun) -> Finding:
-        response = await self._suggestions.SuggestBooks(
+    async def _suggest_books(self, channel: Any, order: PricedCheckout, run: VerificationRun) -> Finding:
+        response = await suggestions_pb2_grpc.SuggestionsServiceStub(channel).SuggestBooks(
             suggestions_pb2.SuggestBooksRequest(
                 start=self._start(run, Service.SUGGESTIONS),
                 titles=[item.title for item in order.items],
@@ -255,9 +312,17 @@ class VerificationClient:
             clock=convert.clock_to_proto(run.clock.entries),
             # The service gets 90% of the RPC timeout, so that it can still respond if it runs out of time.
             deadline_ms=max(1, int(run.timeout_s * 900)),
-            peers={str(name): address for name, address in self._addresses.items()},
-            over=self._pop_unsent(service),
+            # The services require an address for each peer. If none is known, they get the name that did not resolve.
+            peers={
+                str(name): channel.address if channel else self._addresses[name][0].removeprefix(DNS_PREFIX)
+                for name, channel in run.replicas.items()
+            },
+            over=self._pop_unsent(service, run.replicas[service]),
         )
+
+
+def _peer(channel: Any) -> Any:
+    return verification_pb2_grpc.VerificationPeerStub(channel)
 
 
 def _run_id(run: VerificationRun) -> verification_pb2.RunId:

@@ -593,6 +593,7 @@ paths:
       description: |
         200 only when each cluster has a leader with a committed entry of its own term, etcd (if used) has space,
         PostgreSQL has the books, and verification, fraud detection, suggestions and payment are healthy.
+        A service with replicas needs one healthy replica. A load balancer should use `/readyz/checkout` instead.
       responses:
         "200":
           description: Everything is ready.
@@ -601,23 +602,25 @@ paths:
               schema: {$ref: "#/components/schemas/Readiness"}
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "500": {$ref: "#/components/responses/Internal"}
-        "503":
-          description: |
-            `not_ready`: a component is not ready, and `components` says which. `overloaded`: there are too many
-            requests, and nothing was checked.
-          headers:
-            Retry-After: {$ref: "#/components/headers/RetryAfter"}
+        "503": {$ref: "#/components/responses/NotReady"}
+  /readyz/checkout:
+    get:
+      operationId: getCheckoutReadiness
+      summary: Whether this orchestrator can accept an order
+      description: |
+        The check for a load balancer. 200 only when the catalogue and the settings are cached, a majority of the queue
+        follows a leader, and one replica each of transaction verification and fraud detection is healthy. It does not
+        depend on suggestions, PostgreSQL, payment or the executors, nor on the database once the cache has loaded.
+        The response waits up to about 3 s for an election in the queue.
+      responses:
+        "200":
+          description: An order can be accepted.
           content:
             application/json:
-              schema:
-                allOf:
-                  - {$ref: "#/components/schemas/Error"}
-                  - description: A `not_ready` response has both fields. An `overloaded` response has neither.
-                    type: object
-                    properties:
-                      ready: {const: false}
-                      components: {$ref: "#/components/schemas/Readiness/properties/components"}
-                    dependentRequired: {ready: [components], components: [ready]}
+              schema: {$ref: "#/components/schemas/Readiness"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/NotReady"}
 components:
   parameters:
     IdempotencyKey:
@@ -653,6 +656,23 @@ components:
         text/plain:
           schema: {$ref: "#/components/schemas/CheckoutRequest"}
   responses:
+    NotReady:
+      description: |
+        `not_ready`: a component is not ready, and `components` says which. `overloaded`: there are too many requests,
+        and nothing was checked.
+      headers:
+        Retry-After: {$ref: "#/components/headers/RetryAfter"}
+      content:
+        application/json:
+          schema:
+            allOf:
+              - {$ref: "#/components/schemas/Error"}
+              - description: A `not_ready` response has both fields. An `overloaded` response has neither.
+                type: object
+                properties:
+                  ready: {const: false}
+                  components: {$ref: "#/components/schemas/Readiness/properties/components"}
+                dependentRequired: {ready: [components], components: [ready]}
     BadRequest:
       description: |
         `body_invalid`: the body is not a JSON object. `request_invalid`: a field has the wrong type or exceeds a limit,

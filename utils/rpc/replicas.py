@@ -79,6 +79,11 @@ class ReplicaChannel(StubChannel):
         Other processes can connect to the channel's `address`. Only the first DNS lookup is waited for. Raises
         Unreachable if no replica is known, or DeadlineExceeded.
         """
+        await self.replicas(timeout_s=timeout_s)
+        return self._pick()
+
+    async def replicas(self, *, timeout_s: float) -> list[Channel]:
+        """Returns the channels to all known replicas, whether they are live or not. Raises like `choose`."""
         if self._needs_refresher:
             self._needs_refresher = False
             self._tasks.add(asyncio.create_task(self._refresh_forever()))
@@ -90,12 +95,21 @@ class ReplicaChannel(StubChannel):
         if not self._channels:
             self._has_failure.set()
             raise Unreachable(f"{self._service} is unavailable: the name has no address")
-        return self._pick()
+        return list(self._channels.values())
 
-    def leave(self, channel: Channel) -> None:
-        """Moves on from a replica that responds but does not do its work, if another replica has not failed."""
-        if channel is self._current and (others := self._live([channel])):
-            self._move_to(random.choice(others))
+    def is_current(self, channel: Channel | None) -> bool:
+        """Returns whether later calls will stay with this replica."""
+        return channel is not None and channel is self._current and channel.failed_at is None
+
+    def leave(self, channel: Channel | None) -> bool:
+        """Moves on from a replica that does not do its work, if it is current and another one is live.
+
+        Returns whether it has moved.
+        """
+        if channel is None or channel is not self._current or not (others := self._live([channel])):
+            return False
+        self._move_to(random.choice(others))
+        return True
 
     async def close(self) -> None:
         self._needs_refresher = False
@@ -112,7 +126,7 @@ class ReplicaChannel(StubChannel):
         return [each for each in self._channels.values() if each.failed_at is None and each not in excluded]
 
     def _pick(self, tried: Collection[Channel] = ()) -> Channel:
-        if self._current is not None and self._current.failed_at is None and self._current not in tried:
+        if self._current is not None and self.is_current(self._current) and self._current not in tried:
             return self._current
         self._has_failure.set()
         if live := self._live(tried):
@@ -174,6 +188,11 @@ class ReplicaChannel(StubChannel):
         await channel.drain()
         await channel.close()
         self._retiring.discard(channel)
+
+
+def entries(setting: str) -> list[str]:
+    """Splits a comma-separated list of addresses."""
+    return [entry for part in setting.split(",") if (entry := part.strip())]
 
 
 async def resolve(name: str) -> list[str]:
