@@ -1,10 +1,11 @@
-"""Keeps PostgreSQL complete after it has lost its disk. The keeper runs only on the queue's leader.
+"""Keeps PostgreSQL complete after it has lost its disk or its last commits. The keeper runs only on the queue's leader.
 
 | PostgreSQL | the keeper |
 |---|---|
 | is slow or down | clears nothing for eviction, so the orders stay in the queue |
 | has restarted, perhaps empty or from an old copy | compares every order in the queue, and writes those that differ |
-| lacks orders that were evicted | counts them and raises an alarm, until the loss is repaired or accepted |
+| is replaced by a standby | does the same, and again after every write that still reaches the old primary |
+| lacks evicted orders, or their latest changes | counts them and raises an alarm, until they are restored or accepted |
 
 Writes are idempotent and never replace a newer row, so a deposed leader does no harm.
 """
@@ -20,6 +21,7 @@ from order_queue.queue_machine import QueueMachine
 from order_queue.wakeups import UNRECORDED, Wakeups
 from utils.domain.order_record import OrderRecord
 from utils.observe.logging import get_logger
+from utils.postgres import Outage
 from utils.raft.consensus import Consensus
 from utils.rpc.errors import FailedPrecondition
 
@@ -43,10 +45,18 @@ class ArchiveKeeper:
         self._compared: tuple[int, str] | None = None
         # PostgreSQL must have `_expected` orders that were completed up to the log index `_expected_at`.
         self._expected = self._expected_at = 0
-        # The number of evicted orders that PostgreSQL lacks, without those whose loss is accepted.
+        # The servers that the recorder has written to since the last check.
+        self._written_to: set[str] = set()
+        # The number of evicted orders that PostgreSQL lacks or has in an old state, unless their loss is accepted.
         self.missing = 0
+        # Those of them that PostgreSQL has in an old state.
+        self.outdated_ids: list[str] = []
+
+    def note_write(self, server: str) -> None:
+        self._written_to.add(server)
 
     async def run(self) -> None:
+        outage = Outage()
         task = asyncio.current_task()
         assert task is not None
         try:
@@ -56,8 +66,10 @@ class ArchiveKeeper:
                 try:
                     if self._node.status.ready:
                         await self.check()
+                    outage.end()
                 except (psycopg.Error, OSError, TimeoutError) as error:
-                    log.info("could not check the order records", error=str(error))
+                    if outage.should_log():
+                        log.warning("could not check the order records", error=str(error))
         finally:
             await self._store.close()
 
@@ -65,6 +77,9 @@ class ArchiveKeeper:
         """Writes the orders that PostgreSQL may have lost, and updates `missing`."""
         async with self._lock:
             now = (self._node.status.term, await self._store.incarnation())
+            if self._written_to - {self._store.server}:
+                self._compared = None
+            self._written_to.clear()
             if thorough or now != self._compared:
                 await self._store.prepare_last_backup()
                 await self._compare_all()
@@ -75,10 +90,12 @@ class ArchiveKeeper:
             if lost < accepted:
                 # Orders were restored after all. The surplus would hide a later loss.
                 await self._store.set_accepted_loss(lost)
-            missing = max(0, lost - accepted)
-            if missing > self.missing:
-                log.error("alarm: PostgreSQL has lost order records; restore them from a backup", orders=missing)
-            self._compared, self.missing = now, missing
+            outdated = await self._find_outdated()
+            missing = max(0, lost - accepted) + len(outdated)
+            if missing > self.missing or set(outdated) - set(self.outdated_ids):
+                alarm = "alarm: PostgreSQL has lost order records; restore them from a backup"
+                log.error(alarm, orders=missing, outdated_ids=outdated)
+            self._compared, self.missing, self.outdated_ids = now, missing, outdated
 
     async def accept_loss(self, orders: int) -> None:
         """Stops counting the missing orders, if there are any. Raises FailedPrecondition unless they are `orders`."""
@@ -88,8 +105,11 @@ class ArchiveKeeper:
                 return
             if orders != self.missing:
                 raise FailedPrecondition(f"the number of lost orders is {self.missing}, not {orders}")
-            await self._store.set_accepted_loss((await self._store.last_backup()).accepted_loss + orders)
-            self.missing = 0
+            absent = orders - len(self.outdated_ids)
+            await self._store.set_accepted_loss((await self._store.last_backup()).accepted_loss + absent)
+            await self._store.accept_lost_changes(self.outdated_ids)
+            self.outdated_ids = await self._find_outdated()
+            self.missing = len(self.outdated_ids)
         log.warning("the owner has accepted the loss of order records", orders=orders)
 
     async def clear_for_eviction(self, up_to_index: int, orders_max: int, *, is_forced: bool) -> int:
@@ -113,11 +133,23 @@ class ArchiveKeeper:
         evicted = self._machine.completed_count - self._machine.remembered_count
         if last.finished_at_ms:
             return last
-        return LastBackup(unprotected=max(0, evicted - self.missing - last.accepted_loss))
+        absent = self.missing - len(self.outdated_ids) + last.accepted_loss
+        return LastBackup(unprotected=max(0, evicted - absent))
 
     async def record_backup(self, up_to_index: int) -> None:
         await self.check()
         await self._store.record_backup(up_to_index)
+
+    async def _find_outdated(self) -> list[str]:
+        """Returns the evicted orders whose latest change is lost. They cannot be changed until that is accepted."""
+        known, outdated = self._machine.evicted_changes, []
+        for change in await self._store.lost_changes(known.indexes):
+            if change.is_accepted:
+                known.discard(change.order_id, change.changed_index)
+            else:
+                known.add(change.order_id, change.changed_index)
+                outdated.append(change.order_id)
+        return outdated
 
     async def _compare_all(self) -> None:
         order_ids, expected = self._machine.completed_ids(), self._machine.completed_count

@@ -34,6 +34,7 @@ class ArchiveServicer(ListingServicer, archive_pb2_grpc.ArchiveServiceServicer):
                 await self._keeper.check(thorough=request.thorough)
                 last = await self._keeper.last_backup()
             response.missing = self._keeper.missing
+            response.outdated_ids.extend(self._keeper.outdated_ids)
             response.unprotected, response.last_backup_ms = last.unprotected, last.finished_at_ms
         return response
 

@@ -1,6 +1,6 @@
 """The queries with which the queue checks PostgreSQL, and the record of the last backup."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 import msgspec
@@ -17,6 +17,25 @@ CREATE TABLE IF NOT EXISTS last_backup (
     unprotected    bigint NOT NULL,
     accepted_loss  bigint NOT NULL DEFAULT 0
 )
+"""
+# The queue's nodes forget evicted changes when they restart, so those that were found to be lost are stored here.
+_LOST_CHANGES: Final = """
+CREATE TABLE IF NOT EXISTS lost_changes (
+    order_id      text PRIMARY KEY,
+    changed_index bigint NOT NULL,
+    is_accepted   boolean NOT NULL DEFAULT false
+)
+"""
+_ADD_LOST_CHANGES: Final = """
+INSERT INTO lost_changes SELECT order_id, known.changed_index
+FROM unnest(%s::text[], %s::bigint[]) AS known (order_id, changed_index) JOIN order_records USING (order_id)
+WHERE order_records.changed_index < known.changed_index
+ON CONFLICT (order_id) DO UPDATE SET changed_index = EXCLUDED.changed_index, is_accepted = false
+WHERE lost_changes.changed_index < EXCLUDED.changed_index
+"""
+_STILL_LOST: Final = """
+SELECT lost_changes.* FROM lost_changes JOIN order_records USING (order_id)
+WHERE order_records.changed_index < lost_changes.changed_index ORDER BY order_id
 """
 _RECORD_BACKUP: Final = """
 INSERT INTO last_backup VALUES (true, extract(epoch FROM now()) * 1000, %s, 0) ON CONFLICT (is_only_row) DO UPDATE
@@ -44,9 +63,15 @@ class LastBackup(msgspec.Struct, frozen=True):
     accepted_loss: int = 0
 
 
+class LostChange(msgspec.Struct, frozen=True):
+    order_id: str
+    changed_index: int
+    is_accepted: bool
+
+
 class ArchiveStore(RecordStore):
     async def incarnation(self) -> str:
-        """Returns a value that changes whenever the server restarts, or the table is replaced or truncated."""
+        """Returns a value that changes with every restart or failover, or if the table is replaced or truncated."""
         async with self._cursor() as cursor:
             (row,) = await (await cursor.execute(_INCARNATION)).fetchall()
         return str(row["incarnation"])
@@ -64,9 +89,23 @@ class ArchiveStore(RecordStore):
         return int(row["count"])
 
     async def prepare_last_backup(self) -> None:
-        """Creates the table that the remaining methods need."""
+        """Creates the tables that the remaining methods need."""
         async with self._cursor() as cursor:
             await cursor.execute(_LAST_BACKUP)
+            await cursor.execute(_LOST_CHANGES)
+
+    async def lost_changes(self, known: Mapping[str, int]) -> list[LostChange]:
+        """Returns the changes that stored orders lack, among `known` (log index by order id) and earlier findings."""
+        parameters = (list(known), list(known.values()))
+        async with self._cursor() as cursor:
+            await cursor.execute(_ADD_LOST_CHANGES, parameters)
+            rows = await (await cursor.execute(_STILL_LOST)).fetchall()
+        return msgspec.convert(rows, list[LostChange])
+
+    async def accept_lost_changes(self, order_ids: Sequence[str]) -> None:
+        async with self._cursor() as cursor:
+            query = "UPDATE lost_changes SET is_accepted = true WHERE order_id = ANY(%s)"
+            await cursor.execute(query, (list(order_ids),))
 
     async def last_backup(self) -> LastBackup:
         async with self._cursor() as cursor:

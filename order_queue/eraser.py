@@ -4,11 +4,13 @@ An order's age is measured by PostgreSQL's clock, from the time when the complet
 """
 
 import asyncio
+import contextlib
 from typing import Final
 
 import psycopg
 
 from order_queue.fulfilment_servicer import FulfilmentServicer
+from order_queue.node_servicer import RecordLost
 from order_queue.record_store import RecordStore
 from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus
@@ -43,4 +45,6 @@ class Eraser:
 
     async def erase_old(self) -> None:
         for order_id in await self._store.erasable(self._age_s, _ORDERS_MAX, self._fulfilment.test_below):
-            await self._fulfilment.erase(order_id)
+            # The keeper reports a lost record. It must not hold up the erasure of other orders.
+            with contextlib.suppress(RecordLost):
+                await self._fulfilment.erase(order_id)

@@ -29,7 +29,7 @@ RESPONSE_RESERVE_S = 1.0
 
 
 class RecordLost(Unavailable):
-    """PostgreSQL responds, but lacks an evicted order. Only a backup can bring the order back."""
+    """PostgreSQL responds, but lacks an evicted order or its latest change. Only a backup can bring that back."""
 
 
 class NodeServicer:
@@ -81,6 +81,9 @@ class NodeServicer:
             self._leading_term()
             if self._machine.is_evicted(order_id):
                 archived = await self._read_archived(order_id)
+                if archived.changed_index < self._machine.evicted_changes.indexes.get(order_id, 0):
+                    # A new change would hide the loss, and might repeat a refund or a shipment.
+                    raise RecordLost(f"PostgreSQL has lost the latest change of order {order_id}: run the audit")
             result: commands.ChangeResult = await self._propose(command(archived), context)
             if isinstance(result, commands.Full):
                 raise queue_full(result)

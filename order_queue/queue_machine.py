@@ -15,7 +15,7 @@
 """
 
 import itertools
-from collections import deque
+from collections import OrderedDict
 from collections.abc import Collection
 from typing import Final
 
@@ -24,6 +24,7 @@ from msgspec.structs import replace
 
 from order_queue import commands
 from order_queue.changes import changed, without_personal_data as without_personal_data  # noqa: PLC0414
+from order_queue.evicted_changes import EvictedChanges
 from order_queue.mail_rules import with_mails
 from order_queue.open_work import OpenWork
 from order_queue.order_heap import OrderHeap
@@ -63,12 +64,12 @@ class QueueMachine:
         # Completed orders are kept as encoded bytes, which take a third of the memory of objects and which the garbage
         # collector does not have to traverse.
         self._completed: dict[str, bytes] = {}
-        # A (log index, order id) pair for each order's latest change, kept until that change is known to be in
-        # PostgreSQL.
-        self._unrecorded: deque[tuple[int, str]] = deque()
+        # The log index of each order's latest change, oldest first, until that change is known to be in PostgreSQL.
+        self._unrecorded: OrderedDict[str, int] = OrderedDict()
         # An ordered set of order ids, oldest refund request first.
         self._unfinished_refunds: dict[str, None] = {}
         self._evicted = OrderIds()
+        self.evicted_changes = EvictedChanges()
         self.work = OpenWork()
         # An order with a simulated payment is a test order if its position is below this index. The index is infinite
         # while the shop is live, and afterwards it is the index at which the shop stopped being live.
@@ -87,8 +88,8 @@ class QueueMachine:
             case commands.CompleteOrders(results):
                 return self._complete(index, results)
             case commands.MarkRecorded(up_to_index):
-                while self._unrecorded and self._unrecorded[0][0] <= up_to_index:
-                    self._unrecorded.popleft()
+                while (first := self.first_unrecorded_index) is not None and first <= up_to_index:
+                    self._unrecorded.popitem(last=False)
                 return None
             case commands.Evict(up_to_index, orders_max):
                 return self._evict(up_to_index, orders_max)
@@ -106,7 +107,8 @@ class QueueMachine:
     def snapshot(self) -> bytes:
         """Serializes the state deterministically: equal states give equal bytes."""
         pending = sorted(self._pending.values(), key=lambda record: record.position)
-        completed, unrecorded = list(self._completed.values()), list(self._unrecorded)
+        completed = list(self._completed.values())
+        unrecorded = [(index, order_id) for order_id, index in self._unrecorded.items()]
         return SNAPSHOT.encode(
             _QueueState(pending, completed, unrecorded, self._evicted.dump(), self.test_below, self.events_read_to_ms)
         )
@@ -128,7 +130,7 @@ class QueueMachine:
             if record.refund is not None and not record.refund.done_index:
                 requested.append((record.refund.requested_index, record.order_id))
         self._unfinished_refunds = dict.fromkeys(order_id for _, order_id in sorted(requested))
-        self._unrecorded = deque(state.unrecorded)
+        self._unrecorded = OrderedDict((order_id, index) for index, order_id in state.unrecorded)
         self._evicted = OrderIds(state.forgotten)
         self._heap.clear()
         for record in state.pending:
@@ -177,7 +179,7 @@ class QueueMachine:
         as written. The result may therefore be longer than `count`.
         """
         chosen: list[OrderRecord] = []
-        for index, order_id in self._unrecorded:
+        for order_id, index in self._unrecorded.items():
             if len(chosen) >= count and index != chosen[-1].changed_index:
                 break
             chosen.append(self._decoder.decode(self._completed[order_id]))
@@ -185,7 +187,7 @@ class QueueMachine:
 
     def unarchived(self) -> list[OrderRecord]:
         """Returns the pending orders, and the completed ones whose latest change PostgreSQL may not have."""
-        unrecorded = (self._decoder.decode(self._completed[order_id]) for _, order_id in self._unrecorded)
+        unrecorded = (self._decoder.decode(self._completed[order_id]) for order_id in self._unrecorded)
         return [self.marked(record) for record in (*self._pending.values(), *unrecorded)]
 
     def unfinished_refunds(self, count: int, *, excluding: Collection[str] = ()) -> list[OrderRecord]:
@@ -199,8 +201,8 @@ class QueueMachine:
 
     def evictable(self, up_to_index: int, orders_max: int) -> list[str]:
         """Returns the ids of the orders that `commands.Evict` would evict now."""
-        if self._unrecorded:
-            up_to_index = min(up_to_index, self._unrecorded[0][0] - 1)
+        if (first := self.first_unrecorded_index) is not None:
+            up_to_index = min(up_to_index, first - 1)
         found: list[str] = []
         for order_id, data in self._completed.items():
             if order_id in self.work:
@@ -215,7 +217,7 @@ class QueueMachine:
     @property
     def first_unrecorded_index(self) -> int | None:
         """The log index of the oldest change that PostgreSQL may not have."""
-        return self._unrecorded[0][0] if self._unrecorded else None
+        return next(iter(self._unrecorded.values()), None)
 
     @property
     def pending_count(self) -> int:
@@ -313,7 +315,9 @@ class QueueMachine:
     def _evict(self, up_to_index: int, orders_max: int) -> commands.Evicted:
         evicted = self.evictable(up_to_index, orders_max)
         for order_id in evicted:
-            del self._completed[order_id]
+            record = self._decoder.decode(self._completed.pop(order_id))
+            if record.changed_index > record.ended_index:
+                self.evicted_changes.add(order_id, record.changed_index)
             self._evicted.add(order_id)
         return commands.Evicted(len(evicted))
 
@@ -342,7 +346,7 @@ class QueueMachine:
         if is_refund:
             self._unfinished_refunds[order_id] = None
         after = with_mails(record, after)
-        self._update_completed(after)
+        self._store_completed(after)
         return commands.Changed(after, is_new=True)
 
     def _complete_refund(self, index: int, command: commands.CompleteRefund) -> commands.RefundCompleted:
@@ -356,7 +360,7 @@ class QueueMachine:
         refund = replace(record.refund, refund_code=command.refund_code, done_index=index)
         history = append_event((*record.story, *command.story), ORDER_QUEUE, "refunded", last_clock(record.story))
         del self._unfinished_refunds[order_id]
-        self._update_completed(with_mails(record, replace(record, refund=refund, story=history)))
+        self._store_completed(with_mails(record, replace(record, refund=refund, story=history)))
         return commands.RefundCompleted(order_id, is_new=True, is_alarm=False)
 
     def _set_live(self, index: int, *, live: bool) -> None:
@@ -373,12 +377,9 @@ class QueueMachine:
         self._heap.push(record.order_id, quantity=record.order.quantity, position=record.position)
         self.work.track(record)
 
-    def _update_completed(self, record: OrderRecord) -> None:
-        # PostgreSQL needs only the order's latest change, so drop any earlier one that is still unrecorded.
-        self._unrecorded = deque(entry for entry in self._unrecorded if entry[1] != record.order_id)
-        self._store_completed(record)
-
     def _store_completed(self, record: OrderRecord) -> None:
         self._completed[record.order_id] = self._encoder.encode(record)
-        self._unrecorded.append((record.changed_index, record.order_id))
+        # PostgreSQL needs only the order's latest change, which replaces any earlier one that is still unrecorded.
+        self._unrecorded[record.order_id] = record.changed_index
+        self._unrecorded.move_to_end(record.order_id)
         self.work.track(record)

@@ -23,6 +23,7 @@ from order_queue.queue_machine import QueueMachine
 from order_queue.record_store import RecordStore
 from order_queue.wakeups import UNRECORDED, Wakeups
 from utils.observe.logging import get_logger
+from utils.postgres import Outage
 from utils.raft.consensus import Consensus
 from utils.raft.errors import RaftError
 
@@ -66,6 +67,7 @@ class OrderRecorder:
         self._keeper = keeper
         self._evict_again_at = 0.0
         self._recorded_up_to = 0
+        self._outage = Outage()
 
     async def run(self) -> None:
         backoff_s = self._interval_s
@@ -97,10 +99,15 @@ class OrderRecorder:
         records = self._machine.first_unrecorded(BATCH_MAX)
         try:
             await self._store.write(records)
+            self._outage.end()
+            if self._keeper is not None:
+                self._keeper.note_write(self._store.server)
             up_to_index = records[-1].changed_index
             await self._node.propose(encode(MarkRecorded(up_to_index)), timeout_s=PROPOSE_TIMEOUT_S)
         except (psycopg.Error, OSError, TimeoutError) as error:
-            log.warning("order records were not written to PostgreSQL", error=str(error), unrecorded=len(records))
+            if self._outage.should_log():
+                unrecorded = self._machine.unrecorded_count
+                log.warning("order records were not written to PostgreSQL", error=str(error), unrecorded=unrecorded)
             return False
         except RaftError as error:
             log.info("order records were written but not marked", error=str(error))

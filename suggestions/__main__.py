@@ -22,6 +22,7 @@ from suggestions.stock import StockWatcher
 from suggestions.vectoriser import Vectoriser
 from suggestions.vectors import VectorWorker
 from utils.catalogue import sample_books
+from utils.catalogue.covers import ALL_COVERS
 from utils.config import from_environment
 from utils.db_client.client import DatabaseClient
 from utils.generative_ai.client import open_generative_ai
@@ -83,6 +84,7 @@ async def main(stopping: asyncio.Event) -> None:
         # The service reports healthy once PostgreSQL has the tables. Until then, orders get fallback suggestions.
         on_books=server.set_serving,
         on_vectors=searcher.set_vectors,
+        on_covers=partial(server.set_serving, part=ALL_COVERS),
         on_changes=recommender.invalidate_caches,
     )
     try:

@@ -27,8 +27,8 @@ _SESSION: Final = (
     f"-c bookstore.writer=indexer -c statement_timeout={WRITE_TIMEOUT_S:.0f}s -c plan_cache_mode=force_custom_plan"
     " -c enable_seqscan=off -c jit=off"
 )
-# A restored backup may have the same epoch but fewer books. To detect a restore, the value also includes the server's
-# start time and the table's OID.
+# A restored backup may have the same epoch but fewer books. So may a promoted standby. To detect both, the value also
+# includes the server's start time and the table's OID.
 _EPOCH: Final = "SELECT concat_ws(' ', epoch, pg_postmaster_start_time(), 'books'::regclass::oid) FROM books_epoch"
 # Selects the columns of BookRow, followed by the digest of the text from which the vector was computed.
 _STORED: Final = """
@@ -72,6 +72,7 @@ _UPSERT_VECTORS: Final = """
     SET (text_sha256, embedding) = (excluded.text_sha256, excluded.embedding)
 """
 _IDS: Final = "SELECT book_id, coalesce(key, title) FROM books WHERE book_id > %(after)s ORDER BY 1 LIMIT %(limit)s"
+_COVERS: Final = "SELECT digest FROM covers WHERE digest = ANY(%(digests)s)"
 _MERGE_PENDING: Final = "SELECT gin_clean_pending_list('books_by_words'), gin_clean_pending_list('books_by_name')"
 
 
@@ -137,6 +138,19 @@ class BookWriter:
         A page has up to IDS_PER_PAGE books, sorted by id.
         """
         return dict(await self._postgres.fetch(_IDS, {"after": book_id, "limit": IDS_PER_PAGE}, WRITE_TIMEOUT_S))
+
+    async def absent_covers(self, digests: set[str]) -> set[str]:
+        """Returns those of the digests whose image is not stored."""
+        if not digests:
+            return set()
+        try:
+            rows = await self._postgres.fetch(_COVERS, {"digests": list(digests)}, WRITE_TIMEOUT_S)
+        except StoreUnavailableError as error:
+            # The table is created when a cover is first stored or requested.
+            if isinstance(error.__cause__, psycopg.errors.UndefinedTable):
+                return digests
+            raise
+        return digests - {digest for (digest,) in rows}
 
     async def merge_pending_words(self) -> None:
         """Empties the pending lists of the GIN indexes, which every search would otherwise scan."""

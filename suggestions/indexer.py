@@ -16,9 +16,11 @@ from typing import Final
 from suggestions.backlog import Backlog
 from suggestions.book_writer import BookWriter
 from suggestions.catalogue import LiveCatalogue, Update
+from suggestions.lost_covers import LostCovers
 from suggestions.postgres import StoreUnavailableError
 from utils.catalogue import CatalogueBook
 from utils.observe.logging import get_logger
+from utils.postgres import Outage
 from utils.rpc.errors import ServiceError
 
 log = get_logger()
@@ -43,12 +45,14 @@ class Indexer:
         on_books: Callable[[bool], Awaitable[None]],
         on_vectors: Callable[[bool], Awaitable[None]],
         on_changes: Callable[[], None],
+        on_covers: Callable[[bool], Awaitable[None]] | None = None,
     ) -> None:
         """The callbacks report the indexer's state.
 
         `on_books` is told whether PostgreSQL can serve queries, which it can even during an import. After each check of
         PostgreSQL, `on_vectors` is told whether PostgreSQL is available and has a vector for every book. `on_changes`
-        is called when books change, so that caches can be invalidated.
+        is called when books change, so that caches can be invalidated. `on_covers` is told whether PostgreSQL has every
+        cover.
         """
         self._writer = writer
         self._catalogue = catalogue
@@ -56,6 +60,8 @@ class Indexer:
         self._on_books = on_books
         self._on_vectors = on_vectors
         self._on_changes = on_changes
+        self._covers = LostCovers(writer, on_covers)
+        self._outage = Outage()
         self._has_books: bool | None = None
         # The epoch is None until the tables are prepared, and is reset to None after a failed write.
         self._epoch: str | None = None
@@ -115,13 +121,14 @@ class Indexer:
         await self._report(False, cause)
 
     async def _report(self, has_books: bool, cause: str = "") -> None:
+        if not has_books and self._outage.should_log():
+            log.warning("PostgreSQL does not have the books", cause=cause)
         if has_books == self._has_books:
             return
         self._has_books = has_books
         if has_books:
+            self._outage.end()
             log.info("PostgreSQL has the books")
-        else:
-            log.warning("PostgreSQL does not have the books", cause=cause)
         await self._on_books(has_books)
 
     async def _follow_catalogue(self) -> None:
@@ -143,12 +150,14 @@ class Indexer:
         """Raises StoreUnavailableError."""
         if update.starts_over:
             self._reconciled = False
+            self._covers.clear()
         if update.changes_listings:
             self._on_changes()
         if self._missed_updates or not self._has_books:
             self._missed_updates = True
             return
         await self._write(update.books)
+        await self._covers.update(update.books, update.removed)
         # Delete nothing until the whole catalogue has been read. Deleting a book by mistake would also lose its vector.
         if self._catalogue.is_known:
             await self._delete([self._catalogue.id_of(key) for key in update.removed])
@@ -163,6 +172,7 @@ class Indexer:
         if self._has_pending_words:
             self._has_pending_words = False
             await self._writer.merge_pending_words()
+        await self._covers.report()
 
     async def _delete_unlisted(self) -> None:
         after = ""

@@ -20,6 +20,7 @@ from suggestions.ranking import arranged
 from utils.domain.order import Book
 from utils.generative_ai.errors import GenerativeAiError
 from utils.observe.logging import get_logger
+from utils.postgres import Outage
 
 log = get_logger()
 
@@ -93,6 +94,7 @@ class Recommender:
         }
         self._bought = ReadThroughCache(self._query_bought, entries_max=ENTRIES_CACHED_MAX, age_s_max=BOUGHT_AGE_S_MAX)
         self._paused_until = 0.0
+        self._outage = Outage()
         self.invalidate_caches()
 
     def invalidate_caches(self) -> None:
@@ -191,5 +193,7 @@ class Recommender:
             yield
         except StoreUnavailableError as error:
             self._paused_until = loop.time() + RETRY_INTERVAL_S
-            log.warning("PostgreSQL is unavailable: using cached and static suggestions", cause=str(error))
+            if self._outage.should_log():
+                log.warning("PostgreSQL is unavailable: using cached and static suggestions", cause=str(error))
             raise
+        self._outage.end()

@@ -67,6 +67,9 @@ def back_up(source: Source, path: Path, recipients: Sequence[Any] = (), *, is_da
         file = stack.enter_context(archive.replacing(path, partial))
         for attempt in range(1, ATTEMPTS + 1):
             try:
+                if attempt > 1:
+                    # PostgreSQL may have failed over. The backup must have the rows that the queue then writes again.
+                    health.check_archive(shop)
                 shop.run(_write, source, file, recipients)
                 break
             except ShopError as error:

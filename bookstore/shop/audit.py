@@ -103,6 +103,9 @@ def audit(shop: Shop) -> Report:
     if archive.missing:
         mismatches.insert(0, Mismatch(Rule.NOT_RECORDED, "", "", _loss_advice(archive.missing)))
     notes = [problem.text for problem in health.archive_problems(archive)]
+    if archive.outdated_ids:
+        lost_change = "The latest change, such as a shipment, a refund or an erasure, is lost for these orders"
+        notes.append(f"{lost_change}: {', '.join(archive.outdated_ids)}.")
     notes += _notes(orders, sources, changing, len(lost))
     return Report(len(orders), len(journal.captures) + sum(map(len, paid.values())), mismatches, notes)
 

@@ -12,6 +12,7 @@ from grpc_health.v1 import health_pb2, health_pb2_grpc
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
+from utils.catalogue.covers import ALL_COVERS
 from utils.config import variable
 from utils.pb.archive_pb2 import AcceptLossRequest, CheckArchiveRequest, CheckArchiveResponse, RecordBackupRequest
 from utils.rpc.channel import Channel
@@ -62,7 +63,8 @@ def problems(shop: Shop, nodes: Nodes) -> list[Problem]:
 
     async def ask_all() -> list[Problem]:
         services = (_service_problems(shop, getattr(nodes, field), *words) for field, words in _SERVICES.items())
-        return [problem for found in await asyncio.gather(*services, _archive_problems(shop)) for problem in found]
+        stored = (_archive_problems(shop), _cover_problems(shop, nodes.suggestions))
+        return [problem for found in await asyncio.gather(*services, *stored) for problem in found]
 
     return shop.run(ask_all)
 
@@ -117,9 +119,15 @@ async def _archive_problems(shop: Shop) -> list[Problem]:
         return [Problem("records", "The order history is unavailable, so the last backup cannot be checked.")]
 
 
+async def _cover_problems(shop: Shop, entries: tuple[str, ...]) -> list[Problem]:
+    statuses = await asyncio.gather(*(_status(shop, address, ALL_COVERS) for address in await _addresses(entries)))
+    if health_pb2.HealthCheckResponse.NOT_SERVING not in statuses:
+        return []
+    return [Problem("records", "Some cover images are lost. Restore them from your last backup, or upload them again.")]
+
+
 async def _service_problems(shop: Shop, entries: tuple[str, ...], name: str, effect: str) -> list[Problem]:
-    resolved = await asyncio.gather(*map(_replicas, split_addresses(",".join(entries))))
-    addresses = [address for replicas in resolved for address in replicas]
+    addresses = await _addresses(entries)
     # A node of a cluster is healthy only while it knows a leader, so one healthy node means that the cluster works.
     healthy = await asyncio.gather(*(_is_healthy(shop, address) for address in addresses))
     down = [address for address, is_healthy in zip(addresses, healthy, strict=True) if not is_healthy]
@@ -129,6 +137,11 @@ async def _service_problems(shop: Shop, entries: tuple[str, ...], name: str, eff
         return [Problem("node", f"The {name} is down. {effect}")]
     servers = f"{len(down)} of the {len(addresses)} servers for {name} {'is' if len(down) == 1 else 'are'} down"
     return [Problem("node", f"{servers} ({', '.join(down)}). The shop still works, but another failure may stop it.")]
+
+
+async def _addresses(entries: tuple[str, ...]) -> list[str]:
+    resolved = await asyncio.gather(*map(_replicas, split_addresses(",".join(entries))))
+    return [address for replicas in resolved for address in replicas]
 
 
 async def _replicas(entry: str) -> list[str]:
@@ -141,12 +154,17 @@ async def _replicas(entry: str) -> list[str]:
 
 
 async def _is_healthy(shop: Shop, address: str) -> bool:
+    return bool(await _status(shop, address) == health_pb2.HealthCheckResponse.SERVING)
+
+
+async def _status(shop: Shop, address: str, part: str = "") -> int | None:
+    """Returns None if the process does not respond, or has not reported on `part`."""
     if address.startswith(DNS_PREFIX):
-        return False
+        return None
     async with contextlib.aclosing(Channel(address, shop.credentials)) as channel:
         stub: Any = health_pb2_grpc.HealthStub(channel)
         try:
-            response = await stub.Check(health_pb2.HealthCheckRequest(), timeout=_PROBE_TIMEOUT_S)
+            response = await stub.Check(health_pb2.HealthCheckRequest(service=part), timeout=_PROBE_TIMEOUT_S)
         except ServiceError:
-            return False
-    return bool(response.status == health_pb2.HealthCheckResponse.SERVING)
+            return None
+    return int(response.status)

@@ -129,7 +129,7 @@ def test_empty_volumes_get_the_order_its_payment_and_the_keys(
 
 def test_every_table_is_either_backed_up_or_derived(system: RunningSystem, backed_up: tuple[Path, str]) -> None:
     found = rows(source_of(system).database_url, "SELECT tablename FROM pg_tables WHERE schemaname = 'public'")
-    derived = {"books", "book_embeddings", "books_epoch", "schema_versions", "last_backup"}
+    derived = {"books", "book_embeddings", "books_epoch", "schema_versions", "last_backup", "lost_changes"}
     assert {name for (name,) in found} - derived <= {"order_records", "covers"}
     assert "order_records" in restore.verify(backed_up[0]).tables
 

@@ -59,10 +59,11 @@ class CheckArchiveResponse(_message.Message):
     LAST_BACKUP_MS_FIELD_NUMBER: _builtins.int
     IS_LIVE_FIELD_NUMBER: _builtins.int
     EVICTED_IDS_FIELD_NUMBER: _builtins.int
+    OUTDATED_IDS_FIELD_NUMBER: _builtins.int
     recorded_up_to: _builtins.int
     """PostgreSQL has every change up to this index of the queue's log, except for the `missing` orders."""
     missing: _builtins.int
-    """The number of evicted orders that PostgreSQL has lost, without those whose loss the owner has accepted."""
+    """The number of evicted orders that PostgreSQL lacks or has in an old state, unless the owner has accepted that."""
     unprotected: _builtins.int
     """The number of evicted orders whose latest change is in PostgreSQL, but in no backup."""
     last_backup_ms: _builtins.int
@@ -71,6 +72,10 @@ class CheckArchiveResponse(_message.Message):
     @_builtins.property
     def evicted_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Those of `order_ids` that the queue has completed and evicted."""
+
+    @_builtins.property
+    def outdated_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Those of the `missing` orders that PostgreSQL has, but without their latest change."""
 
     def __init__(
         self,
@@ -81,10 +86,11 @@ class CheckArchiveResponse(_message.Message):
         last_backup_ms: _builtins.int = ...,
         is_live: _builtins.bool = ...,
         evicted_ids: _abc.Iterable[_builtins.str] | None = ...,
+        outdated_ids: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["evicted_ids", b"evicted_ids", "is_live", b"is_live", "last_backup_ms", b"last_backup_ms", "missing", b"missing", "recorded_up_to", b"recorded_up_to", "unprotected", b"unprotected"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["evicted_ids", b"evicted_ids", "is_live", b"is_live", "last_backup_ms", b"last_backup_ms", "missing", b"missing", "outdated_ids", b"outdated_ids", "recorded_up_to", b"recorded_up_to", "unprotected", b"unprotected"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

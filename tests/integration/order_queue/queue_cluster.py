@@ -15,6 +15,7 @@ from tests.unit.order_queue.harness import enqueue_request
 from tests.unit.order_queue.words import number_of, order_id
 from utils.pb import order_queue_pb2 as pb
 from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
+from utils.pb.refund_pb2_grpc import RefundServiceStub
 from utils.rpc.cluster import ClusterChannel
 
 NODE_IDS = ("order_queue_1", "order_queue_2", "order_queue_3")
@@ -29,6 +30,7 @@ class QueueClient:
     def __init__(self, addresses: Sequence[str]) -> None:
         self._channel = ClusterChannel(addresses)
         self.stub = OrderQueueServiceStub(self._channel)
+        self.refunds = RefundServiceStub(self._channel)
 
     async def enqueue(self, number: int, quantity: int = 1) -> pb.OrderRecord:
         return (await self.stub.Enqueue(enqueue_request(number, quantity), timeout=TIMEOUT_S)).record

@@ -5,7 +5,6 @@ import contextlib
 from collections.abc import AsyncIterator
 from typing import Any
 
-import psycopg
 import pytest
 from structlog.testing import capture_logs
 
@@ -23,9 +22,9 @@ from utils.rpc.errors import FailedPrecondition, InvalidArgument, Unavailable
 
 
 class Queue(Harness):
-    def __init__(self, postgres: PostgresServer) -> None:
+    def __init__(self, postgres: PostgresServer, database_url: str = "") -> None:
         super().__init__()
-        self.postgres, self.store = postgres, ArchiveStore(postgres.dsn)
+        self.postgres, self.store = postgres, ArchiveStore(database_url or postgres.dsn)
         self.keeper = ArchiveKeeper(self.consensus, self.machine, self.wakeups, self.store)
         self.service = ArchiveServicer(*self.shared, archive=self.store, keeper=self.keeper)
 
@@ -52,9 +51,7 @@ class Queue(Harness):
         await self.service.AcceptLoss(AcceptLossRequest(orders=orders), Context())
 
     def sql(self, statement: str) -> list[Any]:
-        with psycopg.connect(self.postgres.dsn, autocommit=True) as connection:
-            cursor = connection.execute(statement)
-            return [row[0] for row in cursor] if cursor.description else []
+        return self.postgres.sql(statement)
 
     def stored(self) -> list[int]:
         return sorted(map(words.number_of, self.sql("SELECT order_id FROM order_records")))

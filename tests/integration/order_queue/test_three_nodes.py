@@ -29,6 +29,7 @@ from tests.unit.order_queue.harness import approved, rejected, rejection_request
 from tests.unit.order_queue.words import order_id
 from utils.pb import order_queue_pb2 as pb
 from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
+from utils.pb.refund_pb2 import CompleteRefundRequest, RequestRefundRequest
 from utils.rpc.channel import Channel
 from utils.rpc.errors import FailedPrecondition, NotLeader, Unavailable
 
@@ -128,6 +129,36 @@ async def test_each_completed_order_is_recorded_once_despite_an_outage_and_a_fai
             states = connection.execute("SELECT order_id, state FROM order_records ORDER BY order_id").fetchall()
         ends = {1: "approved", 2: "approved", 3: "rejected", 4: "approved", 9: "rejected"}
         assert states == [(order_id(number), state) for number, state in ends.items()]
+
+
+async def test_no_order_or_refund_waits_for_a_silent_postgresql_even_under_a_new_leader(
+    tmp_path: Path, postgres: PostgresServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # Any call that waited for PostgreSQL would now wait for ever.
+    monkeypatch.setattr("order_queue.record_store.TIMEOUT_S", 3_600)
+    monkeypatch.setattr("utils.postgres.CONNECT_TIMEOUT_S", 3_600)
+    monkeypatch.setattr("order_queue.archive_keeper.CHECK_INTERVAL_S", 0.01)
+    async with local_queue(tmp_path, postgres.dsn) as queue:
+        await queue.client.enqueue(1)
+        await queue.client.complete(approved(1))
+        await queue.client.all_recorded()
+        postgres.pause()
+        try:
+            for number in (2, 3):
+                await queue.client.enqueue(number)
+                assert await queue.client.poll(wait_ms=WAIT_MS) == [number]
+                await queue.client.complete(approved(number))
+                refund = RequestRefundRequest(order_id=order_id(number - 1), operator="ada", reason="Damaged.")
+                await queue.client.refunds.RequestRefund(refund, timeout=TIMEOUT_S)
+                done = CompleteRefundRequest(order_id=refund.order_id, refund_code="R-1")
+                await queue.client.refunds.CompleteRefund(done, timeout=TIMEOUT_S)
+                assert (await queue.client.get(number - 1)).refund.refund_code == "R-1"
+                if number == 2:
+                    await queue.stop(await queue.leader())
+        finally:
+            postgres.resume()
+        await queue.client.all_recorded()
+    assert postgres.sql("SELECT refund->>'refund_code' FROM order_records ORDER BY order_id") == ["R-1", "R-1", None]
 
 
 # This test runs only on Raft, because eviction does not depend on the consensus engine.

@@ -11,16 +11,18 @@ from typing import Any
 import msgspec
 import psycopg
 import pytest
+from structlog.testing import capture_logs
 
 from suggestions.backlog import Backlog
 from suggestions.book_rows import text_of
 from suggestions.book_writer import BookWriter
 from suggestions.catalogue import LiveCatalogue
+from suggestions.cover_store import CoverStore
 from suggestions.encoder import DIMENSIONS, EncoderError
 from suggestions.indexer import Indexer
 from suggestions.vectoriser import Vectoriser
 from suggestions.vectors import VectorWorker
-from tests.support.postgres import PostgresServer
+from tests.support.postgres import PostgresServer, running_standby
 from tests.support.waiting import eventually_async
 from tests.unit.suggestions.fake_database import FakeDatabase
 from utils.catalogue import load_catalogue
@@ -63,11 +65,12 @@ class Shop:
         self.worker = FakeWorker()
         self.health: list[bool] = []
         self.has_vectors = False
+        self.has_covers: bool | None = None
         self.vector_reports = 0
         self.changes = 0
 
     @asynccontextmanager
-    async def running(self) -> AsyncIterator[None]:
+    async def running(self, database_url: str = "") -> AsyncIterator[None]:
         async def on_books(has_books: bool) -> None:
             self.health.append(has_books)
 
@@ -75,13 +78,22 @@ class Shop:
             self.has_vectors = complete
             self.vector_reports += 1
 
+        async def on_covers(complete: bool) -> None:
+            self.has_covers = complete
+
         def on_changes() -> None:
             self.changes += 1
 
-        writer, backlog = BookWriter(self.postgres.dsn), Backlog()
+        writer, backlog = BookWriter(database_url or self.postgres.dsn), Backlog()
         self.catalogue = LiveCatalogue(SAMPLES, self.database)
         indexer = Indexer(
-            writer, self.catalogue, backlog, on_books=on_books, on_vectors=on_vectors, on_changes=on_changes
+            writer,
+            self.catalogue,
+            backlog,
+            on_books=on_books,
+            on_vectors=on_vectors,
+            on_changes=on_changes,
+            on_covers=on_covers,
         )
         vectoriser = Vectoriser(
             writer, backlog, self.worker, id_of=self.catalogue.id_of, sold_out=frozenset, on_changes=on_changes
@@ -267,3 +279,30 @@ async def test_an_emptied_database_leaves_only_the_samples(shop: Shop) -> None:
         await shop.expect_indexed("Book B", "Edited", "Kelp")
         shop.database.empty()
         await shop.expect_indexed("Book A", "Book B")
+
+
+async def test_after_a_promotion_the_index_catches_up_and_lost_covers_are_reported(shop: Shop) -> None:
+    async def upload() -> None:
+        covers = CoverStore(standby.both_dsn)
+        await covers.put(digest, b"image", timeout_s=30)
+        await covers.close()
+
+    primary, digest = shop.postgres, "c0ffee"
+    with running_standby(primary) as standby, capture_logs() as logs:
+        async with shop.running(standby.both_dsn):
+            await shop.expect_indexed("Book A", "Book B", "Kelp")
+            await asyncio.to_thread(standby.partition)
+            await upload()
+            shop.database.put_details("Moss", BookDetails(cover=digest))
+            shop.database.put_details(B.key, BookDetails(removed=True))
+            await shop.expect_indexed("Book A", "Kelp", "Moss")
+            assert shop.has_covers
+            primary.kill()
+            standby.promote()
+            shop.postgres = standby
+            assert shop.titles() == ["Book A", "Book B", "Kelp"]
+            await until(lambda: not shop.has_covers)
+            await shop.expect_indexed("Book A", "Kelp", "Moss")
+            assert {tuple(entry["books"]) for entry in logs if entry["event"].startswith("alarm")} == {("Moss",)}
+            await upload()
+            await until(lambda: shop.has_covers)

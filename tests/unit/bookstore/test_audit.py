@@ -193,7 +193,7 @@ def test_after_a_loss_is_accepted_only_the_payments_of_the_lost_orders_are_excus
     books.approve(1)
     books.capture(1)
     books.queue.evict(1)
-    keeper = AsyncMock(missing=1, **{"last_backup.return_value": LastBackup()})
+    keeper = AsyncMock(missing=1, outdated_ids=[], **{"last_backup.return_value": LastBackup()})
     keeper.accept_loss.side_effect = lambda orders: setattr(keeper, "missing", keeper.missing - orders)
     postgres = AsyncMock(**{"find.return_value": []})
     books.shop.archive = books.shop.fulfilment = Stub(

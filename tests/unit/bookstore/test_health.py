@@ -8,6 +8,7 @@ import pytest
 
 from bookstore.shop import health
 from bookstore.shop.connection import Shop
+from utils.catalogue.covers import ALL_COVERS
 from utils.pb.archive_pb2 import CheckArchiveResponse
 from utils.rpc.server import RpcServer
 
@@ -63,6 +64,26 @@ def test_every_replica_of_a_list_or_a_name_is_checked(
         "The order check is down",
         "1 of the 2 servers for fraud check is down (127",
     ]
+
+
+def test_lost_covers_are_reported(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def start() -> RpcServer:
+        server = RpcServer("127.0.0.1:0", node_id="suggestions")
+        await server.start()
+        await server.set_serving(True)
+        return server
+
+    def is_reported() -> bool:
+        nodes = health.Nodes(suggestions=(f"127.0.0.1:{server.port}",))
+        return any("cover images are lost" in problem.text for problem in health.problems(shop, nodes))
+
+    monkeypatch.setattr(health, "_PROBE_TIMEOUT_S", 60)
+    server = shop.run(start)
+    assert not is_reported()
+    for has_all in (False, True):
+        shop.run(server.set_serving, has_all, ALL_COVERS)
+        assert is_reported() != has_all
+    shop.run(server.stop, grace_s=0)
 
 
 @pytest.mark.parametrize(

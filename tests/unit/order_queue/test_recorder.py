@@ -135,7 +135,8 @@ async def test_nothing_is_marked_until_postgresql_recovers(failure: Exception) -
             assert queue.machine.unrecorded_count == 1
             await eventually_async(lambda: queue.machine.unrecorded_count == 0, "all orders are recorded")
     assert store.order_ids == [words.order_id(1)]
-    assert [entry["log_level"] for entry in logs] == ["warning"] * 4 + ["info"]
+    # An outage is logged when it begins, not at every retry.
+    assert [entry["log_level"] for entry in logs] == ["warning", "info"]
 
 
 async def test_orders_that_were_written_but_not_marked_are_written_again() -> None:

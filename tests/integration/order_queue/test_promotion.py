@@ -1,0 +1,127 @@
+"""A real standby is promoted without the primary's last commits."""
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator
+
+import pytest
+from structlog.testing import capture_logs
+
+from order_queue.archive_keeper import ArchiveKeeper
+from order_queue.commands import CompleteRefund, Enqueue, ErasePersonalData, MarkSent
+from order_queue.eraser import Eraser
+from order_queue.fulfilment_servicer import FulfilmentServicer
+from order_queue.node_servicer import RecordLost
+from order_queue.record_store import RecordStore
+from order_queue.recorder import OrderRecorder
+from tests.integration.order_queue.test_archive_keeper import Queue
+from tests.support.postgres import Standby, running_postgres, running_standby
+from tests.support.waiting import eventually_async
+from tests.unit.order_queue import words
+from tests.unit.order_queue.words import BOUNDS, order_id
+from utils.domain.order_record import Sent
+from utils.rpc.errors import Unavailable
+
+
+@pytest.fixture
+async def replicated() -> AsyncIterator[tuple[Queue, Standby]]:
+    with running_postgres() as primary, running_standby(primary) as standby:
+        queue = Queue(primary, standby.both_dsn)
+        yield queue, standby
+        await queue.store.close()
+
+
+def ship(number: int) -> MarkSent:
+    return MarkSent(order_id(number), Sent("ada", "monday", sent_at_ms=1_000), BOUNDS)
+
+
+async def sell_with_address(queue: Queue, *numbers: int) -> None:
+    for number in numbers:
+        enqueue = Enqueue(words.order(number), words.fingerprint(1), BOUNDS, delivery=b"sealed")
+        queue.commit(enqueue, words.complete(words.approved(number)))
+    await queue.record()
+
+
+async def fail_over(queue: Queue, standby: Standby) -> None:
+    queue.postgres.kill()
+    standby.promote()
+    queue.postgres = standby
+    with pytest.raises(Unavailable):
+        await queue.status()
+
+
+async def test_the_queue_writes_again_the_orders_and_changes_that_it_has(replicated: tuple[Queue, Standby]) -> None:
+    queue, standby = replicated
+    await sell_with_address(queue, 1, 2, 3)
+    await queue.status()
+    standby.partition()
+    queue.commit(ship(1), words.request_refund(2), CompleteRefund(order_id(2), "R-2"))
+    queue.commit(ship(3), ErasePersonalData(order_id(3), BOUNDS))
+    await queue.sell(4)
+    await queue.back_up((await queue.status()).recorded_up_to)
+    rows = "SELECT to_jsonb(order_records) - 'recorded_at' FROM order_records ORDER BY order_id"
+    before = queue.sql(rows)
+    assert not any(row in before for row in standby.sql(rows))
+    await fail_over(queue, standby)
+    status = await queue.status()
+    assert queue.sql(rows) == before
+    # The backup's mark is lost, which only makes the queue keep its orders until the next backup.
+    assert (status.missing, status.last_backup_ms) == (0, 0)
+
+
+async def test_lost_changes_of_evicted_orders_are_reported_until_restored_or_accepted(
+    replicated: tuple[Queue, Standby],
+) -> None:
+    queue, standby = replicated
+    fulfilment = FulfilmentServicer(*queue.shared, archive=queue.store)
+    await sell_with_address(queue, 1, 2, 3)
+    queue.commit(ship(3), words.request_refund(1), CompleteRefund(order_id(1), "R-1"))
+    await queue.record()
+    standby.partition()
+    queue.commit(ErasePersonalData(order_id(1), BOUNDS), ship(2))
+    await queue.sell(4)
+    in_backup = queue.machine.record(order_id(2))
+    await queue.evict_all()
+    await fail_over(queue, standby)
+    with capture_logs() as logs:
+        status = await queue.status()
+    assert (status.missing, status.outdated_ids) == (3, [order_id(1), order_id(2)])
+    assert [entry["outdated_ids"] for entry in logs if entry["event"].startswith("alarm")] == [status.outdated_ids]
+
+    # A node that has restarted since the eviction learns of the loss from PostgreSQL.
+    queue.machine.evicted_changes.indexes.clear()
+    next_leader = ArchiveKeeper(queue.consensus, queue.machine, queue.wakeups, queue.store)
+    await next_leader.check()
+    assert next_leader.missing == 3
+    with pytest.raises(RecordLost):
+        await fulfilment.erase(order_id(1))
+    await Eraser(queue.consensus, queue.store, fulfilment, after_days=0).erase_old()
+    assert queue.in_memory() == [3]
+
+    await queue.store.write([in_backup])
+    assert (await queue.status()).outdated_ids == [order_id(1)]
+    await queue.accept_loss(2)
+    assert (await queue.status(thorough=True)).missing == 0
+    assert (await fulfilment.erase(order_id(1))).record.erased_index
+
+
+async def test_a_write_that_still_reaches_the_old_primary_is_repeated(replicated: tuple[Queue, Standby]) -> None:
+    queue, standby = replicated
+    await queue.sell(1)
+    standby.partition()
+    standby.promote()
+    on_new_primary = Queue(standby).store
+    keeper = ArchiveKeeper(queue.consensus, queue.machine, queue.wakeups, on_new_primary)
+    await keeper.check()
+    options = {"interval_s": 0.001, "backoff_s_max": 0.01, "keys_remembered_s": 3_600, "remembered_max": 100}
+    on_old_primary = RecordStore(queue.postgres.dsn)
+    recorder = OrderRecorder(queue.consensus, queue.machine, queue.wakeups, on_old_primary, **options, keeper=keeper)
+    queue.commit(words.rejection(2))
+    recording = asyncio.create_task(recorder.run())
+    await eventually_async(lambda: not queue.machine.unrecorded_count, "the order is recorded")
+    recording.cancel()
+    with contextlib.suppress(asyncio.CancelledError):
+        await recording
+    await keeper.check()
+    await on_new_primary.close()
+    assert standby.sql("SELECT count(*) FROM order_records") == [2]
