@@ -37,6 +37,10 @@ _T = TypeVar("_T")
 
 class ListingServicer(NodeServicer):
     async def ListOrders(self, request: pb.ListOrdersRequest, context: Any) -> pb.ListOrdersResponse:
+        if request.sought_position:
+            await self._confirm_leadership(context)
+            if record := self._machine.completed_at(request.sought_position):
+                return pb.ListOrdersResponse(orders=[order_record_to_proto(record, with_delivery=True)])
         wanted, count = _filter(request), min(request.count or _LISTED_MAX, _LISTED_MAX)
         unarchived = await self._unarchived(context)
         wanted = replace(wanted, test_below=self._machine.test_below)

@@ -64,6 +64,7 @@ class QueueMachine:
         # Completed orders are kept as encoded bytes, which take a third of the memory of objects and which the garbage
         # collector does not have to traverse.
         self._completed: dict[str, bytes] = {}
+        self._completed_ids_by_position: dict[int, str] = {}
         # The log index of each order's latest change, oldest first, until that change is known to be in PostgreSQL.
         self._unrecorded: OrderedDict[str, int] = OrderedDict()
         # An ordered set of order ids, oldest refund request first.
@@ -117,7 +118,7 @@ class QueueMachine:
         """Raises FormatTooNewError, without changing the state, if a later version wrote the snapshot."""
         state = SNAPSHOT.decode(snapshot)
         self._pending = {record.order_id: record for record in state.pending}
-        self._completed = {}
+        self._completed, self._completed_ids_by_position = {}, {}
         self.work, self.test_below, self.events_read_to_ms = OpenWork(), state.test_below, state.events_read_to_ms
         requested: list[tuple[int, str]] = []
         # Convert one record at a time. Decoding all records together would take several times the memory.
@@ -126,6 +127,7 @@ class QueueMachine:
             record = self._decoder.decode(state.ended.pop())
             # Re-encode the record: an older version may have encoded it differently, and snapshots must be identical.
             self._completed[record.order_id] = self._encoder.encode(record)
+            self._completed_ids_by_position[record.position] = record.order_id
             self.work.track(record)
             if record.refund is not None and not record.refund.done_index:
                 requested.append((record.refund.requested_index, record.order_id))
@@ -143,6 +145,10 @@ class QueueMachine:
         if (encoded := self._completed.get(order_id)) is not None:
             return self.marked(self._decoder.decode(encoded))
         return None
+
+    def completed_at(self, position: int) -> OrderRecord | None:
+        """Returns None unless the order at this position is completed and still in memory."""
+        return self.record(self._completed_ids_by_position.get(position, ""))
 
     def marked(self, record: OrderRecord) -> OrderRecord:
         """Returns the record with `is_test` set if it is a test order."""
@@ -316,6 +322,7 @@ class QueueMachine:
         evicted = self.evictable(up_to_index, orders_max)
         for order_id in evicted:
             record = self._decoder.decode(self._completed.pop(order_id))
+            self._completed_ids_by_position.pop(record.position, None)
             if record.changed_index > record.ended_index:
                 self.evicted_changes.add(order_id, record.changed_index)
             self._evicted.add(order_id)
@@ -379,6 +386,7 @@ class QueueMachine:
 
     def _store_completed(self, record: OrderRecord) -> None:
         self._completed[record.order_id] = self._encoder.encode(record)
+        self._completed_ids_by_position[record.position] = record.order_id
         # PostgreSQL needs only the order's latest change, which replaces any earlier one that is still unrecorded.
         self._unrecorded[record.order_id] = record.changed_index
         self._unrecorded.move_to_end(record.order_id)

@@ -106,7 +106,8 @@ def resolve_order_id(shop: Shop, reference: str) -> str:
         if re.fullmatch(r"[0-9]{3,18}", digits):
             raise InvalidInputError(f"{reference!r} is a mistyped order number: its check digit does not match")
         return reference
-    page = shop.run(shop.fulfilment.ListOrders, ListOrdersRequest(after=position - 1), timeout=FULFILMENT_TIMEOUT_S)
+    request = ListOrdersRequest(after=position - 1, sought_position=position)
+    page = shop.run(shop.fulfilment.ListOrders, request, timeout=FULFILMENT_TIMEOUT_S)
     if not page.orders or page.orders[0].position != position:
         raise NotFoundError(f"no order has the number {order_number(position)}")
     return str(page.orders[0].order_id)

@@ -47,6 +47,7 @@ class ListOrdersRequest(_message.Message):
     NEEDS_REVIEW_FIELD_NUMBER: _builtins.int
     HAS_WAITING_MAIL_FIELD_NUMBER: _builtins.int
     FROM_LAB_FIELD_NUMBER: _builtins.int
+    SOUGHT_POSITION_FIELD_NUMBER: _builtins.int
     after: _builtins.int
     """The page starts after this index of the queue's log. Pass 0 for the first page. For later pages, pass `next` from
     the previous response.
@@ -84,6 +85,10 @@ class ListOrdersRequest(_message.Message):
     has_waiting_mail: _builtins.bool
     from_lab: _builtins.bool
     """If set, lists only the lab's orders, or only the others. The lab's orders never wait to be shipped."""
+    sought_position: _builtins.int
+    """If the queue still has the completed order at this position, the response is that order alone, whatever the other
+    fields say. An order number can then be resolved while PostgreSQL is down.
+    """
     @_builtins.property
     def bill_states(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """If set, lists only the orders whose bill has one of these states (utils/domain/bill.py)."""
@@ -111,10 +116,11 @@ class ListOrdersRequest(_message.Message):
         needs_review: _builtins.bool = ...,
         has_waiting_mail: _builtins.bool = ...,
         from_lab: _builtins.bool | None = ...,
+        sought_position: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_from_lab", b"_from_lab", "from_lab", b"from_lab"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_from_lab", b"_from_lab", "after", b"after", "before", b"before", "bill_states", b"bill_states", "count", b"count", "customer_hash", b"customer_hash", "due_before_ms", b"due_before_ms", "from_lab", b"from_lab", "has_waiting_mail", b"has_waiting_mail", "id_prefix", b"id_prefix", "is_sent", b"is_sent", "needs_attention", b"needs_attention", "needs_review", b"needs_review", "newest_first", b"newest_first", "or_with_address", b"or_with_address", "packing_list", b"packing_list", "placed_before_ms", b"placed_before_ms", "placed_from_ms", b"placed_from_ms", "status", b"status", "title_part", b"title_part", "to_be_sent", b"to_be_sent"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_from_lab", b"_from_lab", "after", b"after", "before", b"before", "bill_states", b"bill_states", "count", b"count", "customer_hash", b"customer_hash", "due_before_ms", b"due_before_ms", "from_lab", b"from_lab", "has_waiting_mail", b"has_waiting_mail", "id_prefix", b"id_prefix", "is_sent", b"is_sent", "needs_attention", b"needs_attention", "needs_review", b"needs_review", "newest_first", b"newest_first", "or_with_address", b"or_with_address", "packing_list", b"packing_list", "placed_before_ms", b"placed_before_ms", "placed_from_ms", b"placed_from_ms", "sought_position", b"sought_position", "status", b"status", "title_part", b"title_part", "to_be_sent", b"to_be_sent"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__from_lab: _TypeAlias = _typing.Literal["from_lab"]  # noqa: Y015
     _WhichOneofArgType__from_lab: _TypeAlias = _typing.Literal["_from_lab", b"_from_lab"]  # noqa: Y015

@@ -213,6 +213,19 @@ async def test_a_follower_and_a_full_queue_refuse_requests() -> None:
             await call
 
 
+async def test_only_an_evicted_order_needs_postgresql_to_be_found_by_its_position() -> None:
+    queue = Fulfilment(1, 2)
+    first, second = (queue.kept(number).position for number in (1, 2))
+    await queue.send(2)
+    queue.evict(1)
+    queue.archive.failure = psycopg.OperationalError("gone")
+    assert await queue.list(sought_position=second) == [2]
+    queue.machine.restore(queue.machine.snapshot())
+    assert await queue.list(sought_position=second) == [2]
+    with pytest.raises(Unavailable):
+        await queue.list(sought_position=first)
+
+
 async def test_the_eraser_erases_old_shipped_orders() -> None:
     queue = Fulfilment(1)
     queue.evict(1)
