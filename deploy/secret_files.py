@@ -6,12 +6,13 @@ services.
 
 import os
 import subprocess
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from datetime import timedelta
 from pathlib import Path
 from typing import Final
 
 from deploy.compose_file import ROOT
+from utils.durable_files import write_file
 from utils.identity.authority import Authorities
 from utils.identity.distribution import CertificateOwner, distribute
 from utils.identity.files import CERTIFICATE, KEY, TRUSTED
@@ -51,6 +52,18 @@ class SecretFiles:
             self._directory / "authority", lifetime=_CERTIFICATE_LIFETIME, overlap=_AUTHORITY_OVERLAP
         )
         distribute(authorities, [*members, CertificateOwner.parse(f"{OPERATOR}/{OPERATOR}")], self._tls)
+
+    def adopt(self, keys: Mapping[str, bytes]) -> Path | None:
+        """Stores a backup's keys, by file name. If another key is there, changes nothing and returns its file."""
+        paths = {self._directory / "secrets" / name: key for name, key in keys.items()}
+        for path, key in paths.items():
+            if path.exists() and path.read_bytes().strip() != key.strip():
+                return path
+        self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+        for path, key in paths.items():
+            path.parent.mkdir(exist_ok=True)
+            write_file(path, key, mode=0o600)
+        return None
 
     def granted(self, holder: str) -> list[Path]:
         """Returns the secrets that docker/make-secrets.sh grants to a service."""

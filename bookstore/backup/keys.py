@@ -3,7 +3,9 @@
 A backup needs only the public key, so the secret key can stay away from the shop's machine.
 """
 
+import contextlib
 import os
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -33,9 +35,9 @@ def parse_recipients(text: str) -> list[Any]:
 
 
 def read_identities(path: Path) -> list[Any]:
-    """Reads the secret keys in a key file. Raises InvalidInputError or OSError."""
-    with path.open(encoding="utf-8", errors="replace") as file:
-        words = file.read(64 * 1024).split()
+    """Reads the secret keys in a key file. The path "-" means standard input. Raises InvalidInputError or OSError."""
+    with contextlib.nullcontext(sys.stdin.buffer) if path == Path("-") else path.open("rb") as file:
+        words = file.read(64 * 1024).decode(errors="replace").split()
     try:
         if keys := [pyrage.x25519.Identity.from_str(word) for word in words if word.startswith("AGE-SECRET-KEY-")]:
             return keys

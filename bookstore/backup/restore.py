@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import hashlib
 import os
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
@@ -10,6 +11,7 @@ from typing import Any, Final
 
 from msgspec import msgpack
 from msgspec.structs import replace
+from psycopg.sql import SQL, Identifier
 
 from bookstore.backup import archive, tables
 from bookstore.backup.create import BACK_OFFICE, KEYS, ORDER_ID_KEY
@@ -64,12 +66,20 @@ def verify(path: Path, identities: Sequence[Any] = ()) -> archive.Manifest:
     return manifest
 
 
+def read_keys(path: Path, identities: Sequence[Any] = ()) -> dict[str, bytes]:
+    """Verifies the archive, and returns the shop's keys by file name. Raises InvalidInputError or OSError."""
+    verify(path, identities)
+    with archive.reading(path, identities) as (_, parts):
+        return {Path(name).name: b"".join(pieces) for name, pieces in parts if name in KEYS}
+
+
 def restore(path: Path, target: Target, identities: Sequence[Any] = ()) -> Restored:
     """Raises ShopError or OSError, and then leaves no shop behind."""
     manifest = verify(path, identities)
+    is_repeated = target.is_unfinished()
     with target.claimed(manifest.sample_books) as database_url:
         try:
-            return asyncio.run(_restore(path, target, database_url, identities))
+            return asyncio.run(_restore(path, target, database_url, identities, is_repeated=is_repeated))
         except FormatTooNewError as error:
             raise InvalidInputError(f"{path} has {error.what} of format {error.version}: use a later version") from None
         except StorageFullError as error:
@@ -98,15 +108,24 @@ def restore_records(
     return asyncio.run(load())
 
 
-async def _restore(path: Path, target: Target, database_url: str, identities: Sequence[Any]) -> Restored:
+async def _restore(
+    path: Path, target: Target, database_url: str, identities: Sequence[Any], *, is_repeated: bool
+) -> Restored:
+    has_a_shop = RefusedError("PostgreSQL has the orders or covers of a shop, and a restore never overwrites a shop")
     async with tables.connect(database_url) as postgres:
-        if await tables.create(postgres):
-            raise RefusedError("PostgreSQL has the orders or covers of a shop, and a restore never overwrites a shop")
+        # A killed restore may have committed its rows.
+        if (has_rows := await tables.create(postgres)) and not is_repeated:
+            raise has_a_shop
         with archive.reading(path, identities) as (manifest, parts):
+            if has_rows and not manifest.tables:
+                raise has_a_shop
             restored = Restored(manifest)
             for name, pieces in parts:
                 if name in manifest.clusters:
                     _write_cluster(target, name, b"".join(pieces), restored)
+                elif name in manifest.tables and has_rows:
+                    if not await _has_exactly(postgres, name, manifest.tables[name], pieces):
+                        raise has_a_shop
                 elif name in manifest.tables:
                     await tables.load(postgres, name, manifest.tables[name], pieces)
                 elif name in manifest.journals:
@@ -115,6 +134,28 @@ async def _restore(path: Path, target: Target, database_url: str, identities: Se
                     _write_file(target.directory / name, pieces)
         await tables.commit(postgres)
     return restored
+
+
+async def _has_exactly(postgres: tables.Connection, name: str, table: archive.Table, pieces: Iterable[bytes]) -> bool:
+    """Compares a table with the backup's rows, without changing it."""
+
+    async def digest() -> int:
+        total = 0
+
+        def add(row: memoryview) -> None:
+            nonlocal total
+            total += int.from_bytes(hashlib.sha256(row).digest())
+
+        await tables.dump(postgres, name, table, add)
+        return total
+
+    found = await digest()
+    # The temporary table hides the real one. Both are dumped by this server, so equal rows have the same text.
+    await postgres.execute(
+        SQL("CREATE TEMP TABLE {0} (LIKE {0} INCLUDING ALL) ON COMMIT DROP").format(Identifier(name))
+    )
+    await tables.load(postgres, name, table, pieces)
+    return await digest() == found
 
 
 def _write_cluster(target: Target, cluster: str, state: bytes, restored: Restored) -> None:

@@ -41,6 +41,11 @@ class Target:
     def nodes(self, cluster: str) -> tuple[str, ...]:
         return nodes_of(cluster, self.cluster_nodes)
 
+    def is_unfinished(self) -> bool:
+        """Returns whether the directory has what a killed restore has left, and no node's data besides."""
+        used = [node for node in self._node_directories() if _contents([node])]
+        return bool(used) and all((node / UNFINISHED_RESTORE).exists() for node in used)
+
     @contextlib.contextmanager
     def claimed(self, sample_books: str) -> Iterator[str]:
         """Yields PostgreSQL's URL. If the block fails, the target is emptied again. Raises ShopError or OSError."""
@@ -48,14 +53,14 @@ class Target:
             raise RefusedError(
                 f"this shop runs with SAMPLE_BOOKS={sample_books}: set that for the restore and the shop"
             )
-        nodes = [self.directory / node for cluster in NODE_PREFIXES for node in self.nodes(cluster)]
+        nodes = self._node_directories()
         volumes = [*(self.directory / name for name in (*PARTICIPANTS, BACK_OFFICE)), *nodes]
         # Check before taking the lock too, because the lock file marks a directory that `reset` may delete.
-        self._check_unused(nodes, volumes)
+        self._check_unused(volumes)
         if (lock := state.lock(self.directory)) is None:
             raise RefusedError(f"a bookstore or another restore runs in {self.directory}")
         with lock:
-            self._check_unused(nodes, volumes)
+            self._check_unused(volumes)
             try:
                 for node in nodes:
                     node.mkdir(exist_ok=True)
@@ -78,10 +83,11 @@ class Target:
                 (node / UNFINISHED_RESTORE).unlink()
                 sync_directory(node)
 
-    def _check_unused(self, nodes: list[Path], volumes: list[Path]) -> None:
-        used = [node for node in nodes if _contents([node])]
-        is_unfinished = used and all((node / UNFINISHED_RESTORE).exists() for node in used)
-        if not is_unfinished and (found := _contents(volumes if self.database_url else [self.directory])):
+    def _node_directories(self) -> list[Path]:
+        return [self.directory / node for cluster in NODE_PREFIXES for node in self.nodes(cluster)]
+
+    def _check_unused(self, volumes: list[Path]) -> None:
+        if not self.is_unfinished() and (found := _contents(volumes if self.database_url else [self.directory])):
             raise RefusedError(f"{found[0]} exists, and a restore never overwrites anything: use an empty directory")
 
     def _written_locally(self, volumes: list[Path]) -> list[Path]:

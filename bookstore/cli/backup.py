@@ -9,6 +9,7 @@ A backup includes the key to your customers' addresses. Encrypt it, or store it 
 
 import argparse
 import contextlib
+import os
 import re
 import signal
 import sys
@@ -31,8 +32,9 @@ from utils.config import ConfigError, from_environment, variable
 from utils.topology import CLUSTER_NODES, CLUSTER_NODES_MAX, NODE_PREFIXES, PARTICIPANTS
 
 _UNITS_S: Final = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
-# After a failure, a schedule tries again this soon.
-_RETRY_S: Final = 300
+# After a failure, a schedule waits this long. The wait doubles with each further failure.
+_RETRY_S: Final = 15
+_RETRY_S_MAX: Final = 300
 
 
 @dataclass(frozen=True)
@@ -66,7 +68,9 @@ def add_parser(commands: Commands) -> None:
     parser = commands.add_parser("restore", help="make a new shop from a backup", **described)
     parser.set_defaults(run=_restore)
     parser.add_argument("file", type=Path)
-    parser.add_argument("--identity", type=Path, metavar="FILE", help="the secret key of an encrypted backup")
+    parser.add_argument(
+        "--identity", type=Path, metavar="FILE", help="the secret key of an encrypted backup, or - for standard input"
+    )
     only = parser.add_mutually_exclusive_group()
     only.add_argument("--check", action="store_true", help="only verify the file")
     only.add_argument("--records", action="store_true", help="only put lost orders and covers into the running shop")
@@ -117,16 +121,18 @@ def _back_up(data_directory: Path, arguments: argparse.Namespace) -> None:
         earlier = create.dated_backups(arguments.file) if arguments.keep else []
         age_s = time.time() - earlier[-1].stat().st_mtime if earlier else arguments.every
         wait_s = min(arguments.every, arguments.every - age_s)
+        failures = 0
         while True:
             if wait_s >= 1:
                 print(f"The next backup is in {timedelta(seconds=round(wait_s))}.", flush=True)
                 time.sleep(wait_s)
             try:
                 _back_up_once(data_directory, arguments, recipients)
-                wait_s = arguments.every
+                wait_s, failures = arguments.every, 0
             except SystemExit as failure:
-                print(failure, file=sys.stderr, flush=True)
-                wait_s = min(arguments.every, _RETRY_S)
+                wait_s = min(arguments.every, _RETRY_S * 2**failures, _RETRY_S_MAX)
+                failures += 1
+                print(f"{failure} (failure {failures} in a row)", file=sys.stderr, flush=True)
 
 
 def _back_up_once(data_directory: Path, arguments: argparse.Namespace, recipients: list[Any]) -> None:
@@ -152,9 +158,15 @@ def _back_up_once(data_directory: Path, arguments: argparse.Namespace, recipient
             file=sys.stderr,
         )
     elif arguments.keep:
-        with _exit_on_error("An old backup was not removed"):
-            for old in create.remove_old(arguments.file, arguments.keep, backup.path):
-                print(f"Removed {old}.", flush=True)
+        try:
+            with _exit_on_error("An old backup was not removed"):
+                for old in create.remove_old(arguments.file, arguments.keep, backup.path):
+                    print(f"Removed {old}.", flush=True)
+        except SystemExit as failure:
+            if not arguments.every:
+                raise
+            # The backup was written, and early retries would fill the disk.
+            print(failure, file=sys.stderr, flush=True)
 
 
 def _restore(data_directory: Path, arguments: argparse.Namespace) -> None:
@@ -187,7 +199,11 @@ def _show(data_directory: Path, restored: restore.Restored) -> None:
         print(f"These card orders had no payment page yet, and are cancelled without an email: {', '.join(numbers)}")
     start = "docker compose up -d" if is_remote() else hints.command(data_directory, "up")
     audit = "docker compose run --rm operator audit" if is_remote() else hints.command(data_directory, "audit")
-    print(f"Stop the old shop if it still runs, and then start this one: {start}")
+    if is_remote() and "KUBERNETES_SERVICE_HOST" in os.environ:
+        # deploy.kubernetes.restore starts the shop.
+        audit = "kubectl --namespace bookstore exec deployment/operator -- bookstore audit"
+    else:
+        print(f"Stop the old shop if it still runs, and then start this one: {start}")
     if restored.is_live:
         print(f"Customers may have paid since the backup. This command then lists those payments: {audit}")
 

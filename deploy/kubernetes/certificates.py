@@ -30,7 +30,7 @@ def owner(service: str, node_id: str) -> CertificateOwner:
     return CertificateOwner.parse(f"{service}/{node_id}={','.join(host_names(service, node_id))}")
 
 
-_CLUSTERS: Final = {
+CLUSTERS: Final = {
     **{cluster: nodes_of(cluster) for cluster in NODE_PREFIXES},
     PAYMENT: tuple(f"{PAYMENT}_{number}" for number in range(1, CLUSTER_NODES + 1)),
 }
@@ -38,7 +38,7 @@ _CLUSTERS: Final = {
 TLS_SECRETS: Final = {
     **{
         f"{workload_name(cluster, nodes[0])}-tls": {f"{node}.": owner(cluster, node) for node in nodes}
-        for cluster, nodes in _CLUSTERS.items()
+        for cluster, nodes in CLUSTERS.items()
     },
     **{
         f"{workload_name(service, service)}-tls": {"": owner(service, service)}
