@@ -2,9 +2,12 @@
 
 import functools
 import re
+import shutil
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
+
+import yaml
 
 from deploy.compose_file import ROOT
 from tests.deploy.kustomization import Object, built
@@ -12,8 +15,24 @@ from tests.deploy.kustomization import Object, built
 KUBERNETES = ROOT / "deploy" / "kubernetes"
 BASE = KUBERNETES / "base"
 OVERLAYS = tuple(sorted(path.parent for path in (KUBERNETES / "overlays").glob("*/kustomization.yaml")))
+PRODUCTION = KUBERNETES / "overlays" / "production"
+JOINING = KUBERNETES / "joining.yaml"
+CLUSTERS = ("order-queue", "order-executor", "db-node", "payment")
+VERIFICATION_SERVICES = ("transaction-verification", "fraud-detection", "suggestions")
 _REFERENCE = re.compile(r"\$\((\w+)\)")
 _POD_INDEX = "metadata.labels['apps.kubernetes.io/pod-index']"
+
+
+def own_overlay(folder: Path) -> Path:
+    """Copies deploy/kubernetes into `folder`, and returns the production overlay of the copy."""
+    return shutil.copytree(KUBERNETES, folder / "kubernetes") / PRODUCTION.relative_to(KUBERNETES)
+
+
+def with_external_postgres(folder: Path) -> Path:
+    """Returns a copy of the production overlay in which the component's line is no longer a comment."""
+    file = own_overlay(folder) / "kustomization.yaml"
+    file.write_text(file.read_text().replace("# - ../../components/external", "- ../../components/external"))
+    return file.parent
 
 
 @functools.cache
@@ -28,7 +47,10 @@ def of_kind(directory: Path, *kinds: str) -> dict[str, Object]:
 
 @dataclass(frozen=True)
 class Pod:
-    """`host` is the pod's stable DNS name, or "" if the pod is not part of a StatefulSet."""
+    """`host` is the pod's stable DNS name, or "" if the pod is not part of a StatefulSet.
+
+    `environment` is that of a container which starts after joining.yaml has been applied.
+    """
 
     workload: str
     host: str
@@ -45,7 +67,11 @@ class Pod:
 
     @property
     def ports(self) -> dict[str, int]:
-        return {port["name"]: port["containerPort"] for port in self.container["ports"]}
+        return {port["name"]: port["containerPort"] for port in self.container.get("ports", ())}
+
+    @property
+    def command(self) -> list[str]:
+        return [_expanded(word, self.environment) for word in self.container["command"]]
 
     def selected_by(self, selector: Mapping[str, object]) -> bool:
         """Returns whether the label selector matches this pod. An empty selector matches every pod."""
@@ -81,10 +107,18 @@ def _environment(directory: Path, container: Object, index: int) -> dict[str, st
         environment |= maps[source["configMapRef"]["name"]]["data"]
     for variable in container.get("env", ()):
         if "value" in variable:
-            # A reference to an undefined variable is an error here, although Kubernetes would just leave it unexpanded.
-            value = _REFERENCE.sub(lambda found: environment[found[1]], variable["value"])
+            value = _expanded(variable["value"], environment)
+        elif key := variable["valueFrom"].get("configMapKeyRef"):
+            joining = yaml.safe_load(JOINING.read_text())
+            assert key["name"] == joining["metadata"]["name"]
+            value = joining["data"][key["key"]]
         else:
             assert variable["valueFrom"] == {"fieldRef": {"fieldPath": _POD_INDEX}}
             value = str(index)
         environment[variable["name"]] = value
     return environment
+
+
+def _expanded(text: str, environment: Mapping[str, str]) -> str:
+    """A reference to an undefined variable is an error here, although Kubernetes would just leave it unexpanded."""
+    return _REFERENCE.sub(lambda found: environment[found[1]], text)

@@ -11,9 +11,10 @@ from pathlib import Path
 import pytest
 
 from deploy.compose_file import ROOT
+from deploy.kubernetes.certificates import TLS_SECRETS
 from tests.deploy.api_server import Kubectl, KubectlError, api_server, needs_kubernetes
 from tests.deploy.kustomization import Object
-from tests.deploy.manifests import BASE, KUBERNETES, OVERLAYS, of_kind
+from tests.deploy.manifests import BASE, CLUSTERS, JOINING, KUBERNETES, OVERLAYS, of_kind, own_overlay
 
 pytestmark = [pytest.mark.slow, needs_kubernetes]
 
@@ -60,6 +61,7 @@ def test_the_manifests_apply_and_their_pods_are_admitted(kubectl: Kubectl, direc
     for _ in range(2):
         kubectl("apply", "--filename=-", stdin=secrets)
         kubectl("apply", "--kustomize", directory)
+        kubectl("apply", "--filename", JOINING)
 
     # Create actual Pods, because Kubernetes does not enforce pod security on the templates in workloads.
     workloads = stored(kubectl, "statefulsets,deployments")
@@ -69,8 +71,24 @@ def test_the_manifests_apply_and_their_pods_are_admitted(kubectl: Kubectl, direc
     assert pods.keys() == of_kind(directory, "StatefulSet", "Deployment").keys()
     volumes = [volume for pod in pods.values() for volume in pod["spec"]["volumes"]]
     mounted = {volume["secret"]["secretName"] for volume in volumes if "secret" in volume}
-    assert mounted == stored(kubectl, "secrets").keys()
+    assert mounted == stored(kubectl, "secrets").keys() | TLS_SECRETS.keys()
     assert {tuple(claim["spec"]["accessModes"]) for claim in stored(kubectl, "pvc").values()} == {("ReadWriteOnce",)}
+    # The server expands matchLabelKeys. An empty selector would keep each pod away from every other pod.
+    for name, pod in pods.items():
+        ((term, *_),) = pod["spec"]["affinity"]["podAntiAffinity"].values()
+        selector = term.get("podAffinityTerm", term)["labelSelector"]
+        assert selector == {"matchExpressions": [{"key": "app", "operator": "In", "values": [name]}]}
+
+
+def test_a_copy_of_the_released_overlay_still_applies(kubectl: Kubectl, tmp_path: Path) -> None:
+    overlay = own_overlay(tmp_path)
+    shutil.copy(Path(__file__).with_name("released_overlay.yaml"), overlay / "kustomization.yaml")
+    kubectl("apply", "--kustomize", overlay)
+
+    assert stored(kubectl, "statefulsets").keys() == {*CLUSTERS, "postgres"}
+    assert stored(kubectl, "deployments")["fraud-detection"]["spec"]["replicas"] == 2
+    shop = stored(kubectl, "services")["shop"]["spec"]
+    assert (shop["type"], [port["port"] for port in shop["ports"]]) == ("LoadBalancer", [8080, 8081])
 
 
 def test_a_privileged_pod_is_refused(kubectl: Kubectl) -> None:
@@ -83,7 +101,7 @@ def test_a_privileged_pod_is_refused(kubectl: Kubectl) -> None:
 
 
 def test_a_deployment_keeps_read_write_once_pod_with_the_documented_patch(kubectl: Kubectl, tmp_path: Path) -> None:
-    overlay = shutil.copytree(KUBERNETES, tmp_path / "kubernetes") / "overlays" / "production"
+    overlay = own_overlay(tmp_path)
     (patch,) = re.findall(r"```yaml\n(.*?)```", (KUBERNETES / "README.md").read_text(), re.DOTALL)
     with (overlay / "kustomization.yaml").open("a") as kustomization:
         kustomization.write(patch)

@@ -6,10 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from deploy.compose_file import processes
-from deploy.kubernetes.secrets import workload_of
 from tests.deploy.kustomization import Object
-from tests.deploy.manifests import BASE, OVERLAYS, Pod, of_kind, pods
+from tests.deploy.manifests import BASE, CLUSTERS, OVERLAYS, Pod, of_kind, pods, with_external_postgres
 from utils.identity import permissions
 
 everywhere = pytest.mark.parametrize("directory", [BASE, *OVERLAYS], ids=lambda path: path.name)
@@ -35,39 +33,42 @@ SERVED = {
     "bookstore.v1.DatabaseService": ("db_node",),
     "bookstore.v1.StoryService": ("order_queue", "order_executor", "db_node", "payment"),
     "bookstore.v1.BackupService": ("order_queue", "order_executor", "db_node", "payment"),
-    "bookstore.v1.raft.RaftService": ("order_queue", "order_executor", "db_node"),
-    "bookstore.v1.raft.RaftAdminService": ("order_queue", "order_executor", "db_node"),
+    "bookstore.v1.raft.RaftService": ("order_queue", "order_executor", "db_node", "payment"),
+    "bookstore.v1.raft.RaftAdminService": ("order_queue", "order_executor", "db_node", "payment"),
     "bookstore.v1.BullyService": ("order_executor",),
     "bookstore.v1.DecisionLogService": ("db_node",),
 }
-# Every process serves these gRPC services, so they need no network rule of their own. Operators reach them through the
-# Kubernetes API server.
-_GENERAL = {
-    "bookstore.v1.MultiplexService",
-    "bookstore.v1.IntrospectionService",
-    "grpc.health.v1.Health",
-    "grpc.reflection.v1alpha.ServerReflection",
-}
-# These callers do not run in a pod. The operator is outside the cluster, and only Compose runs the other two.
-_ELSEWHERE = {permissions.OPERATOR, permissions.LAB, permissions.BACK_OFFICE}
+_GRPC_SERVICES = tuple({service for services in SERVED.values() for service in services})
+SERVED |= dict.fromkeys(
+    ("bookstore.v1.IntrospectionService", "grpc.health.v1.Health", "grpc.reflection.v1alpha.ServerReflection"),
+    _GRPC_SERVICES,
+)
+# A multiplexed stream only carries calls that the table allows by themselves.
+_CARRIER = "bookstore.v1.MultiplexService"
+_POSTGRES_CLIENTS = ("order-queue", "suggestions", "operator", "backups")
 # These connections do not use gRPC, so the table of permitted gRPC callers does not list them.
-_WITHOUT_GRPC = {("order-queue", "postgres"), ("suggestions", "postgres"), ("frontend", "orchestrator")}
+_WITHOUT_GRPC = {
+    *((client, "postgres") for client in _POSTGRES_CLIENTS), ("frontend", "orchestrator"), ("operator", "orchestrator"),
+}  # fmt: skip
+# cert-manager creates the pods that this policy selects.
+_FOR_OTHER_PODS = "acme-challenge"
 
 
 def allowed_by_the_table() -> set[tuple[str, str]]:
-    workloads = {process.module: workload_of(process) for process in processes()}
-    assert SERVED.keys() | _GENERAL == permissions.TABLE.keys()
+    assert SERVED.keys() | {_CARRIER} == permissions.TABLE.keys()
     pairs = set()
     for service, callees in SERVED.items():
         for callers in permissions.TABLE[service].values():
-            for caller, callee in itertools.product(callers, callees):
-                if caller not in _ELSEWHERE:
-                    pairs.add((workloads[callee if caller == permissions.SAME else caller], workloads[callee]))
+            # Only Compose runs the lab.
+            for caller, callee in itertools.product(set(callers) - {permissions.LAB}, callees):
+                pairs.add((callee if caller == permissions.SAME else caller, callee))
+    # The backups have the operator's identity, but may call only the services that store data.
+    pairs |= {("backups", callee) for callee in SERVED["bookstore.v1.BackupService"]}
     # Each verification service calls the other two, but not itself.
     return {
-        (caller, callee)
+        (caller.replace("_", "-"), callee.replace("_", "-"))
         for caller, callee in pairs
-        if caller != callee or callee.replace("-", "_") not in VERIFICATION_SERVICES
+        if caller != callee or callee not in VERIFICATION_SERVICES
     }
 
 
@@ -77,23 +78,30 @@ def allowed_by_policies(directory: Path) -> set[tuple[str, str]]:
     everybody = pods(directory)
     for policy in of_kind(directory, "NetworkPolicy").values():
         subjects = [pod for pod in everybody if pod.selected_by(policy["spec"]["podSelector"])]
-        assert subjects, f"{policy['metadata']['name']} selects nobody"
+        name = policy["metadata"]["name"]
+        assert subjects or name == _FOR_OTHER_PODS, f"{name} selects nobody"
         for rule in policy["spec"].get("egress", ()):
             for subject, peer in itertools.product(subjects, _peers(rule.get("to", ()), everybody)):
-                assert _ports(rule) == set(peer.ports.values())
+                assert _ports(rule, peer) == _served(peer)
                 sends.add((subject.workload, peer.workload))
         for rule in policy["spec"].get("ingress", ()):
             for subject, peer in itertools.product(subjects, _peers(rule.get("from", ()), everybody)):
-                assert _ports(rule) == set(subject.ports.values())
+                assert _ports(rule, subject) == _served(subject)
                 takes.add((peer.workload, subject.workload))
     assert sends == takes, "allowed at one end only"
     return sends
 
 
-def _ports(rule: Object) -> set[int]:
+def _served(pod: Pod) -> set[int]:
+    """The health port needs no rule, because policies do not apply to the kubelet's probes."""
+    return {number for name, number in pod.ports.items() if name != "health"}
+
+
+def _ports(rule: Object, callee: Pod | None = None) -> set[int]:
     assert rule.get("ports"), "a rule without ports opens all of them"
     assert not any("endPort" in port for port in rule["ports"])
-    return {port["port"] for port in rule["ports"]}
+    names = callee.ports if callee else {}
+    return {names.get(port["port"], port["port"]) for port in rule["ports"]}
 
 
 def _peers(listed: Sequence[Object], everybody: tuple[Pod, ...]) -> list[Pod]:
@@ -109,7 +117,7 @@ def test_network_policies_match_the_table_of_callers(directory: Path) -> None:
 
 
 @everywhere
-@pytest.mark.parametrize("cluster", ["order-queue", "order-executor", "db-node"])
+@pytest.mark.parametrize("cluster", CLUSTERS)
 def test_raft_peers_reach_each_other_only_at_the_grpc_port(directory: Path, cluster: str) -> None:
     node = next(pod for pod in pods(directory) if pod.workload == cluster)
     for direction, peers in (("ingress", "from"), ("egress", "to")):
@@ -138,7 +146,7 @@ def test_all_other_connections_are_refused(directory: Path) -> None:
         for port in _ports(rule)
     }
     assert outside == {
-        ("fraud-detection", 443), ("suggestions", 443), ("payment-service", 443),
+        ("fraud-detection", 443), ("suggestions", 443), ("payment", 443),
         ("orchestrator", 465), ("orchestrator", 587),
     }  # fmt: skip
     from_anywhere = {
@@ -149,17 +157,38 @@ def test_all_other_connections_are_refused(directory: Path) -> None:
         for rule in policy["spec"].get("ingress", ())
         if "from" not in rule
         for port in rule["ports"]
-        if port["port"] in pod.ports
+        if port["port"] in {*pod.ports, *pod.ports.values()}
     }
-    assert from_anywhere == {("frontend", "page"), ("orchestrator", "rest")}
+    behind_the_ingress = {("back-office", "office")} if of_kind(directory, "Ingress") else set()
+    assert from_anywhere == {("frontend", "page"), ("orchestrator", "rest"), *behind_the_ingress}
+
+
+def open_to_any_address(directory: Path) -> set[tuple[str, int]]:
+    """Returns (workload, port) for every port but that of DNS."""
+    return {
+        (pod.workload, port)
+        for policy in of_kind(directory, "NetworkPolicy").values()
+        for pod in pods(directory)
+        if pod.selected_by(policy["spec"]["podSelector"])
+        for rule in policy["spec"].get("egress", ())
+        if not rule.get("to")
+        for port in _ports(rule) - {53}
+    }
 
 
 @everywhere
-def test_only_dns_is_allowed_to_any_address(directory: Path) -> None:
-    to_anywhere = [
-        (policy["spec"]["podSelector"], rule)
-        for policy in of_kind(directory, "NetworkPolicy").values()
-        for rule in policy["spec"].get("egress", ())
-        if not rule.get("to")
-    ]
-    assert to_anywhere == [({}, {"ports": [{"port": 53, "protocol": "UDP"}, {"port": 53, "protocol": "TCP"}]})]
+def test_only_dns_and_the_api_server_may_be_at_any_address(directory: Path) -> None:
+    assert of_kind(directory, "NetworkPolicy")["names"]["spec"] == {
+        "podSelector": {},
+        "policyTypes": ["Egress"],
+        "egress": [{"ports": [{"port": 53, "protocol": "UDP"}, {"port": 53, "protocol": "TCP"}]}],
+    }
+    assert open_to_any_address(directory) == {("authority", 443), ("authority", 6443)}
+
+
+def test_an_external_postgres_replaces_the_built_in_one_for_all_its_clients(tmp_path: Path) -> None:
+    overlay = with_external_postgres(tmp_path)
+    assert "postgres" not in of_kind(overlay, "StatefulSet", "Service", "NetworkPolicy")
+    clients = {pod.workload for pod in pods(overlay) if "DATABASE_URL_FILE" in pod.environment}
+    assert clients == set(_POSTGRES_CLIENTS)
+    assert open_to_any_address(overlay) - open_to_any_address(BASE) == {(client, 5432) for client in clients}

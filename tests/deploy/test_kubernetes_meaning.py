@@ -8,7 +8,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
+from platformdirs.unix import Unix
 
+import bookstore.back_office.config
 import db_node.config
 import fraud_detection.config
 import orchestrator.config
@@ -17,117 +20,136 @@ import order_queue.config
 import payment.config
 import suggestions.config
 import transaction_verification.config
-from deploy.compose_file import ROOT, Process, processes, read_compose, with_defaults
-from deploy.kubernetes.secrets import hosts_of, member_of, secrets, workload_of
+from bookstore.backup.create import KEYS
+from deploy.compose_file import ROOT, processes, with_defaults
+from deploy.kubernetes.certificates import TLS_SECRETS
+from deploy.kubernetes.secrets import secrets
 from deploy.secret_files import SecretFiles
-from tests.deploy.manifests import BASE, OVERLAYS, Pod, of_kind, pods
+from tests.deploy.manifests import BASE, CLUSTERS, OVERLAYS, VERIFICATION_SERVICES, Pod, of_kind, pods
 from utils.config import from_environment
-from utils.identity.files import TlsFiles
 
 CONFIGURATIONS: Mapping[str, type[Any]] = {
-    "order_queue": order_queue.config.QueueConfig,
-    "order_executor": order_executor.config.ExecutorConfig,
-    "db_node": db_node.config.DatabaseConfig,
-    "payment": payment.config.PaymentConfig,
+    "order-queue": order_queue.config.QueueConfig,
+    "order-executor": order_executor.config.ExecutorConfig,
+    "db-node": db_node.config.DatabaseConfig,
+    "payment": payment.config.PaymentNodeConfig,
     "orchestrator": orchestrator.config.OrchestratorConfig,
-    "transaction_verification": transaction_verification.config.TransactionVerificationConfig,
-    "fraud_detection": fraud_detection.config.FraudDetectionConfig,
+    "transaction-verification": transaction_verification.config.TransactionVerificationConfig,
+    "fraud-detection": fraud_detection.config.FraudDetectionConfig,
     "suggestions": suggestions.config.SuggestionsConfig,
+    "back-office": bookstore.back_office.config.BackOfficeConfig,
 }
-PROCESSES = {process.node_id: process for process in processes()}
-VERIFICATION_SERVICES = ("transaction_verification", "fraud_detection", "suggestions")
+COMPOSE = yaml.safe_load((ROOT / "docker-compose.yaml").read_text())["services"]
 everywhere = pytest.mark.parametrize("directory", [BASE, *OVERLAYS], ids=lambda path: path.name)
 
 
-def ours(directory: Path) -> Iterator[tuple[Pod, Process]]:
-    """Yields (pod, matching process in docker-compose.yaml) for each pod that runs this project's code."""
-    for pod in pods(directory):
-        if "NODE_ID" in pod.environment:
-            yield pod, PROCESSES[pod.environment["NODE_ID"]]
+def ours(directory: Path) -> Iterator[Pod]:
+    """Yields each pod that runs one of this project's services."""
+    return (pod for pod in pods(directory) if pod.workload in CONFIGURATIONS)
+
+
+def in_compose(pod: Pod) -> dict[str, Any]:
+    """Returns the service of docker-compose.yaml that corresponds to the pod."""
+    name = "payment-service" if pod.workload == "payment" else pod.environment.get("NODE_ID", pod.workload)
+    return dict(COMPOSE[name])
 
 
 @everywhere
 def test_every_process_has_a_pod(directory: Path) -> None:
-    assert {pod.environment["NODE_ID"] for pod, _ in ours(directory)} == PROCESSES.keys()
-    assert {pod.workload for pod in pods(directory)} == {
-        *(workload_of(process) for process in PROCESSES.values()), "frontend", "postgres",
+    assert {in_compose(pod)["environment"]["NODE_ID"] for pod in ours(directory)} == {
+        *(process.node_id for process in processes()), "back_office",
     }  # fmt: skip
-    for pod, process in ours(directory):
-        assert pod.workload == workload_of(process)
-        assert pod.container["command"] == ["python", "-m", process.module]
-        assert importlib.util.find_spec(f"{process.module}.__main__") is not None
+    assert {pod.workload for pod in pods(directory)} == {
+        *CONFIGURATIONS, "frontend", "postgres", "authority", "operator", "backups",
+    }  # fmt: skip
+    for pod in ours(directory):
+        assert pod.command == in_compose(pod)["command"].split()
+        assert importlib.util.find_spec(f"{pod.command[-1]}.__main__") is not None
 
 
 # The settings of each process, with defaults.
 
 
-def configuration(process: Process, environment: Mapping[str, str]) -> dict[str, Any]:
+def configuration(kind: type[Any], environment: Mapping[str, str]) -> dict[str, Any]:
     known = {name: value for name, value in environment.items() if not name.endswith("_FILE")}
     files = {name.removesuffix("_FILE") for name in environment if name.endswith("_FILE")}
     # The files of these two optional secrets are empty by default.
     known |= dict.fromkeys(files - {"STRIPE_SECRET_KEY", "SMTP_URL"}, "0" * 32)
-    return dataclasses.asdict(from_environment(CONFIGURATIONS[process.module], known))
+    return dataclasses.asdict(from_environment(kind, known))
 
 
-def compose_environment(process: Process, pod: Pod) -> dict[str, str]:
-    """Returns the process's environment from docker-compose.yaml, with pod addresses in place of Compose addresses.
-
-    Orchestrator pod N calls pod N of each verification service.
-    """
-    environment = {
-        name: with_defaults(str(value))
-        for name, value in read_compose()["services"][process.service]["environment"].items()
+def compose_environment(pod: Pod) -> dict[str, str]:
+    """Returns the environment from docker-compose.yaml, with the addresses of Kubernetes."""
+    addresses = {f"{node.environment['NODE_ID']}:": f"{node.host}:" for node in ours(BASE) if node.host}
+    addresses |= {f"{name.replace('-', '_')}:": f"dns:///{name}:" for name in VERIFICATION_SERVICES}
+    addresses["payment-service:50053"] = ",".join(f"payment-{number}.payment:50053" for number in (1, 2, 3))
+    pattern = re.compile("|".join(addresses))
+    return {
+        name: pattern.sub(lambda found: addresses[found[0]], with_defaults(str(value)))
+        for name, value in in_compose(pod)["environment"].items()
     }
-    for other in PROCESSES.values():
-        hosts = hosts_of(other)
-        # `hosts` starts with the name that all replicas share, followed by the name of each individual replica.
-        host = (
-            hosts[pod.index + 1]
-            if other.module in VERIFICATION_SERVICES and process.module == "orchestrator"
-            else hosts[0]
-        )
-        environment = {
-            name: re.sub(rf"\b{re.escape(other.service)}:(?=\d)", f"{host}:", value)
-            for name, value in environment.items()
-        }
-    return environment
 
 
-def differences(process: Process) -> set[str]:
-    """Returns the settings that may differ between Kubernetes and Compose.
-
-    The role may differ because all pods of a StatefulSet share one configuration. The per-address thread limit may
-    differ because a load balancer can make all customers appear to come from one IP address. The verification services'
-    addresses may differ in every process but the orchestrator, because only the orchestrator uses them.
-    """
-    return {"role", "http_threads_per_address", *(() if process.module == "orchestrator" else VERIFICATION_SERVICES)}
+# The settings that may differ from docker-compose.yaml.
+DIFFERENCES = {
+    # All pods of a StatefulSet share one configuration.
+    "db-node": {"role"},
+    # A load balancer can make all customers appear to come from one address.
+    "orchestrator": {"http_threads_per_address"},
+    "payment": {"node_id"},
+    "back-office": {"state", "url", "shop_url"},
+}
 
 
 @everywhere
 def test_each_process_has_the_same_settings_as_in_compose(directory: Path) -> None:
-    for pod, process in ours(directory):
-        there = configuration(process, pod.environment)
-        here = configuration(process, compose_environment(process, pod))
+    public = {"cors_origins", "shop_url", "trusted_proxies"} if directory != BASE else set()
+    for pod in ours(directory):
+        kind = CONFIGURATIONS[pod.workload]
+        there = configuration(kind, pod.environment)
+        # Compose runs payment as a single process.
+        here = configuration(
+            payment.config.PaymentConfig if pod.workload == "payment" else kind, compose_environment(pod)
+        )
         different = {name for name in here if there[name] != here[name]}
-        # These settings may differ from docker-compose.yaml, because a kustomize overlay sets the storefront's URL.
-        public = {"cors_origins", "shop_url"} if directory != BASE else set()
-        assert different - differences(process) <= public, pod.host
+        assert different <= {"join", *public, *DIFFERENCES.get(pod.workload, ())}, pod.workload
+        assert pod.environment["SAMPLE_BOOKS"] == compose_environment(pod)["SAMPLE_BOOKS"]
+
+
+@everywhere
+@pytest.mark.parametrize("workload", ["operator", "backups"])
+def test_the_command_finds_the_shop_and_its_keys_without_options(
+    directory: Path, workload: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (pod,) = (pod for pod in pods(directory) if pod.workload == workload)
+    own = {"TLS_DIR", "MUTUAL_TLS", "RECORDING_FILE", "HEALTH_PORT"}
+    expected = {name: value for name, value in compose_environment(pod).items() if "OTEL" not in name}
+    assert {name for name in expected if pod.environment.get(name) != expected[name]} <= own
+    monkeypatch.setenv("XDG_DATA_HOME", pod.environment["XDG_DATA_HOME"])
+    data_directory = Unix("bookstore").user_data_path
+    mounts = {mount["mountPath"]: mount["name"] for mount in pod.container["volumeMounts"]}
+    assert {mounts[str((data_directory / key).parent)] for key in KEYS} == {"secrets"}
+    assert pod.container["workingDir"] in mounts
+
+
+def test_backups_have_the_same_schedule_as_in_compose() -> None:
+    (pod,) = (pod for pod in pods(BASE) if pod.workload == "backups")
+    assert pod.command == ["bookstore", *with_defaults(in_compose(pod)["command"]).split()]
 
 
 @everywhere
 def test_each_container_has_the_same_limits_and_secrets_as_in_compose(directory: Path) -> None:
-    services = read_compose()["services"]
     for pod in pods(directory):
-        process = PROCESSES.get(pod.environment.get("NODE_ID", ""))
-        service = services[process.service if process else pod.workload]
+        service = in_compose(pod)
         limits, requests = (pod.container["resources"][kind] for kind in ("limits", "requests"))
-        assert limits["memory"] == f"{service['mem_limit']}i".replace("mi", "Mi"), pod.workload
+        # A node of the payment cluster has a Raft log in memory, like an executor.
+        memory = COMPOSE["order_executor_1"]["mem_limit"] if pod.workload == "payment" else service["mem_limit"]
+        assert limits["memory"] == f"{memory}i".replace("mi", "Mi"), pod.workload
         assert float(limits["cpu"]) == service["cpus"]
         assert pod.container["image"].rpartition("/")[2].partition(":")[0] == service["image"]
         assert _bytes(requests["memory"]) < _bytes(limits["memory"])
-        asked = pod.container["env"] if process else []
-        assert {variable["name"] for variable in asked if variable["name"].endswith("_FILE")} == {
-            name for name in service.get("environment", {}) if process and name.endswith("_FILE")
+        assert {name for name in pod.environment if name.endswith("_FILE")} == {
+            name for name in service["environment"] if name.endswith("_FILE") and name != "RECORDING_FILE"
         }
 
 
@@ -186,16 +208,14 @@ def test_the_page_and_the_orchestrator_have_one_address(directory: Path) -> None
 
 @everywhere
 def test_peers_are_the_pods_of_their_set(directory: Path) -> None:
-    clusters = {pod.workload for pod, _ in ours(directory)} & {"order-queue", "order-executor", "db-node"}
-    assert len(clusters) == 3
-    for cluster in clusters:
-        members = [(pod, process) for pod, process in ours(directory) if pod.workload == cluster]
+    for cluster in CLUSTERS:
+        members = [pod for pod in pods(directory) if pod.workload == cluster]
         assert len(members) == 3
-        for pod, process in members:
-            config = configuration(process, pod.environment)
-            assert config["peers"] == {
-                member.environment["NODE_ID"]: f"{member.host}:{config['port']}" for member, _ in members
-            }
+        for pod in members:
+            config = configuration(CONFIGURATIONS[cluster], pod.environment)
+            peers = {member.environment["NODE_ID"]: f"{member.host}:{config['port']}" for member in members}
+            assert config["peers"] == peers
+            assert config["join"] == tuple(peers.values())
 
 
 @everywhere
@@ -205,46 +225,11 @@ def test_selectors_match(directory: Path) -> None:
         labels = spec["template"]["metadata"]["labels"]
         assert spec["selector"]["matchLabels"] == {"app": name}
         assert labels["app"] == name
-        for constraint in spec["template"]["spec"].get("topologySpreadConstraints", ()):
-            assert constraint["labelSelector"] == spec["selector"]
         if workload["kind"] == "StatefulSet":
             assert spec["serviceName"] in of_kind(directory, "Service")
     for name, budget in of_kind(directory, "PodDisruptionBudget").items():
         assert budget["spec"]["maxUnavailable"] == 1
         assert {pod.workload for pod in pods(directory) if pod.selected_by(budget["spec"]["selector"])} == {name}
-
-
-@pytest.mark.parametrize("directory", OVERLAYS, ids=lambda path: path.name)
-def test_two_nodes_of_a_cluster_never_share_a_machine(directory: Path) -> None:
-    for pod, _ in ours(directory):
-        if pod.workload in {"order-queue", "order-executor", "db-node"}:
-            (apart,) = pod.spec["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]
-            assert apart["topologyKey"] == "kubernetes.io/hostname"
-            assert apart["labelSelector"] == {"matchLabels": {"app": pod.workload}}
-
-
-@everywhere
-def test_probes_use_existing_paths_and_ports(directory: Path) -> None:
-    nginx, routes = (ROOT / "frontend/nginx.conf").read_text(), (ROOT / "orchestrator/routes.py").read_text()
-    for pod in pods(directory):
-        probes = {kind: pod.container[kind] for kind in ("livenessProbe", "readinessProbe")}
-        probes |= {"startupProbe": pod.container["startupProbe"]} if "startupProbe" in pod.container else {}
-        for kind, probe in probes.items():
-            if "httpGet" in probe:
-                assert probe["httpGet"]["port"] in pod.ports
-                path = probe["httpGet"]["path"]
-                assert f"location = {path} " in nginx if pod.workload == "frontend" else f'"{path}"' in routes
-                continue
-            command = probe["exec"]["command"]
-            assert command[:3] == ["timeout", "--signal=KILL", "8"]
-            assert probe["timeoutSeconds"] > 8
-            if pod.workload == "postgres":
-                assert command[3] == "pg_isready"
-                continue
-            assert command[3:5] == ["sh", "-c"]
-            check = "exec python -m utils.health_check" + ("" if kind == "readinessProbe" else " --alive")
-            assert command[5:] == [f"{check} localhost:${{PORT:-$DB_PORT}}"]
-            assert (pod.environment.get("PORT") or pod.environment["DB_PORT"]) == str(pod.ports["grpc"])
 
 
 # Secrets, certificates and pod security.
@@ -254,12 +239,18 @@ def test_probes_use_existing_paths_and_ports(directory: Path) -> None:
 def made(tmp_path_factory: pytest.TempPathFactory) -> tuple[SecretFiles, dict[str, dict[str, bytes]]]:
     """Returns what `python -m deploy.kubernetes.secrets` creates."""
     files = SecretFiles(tmp_path_factory.mktemp("secrets"))
-    files.make(map(member_of, PROCESSES.values()))
+    files.make([])
     return files, secrets(files)
 
 
 @everywhere
-def test_the_command_creates_every_secret_that_pods_mount(directory: Path, made: tuple[SecretFiles, Any]) -> None:
+def test_the_command_or_the_authority_creates_each_mounted_secret(
+    directory: Path, made: tuple[SecretFiles, Any]
+) -> None:
+    keys = {name: set(files) for name, files in made[1].items()} | {
+        name: {f"{prefix}{file}.pem" for prefix in owners for file in ("ca", "cert", "key")}
+        for name, owners in TLS_SECRETS.items()
+    }
     named = set()
     for pod in pods(directory):
         mounted: dict[str, set[str]] = {}
@@ -268,36 +259,38 @@ def test_the_command_creates_every_secret_that_pods_mount(directory: Path, made:
             of_kind(directory, "StatefulSet").get(pod.workload, {"spec": {}})["spec"].get("volumeClaimTemplates", ())
         )
         for mount in pod.container["volumeMounts"]:
-            volume = volumes.pop(mount["name"], None)
+            volume = volumes.get(mount["name"])
             assert volume or mount["name"] in {claim["metadata"]["name"] for claim in claims}
             if volume is None or "secret" not in volume:
                 continue
             name = volume["secret"]["secretName"]
             named.add(name)
             assert mount["readOnly"] is True
-            items = volume["secret"].get("items") or [{"key": key, "path": key} for key in made[1][name]]
-            assert {item["key"] for item in items} == made[1][name].keys()
+            items = volume["secret"].get("items") or [{"key": key, "path": key} for key in keys[name]]
+            assert {item["key"] for item in items} == keys[name]
             mounted[mount["mountPath"]] = {f"{mount['mountPath']}/{item['path']}" for item in items}
-        assert volumes == {}, "a volume that nobody mounts"
+        assert volumes.keys() <= {mount["name"] for mount in pod.container["volumeMounts"]}, (
+            "a volume that nobody mounts"
+        )
         files = set().union(*mounted.values())
         assert {value for name, value in pod.environment.items() if name.endswith("_FILE")} <= files
         if "TLS_DIR" in pod.environment:
             assert {f"{pod.environment['TLS_DIR']}/{name}.pem" for name in ("ca", "cert", "key")} <= files
-    assert named == made[1].keys()
+    assert named == keys.keys()
 
 
 @everywhere
-def test_certificates_name_the_hosts_that_are_called(directory: Path, made: tuple[SecretFiles, Any]) -> None:
-    for pod, process in ours(directory):
-        own, *_ = made[0].tls(process.node_id)
-        certificate = TlsFiles(own.parent).current().certificate
-        assert certificate.identity.service == process.module
-        assert certificate.identity.node_id == process.node_id
-        assert {pod.host if process.module != "payment" else pod.workload, "localhost"} <= certificate.hosts
+def test_certificates_name_the_hosts_that_are_called(directory: Path) -> None:
+    for pod in ours(directory):
+        node_id = pod.environment["NODE_ID"]
+        (volume,) = (volume for volume in pod.spec["volumes"] if volume["name"] == "tls")
+        owner = TLS_SECRETS[volume["secret"]["secretName"]][f"{node_id}." if pod.host else ""]
+        assert (owner.identity.service, owner.identity.node_id) == (pod.workload.replace("-", "_"), node_id)
+        assert (pod.host or pod.workload) in owner.hosts
 
 
 def test_secrets_are_kept_when_they_are_made_again(made: tuple[SecretFiles, Any]) -> None:
-    made[0].make(map(member_of, PROCESSES.values()))
+    made[0].make([])
     assert secrets(made[0]) == made[1]
 
 
@@ -317,8 +310,9 @@ def test_every_pod_is_restricted(directory: Path) -> None:
             "readOnlyRootFilesystem": True,
             "capabilities": {"drop": ["ALL"]},
         }
-        assert all(volume.keys() & {"secret", "emptyDir"} for volume in pod.spec["volumes"])
-        assert "hostPort" not in str(pod.container["ports"])
+        kinds = {"secret", "emptyDir", "persistentVolumeClaim", *(["projected"] if pod.workload == "authority" else [])}
+        assert all(volume.keys() & kinds for volume in pod.spec["volumes"])
+        assert "hostPort" not in str(pod.container.get("ports"))
 
 
 def test_pods_run_as_the_users_of_their_images() -> None:

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from tests.deploy.kustomization import Object
-from tests.deploy.manifests import BASE, OVERLAYS, objects
+from tests.deploy.manifests import BASE, OVERLAYS, objects, with_external_postgres
 
 # Two Kubernetes versions are checked: the oldest that supports StatefulSet start ordinals, which the manifests need,
 # and the newest for which a schema is available.
@@ -33,11 +33,11 @@ def test_an_unknown_field_is_an_error() -> None:
 
 
 @pytest.mark.skipif(shutil.which("kubectl") is None, reason="kubectl is not installed")
-@pytest.mark.parametrize("directory", [BASE, *OVERLAYS], ids=lambda path: path.name)
-def test_kubectl_builds_the_same_objects(directory: Path) -> None:
-    made = subprocess.run(["kubectl", "kustomize", directory], capture_output=True, text=True, check=True).stdout
-    theirs = [_without_hashes(found) for found in yaml.safe_load_all(made)]
-    assert sorted(theirs, key=_key) == sorted(objects(directory), key=_key)
+def test_kubectl_builds_the_same_objects(tmp_path: Path) -> None:
+    for directory in (BASE, *OVERLAYS, with_external_postgres(tmp_path)):
+        made = subprocess.run(["kubectl", "kustomize", directory], capture_output=True, text=True, check=True).stdout
+        theirs = [_without_hashes(found) for found in yaml.safe_load_all(made)]
+        assert sorted(theirs, key=_key) == sorted(objects(directory), key=_key), directory
 
 
 def _without_hashes(found: Object) -> Object:
