@@ -52,7 +52,7 @@ class FraudDetectionServicer(pb_grpc.FraudDetectionServiceServicer):
         log.info("request received", method="DetectFraud", order_id=order_id)
         deadline = asyncio.get_running_loop().time() + request.start.deadline_ms / 1_000
         facts = _facts(request)
-        assessment = self._detector.judge(facts, self._now_s())
+        assessment = self._detector.judge(facts, self._now_s(), order_id)
         # `ask` adds the model's reasons to this list before the payment check (event E) reads the list.
         payment_reasons: list[Reason] = list(assessment.payment_reasons)
 

@@ -166,18 +166,24 @@ class CatalogueFollower:
         self._held_back, self._has_new_settings = [], False
 
     def _keep_refreshing(self) -> None:
-        failing = False
+        # The type of the last refresh's error. A lasting failure is logged only once.
+        failure: type[Exception] | None = None
         while not self._closing.is_set():
             self._wanted.clear()
             try:
                 self.refresh()
             except ServiceError as error:
-                if not failing:
+                if failure is not ServiceError:
                     log.warning("prices and stock cannot be refreshed", error=error.message)
-                failing = True
+                failure = ServiceError
+            except Exception as error:
+                # If this thread ended, the orchestrator would sell at old prices until somebody restarted it.
+                if failure is not type(error):
+                    log.exception("alarm: prices and stock cannot be refreshed")
+                failure = type(error)
             else:
-                if failing:
+                if failure is not None:
                     log.info("prices and stock are being refreshed again")
-                failing = False
+                failure = None
             if not self._closing.wait(_URGENT_INTERVAL_S):
                 self._wanted.wait(REFRESH_INTERVAL_S - _URGENT_INTERVAL_S)

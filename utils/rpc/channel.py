@@ -7,6 +7,7 @@ timeout, and either returns the peer's response or raises an error from `utils.r
 |---|---|---|
 | is slow, but answers pings | wait until their timeout | use the same stream |
 | closes or refuses the connection | raise Unreachable | reconnect |
+| has no DNS record for hours | raise Unreachable | resolve the name again, at least every REOPEN_S |
 | is silent for SILENCE_S_MAX | raise Unreachable | resolve the name again and use a new connection |
 
 Silence is measured from the first unanswered message, even if its call has since timed out or been cancelled.
@@ -14,6 +15,7 @@ Silence is measured from the first unanswered message, even if its call has sinc
 
 import asyncio
 import itertools
+import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any
@@ -31,6 +33,9 @@ from utils.rpc.transport import Credentials, open_channel, own_credentials
 # Small writes to a paused (SIGSTOP) or partitioned peer keep succeeding, so only unanswered pings reveal the failure.
 PING_INTERVAL_S = 0.5
 SILENCE_S_MAX = 1.5
+# gRPC backs off for up to 2 minutes while a name does not resolve, and no option limits that. So a channel that keeps
+# failing starts afresh at this interval.
+REOPEN_S = 5.0
 # A channel lingers only while this many calls are in flight, like commit_siblings of PostgreSQL's group commit.
 LINGER_CALLS_MIN = 4
 # An older call is a long poll, or waits for a failed peer. It does not show that the caller is busy.
@@ -117,14 +122,19 @@ class Channel(StubChannel):
     aclose = close
 
     def _live_stream(self) -> "_Stream":
-        silent = self._stream is not None and self._stream.fell_silent
-        if silent or self._version is not self._credentials.version:
+        if self._is_stuck() or self._version is not self._credentials.version:
             self._replace()
         if self._stream is None or self._stream.closed:
             self._stream = _Stream(self.address, self._exchange(), self._linger_s, self._contact)
         return self._stream
 
+    def _is_stuck(self) -> bool:
+        if self._stream is None or not self._stream.closed:
+            return False
+        return self._stream.fell_silent or time.monotonic() - self._opened_at > REOPEN_S
+
     def _open(self) -> None:
+        self._opened_at = time.monotonic()
         self._version = self._credentials.version
         self._grpc_channel = open_channel(self.address, self._credentials)
         self._exchange = multiplex_pb2_grpc.MultiplexServiceStub(self._grpc_channel).Exchange

@@ -26,6 +26,11 @@ SERVER_OPTIONS = [
     *_LIMITS,
     # Binding to a port in use must fail, instead of sharing the port.
     ("grpc.so_reuseport", 0),
+    # Ping idle clients. Otherwise the streams of a client that died silently would stay open for hours.
+    ("grpc.keepalive_time_ms", 30_000),
+    ("grpc.keepalive_timeout_ms", 20_000),
+    ("grpc.http2.ping_timeout_ms", 20_000),
+    ("grpc.keepalive_permit_without_calls", 1),
 ]
 CHANNEL_OPTIONS = [
     *_LIMITS,
@@ -35,6 +40,11 @@ CHANNEL_OPTIONS = [
     # Despite its name, this option is the connect timeout. With the default value, a call to a peer that drops packets
     # would stall for 20 s.
     ("grpc.min_reconnect_backoff_ms", 1_000),
+    # With keepalive on, gRPC sets TCP_USER_TIMEOUT to the keepalive timeout, so Linux closes a connection whose data is
+    # not acknowledged. Raft's one-way streams need that: a peer that returned at a new address is heard on its own
+    # stream, while ours still leads to the old address. Servers accept at most one idle ping in 5 minutes.
+    ("grpc.keepalive_time_ms", 600_000),
+    ("grpc.keepalive_timeout_ms", 2_000),
     ("grpc.dns_min_time_between_resolutions_ms", 500),
     ("grpc.use_local_subchannel_pool", 1),
     ("grpc.enable_retries", 0),

@@ -115,3 +115,14 @@ async def test_the_same_card_and_customer_hundreds_of_times_raise_the_score_and_
         "quick_repeat",
         "payment_velocity",
     ]
+
+
+async def test_the_retries_of_an_order_do_not_raise_its_fraud_score(services: VerificationServices) -> None:
+    async def score_of(order_id: str) -> int:
+        start = services.start_message()
+        start.run_id.order_id = order_id
+        return int((await services.all_three(start))[1].risk_score)
+
+    first, *retries = [await score_of("a" * 32) for _ in range(3)]
+    assert retries == [first, first]
+    assert await score_of("b" * 32) > first

@@ -1,5 +1,6 @@
 """Tests how the catalogue cache tracks the database, including book listings, lookups by id and readiness."""
 
+import contextlib
 import json
 from typing import Any
 
@@ -222,3 +223,14 @@ def test_the_number_of_editions_is_limited(shop: Shop) -> None:
 def test_a_part_beyond_the_limits_is_refused(parameters: tuple[list[str], ...]) -> None:
     with pytest.raises(QueryInvalid):
         part_of(*parameters)
+
+
+def test_the_follower_keeps_refreshing_after_an_unexpected_error(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    def fail_once() -> None:
+        monkeypatch.undo()
+        raise KeyError("a defect")
+
+    monkeypatch.setattr(shop.database, "changes", fail_once)
+    shop.follower.start()
+    with contextlib.closing(shop.follower):
+        assert shop.follower.wait_until_loaded(0, timeout_s=20) is not None
