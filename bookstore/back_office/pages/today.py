@@ -17,6 +17,7 @@ from bookstore.shop.orders import OrderFilter
 from utils.domain.order_number import order_number
 from utils.domain.sales import Sales
 from utils.pb.order_queue_pb2 import OrderRecord
+from utils.topology import split_addresses
 
 blueprint = Blueprint("today", __name__)
 
@@ -82,17 +83,14 @@ def _result(call: concurrent.futures.Future[Any]) -> Any:
 
 
 def _nodes() -> health.Nodes:
-    def single(address: str) -> tuple[str, ...]:
-        return (address,) if address else ()
-
     return health.Nodes(
         database=config().db_nodes,
         queue=config().order_queue,
         executors=config().order_executor,
-        payment=single(config().payment_service),
-        verification=single(config().transaction_verification),
-        fraud_detection=single(config().fraud_detection),
-        suggestions=single(config().suggestions),
+        payment=split_addresses(config().payment_service),
+        verification=split_addresses(config().transaction_verification),
+        fraud_detection=split_addresses(config().fraud_detection),
+        suggestions=split_addresses(config().suggestions),
     )
 
 
