@@ -1,19 +1,13 @@
 """ArchiveService: the state of the order records in PostgreSQL, for backups and for recovery."""
 
 import contextlib
-from collections.abc import Iterator
 from typing import Any
-
-import psycopg
 
 from order_queue.archive_keeper import ArchiveKeeper
 from order_queue.listing_servicer import ListingServicer
 from order_queue.record_store import RecordStore
-from utils.observe.logging import get_logger
 from utils.pb import archive_pb2 as pb, archive_pb2_grpc, fulfilment_pb2
-from utils.rpc.errors import InvalidArgument, Unavailable
-
-log = get_logger()
+from utils.rpc.errors import InvalidArgument
 
 
 class ArchiveServicer(ListingServicer, archive_pb2_grpc.ArchiveServiceServicer):
@@ -30,7 +24,7 @@ class ArchiveServicer(ListingServicer, archive_pb2_grpc.ArchiveServiceServicer):
         if self._keeper is not None:
             unrecorded = self._machine.first_unrecorded_index
             response.recorded_up_to = unrecorded - 1 if unrecorded else self._node.status.last_applied
-            with _postgres_errors():
+            with self._keeper_errors():
                 await self._keeper.check(thorough=request.thorough)
                 last = await self._keeper.last_backup()
             response.missing = self._keeper.missing
@@ -43,14 +37,14 @@ class ArchiveServicer(ListingServicer, archive_pb2_grpc.ArchiveServiceServicer):
         if request.recorded_up_to > self._node.status.last_applied:
             raise InvalidArgument(f"the queue's log has not reached index {request.recorded_up_to}")
         if self._keeper is not None:
-            with _postgres_errors():
+            with self._keeper_errors():
                 await self._keeper.record_backup(request.recorded_up_to)
         return pb.RecordBackupResponse()
 
     async def AcceptLoss(self, request: pb.AcceptLossRequest, context: Any) -> pb.AcceptLossResponse:
         await self._confirm_leadership(context)
         if self._keeper is not None:
-            with _postgres_errors():
+            with self._keeper_errors():
                 await self._keeper.accept_loss(request.orders)
         return pb.AcceptLossResponse()
 
@@ -59,7 +53,7 @@ class ArchiveServicer(ListingServicer, archive_pb2_grpc.ArchiveServiceServicer):
         is_partial = False
         if self._keeper is not None and self._machine.completed_count:
             # A PostgreSQL that has just lost its disk would otherwise pass for a shop without orders.
-            with _postgres_errors():
+            with self._keeper_errors():
                 await self._keeper.check()
             is_partial = self._keeper.missing > 0
         page = await self.ListOrders(fulfilment_pb2.ListOrdersRequest(after=request.after), context)
@@ -67,11 +61,5 @@ class ArchiveServicer(ListingServicer, archive_pb2_grpc.ArchiveServiceServicer):
             record.ClearField("delivery")
         return pb.ListOutcomesResponse(orders=page.orders, next=page.next, is_partial=is_partial)
 
-
-@contextlib.contextmanager
-def _postgres_errors() -> Iterator[None]:
-    try:
-        yield
-    except (psycopg.Error, OSError, TimeoutError) as error:
-        log.warning("cannot check the order records", error=str(error))
-        raise Unavailable("PostgreSQL is unavailable: try again later") from None
+    def _keeper_errors(self) -> contextlib.AbstractContextManager[None]:
+        return self._postgres_errors("cannot check the order records", "PostgreSQL is unavailable: try again later")

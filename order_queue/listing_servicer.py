@@ -8,7 +8,6 @@ import bisect
 from collections.abc import Awaitable
 from typing import Any, Final, TypeVar
 
-import psycopg
 from msgspec.structs import replace
 
 from order_queue.node_servicer import NodeServicer
@@ -18,13 +17,10 @@ from utils.domain.lab_orders import is_lab_order
 from utils.domain.order import TEXT_LENGTH_MAX
 from utils.domain.order_record import OrderRecord
 from utils.domain.sales import sale_of_record, summed
-from utils.observe.logging import get_logger
 from utils.pb import fulfilment_pb2 as pb
 from utils.rpc.convert import order_record_to_proto
 from utils.rpc.errors import InvalidArgument, Unavailable
 from utils.rpc.mirror import fields_of, struct_from_proto
-
-log = get_logger()
 
 # This limit keeps a response below the message size limit. See validation.ORDER_BYTES_MAX.
 _LISTED_MAX: Final = 100
@@ -44,7 +40,7 @@ class ListingServicer(NodeServicer):
         wanted, count = _filter(request), min(request.count or _LISTED_MAX, _LISTED_MAX)
         unarchived = await self._unarchived(context)
         wanted = replace(wanted, test_below=self._machine.test_below)
-        archived = await _from_postgres(self._archive.find(wanted, count)) if self._archive else []
+        archived = await self._from_postgres(self._archive.find(wanted, count)) if self._archive else []
 
         def rank(record: OrderRecord) -> int:
             return -record.position if wanted.newest_first else record.position
@@ -75,8 +71,15 @@ class ListingServicer(NodeServicer):
             if not (record.is_test or is_lab_order(order))
         ]
         if self._archive is not None:
-            sales += await _from_postgres(self._archive.sales(boundaries, self._machine.test_below, list(unarchived)))
+            sales += await self._from_postgres(
+                self._archive.sales(boundaries, self._machine.test_below, list(unarchived))
+            )
         return pb.SumSalesResponse(sales=[fields_of(sale) for sale in summed(sales)])
+
+    async def _from_postgres(self, query: Awaitable[_T]) -> _T:
+        message = "PostgreSQL cannot list the orders now: try again later"
+        with self._postgres_errors("cannot list orders from PostgreSQL", message):
+            return await query
 
     async def _unarchived(self, context: Any) -> dict[str, OrderRecord]:
         await self._confirm_leadership(context)
@@ -91,11 +94,3 @@ def _filter(request: pb.ListOrdersRequest) -> OrderFilter:
     if any(len(text) > TEXT_LENGTH_MAX or "\0" in text for text in (*texts, *request.bill_states)):
         raise InvalidArgument(f"a search can have at most {TEXT_LENGTH_MAX} characters, and no NUL")
     return replace(struct_from_proto(request, OrderFilter), title_part=spelling.key(request.title_part))
-
-
-async def _from_postgres(query: Awaitable[_T]) -> _T:
-    try:
-        return await query
-    except (psycopg.Error, OSError, TimeoutError) as error:
-        log.warning("cannot list orders from PostgreSQL", error=str(error))
-        raise Unavailable("PostgreSQL cannot list the orders now: try again later") from None

@@ -1,7 +1,8 @@
 """The base class of the queue's gRPC servicers."""
 
 import asyncio
-from collections.abc import Callable
+import contextlib
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import psycopg
@@ -14,6 +15,7 @@ from order_queue.wakeups import Wakeups, completion_of
 from utils.domain.bill_steps import StepKind
 from utils.domain.order_record import OrderRecord
 from utils.observe.logging import get_logger
+from utils.postgres import Outage
 from utils.raft.consensus import Consensus
 from utils.raft.errors import NotLeaderError
 from utils.raft.io.service_errors import raft_errors
@@ -52,6 +54,7 @@ class NodeServicer:
         self._wakeups = wakeups
         self._bounds = bounds
         self._archive = archive
+        self._outage = Outage()
 
     async def _propose(self, command: commands.Command, context: CallContext | None) -> Any:
         with raft_errors():
@@ -109,14 +112,22 @@ class NodeServicer:
         """Reads an evicted order's record from PostgreSQL. Raises Unavailable."""
         assert self._archive is not None, "only recorded orders are evicted"
         message = f"order {order_id} was evicted from the queue, and PostgreSQL cannot return it now"
-        try:
+        with self._postgres_errors("cannot read an old order from PostgreSQL", message):
             record = await self._archive.read(order_id)
-        except (psycopg.Error, OSError, TimeoutError) as error:
-            log.warning("cannot read an old order from PostgreSQL", order_id=order_id, error=str(error))
-            raise Unavailable(message) from None
         if record is None:
             raise RecordLost(message)
         return self._machine.marked(record)
+
+    @contextlib.contextmanager
+    def _postgres_errors(self, event: str, message: str) -> Iterator[None]:
+        """Logs `event`, and raises Unavailable with `message`. Callers retry, so not every failure is logged."""
+        try:
+            yield
+        except (psycopg.Error, OSError, TimeoutError) as error:
+            if self._outage.should_log():
+                log.warning(event, error=str(error))
+            raise Unavailable(message) from None
+        self._outage.end()
 
 
 def queue_full(full: commands.Full) -> ResourceExhausted:

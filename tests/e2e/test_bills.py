@@ -3,6 +3,7 @@
 A test's docstring names the report on GitHub. "woo-stripe" is woocommerce/woocommerce-gateway-stripe.
 """
 
+import contextlib
 import io
 import os
 import secrets
@@ -14,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 import httpx
+import psutil
 import psycopg
 import pytest
 
@@ -30,6 +32,7 @@ from tests.support.shop import executor_leader, leader, stock
 from tests.support.waiting import eventually
 from utils.domain.bill import REVIEW, Bill, BillState, RefundState
 from utils.domain.order import Address
+from utils.domain.order_number import order_number
 
 pytestmark = pytest.mark.system
 
@@ -439,3 +442,26 @@ def test_a_flagged_order_waits_for_the_owner_and_leaves_no_text_once_erased(
     eventually(lambda: len(stored_texts()) == 3, "PostgreSQL has the order's texts")
     assert privacy.erase_customer(library, contact) == [orders.OrderOutcome(order_id)]
     eventually(lambda: not stored_texts(), "PostgreSQL has none of them")
+
+
+@pytest.mark.slow
+def test_a_bill_is_paid_and_refunded_under_a_new_leader_while_postgresql_is_frozen(
+    shop: LiveShop, stripe: FakeStripe
+) -> None:
+    title = shop.new_book()
+    wrapper = psutil.Process(shop.system.pid(POSTGRES))
+    server = [wrapper, *wrapper.children(recursive=True)]
+    for process in server:
+        with contextlib.suppress(psutil.NoSuchProcess):
+            process.suspend()
+    try:
+        os.kill(shop.system.pid(leader(shop.system, "order_queue")), signal.SIGKILL)
+        order_id = paid_order(shop, stripe, title)
+        number = order_number(orders.get_order(shop.library, order_id).position)
+        shop.refund(orders.resolve_order_id(shop.library, str(number)))
+        shop.wait_for(order_id, BillState.REFUNDED)
+    finally:
+        for process in server:
+            with contextlib.suppress(psutil.NoSuchProcess):
+                process.resume()
+    eventually(lambda: order_id in {record.order_id for record in orders.iter_orders(shop.library)}, "lists are back")
