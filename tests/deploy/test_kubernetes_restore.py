@@ -177,8 +177,8 @@ def test_the_data_of_another_shop_is_never_overwritten(cluster: Cluster) -> None
     retained.rmdir()
 
     cluster.interrupt("tar -czf", cluster.restore)
-    changed = cluster.sql("UPDATE order_records SET changed_index = changed_index + 1 RETURNING changed_index")
+    cluster.sql("UPDATE covers SET image = 'another' RETURNING 1")
     with pytest.raises(KubectlError, match="PostgreSQL has the orders"):
         cluster.restore()
-    assert cluster.sql("SELECT changed_index FROM order_records") == changed
+    assert cluster.sql("SELECT image FROM covers") == [(b"another",)]
     assert cluster.running_clusters() == set()

@@ -163,9 +163,9 @@ def test_a_failed_restore_leaves_no_shop_and_a_killed_one_can_be_repeated(
 
 
 def test_a_restore_that_was_killed_after_postgresql_s_commit_is_repeated_only_over_its_own_rows(
-    volumes: Target,
+    backed_up: tuple[Path, str], volumes: Target
 ) -> None:
-    path, marker = Path(__file__).with_name("version-1.backup"), volumes.directory / "db-node1" / UNFINISHED_RESTORE
+    path, marker = backed_up[0], volumes.directory / "db-node1" / UNFINISHED_RESTORE
 
     def repeat() -> None:
         for cluster in NODE_PREFIXES:
@@ -176,10 +176,10 @@ def test_a_restore_that_was_killed_after_postgresql_s_commit_is_repeated_only_ov
     restore.restore(path, volumes)
     repeat()
     assert not marker.exists()
-    changed = rows(volumes.database_url, "UPDATE order_records SET changed_index = 1 RETURNING changed_index")
+    assert rows(volumes.database_url, "UPDATE order_records SET changed_index = 1 RETURNING 1")
     with pytest.raises(RefusedError, match="PostgreSQL has the orders"):
         repeat()
-    assert rows(volumes.database_url, "SELECT changed_index FROM order_records") == changed
+    assert rows(volumes.database_url, "SELECT DISTINCT changed_index FROM order_records") == [(1,)]
 
 
 def test_a_failed_local_restore_removes_only_its_own_files(backed_up: tuple[Path, str], tmp_path: Path) -> None:
