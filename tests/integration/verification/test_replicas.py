@@ -47,7 +47,7 @@ class Shop:
     async def _resolve(self, name: str) -> list[str]:
         if not (addresses := self.addresses[Service(name.removesuffix(":1"))]):
             raise socket.gaierror("no such name")
-        return addresses
+        return [f"replica@{address}" for address in addresses]
 
     def verify(self, timeout_s: float = 30) -> Verdict:
         return self._verification.verify(order(), timeout_s=timeout_s)
@@ -56,7 +56,7 @@ class Shop:
         """Returns the replica of the last run."""
         channel = self.runs[-1].replicas[service]
         assert channel is not None
-        return channel.address
+        return channel.address.removeprefix("replica@")
 
     def close(self) -> None:
         self._verification.close()
