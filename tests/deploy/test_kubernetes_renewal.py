@@ -151,6 +151,22 @@ def test_an_instance_that_was_paused_does_not_undo_a_rotation(cluster: Cluster, 
     assert cluster.secrets == rotated
 
 
+def test_an_instance_that_began_before_a_rotation_was_due_does_not_undo_it(cluster: Cluster) -> None:
+    cluster.before_rotation()
+    late = Renewer(cluster, cluster.seed, lifetime=30 * DAY, overlap=HOUR, now=lambda: cluster.now - DAY)
+    rotated: Secrets = {}
+
+    def rotate(_: str, name: str) -> None:
+        if name in TLS_SECRETS:
+            cluster.before_request = lambda *_: None
+            cluster.renewer().renew()
+            rotated.update(cluster.secrets)
+
+    cluster.before_request = rotate
+    late.renew()
+    assert cluster.secrets == rotated
+
+
 def test_the_secrets_command_changes_no_certificate_even_with_another_authority(cluster: Cluster) -> None:
     cluster.renewer().renew()
     before = dict(cluster.secrets)
