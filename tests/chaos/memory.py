@@ -9,7 +9,8 @@ from tests.chaos.checker import Violation
 
 # In a shorter outage, a process that has just started may still be loading.
 OUTAGE_S_MIN = 60.0
-GROWTH_BYTES_MAX = 24 * 2**20
+# The process that computes the vectors varies by about 20 MiB while it works.
+GROWTH_BYTES_MAX = 32 * 2**20
 # The queue and the participants keep recent orders in memory, also without an outage.
 GROWTH_BYTES_PER_ORDER = 20 * 2**10
 

@@ -23,6 +23,8 @@ SILENT_DEATH_EVERY = 6
 SILENT_DEATH_S = (1.0, 8.0)
 SHORT_OUTAGE_AT = 10
 SHORT_OUTAGE_S = 30.0
+# These orders make a run conclusive even if its only outage stopped all sales.
+OUTAGE_CALM_ORDERS = 200
 LEADER = "leader"
 STRIPE = "stripe"
 MAIL = "mail"
@@ -150,7 +152,7 @@ def outages(seed: int, dependencies: Collection[str], duration_s: float) -> Iter
 def _outage(random_source: random.Random, name: str, duration_s: float) -> Fault:
     nodes = CLUSTERS.get(name, (name,))
     majority = sorted(random_source.sample(nodes, len(nodes) // 2 + 1))
-    return Fault(Kind.OUTAGE, tuple(Target(name, node) for node in majority), duration_s, CALM_ORDERS[1])
+    return Fault(Kind.OUTAGE, tuple(Target(name, node) for node in majority), duration_s, OUTAGE_CALM_ORDERS)
 
 
 def _silent_deaths(random_source: random.Random) -> Iterator[Fault]:

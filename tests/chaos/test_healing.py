@@ -2,6 +2,7 @@
 
 import itertools
 from dataclasses import dataclass, field
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -10,6 +11,7 @@ from tests.chaos import healing, memory
 from tests.chaos.checker import Violation
 from tests.chaos.healing import Healing
 from tests.chaos.history import APPROVED, REJECTED, Exchange, PaymentMethod, Purchase, Recorder, Route
+from tests.chaos.live.providers import EmailFlows
 from tests.support.waiting import eventually
 
 MIB = 2**20
@@ -92,8 +94,18 @@ def test_what_stays_broken_is_named(shop: Shop, complaint: str) -> None:
         shop.wait_until_healed()
 
 
+def test_each_recovery_needs_an_email_of_its_own() -> None:
+    mail = SimpleNamespace(messages=[])
+    check = EmailFlows(mail)
+    for _ in range(2):
+        mail.messages.append("before the fault")
+        assert check([]) == check([]) == "none has arrived"
+        mail.messages.append("after the recovery")
+        assert check([]) == ""
+
+
 def test_memory_may_grow_with_the_orders_but_not_without_them() -> None:
-    growth = {"order_queue_1": 30 * MIB, "orchestrator": MIB}
+    growth = {"order_queue_1": 40 * MIB, "orchestrator": MIB}
     assert not memory.excessive(growth, new_orders=1_000)
     assert [found.subject for found in memory.excessive(growth, new_orders=0)] == ["order_queue_1"]
 

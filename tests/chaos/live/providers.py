@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Callable
 
 from tests.chaos.actor import Actor
+from tests.chaos.history import Exchange
 from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer
 
@@ -17,6 +18,22 @@ CALM_S = (2.0, 8.0)
 OUTAGE_S = (0.5, 3.0)
 # This is longer than a payment page lives.
 JUMP_S = 3 * 3600
+
+
+class EmailFlows:
+    """A healing check that passes when another email arrives. That of a new order may wait behind a long backlog."""
+
+    def __init__(self, mail: MailServer) -> None:
+        self._mail = mail
+        self._before: int | None = None
+
+    def __call__(self, _approvals: list[Exchange]) -> str:
+        if self._before is None:
+            self._before = len(self._mail.messages)
+        if len(self._mail.messages) == self._before:
+            return "none has arrived"
+        self._before = None
+        return ""
 
 
 class Providers(Actor):

@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 from email.parser import BytesHeaderParser
-from functools import partial
 from pathlib import Path
 
 import httpx
@@ -19,7 +18,7 @@ from tests.chaos.live.checker import OWNER_EMAIL, check_live
 from tests.chaos.live.customer import Customer
 from tests.chaos.live.journal import Account, Deed, Deeds, Letter, Outcome, ProviderRefund
 from tests.chaos.live.owner import Desk, Owner
-from tests.chaos.live.providers import Providers
+from tests.chaos.live.providers import EmailFlows, Providers
 from tests.chaos.observer import Observer
 from tests.chaos.processes import Processes
 from tests.chaos.run import Plan, Stage, responses_of
@@ -87,7 +86,7 @@ def run(plan: Plan, directory: Path, say: Callable[[str], None]) -> Verdict:
         history, deeds, desk = stage.recorder.history, Deeds(), Desk(stage.recorder)
         providers = Providers(plan.seed, stage.closing, stripe, mail)
         machines.provider_outages = {STRIPE: providers.take_stripe_down, MAIL: providers.take_mail_down}
-        stage.healing.checks |= {"payment pages": _has_payment_page, "email": partial(_has_email, mail, history)}
+        stage.healing.checks |= {"payment pages": _has_payment_page, "email": EmailFlows(mail)}
         customers = [Customer(plan.seed + number, stage, stripe, deeds) for number in range(CUSTOMERS)]
         *owners, last_owner = (
             Owner(plan.seed - number, stage.closing, desk=desk, observer=observer, stripe=stripe, deeds=deeds)
@@ -144,12 +143,6 @@ def _is_live(url: str) -> bool:
 
 def _has_payment_page(approvals: list[Exchange]) -> str:
     return "" if any(approval.bill_url for approval in approvals) else "no new order has one"
-
-
-def _has_email(mail: MailServer, history: History, approvals: list[Exchange]) -> str:
-    customers = {history.purchases[approval.key].contact for approval in approvals}
-    has_arrived = any(customers.intersection(message.recipients) for message in mail.messages)
-    return "" if has_arrived else "none has arrived for a new order"
 
 
 def _faults(plan: Plan, machines: Processes) -> Iterator[Fault]:
