@@ -21,6 +21,7 @@ from db_node.database_machine import DatabaseMachine
 from order_queue import commands
 from order_queue.queue_machine import SNAPSHOT, QueueMachine
 from utils import portability
+from utils.db_client.keys import OFFICE_TOKENS_PREFIX
 from utils.domain.bill_events import new_bill
 from utils.domain.bill_steps import Step, StepKind, next_step
 from utils.domain.mail import MailState
@@ -164,9 +165,11 @@ def _write_cluster(target: Target, cluster: str, state: bytes, restored: Restore
     index, term = position.index, position.term
     if cluster == ORDER_QUEUE:
         state, index = restored_queue(state, index, restored)
+    elif cluster == DB_NODE:
+        state = restored_database(state)
     else:
         # Find out now if the nodes could not read the snapshot.
-        (DatabaseMachine() if cluster == DB_NODE else DecisionLog()).restore(state)
+        DecisionLog().restore(state)
     for node in target.nodes(cluster):
         with contextlib.closing(
             FileStorage(target.directory / node / "raft", cluster_id=cluster, node_id=node)
@@ -175,6 +178,16 @@ def _write_cluster(target: Target, cluster: str, state: bytes, restored: Restore
             disk.save_snapshot(RaftSnapshot(index, term, b"", state))
             # The first leader gets a higher term, so its epoch fences every attempt that the participants have seen.
             disk.begin_log(LogBase(index, term), HardState(term), ())
+
+
+def restored_database(state: bytes) -> bytes:
+    """Ends the back office's sessions and login link, because they may have ended since the backup."""
+    machine = DatabaseMachine()
+    machine.restore(state)
+    tokens = [key for key in machine.keyspace.stored if key.startswith(OFFICE_TOKENS_PREFIX)]
+    for key in tokens:
+        machine.keyspace.write(key, "", None)
+    return machine.snapshot() if tokens else state
 
 
 def restored_queue(state: bytes, index: int, restored: Restored) -> tuple[bytes, int]:

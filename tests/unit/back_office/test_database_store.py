@@ -12,6 +12,7 @@ from argon2 import PasswordHasher, profiles
 from bookstore.back_office import database_store, login
 from bookstore.back_office.database_store import DatabaseStore
 from bookstore.back_office.rings import Ring
+from bookstore.backup.restore import restored_database
 from bookstore.shop.errors import UnavailableError
 from tests.unit.back_office.local_office import LocalOffice, local_office
 from tests.unit.back_office.test_login import is_logged_in, log_in, new_browser, open_link, set_password
@@ -159,6 +160,15 @@ def test_an_entry_whose_response_is_lost_is_written_once(office: LocalOffice) ->
     office.store.record("Mia", "Sold a copy.")
     sync(office)
     assert office.activity() == another_instance(office).activity() == ["Set a new password.", "Sold a copy."]
+
+
+def test_a_restore_brings_back_the_password_but_no_session_or_link(office: LocalOffice) -> None:
+    link, machine = office.store.new_link(), office.database.machine
+    machine.restore(restored_database(machine.snapshot()))
+    restored = another_instance(office)
+    assert not is_logged_in(restored)
+    assert not restored.store.is_link(link)
+    assert "Set a new password." in log_in(restored).text
 
 
 def test_a_wrong_key_is_reported_and_a_link_still_works(office: LocalOffice) -> None:
