@@ -31,8 +31,8 @@ from orchestrator.verification import Verification
 from utils.catalogue import sample_books
 from utils.clocks.history import DATABASE, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.rpc.blocking import BlockingRuntime
-from utils.rpc.replicas import entries
 from utils.sealing import Sealer
+from utils.topology import split_addresses
 
 
 def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Flask, ExitStack]:
@@ -50,8 +50,8 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
     queue = stack.enter_context(closing(BlockingOrderQueue(runtime, config.order_queue)))
     database = stack.enter_context(closing(BlockingDatabase(runtime, config.db_nodes)))
     participants = dict(config.participants or {})
-    if len(payment_nodes := entries(config.payment_service)) > 1:
-        clusters["payment"] = tuple(payment_nodes)
+    if len(payment_nodes := split_addresses(config.payment_service)) > 1:
+        clusters["payment"] = payment_nodes
     else:
         participants = {"payment": payment_nodes[0], **participants}
     # PostgreSQL needs no probe: the suggestions service is healthy only once PostgreSQL has the books.

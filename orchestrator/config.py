@@ -3,7 +3,8 @@ from dataclasses import dataclass
 
 from orchestrator.proxies import TrustedProxies
 from utils.config import ConfigError, variable
-from utils.rpc.replicas import DNS_PREFIX, entries
+from utils.rpc.replicas import DNS_PREFIX
+from utils.topology import split_addresses
 from utils.web_page import HOST
 
 # ORDER_ID_KEY must be hard to guess, because anyone who knows it can compute order ids and fingerprints.
@@ -71,10 +72,10 @@ class OrchestratorConfig:
             ("ORDER_QUEUE", self.order_queue),
             ("ORDER_EXECUTOR", self.order_executor),
             ("DB_NODES", self.db_nodes),
-            ("TRANSACTION_VERIFICATION", entries(self.transaction_verification)),
-            ("FRAUD_DETECTION", entries(self.fraud_detection)),
-            ("SUGGESTIONS", entries(self.suggestions)),
-            ("PAYMENT_SERVICE", entries(self.payment_service)),
+            ("TRANSACTION_VERIFICATION", split_addresses(self.transaction_verification)),
+            ("FRAUD_DETECTION", split_addresses(self.fraud_detection)),
+            ("SUGGESTIONS", split_addresses(self.suggestions)),
+            ("PAYMENT_SERVICE", split_addresses(self.payment_service)),
         ):
             if not addresses:
                 raise ConfigError(f"{name} names no address")

@@ -9,7 +9,8 @@ from utils.domain.order import Book
 from utils.pb import suggestions_pb2 as pb, suggestions_pb2_grpc
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.convert import book_from_proto
-from utils.rpc.replicas import ReplicaChannel, entries
+from utils.rpc.replicas import ReplicaChannel
+from utils.topology import split_addresses
 
 # This timeout is longer than the suggestions service's own timeouts for its text encoder and PostgreSQL.
 TIMEOUT_S: Final = 2.0
@@ -37,7 +38,7 @@ class BookGuideClient:
         runtime.run(self._open(address))
 
     async def _open(self, address: str) -> None:
-        self._channel = ReplicaChannel(entries(address))
+        self._channel = ReplicaChannel(split_addresses(address))
         self._stub: Any = suggestions_pb2_grpc.DiscoveryServiceStub(self._channel)  # type: ignore[arg-type]
 
     def search(self, query: str, limit: int) -> FoundBooks:

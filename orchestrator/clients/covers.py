@@ -4,7 +4,8 @@ from typing import Any, Final
 
 from utils.pb import covers_pb2, covers_pb2_grpc
 from utils.rpc.blocking import BlockingRuntime
-from utils.rpc.replicas import ReplicaChannel, entries
+from utils.rpc.replicas import ReplicaChannel
+from utils.topology import split_addresses
 
 TIMEOUT_S: Final = 2.0
 
@@ -17,7 +18,7 @@ class CoverClient:
         runtime.run(self._open(address))
 
     async def _open(self, address: str) -> None:
-        self._channel = ReplicaChannel(entries(address))
+        self._channel = ReplicaChannel(split_addresses(address))
         self._stub: Any = covers_pb2_grpc.CoverServiceStub(self._channel)  # type: ignore[arg-type]
 
     def image(self, digest: str) -> bytes:

@@ -15,7 +15,8 @@ from utils.node_status import NodeStatus, ask_status
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
-from utils.rpc.replicas import ReplicaChannel, entries
+from utils.rpc.replicas import ReplicaChannel
+from utils.topology import split_addresses
 
 _T = TypeVar("_T")
 
@@ -37,7 +38,7 @@ class ReadinessProber:
 
     async def _open(self, clusters: Mapping[str, Sequence[str]], services: Mapping[str, str]) -> None:
         self._nodes = {name: [Channel(address) for address in addresses] for name, addresses in clusters.items()}
-        self._services = {name: ReplicaChannel(entries(setting)) for name, setting in services.items()}
+        self._services = {name: ReplicaChannel(split_addresses(setting)) for name, setting in services.items()}
 
     def __call__(self) -> dict[str, Component]:
         """Probes every node and service."""

@@ -6,7 +6,8 @@ from utils.domain.order import PaymentMethod
 from utils.pb import billing_pb2, billing_pb2_grpc
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.convert import payment_method_to_proto
-from utils.rpc.replicas import ReplicaChannel, entries
+from utils.rpc.replicas import ReplicaChannel
+from utils.topology import split_addresses
 
 
 class ProviderClient:
@@ -15,7 +16,7 @@ class ProviderClient:
         runtime.run(self._open(address))
 
     async def _open(self, address: str) -> None:
-        self._channel = ReplicaChannel(entries(address))
+        self._channel = ReplicaChannel(split_addresses(address))
         self._stub: Any = billing_pb2_grpc.ProviderServiceStub(self._channel)  # type: ignore[arg-type]
 
     def check(self, method: PaymentMethod, currency: str, amount_cents: int, *, timeout_s: float) -> None:

@@ -38,7 +38,8 @@ from utils.rpc import convert
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError, Unavailable
-from utils.rpc.replicas import DNS_PREFIX, ReplicaChannel, entries
+from utils.rpc.replicas import DNS_PREFIX, ReplicaChannel
+from utils.topology import split_addresses
 from utils.verification import wire
 
 log = get_logger()
@@ -111,7 +112,7 @@ class VerificationClient:
     def __init__(self, runtime: BlockingRuntime, addresses: Mapping[Service, str]) -> None:
         """Each value of `addresses` is a comma-separated list of `ReplicaChannel` entries."""
         self._runtime = runtime
-        self._addresses = {service: entries(setting) for service, setting in addresses.items()}
+        self._addresses = {service: split_addresses(setting) for service, setting in addresses.items()}
         # The Forget requests that have not been sent yet, by service. Any thread appends, and only the loop pops.
         self._unsent: dict[Service, deque[tuple[Channel, verification_pb2.ForgetRequest]]] = {
             service: deque() for service in Service

@@ -190,11 +190,6 @@ class ReplicaChannel(StubChannel):
         self._retiring.discard(channel)
 
 
-def entries(setting: str) -> list[str]:
-    """Splits a comma-separated list of addresses."""
-    return [entry for part in setting.split(",") if (entry := part.strip())]
-
-
 async def resolve(name: str) -> list[str]:
     """Returns name@ip:port for each IP address of name:port, sorted. Raises OSError or ValueError."""
     host, _, port = name.rpartition(":")
