@@ -1,10 +1,11 @@
-"""What endangers the shop: services that are down, an old backup, and orders that exist only once or are lost."""
+"""What endangers the shop: services that are down, an old backup or certificate, and endangered or lost orders."""
 
 import asyncio
 import contextlib
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from typing import Any, Final, Literal
 
 import msgspec
@@ -18,6 +19,7 @@ from utils.pb.archive_pb2 import AcceptLossRequest, CheckArchiveRequest, CheckAr
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
 from utils.rpc.replicas import DNS_PREFIX, resolve
+from utils.rpc.transport import own_credentials
 from utils.topology import split_addresses
 
 # A daily backup may be late by a day before the owner is told.
@@ -66,7 +68,7 @@ def problems(shop: Shop, nodes: Nodes) -> list[Problem]:
         stored = (_archive_problems(shop), _cover_problems(shop, nodes.suggestions))
         return [problem for found in await asyncio.gather(*services, *stored) for problem in found]
 
-    return shop.run(ask_all)
+    return shop.run(ask_all) + _certificate_problems(shop)
 
 
 def check_archive(shop: Shop, *, thorough: bool = False, order_ids: Sequence[str] = ()) -> CheckArchiveResponse:
@@ -110,6 +112,16 @@ def archive_problems(status: CheckArchiveResponse) -> list[Problem]:
 
 def _orders(count: int) -> str:
     return "1 older order" if count == 1 else f"{count:,} older orders"
+
+
+def _certificate_problems(shop: Shop) -> list[Problem]:
+    """One authority renews all certificates, so this process's own stands for the others."""
+    certificate = (shop.credentials or own_credentials()).certificate
+    if certificate is None or not certificate.is_overdue(datetime.now(UTC)):
+        return []
+    end = f"{certificate.not_after:%Y-%m-%d %H:%M} UTC"
+    text = f"Internal certificates are not being renewed, so the shop will stop at {end}. Check the authority's log."
+    return [Problem("node", text)]
 
 
 async def _archive_problems(shop: Shop) -> list[Problem]:

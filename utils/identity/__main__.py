@@ -71,7 +71,7 @@ def _show(directory: Path) -> None:
     certificate = TlsFiles(directory).current().certificate
     left = certificate.not_after - datetime.now(UTC)
     print(f"{certificate.identity.uri}, at {', '.join(sorted(certificate.hosts))}, valid for {left}")
-    if left < (certificate.not_after - certificate.not_before) / 4:
+    if certificate.is_overdue(datetime.now(UTC)):
         sys.exit("the certificate's renewal is overdue: is `python -m utils.identity keep` running?")
 
 

@@ -17,6 +17,10 @@ class Certificate:
     not_after: datetime
     issuer: str
 
+    def is_overdue(self, now: datetime) -> bool:
+        """Renewal is due at half of the lifetime, so it is failing if less than a quarter is left."""
+        return self.not_after - now < (self.not_after - self.not_before) / 4
+
     def expiry_error(self, now: datetime, where: str = "") -> str | None:
         """Returns an error message with renewal instructions if the certificate has expired, else None."""
         if now < self.not_after:

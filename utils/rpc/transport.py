@@ -7,6 +7,7 @@ from pathlib import Path
 
 import grpc
 
+from utils.identity.certificate import Certificate
 from utils.identity.config import TlsConfig
 from utils.identity.files import TlsFiles, TlsMaterial
 from utils.identity.spiffe import Identity
@@ -66,6 +67,10 @@ class Credentials:
         """A value that changes when the credentials are renewed, which tells existing channels to reconnect."""
         return None
 
+    @property
+    def certificate(self) -> Certificate | None:
+        return None
+
     def channel(self) -> grpc.ChannelCredentials | None:
         return None
 
@@ -90,6 +95,10 @@ class MutualTls(Credentials):
     @property
     def version(self) -> object:
         return self._files.current()
+
+    @property
+    def certificate(self) -> Certificate:
+        return self._files.current().certificate
 
     def channel(self) -> grpc.ChannelCredentials:
         now = self._files.current()

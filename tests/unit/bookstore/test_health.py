@@ -2,12 +2,14 @@
 
 import time
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
 
 from bookstore.shop import health
 from bookstore.shop.connection import Shop
+from tests.support.identities import Identities
 from utils.catalogue.covers import ALL_COVERS
 from utils.pb.archive_pb2 import CheckArchiveResponse
 from utils.rpc.server import RpcServer
@@ -63,6 +65,20 @@ def test_every_replica_of_a_list_or_a_name_is_checked(
     assert [problem.text.partition(".")[0] for problem in health.problems(shop, nodes)[:-1]] == [
         "The order check is down",
         "1 of the 2 servers for fraud check is down (127",
+    ]
+
+
+def test_the_owner_is_warned_before_the_certificates_expire(shop: Shop, tmp_path: Path) -> None:
+    def warnings() -> list[str]:
+        return [problem.text for problem in health.problems(shop, health.Nodes()) if "certificates" in problem.text]
+
+    identities = Identities(tmp_path)
+    shop.credentials = identities.of("back_office/back_office")
+    assert warnings() == []
+    shop.credentials = identities.expiring("back_office/back_office", in_s=3_600)
+    end = f"{shop.credentials.certificate.not_after:%Y-%m-%d %H:%M} UTC"
+    assert warnings() == [
+        f"Internal certificates are not being renewed, so the shop will stop at {end}. Check the authority's log."
     ]
 
 
