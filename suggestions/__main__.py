@@ -69,6 +69,11 @@ async def main(stopping: asyncio.Event) -> None:
         with suppress(EncoderError):
             await encoder.load()
 
+    async def on_books(has_books: bool) -> None:
+        # The service reports healthy while PostgreSQL has the tables. Otherwise, orders get fallback suggestions.
+        recommender.is_store_available = has_books
+        await server.set_serving(has_books)
+
     vectoriser = Vectoriser(
         writer,
         backlog,
@@ -81,8 +86,7 @@ async def main(stopping: asyncio.Event) -> None:
         writer,
         catalogue,
         backlog,
-        # The service reports healthy once PostgreSQL has the tables. Until then, orders get fallback suggestions.
-        on_books=server.set_serving,
+        on_books=on_books,
         on_vectors=searcher.set_vectors,
         on_covers=partial(server.set_serving, part=ALL_COVERS),
         on_changes=recommender.invalidate_caches,

@@ -94,6 +94,8 @@ class Recommender:
         }
         self._bought = ReadThroughCache(self._query_bought, entries_max=ENTRIES_CACHED_MAX, age_s_max=BOUGHT_AGE_S_MAX)
         self._paused_until = 0.0
+        # The indexer's latest finding. While it is False, no order waits for a timeout to find out the same.
+        self.is_store_available = True
         self._outage = Outage()
         self.invalidate_caches()
 
@@ -187,7 +189,7 @@ class Recommender:
     def _pause_after_failure(self) -> Iterator[None]:
         """A circuit breaker: raises StoreUnavailableError immediately for RETRY_INTERVAL_S after a failed query."""
         loop = asyncio.get_running_loop()
-        if loop.time() < self._paused_until:
+        if not self.is_store_available or loop.time() < self._paused_until:
             raise StoreUnavailableError("queries are paused after a recent failure")
         try:
             yield

@@ -113,6 +113,17 @@ async def test_an_outage_gives_static_suggestions_and_pauses_queries(monkeypatch
     assert (await recommender.suggest(["Dune"], 3)).source == "vectors"
 
 
+async def test_no_order_queries_a_postgresql_that_is_known_to_be_down() -> None:
+    store = FakeStore()
+    recommender = of(store)
+    recommender.is_store_available = False
+    assert (await recommender.suggest(["Dune"], 3, customer_hash=CUSTOMER)).source == "static"
+    assert not store.queries
+    assert not store.customers
+    recommender.is_store_available = True
+    assert (await recommender.suggest(["Dune"], 3)).source == "vectors"
+
+
 async def test_a_cached_basket_is_served_during_an_outage() -> None:
     store = FakeStore()
     recommender = of(store)
