@@ -66,14 +66,16 @@ def back_up(source: Source, path: Path, recipients: Sequence[Any] = (), *, is_da
             path = path.with_stem(f"{path.stem}-{datetime.now(UTC).strftime(_STAMP)}")
         file = stack.enter_context(archive.replacing(path, partial))
         for attempt in range(1, ATTEMPTS + 1):
+            is_loss_new = False
             try:
-                if attempt > 1:
-                    # PostgreSQL may have failed over. The backup must have the rows that the queue then writes again.
-                    health.check_archive(shop)
+                # PostgreSQL may have failed over. The backup must have the rows that the queue then writes again, and
+                # must not replace a file that has the others.
+                if is_loss_new := attempt > 1 and health.check_archive(shop).missing > status.missing:
+                    raise UnavailableError("PostgreSQL lost orders during the backup: run the command again")
                 shop.run(_write, source, file, recipients)
                 break
             except ShopError as error:
-                if attempt == ATTEMPTS or error.code in ("permission_denied", "unimplemented"):
+                if attempt == ATTEMPTS or is_loss_new or error.code in ("permission_denied", "unimplemented"):
                     raise
             file.seek(0)
             file.truncate()

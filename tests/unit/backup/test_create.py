@@ -8,7 +8,7 @@ import pytest
 
 from bookstore.backup import create
 from bookstore.shop import health
-from bookstore.shop.errors import RefusedError
+from bookstore.shop.errors import RefusedError, UnavailableError
 from utils.pb.archive_pb2 import CheckArchiveResponse
 from utils.rpc.errors import FailedPrecondition
 
@@ -31,6 +31,20 @@ def test_no_file_is_replaced_while_postgresql_lacks_orders(
     with mock.patch.object(create, "_write", side_effect=lambda _, file, __: file.write(b"new")):
         assert create.back_up(SOURCE, path).path.read_bytes() == b"new"
     assert sorted(file.read_bytes() for file in tmp_path.iterdir()) == contents
+
+
+def test_no_file_is_replaced_if_postgresql_loses_orders_between_two_attempts(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(create, "RETRY_AFTER_S", 0)
+    (path := tmp_path / "shop.backup").write_bytes(b"old")
+    with (
+        mock.patch.object(health, "check_archive", side_effect=[CheckArchiveResponse(missing=n) for n in (0, 9)]),
+        mock.patch.object(create, "_write", side_effect=[FailedPrecondition("PostgreSQL is gone"), None]),
+        pytest.raises(UnavailableError, match="lost orders during the backup"),
+    ):
+        create.back_up(SOURCE, path)
+    assert [file.read_bytes() for file in tmp_path.iterdir()] == [b"old"]
 
 
 @pytest.mark.usefixtures("status")
