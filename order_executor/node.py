@@ -58,7 +58,7 @@ class ExecutorNode:
             **{name: ClusterChannel([address]) for name, address in (config.participants or {}).items()},
         }
         # This channel only fails over. The queue repeats a failed step with a backoff, which spares the provider.
-        to_provider = ReplicaChannel(config.payment_nodes)
+        to_provider = ReplicaChannel(config.payment_nodes, leaves_on_error=True)
         self._channels: tuple[ReplicaChannel | ClusterChannel, ...] = (queue, to_provider, *participants.values())
         claim(Path(config.data_dir), "election", "EXECUTOR_ELECTION", config.election, _HOW_TO_SWITCH)
         self.election, self._member = _elect(config, participants[DATABASE])

@@ -16,7 +16,7 @@ class ProviderClient:
         runtime.run(self._open(address))
 
     async def _open(self, address: str) -> None:
-        self._channel = ReplicaChannel(split_addresses(address))
+        self._channel = ReplicaChannel(split_addresses(address), leaves_on_error=True)
         self._stub: Any = billing_pb2_grpc.ProviderServiceStub(self._channel)  # type: ignore[arg-type]
 
     def check(self, method: PaymentMethod, currency: str, amount_cents: int, *, timeout_s: float) -> None:

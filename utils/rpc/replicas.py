@@ -18,7 +18,7 @@ from collections.abc import Collection, Sequence
 
 from utils.observe.logging import get_logger
 from utils.rpc.channel import Channel, StubChannel
-from utils.rpc.errors import DeadlineExceeded, Unreachable
+from utils.rpc.errors import DeadlineExceeded, Unavailable, Unreachable
 from utils.rpc.transport import Credentials
 
 log = get_logger()
@@ -35,12 +35,19 @@ class ReplicaChannel(StubChannel):
     A call may be delivered to more than one replica, so its method must be idempotent.
     """
 
-    def __init__(self, addresses: Sequence[str], credentials: Credentials | None = None) -> None:
-        """An entry is host:port, or dns:///name:port if every IP address of the name is a replica."""
+    def __init__(
+        self, addresses: Sequence[str], credentials: Credentials | None = None, *, leaves_on_error: bool = False
+    ) -> None:
+        """An entry is host:port, or dns:///name:port if every IP address of the name is a replica.
+
+        With `leaves_on_error`, later calls also move on after Unavailable or a timeout. Use it if one replica can lose
+        a dependency that the others still reach.
+        """
         if not addresses:
             raise ValueError("a service has at least one address")
         self._service = ",".join(addresses)
         self._credentials = credentials
+        self._leaves_on_error = leaves_on_error
         self._fixed = [entry for entry in addresses if not entry.startswith(DNS_PREFIX)]
         # The last known replicas of each name:port.
         self._resolved: dict[str, list[str]] = {
@@ -72,6 +79,10 @@ class ReplicaChannel(StubChannel):
                 if tried.issuperset(self._channels.values()) or loop.time() >= deadline:
                     raise
                 channel = self._pick(tried)
+            except (Unavailable, DeadlineExceeded):
+                if self._leaves_on_error:
+                    self.leave(channel)
+                raise
 
     async def choose(self, *, timeout_s: float) -> Channel:
         """Returns the channel to the current replica, for several calls that must reach the same one.

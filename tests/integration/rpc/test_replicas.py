@@ -111,6 +111,17 @@ async def test_a_replica_that_returns_unavailable_is_kept(pair: Pair, error: Exc
     assert pair.other.double.calls == 0
 
 
+async def test_a_replica_that_has_lost_its_dependency_can_be_left(pair: Pair) -> None:
+    both = {replica.relay.address: replica for replica in (pair.chosen, pair.other)}
+    async with aclosing(ReplicaChannel(list(both), leaves_on_error=True)) as channel:
+        broken = both.pop((await channel.choose(timeout_s=1)).address)
+        broken.double.error = errors.Unavailable("Stripe cannot be reached")
+        with pytest.raises(errors.Unavailable):
+            await call(channel)
+        await call(channel)
+    assert [replica.double.calls for replica in both.values()] == [1]
+
+
 async def test_a_call_moves_from_a_silent_replica_and_returns_only_when_the_other_fails(
     pair: Pair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
