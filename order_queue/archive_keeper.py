@@ -97,6 +97,11 @@ class ArchiveKeeper:
                 log.error(alarm, orders=missing, outdated_ids=outdated)
             self._compared, self.missing, self.outdated_ids = now, missing, outdated
 
+    async def check_once_per_term(self) -> None:
+        """Makes sure that a new leader knows which changes are lost, and which of those losses are accepted."""
+        if self._compared is None or self._compared[0] != self._node.status.term:
+            await self.check()
+
     async def accept_loss(self, orders: int) -> None:
         """Stops counting the missing orders, if there are any. Raises FailedPrecondition unless they are `orders`."""
         await self.check(thorough=True)

@@ -1,20 +1,14 @@
 """ArchiveService: the state of the order records in PostgreSQL, for backups and for recovery."""
 
-import contextlib
 from typing import Any
 
-from order_queue.archive_keeper import ArchiveKeeper
 from order_queue.listing_servicer import ListingServicer
-from order_queue.record_store import RecordStore
 from utils.pb import archive_pb2 as pb, archive_pb2_grpc, fulfilment_pb2
 from utils.rpc.errors import InvalidArgument
 
 
 class ArchiveServicer(ListingServicer, archive_pb2_grpc.ArchiveServiceServicer):
-    def __init__(self, *shared: Any, archive: RecordStore | None, keeper: ArchiveKeeper | None = None) -> None:
-        """Without PostgreSQL there is no keeper. Nothing is evicted then, so nothing can be missing."""
-        super().__init__(*shared, archive=archive)
-        self._keeper = keeper
+    """Without PostgreSQL there is no keeper. Nothing is evicted then, so nothing can be missing."""
 
     async def CheckArchive(self, request: pb.CheckArchiveRequest, context: Any) -> pb.CheckArchiveResponse:
         await self._confirm_leadership(context)
@@ -60,6 +54,3 @@ class ArchiveServicer(ListingServicer, archive_pb2_grpc.ArchiveServiceServicer):
         for record in page.orders:
             record.ClearField("delivery")
         return pb.ListOutcomesResponse(orders=page.orders, next=page.next, is_partial=is_partial)
-
-    def _keeper_errors(self) -> contextlib.AbstractContextManager[None]:
-        return self._postgres_errors("cannot check the order records", "PostgreSQL is unavailable: try again later")

@@ -63,22 +63,23 @@ class QueueNode:
         # This PostgreSQL connection is for reads. The recorder has a separate connection, so long writes do not delay
         # reads.
         self._archive = RecordStore(config.database_url) if config.database_url else None
-        bounds = Bounds(config.pending_max, config.unrecorded_max)
-        shared = (self.consensus, self.machine, self.claims, self.wakeups, bounds)
-        self._fulfilment = FulfilmentServicer(*shared, archive=self._archive)
-        bills = BillServicer(*shared, archive=self._archive, read_interval_s=config.bill_read_interval_s)
-        orders = OrderQueueServicer(*shared, archive=self._archive, check_bill=bills.check_soon)
-        add_OrderQueueServiceServicer_to_server(orders, self._server)  # type: ignore[arg-type]
-        add_BillServiceServicer_to_server(bills, self._server)  # type: ignore[arg-type]
-        add_OutboxServiceServicer_to_server(OutboxServicer(*shared, archive=self._archive), self._server)  # type: ignore[arg-type]
-        add_StoryServiceServicer_to_server(HistoryServicer(*shared, archive=self._archive), self._server)  # type: ignore[arg-type]
-        add_RefundServiceServicer_to_server(RefundServicer(*shared, archive=self._archive), self._server)  # type: ignore[arg-type]
-        add_FulfilmentServiceServicer_to_server(self._fulfilment, self._server)  # type: ignore[arg-type]
-        QueueBackupServicer(self.consensus, self.machine, self.wakeups).add_to(self._server)
         self._keeper: ArchiveKeeper | None = None
         if config.database_url:
             self._keeper = ArchiveKeeper(self.consensus, self.machine, self.wakeups, ArchiveStore(config.database_url))
-        archive = ArchiveServicer(*shared, archive=self._archive, keeper=self._keeper)
+        bounds = Bounds(config.pending_max, config.unrecorded_max)
+        shared = (self.consensus, self.machine, self.claims, self.wakeups, bounds)
+        records: dict[str, Any] = {"archive": self._archive, "keeper": self._keeper}
+        self._fulfilment = FulfilmentServicer(*shared, **records)
+        bills = BillServicer(*shared, **records, read_interval_s=config.bill_read_interval_s)
+        orders = OrderQueueServicer(*shared, **records, check_bill=bills.check_soon)
+        add_OrderQueueServiceServicer_to_server(orders, self._server)  # type: ignore[arg-type]
+        add_BillServiceServicer_to_server(bills, self._server)  # type: ignore[arg-type]
+        add_OutboxServiceServicer_to_server(OutboxServicer(*shared, **records), self._server)  # type: ignore[arg-type]
+        add_StoryServiceServicer_to_server(HistoryServicer(*shared, **records), self._server)  # type: ignore[arg-type]
+        add_RefundServiceServicer_to_server(RefundServicer(*shared, **records), self._server)  # type: ignore[arg-type]
+        add_FulfilmentServiceServicer_to_server(self._fulfilment, self._server)  # type: ignore[arg-type]
+        QueueBackupServicer(self.consensus, self.machine, self.wakeups).add_to(self._server)
+        archive = ArchiveServicer(*shared, **records)
         add_ArchiveServiceServicer_to_server(archive, self._server)  # type: ignore[arg-type]
         self._tasks: list[asyncio.Task[None]] = []
         self.failed: asyncio.Future[None] = asyncio.get_running_loop().create_future()

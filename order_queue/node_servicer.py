@@ -8,6 +8,7 @@ from typing import Any
 import psycopg
 
 from order_queue import commands
+from order_queue.archive_keeper import ArchiveKeeper
 from order_queue.claims import Claims
 from order_queue.queue_machine import QueueMachine
 from order_queue.record_store import RecordStore
@@ -46,14 +47,16 @@ class NodeServicer:
         bounds: commands.Bounds,
         *,
         archive: RecordStore | None,
+        keeper: ArchiveKeeper | None = None,
     ) -> None:
-        """`archive` is None if there is no PostgreSQL. The queue then never evicts an order."""
+        """`archive` and `keeper` are None if there is no PostgreSQL. The queue then never evicts an order."""
         self._node = node
         self._machine = machine
         self._claims = claims
         self._wakeups = wakeups
         self._bounds = bounds
         self._archive = archive
+        self._keeper = keeper
         self._outage = Outage()
 
     async def _propose(self, command: commands.Command, context: CallContext | None) -> Any:
@@ -83,6 +86,9 @@ class NodeServicer:
         while True:
             self._leading_term()
             if self._machine.is_evicted(order_id):
+                if self._keeper is not None:
+                    with self._keeper_errors():
+                        await self._keeper.check_once_per_term()
                 archived = await self._read_archived(order_id)
                 if archived.changed_index < self._machine.evicted_changes.indexes.get(order_id, 0):
                     # A new change would hide the loss, and might repeat a refund or a shipment.
@@ -117,6 +123,9 @@ class NodeServicer:
         if record is None:
             raise RecordLost(message)
         return self._machine.marked(record)
+
+    def _keeper_errors(self) -> contextlib.AbstractContextManager[None]:
+        return self._postgres_errors("cannot check the order records", "PostgreSQL is unavailable: try again later")
 
     @contextlib.contextmanager
     def _postgres_errors(self, event: str, message: str) -> Iterator[None]:

@@ -91,10 +91,9 @@ async def test_lost_changes_of_evicted_orders_are_reported_until_restored_or_acc
     # A node that has restarted since the eviction learns of the loss from PostgreSQL.
     queue.machine.evicted_changes.indexes.clear()
     next_leader = ArchiveKeeper(queue.consensus, queue.machine, queue.wakeups, queue.store)
-    await next_leader.check()
-    assert next_leader.missing == 3
     with pytest.raises(RecordLost):
-        await fulfilment.erase(order_id(1))
+        await FulfilmentServicer(*queue.shared, archive=queue.store, keeper=next_leader).erase(order_id(1))
+    assert next_leader.missing == 3
     await Eraser(queue.consensus, queue.store, fulfilment, after_days=0).erase_old()
     assert queue.in_memory() == [3]
 
