@@ -4,7 +4,7 @@ import re
 from typing import Final
 
 from utils.identity.distribution import CertificateOwner
-from utils.identity.permissions import BACK_OFFICE, OPERATOR, PAYMENT
+from utils.identity.permissions import BACK_OFFICE, OPERATOR, PARTICIPANTS, PAYMENT
 from utils.topology import CLUSTER_NODES, NODE_PREFIXES, ORCHESTRATOR, VERIFICATION_SERVICES, nodes_of
 
 _NODE: Final = re.compile(r"\D+(\d+)")
@@ -42,6 +42,7 @@ TLS_SECRETS: Final = {
     },
     **{
         f"{workload_name(service, service)}-tls": {"": owner(service, service)}
-        for service in (ORCHESTRATOR, *VERIFICATION_SERVICES, BACK_OFFICE, OPERATOR)
+        for service in (ORCHESTRATOR, *VERIFICATION_SERVICES, BACK_OFFICE, OPERATOR, *PARTICIPANTS)
+        if service not in CLUSTERS
     },
 }

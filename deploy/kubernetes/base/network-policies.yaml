@@ -152,6 +152,7 @@ spec:
   ingress:
     - from:
         - podSelector: {matchExpressions: [{key: app, operator: In, values: [order-executor, orchestrator]}]}
+        - podSelector: {matchExpressions: [{key: app, operator: In, values: [back-office, operator, backups]}]}
       ports: [{port: 50053}]
   egress:
     - to:

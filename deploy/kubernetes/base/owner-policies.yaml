@@ -13,7 +13,7 @@ spec:
         - podSelector: {matchExpressions: [{key: app, operator: In, values: [db-node]}]}
       ports: [{port: 50052}]
     - to:
-        - podSelector: {matchExpressions: [{key: app, operator: In, values: [payment]}]}
+        - podSelector: {matchLabels: {participant: "true"}}
       ports: [{port: 50053}]
     - to:
         - podSelector: {matchExpressions: [{key: app, operator: In, values: [order-queue]}]}
@@ -23,7 +23,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: clusters-from-owner}
 spec:
-  podSelector: {matchExpressions: [{key: app, operator: In, values: [order-executor, db-node, payment, order-queue]}]}
+  podSelector: {matchExpressions: [{key: app, operator: In, values: [order-executor, db-node, order-queue]}]}
   policyTypes: [Ingress]
   ingress:
     - from:
