@@ -10,7 +10,7 @@ from utils.clocks.history import EventHistory
 from utils.domain.order import PricedItem
 from utils.raft.consensus import Consensus
 from utils.rpc.errors import FailedPrecondition
-from utils.two_phase_commit.io.replica import ReplicatedRecords
+from utils.two_phase_commit.io.replica import TIMEOUT_S as TIMEOUT_S, ReplicatedRecords  # noqa: PLC0414
 from utils.two_phase_commit.messages import (
     Acknowledgement,
     Attempt,
