@@ -25,7 +25,8 @@ keep() {
     sync "$secrets/$1.partial"
     mv "$secrets/$1.partial" "$secrets/$1"
 }
-keep external_database_url "${DATABASE_URL_FILE:-/dev/null}" "${DATABASE_URL:-}"
+# DATABASE_URL is not read, because it may be left in the shell from another command.
+keep external_database_url "${EXTERNAL_DATABASE_URL_FILE:-/dev/null}" "${EXTERNAL_DATABASE_URL:-}"
 keep database_ca "${DATABASE_CA_FILE:-/dev/null}" ""
 if [ -s "$secrets/external_database_url" ]; then
     echo "Using your PostgreSQL. To use the built-in one, delete $secrets/external_database_url." >&2

@@ -45,7 +45,7 @@ def test_only_payment_gets_stripe_s_key_and_only_the_orchestrator_the_mail_login
     }
 
 
-@pytest.mark.parametrize("variable", ["DATABASE_URL", "DATABASE_URL_FILE"])
+@pytest.mark.parametrize("variable", ["EXTERNAL_DATABASE_URL", "EXTERNAL_DATABASE_URL_FILE"])
 def test_the_owner_s_postgresql_stays_in_use_until_its_file_is_deleted(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, variable: str
 ) -> None:
@@ -57,8 +57,10 @@ def test_the_owner_s_postgresql_stays_in_use_until_its_file_is_deleted(
     (tmp_path / "url").write_text(f"{url}\n")
     (tmp_path / "ca").write_text("certificate\n")
     built_in = granted("database_url")
+    monkeypatch.setenv("DATABASE_URL", "postgresql://left-in-the-shell")
+    assert granted("database_url") == built_in
     with monkeypatch.context() as patch:
-        patch.setenv(variable, url if variable == "DATABASE_URL" else str(tmp_path / "url"))
+        patch.setenv(variable, str(tmp_path / "url") if variable.endswith("_FILE") else url)
         patch.setenv("DATABASE_CA_FILE", str(tmp_path / "ca"))
         assert granted("database_url") == dict.fromkeys(holders, url)
     assert granted("database_url") == dict.fromkeys(holders, url)

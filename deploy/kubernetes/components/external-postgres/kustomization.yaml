@@ -1,4 +1,4 @@
-# Removes the built-in PostgreSQL. The shop uses the server in DATABASE_URL, as given to deploy.kubernetes.secrets.
+# Removes the built-in PostgreSQL. The shop uses the EXTERNAL_DATABASE_URL that was given to deploy.kubernetes.secrets.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:
