@@ -2,6 +2,7 @@
 
 import argparse
 import contextlib
+import dataclasses
 import io
 import re
 import shutil
@@ -115,6 +116,23 @@ async def test_nodes_are_added_removed_and_replaced_and_a_restart_with_the_old_e
             # The second node is down, so the cluster can form a majority only if node_4 takes part.
             await cluster.stop(cluster.members[second.config.node_id])
             await traffic.progresses()
+
+
+async def test_initial_voters_still_elect_a_leader_after_a_restart_with_raft_join(tmp_path: Path) -> None:
+    """Kubernetes gives all nodes of a cluster the same settings, whether they have lost their disk or not."""
+    async with raft_cluster(tmp_path, Journal) as cluster:
+        first = await cluster.leader()
+        await first.node.propose(b"before", timeout_s=20)
+        await cluster.applied(first.node.status.last_applied)
+        for node_id, member in list(cluster.members.items()):
+            await cluster.stop(member)
+            cluster.configs[node_id] = dataclasses.replace(member.config, join=cluster.addresses)
+        emptied, *others = cluster.configs
+        shutil.rmtree(cluster.configs[emptied].data_dir)
+        assert addresses(await cluster.start(emptied)) == {}
+        for node_id in others:
+            assert addresses(await cluster.start(node_id)).keys() == cluster.configs.keys()
+        await (await cluster.leader()).node.propose(b"after", timeout_s=20)
 
 
 async def test_operators_see_each_nodes_lag_transfer_leadership_and_get_clear_errors(

@@ -11,10 +11,13 @@ node in that term (core/follower.py).
 
 import asyncio
 import contextlib
+from pathlib import Path
 
+from utils.durable_files import sync_directory
 from utils.observe.logging import get_logger
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.raft.config import RaftConfig
+from utils.raft.io.storage import StoredState
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
 from utils.rpc.transport import Credentials
@@ -23,6 +26,29 @@ log = get_logger()
 
 _TIMEOUT_S = 5.0
 _PAUSE_S = 0.5
+
+
+def is_initial_voter(config: RaftConfig, directory: Path, stored: StoredState) -> bool:
+    """Returns whether RAFT_PEERS is the node's configuration until its log has one. `directory` holds the log.
+
+    A log has no configuration before the first membership change, so the log alone does not tell an initial voter from
+    a joined node that is still catching up. An initial voter therefore leaves a file beside its log, and stays a voter
+    if RAFT_JOIN is set later.
+    """
+    marker = directory / "initial-voter"
+    if config.join:
+        if stored.is_empty:
+            marker.unlink(missing_ok=True)
+            sync_directory(directory)
+        return marker.exists()
+    if not marker.exists():
+        try:
+            marker.touch()
+            sync_directory(directory)
+        except OSError as error:
+            # A node must be able to start on a full disk.
+            log.warning("this node must restart without RAFT_JOIN once it can write", error=str(error))
+    return True
 
 
 async def join_cluster(config: RaftConfig, credentials: Credentials | None) -> None:

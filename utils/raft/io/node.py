@@ -17,7 +17,7 @@ from utils.raft.errors import MembershipBusyError, RaftError, TransferFailedErro
 from utils.raft.io.addresses import Addresses
 from utils.raft.io.admin_servicer import RaftAdminServicer
 from utils.raft.io.failure import INVARIANT_BROKEN, end_process
-from utils.raft.io.joining import join_cluster
+from utils.raft.io.joining import is_initial_voter, join_cluster
 from utils.raft.io.owner import Owner
 from utils.raft.io.proposals import Proposal, within
 from utils.raft.io.servicer import RaftServicer
@@ -52,9 +52,10 @@ class RaftNode:
         """The parameters after `credentials` are for tests."""
         self._config = config
         self._credentials = credentials
-        self._storage = storage or FileStorage(
-            Path(config.data_dir) / "raft", cluster_id=config.cluster_id, node_id=config.node_id
-        )
+        directory = Path(config.data_dir) / "raft"
+        # A test's own storage may have no directory.
+        self._directory = None if storage else directory
+        self._storage = storage or FileStorage(directory, cluster_id=config.cluster_id, node_id=config.node_id)
         self._transport = transport or GrpcTransport(
             cluster_id=config.cluster_id, node_id=config.node_id, credentials=credentials
         )
@@ -85,10 +86,13 @@ class RaftNode:
         if self._owner.core is not None:
             raise RuntimeError("a RaftNode starts only once; after a stop, create another one")
         stored = await asyncio.to_thread(self._storage.open)
+        is_initial = self._directory is not None and await asyncio.to_thread(
+            is_initial_voter, self._config, self._directory, stored
+        )
         if self._config.join and stored.is_empty:
             self._joining = asyncio.create_task(self._join())
         self._transport.start(self._addresses)
-        self._owner.start(stored)
+        self._owner.start(stored, is_initial_voter=is_initial)
 
     async def stop(self) -> None:
         """Stops the node. A leader first transfers its leadership. Proposals in flight raise OutcomeUnknownError."""

@@ -96,7 +96,7 @@ class Owner:
         self._begin_round: Callable[[], asyncio.Handle] | None = None
         self._is_full = self._is_stopped = False
 
-    def start(self, stored: StoredState) -> None:
+    def start(self, stored: StoredState, *, is_initial_voter: bool = False) -> None:
         """Restores the state machine and the core from `stored`, and starts the rounds. Raises FormatTooNewError."""
         try:
             self.applier.restore(stored.snapshot)
@@ -104,7 +104,7 @@ class Owner:
             raise error.at(f"the snapshot in {self._config.data_dir}") from None
         self.core = RaftCore(
             node_id=self._config.node_id,
-            voters={} if self._config.join else self._config.peers,
+            voters=self._config.peers if is_initial_voter or not self._config.join else {},
             hard_state=stored.hard_state,
             snapshot=stored.snapshot,
             base=stored.base,
