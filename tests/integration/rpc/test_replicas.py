@@ -118,8 +118,10 @@ async def test_a_replica_that_has_lost_its_dependency_can_be_left(pair: Pair) ->
         broken.double.error = errors.Unavailable("Stripe cannot be reached")
         with pytest.raises(errors.Unavailable):
             await call(channel)
+        (healthy,) = both.values()
+        healthy.double.calls = 0
         await call(channel)
-    assert [replica.double.calls for replica in both.values()] == [1]
+    assert healthy.double.calls == 1
 
 
 async def test_a_call_moves_from_a_silent_replica_and_returns_only_when_the_other_fails(
