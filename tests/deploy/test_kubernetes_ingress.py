@@ -40,8 +40,15 @@ def ingress_sends(path: str) -> str:
 def test_the_ingress_has_the_routes_of_caddy() -> None:
     routed = " ".join(re.findall(r"@\w+ path (.*)", CADDYFILE)).replace("*", "x").split()
     assert len(routed) >= 10
-    for path in (*routed, "/", "/config.json", "/book/dune", "/book.css", "/shop/x", "/healthz/x"):
+    for path in (*routed, "/", "/config.json", "/book/dune", "/book.css", "/checkout/x", "/healthz/x"):
         assert ingress_sends(path) == caddy_sends(path), path
+
+
+def test_traefik_prefers_every_route_to_the_storefront() -> None:
+    (rule,) = of_kind(PRODUCTION, "Ingress")["shop"]["spec"]["rules"]
+    matchers = {"Exact": "Path", "Prefix": "PathPrefix"}
+    lengths = {route["path"]: len(matchers[route["pathType"]] + route["path"]) for route in rule["http"]["paths"]}
+    assert lengths.pop("/") < min(lengths.values())
 
 
 @pytest.mark.parametrize("path", ["/readyz", "/readyz/checkout", "/api/database", "/api/database/status"])

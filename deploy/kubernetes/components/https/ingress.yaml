@@ -21,8 +21,9 @@ spec:
         paths:
           - {path: /books, pathType: Prefix, backend: {service: {name: shop, port: {name: rest}}}}
           - {path: /v2, pathType: Prefix, backend: {service: {name: shop, port: {name: rest}}}}
-          - {path: /shop, pathType: Exact, backend: {service: {name: shop, port: {name: rest}}}}
-          - {path: /quote, pathType: Exact, backend: {service: {name: shop, port: {name: rest}}}}
+          # Traefik prefers the longest rule, so its rule for the prefix / would win over such short exact paths.
+          - {path: /shop, pathType: Prefix, backend: {service: {name: shop, port: {name: rest}}}}
+          - {path: /quote, pathType: Prefix, backend: {service: {name: shop, port: {name: rest}}}}
           - {path: /checkout, pathType: Exact, backend: {service: {name: shop, port: {name: rest}}}}
           - {path: /openapi.yaml, pathType: Exact, backend: {service: {name: shop, port: {name: rest}}}}
           - {path: /healthz, pathType: Exact, backend: {service: {name: shop, port: {name: rest}}}}

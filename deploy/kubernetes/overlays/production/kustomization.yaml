@@ -42,9 +42,10 @@ patches:
         value:
           requiredDuringSchedulingIgnoredDuringExecution:
             - {topologyKey: kubernetes.io/hostname, labelSelector: {}, matchLabelKeys: [app]}
-  # Old orders are only in PostgreSQL and in the backups, so one machine must not hold both.
+  # Old orders are only in PostgreSQL and in the backups, so one machine must not hold both. This replaces the rule
+  # above: with both, the scheduler takes five minutes to notice that a dead pod has left the volume's machine.
   - target: {kind: Deployment, name: backups}
     patch: |-
-      - op: add
-        path: /spec/template/spec/affinity/podAntiAffinity/requiredDuringSchedulingIgnoredDuringExecution/-
-        value: {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: postgres}}}
+      - op: replace
+        path: /spec/template/spec/affinity/podAntiAffinity/requiredDuringSchedulingIgnoredDuringExecution
+        value: [{topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: postgres}}}]
