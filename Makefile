@@ -1,5 +1,5 @@
 # Each target installs what it needs. It requires only Python 3.11+, make and a package registry.
-.PHONY: bench-against bench-catalogue bench-orders bench-growth bench-telemetry sbom audit help setup up down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-compose last-copy sim mutants planted model linearizability golden
+.PHONY: bench-against bench-catalogue bench-orders bench-growth bench-telemetry sbom audit help setup up down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-outages chaos-compose chaos-machines last-copy sim mutants planted model linearizability golden
 .DEFAULT_GOAL := help
 
 export UV_PYTHON_DOWNLOADS := never
@@ -54,8 +54,9 @@ INTEGRATION_TESTS := \
 	tests/integration tests/formats \
 	$(addprefix tests/page/test_,ordering.py course_template.py absence.py first_order.py a_day_in_the_shop.py) \
 	$(addprefix tests/e2e/test_,backup.py bills.py checkout.py covers.py fulfilment.py macos.py refunds.py own_books.py event_history.py) \
-	$(addprefix tests/deploy/test_,https.py kubernetes_callers.py kubernetes_meaning.py laptops.py stack.py) \
-	tests/model tests/orders tests/secrets tests/simulation
+	$(addprefix tests/deploy/test_,backup_schedule.py health_checks.py https.py laptops.py stack.py) \
+	$(addprefix tests/deploy/test_kubernetes_,availability.py callers.py ingress.py meaning.py renewal.py staging.py) \
+	tests/machines tests/model tests/orders tests/secrets tests/simulation
 
 test-integration: setup ## Tests services together, the page in a browser, and faults; CI runs this fixed selection
 	@$(PYTEST) -n 3 -m "not slow" $(INTEGRATION_TESTS)
@@ -125,8 +126,14 @@ bench-suggest: setup ## Measures how well and how fast books are found and recom
 chaos: setup ## Injects faults into a separate bookstore under load, and checks every promise (CYCLES=n, SEED=n, LIVE=1)
 	@$(PYTHON) -m tests.chaos $(if $(LIVE),--live) $(if $(CYCLES),--cycles $(CYCLES)) $(if $(SEED),--seed $(SEED))
 
+chaos-outages: setup ## Takes each dependency down for five minutes under load, and checks that the shop heals (OUTAGE_S=n, ONLY=names, SEED=n, LIVE=1)
+	@$(PYTHON) -m tests.chaos $(if $(LIVE),--live) --outages $(ONLY) $(if $(OUTAGE_S),--outage-s $(OUTAGE_S)) $(if $(SEED),--seed $(SEED))
+
 chaos-compose: setup ## Does the same in containers, and also breaks their networks and disks (CYCLES=n, SEED=n)
 	@$(PYTHON) -m tests.chaos --containers $(if $(CYCLES),--cycles $(CYCLES)) $(if $(SEED),--seed $(SEED))
+
+chaos-machines: setup ## Kills each machine of a Kubernetes cluster in Docker while a live shop sells: about 35 minutes (SEED=n)
+	@$(PYTHON) -m tests.machines $(if $(SEED),--seed $(SEED))
 
 last-copy: setup ## Lets 50 buyers order the last copy of a book, 100 times (ROUNDS=n)
 	@LAST_COPY_ROUNDS=$(or $(ROUNDS),100) $(PYTHON) -m pytest tests/promises -k last_copy

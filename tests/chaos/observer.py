@@ -150,8 +150,8 @@ class Observer:
             return await _captures(stub), await _holds(stub, sorted(order_ids))
 
         stock, reservations = self._runtime.run(_with_channel(self._database, _read_database))
-        payment = self._machines.address(PAYMENT)
-        captures, holds = self._runtime.run(_with_channel(lambda: Channel(payment), read_payment))
+        payment = self._machines.address(PAYMENT).split(",")
+        captures, holds = self._runtime.run(_with_channel(lambda: ClusterChannel(payment), read_payment))
         return Evidence(stock, reservations, captures, holds, _records(self._machines.database_url))
 
     def _with_logs(self, evidence: Evidence) -> Evidence:

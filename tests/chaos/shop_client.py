@@ -3,7 +3,9 @@
 import http.client
 import json
 import threading
+from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from bookstore.launcher.system import HOST
@@ -26,7 +28,10 @@ class _Request:
 class ShopClient:
     """Keeps one connection to the orchestrator per thread, and reconnects to the new port after a full restart."""
 
-    def __init__(self, port: int, recorder: Recorder) -> None:
+    def __init__(
+        self, port: int, recorder: Recorder, connect: Callable[[int], http.client.HTTPConnection] | None = None
+    ) -> None:
+        self._connect = connect or partial(http.client.HTTPConnection, HOST)
         self._port = port
         self._recorder = recorder
         self._kept = threading.local()
@@ -108,7 +113,7 @@ class ShopClient:
         if kept is None or kept.port != port:
             if kept is not None:
                 kept.close()
-            kept = self._kept.connection = http.client.HTTPConnection(HOST, port)
+            kept = self._kept.connection = self._connect(port)
             self._connections.append(kept)
         assert isinstance(kept, http.client.HTTPConnection)
         kept.timeout = timeout_s

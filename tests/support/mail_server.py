@@ -80,12 +80,13 @@ class MailServer:
         security: Literal["plain", "starttls", "tls"] = "plain",
         login: tuple[str, str] | None = None,
         *,
+        host: str = HOST,
         certified_host: str = HOST,
         smtputf8: bool = True,
         hang_s: float = 3_600,
     ) -> None:
         self._security, self._login, self._certified_host, self._smtputf8 = security, login, certified_host, smtputf8
-        self.hang_s = hang_s
+        self._host, self.hang_s = host, hang_s
         (self.port,) = reserve_ports(1)
         # Includes the messages that arrived twice.
         self.messages: list[ReceivedMail] = []
@@ -115,7 +116,7 @@ class MailServer:
     @property
     def url(self) -> str:
         login = "{}:{}@".format(*(quote(part, safe="") for part in self._login)) if self._login else ""
-        return f"{'smtps' if self._security == 'tls' else 'smtp'}://{login}{HOST}:{self.port}"
+        return f"{'smtps' if self._security == 'tls' else 'smtp'}://{login}{self._host}:{self.port}"
 
     @property
     def environment(self) -> dict[str, str]:
@@ -217,7 +218,7 @@ class MailServer:
     async def _start(self) -> None:
         if self._server is None:
             tls = self._tls if self._security == "tls" else None
-            self._server = await asyncio.get_running_loop().create_server(self._session, HOST, self.port, ssl=tls)
+            self._server = await asyncio.get_running_loop().create_server(self._session, self._host, self.port, ssl=tls)
 
     async def _stop(self) -> None:
         if self._server is not None:

@@ -94,8 +94,8 @@ def run(plan: Plan, directory: Path, say: Callable[[str], None]) -> Verdict:
         )
         actors = [providers, *customers, *stage.browsers(), *owners]
         stage.perform(_faults(plan, machines), actors, lambda: _linger(history, deeds))
-        world = _World(observer, stripe, mail, desk.accounts)
-        outcome, violations = _settle(stage, world, providers, last_owner)
+        world = World(observer, stripe, mail, desk.accounts)
+        outcome, violations = settle(stage, world, providers, last_owner)
         evidence = stage.gather(directory)
     (directory / "outcome.json").write_bytes(msgspec.json.encode(outcome))
     evidence.alarms = [line for line in evidence.alarms if not any(alarm in line for alarm in _EXPECTED_ALARMS)]
@@ -107,7 +107,7 @@ def run(plan: Plan, directory: Path, say: Callable[[str], None]) -> Verdict:
     return verdict
 
 
-class _World:
+class World:
     """Reads the state of the shop, of Stripe and of the mail server."""
 
     def __init__(self, observer: Observer, stripe: FakeStripe, mail: MailServer, accounts: dict[str, Account]) -> None:
@@ -162,7 +162,7 @@ def _linger(history: History, deeds: Deeds) -> None:
         eventually(is_conclusive, "everything has happened", LINGER_S)
 
 
-def _settle(stage: Stage, world: _World, providers: Providers, owner: Owner) -> tuple[Outcome, list[Violation]]:
+def settle(stage: Stage, world: World, providers: Providers, owner: Owner) -> tuple[Outcome, list[Violation]]:
     """Ends what is still open outside the shop, until the shop has caught up or stops making progress."""
     fewest, deadline = None, 0.0
     while True:

@@ -87,9 +87,9 @@ class _KeyUse:
 
 
 class FakeStripe(Account):
-    def __init__(self, *, port: int = 0, is_live: bool = False) -> None:
-        self._server = _Server(self, port)
-        super().__init__(f"http://127.0.0.1:{self._server.server_address[1]}", is_live=is_live)
+    def __init__(self, *, host: str = "127.0.0.1", port: int = 0, is_live: bool = False) -> None:
+        self._server = _Server(self, host, port)
+        super().__init__(f"http://{host}:{self._server.server_address[1]}", is_live=is_live)
         self.key = f"sk_{'live' if is_live else 'test'}_fake"
         # An outage: every API request loses its connection. The hosted page still works.
         self.is_down = False
@@ -248,8 +248,8 @@ class _Server(socketserver.ThreadingTCPServer):
     allow_reuse_address = True
     request_queue_size = 128
 
-    def __init__(self, fake: FakeStripe, port: int) -> None:
-        super().__init__(("127.0.0.1", port), _Handler)
+    def __init__(self, fake: FakeStripe, host: str, port: int) -> None:
+        super().__init__((host, port), _Handler)
         self.fake = fake
         self.errors: list[BaseException] = []
         self._connections: set[socket.socket] = set()
