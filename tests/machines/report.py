@@ -30,7 +30,8 @@ def longest_gap_s(history: History, from_s: float, until_s: float) -> float:
 
     Unlike tests.chaos.gaps, this also counts the time in which no order was accepted.
     """
-    moments = sorted((0.0, *_completed_at_s(history).values(), history.healed_at_s))
+    opened_at_s = min(exchange.sent_at_s for exchange in history.exchanges)
+    moments = sorted((opened_at_s, *_completed_at_s(history).values(), max(opened_at_s, history.healed_at_s)))
     return max(end - start for start, end in itertools.pairwise(moments) if start < until_s and end > from_s)
 
 

@@ -76,6 +76,8 @@ class _Run:
         del self._healing.checks["/readyz"]
 
     def perform(self, stripe: FakeStripe, mail: MailServer) -> Report:
+        eventually(lambda: len(mail.messages) == SIMULATED_ORDERS, "the simulated orders have their receipts")
+        mail.messages.clear()
         idle_cores = self._idle_cores()
         history, deeds, desk, seed = self.recorder.history, Deeds(), Desk(self.recorder), self._seed
         providers = Providers(seed, self.closing, stripe, mail)

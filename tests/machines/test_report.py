@@ -27,7 +27,8 @@ def test_a_time_in_which_no_order_is_even_accepted_is_a_gap():
 
 
 def test_a_shop_that_never_sells_again_fails_the_run():
-    assert not list(report(order("a", 0, 1), healed_at_s=5).failures())
+    # The time before the first request is no gap.
+    assert not list(report(order("a", 60, 61), healed_at_s=65).failures())
     assert report(order("a", 0, 1), healed_at_s=60).longest_gap_s == 59
 
 
