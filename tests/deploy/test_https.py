@@ -165,6 +165,7 @@ def test_every_route_of_the_api_is_public_except_the_internal_ones(site: Site) -
     statuses = {path: site.request(path).status_code for path in paths.keys() - of_the_page}
     assert {path: status for path, status in statuses.items() if status != 200} == {
         "/readyz": 404,
+        "/readyz/checkout": 404,
         "/api/database/stock/{book}": 404,
     }
 
