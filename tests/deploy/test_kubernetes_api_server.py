@@ -14,7 +14,7 @@ from deploy.compose_file import ROOT
 from deploy.kubernetes.certificates import TLS_SECRETS
 from tests.deploy.api_server import Kubectl, KubectlError, api_server, needs_kubernetes
 from tests.deploy.kustomization import Object
-from tests.deploy.manifests import BASE, CLUSTERS, JOINING, KUBERNETES, OVERLAYS, of_kind, own_overlay
+from tests.deploy.manifests import BASE, CLUSTERS, JOINING, KUBERNETES, OVERLAYS, PRODUCTION, of_kind, own_overlay
 
 pytestmark = [pytest.mark.slow, needs_kubernetes]
 
@@ -75,9 +75,12 @@ def test_the_manifests_apply_and_their_pods_are_admitted(kubectl: Kubectl, direc
     assert {tuple(claim["spec"]["accessModes"]) for claim in stored(kubectl, "pvc").values()} == {("ReadWriteOnce",)}
     # The server expands matchLabelKeys. An empty selector would keep each pod away from every other pod.
     for name, pod in pods.items():
-        ((term, *_),) = pod["spec"]["affinity"]["podAntiAffinity"].values()
+        ((term,),) = pod["spec"]["affinity"]["podAntiAffinity"].values()
         selector = term.get("podAffinityTerm", term)["labelSelector"]
-        assert selector == {"matchExpressions": [{"key": "app", "operator": "In", "values": [name]}]}
+        if (directory, name) == (PRODUCTION, "backups"):
+            assert selector == {"matchLabels": {"app": "postgres"}}
+        else:
+            assert selector == {"matchExpressions": [{"key": "app", "operator": "In", "values": [name]}]}
 
 
 def test_a_copy_of_the_released_overlay_still_applies(kubectl: Kubectl, tmp_path: Path) -> None:
