@@ -132,7 +132,7 @@ chaos-outages: setup ## Takes each dependency down for five minutes under load, 
 chaos-compose: setup ## Does the same in containers, and also breaks their networks and disks (CYCLES=n, SEED=n)
 	@$(PYTHON) -m tests.chaos --containers $(if $(CYCLES),--cycles $(CYCLES)) $(if $(SEED),--seed $(SEED))
 
-chaos-machines: setup ## Kills each machine of a Kubernetes cluster in Docker while a live shop sells: about 25 minutes (SEED=n)
+chaos-machines: setup ## Kills each machine of a Kubernetes cluster in Docker while a live shop sells: about 20 minutes (SEED=n)
 	@$(PYTHON) -m tests.machines $(if $(SEED),--seed $(SEED))
 
 last-copy: setup ## Lets 50 buyers order the last copy of a book, 100 times (ROUNDS=n)
