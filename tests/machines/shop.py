@@ -25,7 +25,7 @@ CLUSTERS = {
     "order-executor": "order_executor_",
     "payment": "payment_",
 }
-# Certificates expire several times during a run, so the run fails unless they are renewed.
+# With this lifetime, the certificates are renewed under load, every 7.5 minutes.
 CERTIFICATE_HOURS = 0.25
 READY_TIMEOUT_S = 420
 _IMAGES = ("services", "suggestions", "postgres", "frontend")
