@@ -414,6 +414,7 @@ services:
       SMTP_URL_FILE: /run/secrets/smtp_url
       CORS_ORIGINS: ${CORS_ORIGINS:-http://localhost:8080,http://127.0.0.1:8080}
       SHOP_URL: ${SHOP_URL:-}
+      BACK_OFFICE_URL: http://localhost:8083
       TRUSTED_PROXIES: ${TRUSTED_PROXIES:-}
     volumes: [orchestrator_secrets:/run/secrets:ro, orchestrator_identity:/run/identity:ro]
     # The orchestrator calls the payment service only for /readyz, an order's event history and Stripe's status.

@@ -44,6 +44,7 @@ services:
   orchestrator:
     environment:
       <<: *trusted
+      BACK_OFFICE_URL: https://${SHOP_DOMAIN}
       CORS_ORIGINS: https://${SHOP_DOMAIN}
       SHOP_URL: https://${SHOP_DOMAIN}
     networks: [proxy]

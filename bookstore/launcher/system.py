@@ -166,6 +166,8 @@ def processes(
     ]
     # The orchestrator and the frontend start last, because they call the other services.
     origins = {"CORS_ORIGINS": f"http://localhost:{ports[PAGE]},http://127.0.0.1:{ports[PAGE]}"}
+    if BACK_OFFICE in ports:
+        origins["BACK_OFFICE_URL"] = os.environ.get("BACK_OFFICE_URL") or f"http://localhost:{ports[BACK_OFFICE]}"
     specs.append(_service(ORCHESTRATOR, ORCHESTRATOR, ports, origins, "http"))
     specs.append(_service(PAGE, PAGE, ports, {"ORCHESTRATOR_PORT": str(ports[ORCHESTRATOR])}, "http"))
     if BACK_OFFICE in ports:

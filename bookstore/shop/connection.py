@@ -22,6 +22,7 @@ from utils.pb import (
     fulfilment_pb2_grpc,
     introspection_pb2_grpc,
     order_queue_pb2_grpc,
+    outbox_pb2_grpc,
     payment_pb2_grpc,
     refund_pb2_grpc,
 )
@@ -87,6 +88,7 @@ class Shop:
         self.refunds: Any = _MissingClient("queue_nodes")
         self.bills: Any = _MissingClient("queue_nodes")
         self.archive: Any = _MissingClient("queue_nodes")
+        self.outbox: Any = _MissingClient("queue_nodes")
         self.payments: Any = _MissingClient("payment_node")
         self.provider: Any = _MissingClient("payment_node")
         self.suggestions: Any = _MissingClient("suggestions_node")
@@ -134,6 +136,7 @@ class Shop:
             self.refunds = refund_pb2_grpc.RefundServiceStub(channel)
             self.bills = billing_pb2_grpc.BillServiceStub(channel)
             self.archive = archive_pb2_grpc.ArchiveServiceStub(channel)
+            self.outbox = outbox_pb2_grpc.OutboxServiceStub(channel)
         if nodes := split_addresses(payment):
             channel = ReplicaChannel(nodes, credentials)
             self._clients.push_async_callback(channel.aclose)

@@ -68,6 +68,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "MarkSent": _OWNER,
         "TakeBackSent": _OWNER,
         "CorrectDelivery": _OWNER,
+        "SendMailAgain": _OWNER,
         "ErasePersonalData": _OWNER,
     },
     "bookstore.v1.ArchiveService": {
@@ -88,9 +89,9 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "PerformStep": (ORDER_EXECUTOR,),
         "ListProviderEvents": (ORDER_EXECUTOR, OPERATOR),
         "ListLedger": (OPERATOR,),
-        "CheckProvider": (ORCHESTRATOR, BACK_OFFICE),
+        "CheckProvider": (ORCHESTRATOR, *_OWNER),
     },
-    "bookstore.v1.OutboxService": {"PollMail": (ORCHESTRATOR,), "ReportMail": (ORCHESTRATOR,)},
+    "bookstore.v1.OutboxService": {"PollMail": (ORCHESTRATOR,), "ReportMail": (ORCHESTRATOR,), "GetMailStatus": _OWNER},
     "bookstore.v1.ParticipantService": {
         "Prepare": (ORDER_EXECUTOR,),
         "Decide": (ORDER_EXECUTOR,),

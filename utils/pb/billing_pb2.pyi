@@ -448,19 +448,27 @@ class CheckProviderRequest(_message.Message):
     METHOD_FIELD_NUMBER: _builtins.int
     CURRENCY_FIELD_NUMBER: _builtins.int
     AMOUNT_CENTS_FIELD_NUMBER: _builtins.int
+    FRESH_FIELD_NUMBER: _builtins.int
+    WITH_PAGE_FIELD_NUMBER: _builtins.int
     method: _order_pb2.PaymentMethod.ValueType
     currency: _builtins.str
     amount_cents: _builtins.int
+    fresh: _builtins.bool
+    """If false, a provider that responded properly to the latest request counts as working, however long ago that was."""
+    with_page: _builtins.bool
+    """Also opens a payment page and expires it, which shows whether the provider accepts the shop's parameters."""
     def __init__(
         self,
         *,
         method: _order_pb2.PaymentMethod.ValueType = ...,
         currency: _builtins.str = ...,
         amount_cents: _builtins.int = ...,
+        fresh: _builtins.bool = ...,
+        with_page: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["amount_cents", b"amount_cents", "currency", b"currency", "method", b"method"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["amount_cents", b"amount_cents", "currency", b"currency", "fresh", b"fresh", "method", b"method", "with_page", b"with_page"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

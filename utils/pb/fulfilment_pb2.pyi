@@ -393,6 +393,49 @@ class CorrectDeliveryResponse(_message.Message):
 Global___CorrectDeliveryResponse: _TypeAlias = CorrectDeliveryResponse  # noqa: Y015
 
 @_typing.final
+class SendMailAgainRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ORDER_ID_FIELD_NUMBER: _builtins.int
+    NUMBER_FIELD_NUMBER: _builtins.int
+    order_id: _builtins.str
+    number: _builtins.int
+    """The message's index in record.mails."""
+    def __init__(
+        self,
+        *,
+        order_id: _builtins.str = ...,
+        number: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["number", b"number", "order_id", b"order_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SendMailAgainRequest: _TypeAlias = SendMailAgainRequest  # noqa: Y015
+
+@_typing.final
+class SendMailAgainResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    RECORD_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def record(self) -> _order_queue_pb2.OrderRecord: ...
+    def __init__(
+        self,
+        *,
+        record: _order_queue_pb2.OrderRecord | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["record", b"record"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["record", b"record"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SendMailAgainResponse: _TypeAlias = SendMailAgainResponse  # noqa: Y015
+
+@_typing.final
 class ErasePersonalDataRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 

@@ -60,6 +60,11 @@ class FulfilmentServiceStub:
                 request_serializer=utils_dot_pb_dot_fulfilment__pb2.CorrectDeliveryRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_fulfilment__pb2.CorrectDeliveryResponse.FromString,
                 _registered_method=True)
+        self.SendMailAgain = channel.unary_unary(
+                '/bookstore.v1.FulfilmentService/SendMailAgain',
+                request_serializer=utils_dot_pb_dot_fulfilment__pb2.SendMailAgainRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_fulfilment__pb2.SendMailAgainResponse.FromString,
+                _registered_method=True)
         self.ErasePersonalData = channel.unary_unary(
                 '/bookstore.v1.FulfilmentService/ErasePersonalData',
                 request_serializer=utils_dot_pb_dot_fulfilment__pb2.ErasePersonalDataRequest.SerializeToString,
@@ -105,6 +110,12 @@ class FulfilmentServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def SendMailAgain(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def ErasePersonalData(self, request, context):
         """FAILED_PRECONDITION if the order is pending, is waiting to be shipped, or has an open bill.
         """
@@ -139,6 +150,11 @@ def add_FulfilmentServiceServicer_to_server(servicer, server):
                     servicer.CorrectDelivery,
                     request_deserializer=utils_dot_pb_dot_fulfilment__pb2.CorrectDeliveryRequest.FromString,
                     response_serializer=utils_dot_pb_dot_fulfilment__pb2.CorrectDeliveryResponse.SerializeToString,
+            ),
+            'SendMailAgain': grpc.unary_unary_rpc_method_handler(
+                    servicer.SendMailAgain,
+                    request_deserializer=utils_dot_pb_dot_fulfilment__pb2.SendMailAgainRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_fulfilment__pb2.SendMailAgainResponse.SerializeToString,
             ),
             'ErasePersonalData': grpc.unary_unary_rpc_method_handler(
                     servicer.ErasePersonalData,
@@ -282,6 +298,33 @@ class FulfilmentService:
             '/bookstore.v1.FulfilmentService/CorrectDelivery',
             utils_dot_pb_dot_fulfilment__pb2.CorrectDeliveryRequest.SerializeToString,
             utils_dot_pb_dot_fulfilment__pb2.CorrectDeliveryResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def SendMailAgain(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.FulfilmentService/SendMailAgain',
+            utils_dot_pb_dot_fulfilment__pb2.SendMailAgainRequest.SerializeToString,
+            utils_dot_pb_dot_fulfilment__pb2.SendMailAgainResponse.FromString,
             options,
             channel_credentials,
             insecure,

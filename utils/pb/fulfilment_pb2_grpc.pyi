@@ -26,6 +26,7 @@ class FulfilmentServiceStub:
     """Marks an order as not shipped. Fails with FAILED_PRECONDITION if the order was refunded or its address was erased."""
     CorrectDelivery: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.CorrectDeliveryRequest, _fulfilment_pb2.CorrectDeliveryResponse]
     """FAILED_PRECONDITION if the order is pending or shipped, has no address, or no longer has the data in `before`."""
+    SendMailAgain: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.SendMailAgainRequest, _fulfilment_pb2.SendMailAgainResponse]
     ErasePersonalData: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.ErasePersonalDataRequest, _fulfilment_pb2.ErasePersonalDataResponse]
     """FAILED_PRECONDITION if the order is pending, is waiting to be shipped, or has an open bill."""
 
@@ -71,6 +72,13 @@ class FulfilmentServiceServicer(metaclass=_abc_1.ABCMeta):
         context: _aio.ServicerContext[_fulfilment_pb2.CorrectDeliveryRequest, _abc.Awaitable[_fulfilment_pb2.CorrectDeliveryResponse]],
     ) -> _abc.Awaitable[_fulfilment_pb2.CorrectDeliveryResponse]:
         """FAILED_PRECONDITION if the order is pending or shipped, has no address, or no longer has the data in `before`."""
+
+    @_abc_1.abstractmethod
+    def SendMailAgain(
+        self,
+        request: _fulfilment_pb2.SendMailAgainRequest,
+        context: _aio.ServicerContext[_fulfilment_pb2.SendMailAgainRequest, _abc.Awaitable[_fulfilment_pb2.SendMailAgainResponse]],
+    ) -> _abc.Awaitable[_fulfilment_pb2.SendMailAgainResponse]: ...
 
     @_abc_1.abstractmethod
     def ErasePersonalData(

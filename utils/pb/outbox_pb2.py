@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from utils.pb import order_queue_pb2 as utils_dot_pb_dot_order__queue__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15utils/pb/outbox.proto\x12\x0c\x62ookstore.v1\x1a\x1autils/pb/order_queue.proto\"5\n\x0fPollMailRequest\x12\x11\n\tmax_mails\x18\x01 \x01(\r\x12\x0f\n\x07wait_ms\x18\x02 \x01(\r\"H\n\x0bWaitingMail\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord\x12\x0e\n\x06number\x18\x02 \x01(\r\"<\n\x10PollMailResponse\x12(\n\x05mails\x18\x01 \x03(\x0b\x32\x19.bookstore.v1.WaitingMail\"D\n\x11ReportMailRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x0e\n\x06number\x18\x02 \x01(\r\x12\r\n\x05state\x18\x03 \x01(\t\"\x14\n\x12ReportMailResponse2\xab\x01\n\rOutboxService\x12I\n\x08PollMail\x12\x1d.bookstore.v1.PollMailRequest\x1a\x1e.bookstore.v1.PollMailResponse\x12O\n\nReportMail\x12\x1f.bookstore.v1.ReportMailRequest\x1a .bookstore.v1.ReportMailResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15utils/pb/outbox.proto\x12\x0c\x62ookstore.v1\x1a\x1autils/pb/order_queue.proto\"5\n\x0fPollMailRequest\x12\x11\n\tmax_mails\x18\x01 \x01(\r\x12\x0f\n\x07wait_ms\x18\x02 \x01(\r\"H\n\x0bWaitingMail\x12)\n\x06record\x18\x01 \x01(\x0b\x32\x19.bookstore.v1.OrderRecord\x12\x0e\n\x06number\x18\x02 \x01(\r\"<\n\x10PollMailResponse\x12(\n\x05mails\x18\x01 \x03(\x0b\x32\x19.bookstore.v1.WaitingMail\"D\n\x11ReportMailRequest\x12\x10\n\x08order_id\x18\x01 \x01(\t\x12\x0e\n\x06number\x18\x02 \x01(\r\x12\r\n\x05state\x18\x03 \x01(\t\"\x14\n\x12ReportMailResponse\"\x16\n\x14GetMailStatusRequest\"(\n\x15GetMailStatusResponse\x12\x0f\n\x07problem\x18\x01 \x01(\t2\x85\x02\n\rOutboxService\x12I\n\x08PollMail\x12\x1d.bookstore.v1.PollMailRequest\x1a\x1e.bookstore.v1.PollMailResponse\x12O\n\nReportMail\x12\x1f.bookstore.v1.ReportMailRequest\x1a .bookstore.v1.ReportMailResponse\x12X\n\rGetMailStatus\x12\".bookstore.v1.GetMailStatusRequest\x1a#.bookstore.v1.GetMailStatusResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -42,6 +42,10 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_REPORTMAILREQUEST']._serialized_end=326
   _globals['_REPORTMAILRESPONSE']._serialized_start=328
   _globals['_REPORTMAILRESPONSE']._serialized_end=348
-  _globals['_OUTBOXSERVICE']._serialized_start=351
-  _globals['_OUTBOXSERVICE']._serialized_end=522
+  _globals['_GETMAILSTATUSREQUEST']._serialized_start=350
+  _globals['_GETMAILSTATUSREQUEST']._serialized_end=372
+  _globals['_GETMAILSTATUSRESPONSE']._serialized_start=374
+  _globals['_GETMAILSTATUSRESPONSE']._serialized_end=414
+  _globals['_OUTBOXSERVICE']._serialized_start=417
+  _globals['_OUTBOXSERVICE']._serialized_end=678
 # @@protoc_insertion_point(module_scope)

@@ -45,6 +45,11 @@ class OutboxServiceStub:
                 request_serializer=utils_dot_pb_dot_outbox__pb2.ReportMailRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_outbox__pb2.ReportMailResponse.FromString,
                 _registered_method=True)
+        self.GetMailStatus = channel.unary_unary(
+                '/bookstore.v1.OutboxService/GetMailStatus',
+                request_serializer=utils_dot_pb_dot_outbox__pb2.GetMailStatusRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_outbox__pb2.GetMailStatusResponse.FromString,
+                _registered_method=True)
 
 
 class OutboxServiceServicer:
@@ -65,6 +70,12 @@ class OutboxServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def GetMailStatus(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_OutboxServiceServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -77,6 +88,11 @@ def add_OutboxServiceServicer_to_server(servicer, server):
                     servicer.ReportMail,
                     request_deserializer=utils_dot_pb_dot_outbox__pb2.ReportMailRequest.FromString,
                     response_serializer=utils_dot_pb_dot_outbox__pb2.ReportMailResponse.SerializeToString,
+            ),
+            'GetMailStatus': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetMailStatus,
+                    request_deserializer=utils_dot_pb_dot_outbox__pb2.GetMailStatusRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_outbox__pb2.GetMailStatusResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -134,6 +150,33 @@ class OutboxService:
             '/bookstore.v1.OutboxService/ReportMail',
             utils_dot_pb_dot_outbox__pb2.ReportMailRequest.SerializeToString,
             utils_dot_pb_dot_outbox__pb2.ReportMailResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetMailStatus(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.OutboxService/GetMailStatus',
+            utils_dot_pb_dot_outbox__pb2.GetMailStatusRequest.SerializeToString,
+            utils_dot_pb_dot_outbox__pb2.GetMailStatusResponse.FromString,
             options,
             channel_credentials,
             insecure,

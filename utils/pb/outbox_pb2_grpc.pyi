@@ -20,6 +20,7 @@ class OutboxServiceStub:
     """Each recipient gets an order's messages in sequence. A message that is not reported within 60 s is handed out again."""
     ReportMail: _aio.UnaryUnaryMultiCallable[_outbox_pb2.ReportMailRequest, _outbox_pb2.ReportMailResponse]
     """Idempotent: the first final state wins."""
+    GetMailStatus: _aio.UnaryUnaryMultiCallable[_outbox_pb2.GetMailStatusRequest, _outbox_pb2.GetMailStatusResponse]
 
 class OutboxServiceServicer(metaclass=_abc_1.ABCMeta):
     """Served by the leader of order_queue."""
@@ -39,5 +40,12 @@ class OutboxServiceServicer(metaclass=_abc_1.ABCMeta):
         context: _aio.ServicerContext[_outbox_pb2.ReportMailRequest, _abc.Awaitable[_outbox_pb2.ReportMailResponse]],
     ) -> _abc.Awaitable[_outbox_pb2.ReportMailResponse]:
         """Idempotent: the first final state wins."""
+
+    @_abc_1.abstractmethod
+    def GetMailStatus(
+        self,
+        request: _outbox_pb2.GetMailStatusRequest,
+        context: _aio.ServicerContext[_outbox_pb2.GetMailStatusRequest, _abc.Awaitable[_outbox_pb2.GetMailStatusResponse]],
+    ) -> _abc.Awaitable[_outbox_pb2.GetMailStatusResponse]: ...
 
 def add_OutboxServiceServicer_to_server(servicer: OutboxServiceServicer, server: _aio.Server) -> None: ...
