@@ -10,6 +10,8 @@ from utils.domain.order import Address, Confidential, Customer
 TRACKING_URL_LENGTH_MAX: Final = 1_000
 # A user name before the host is refused, because it can make a link look like a carrier's.
 _TRACKING_URL: Final = re.compile(r"https?://\w[\w.-]*(:[0-9]{1,5})?([/?#]\S*)?", re.IGNORECASE)
+# A number may name its carrier. It has no colon or slash, so a mistyped link is not taken for a number.
+_TRACKING_NUMBER: Final = re.compile(r"(?=.*[0-9])[\w .,%#()+-]{1,100}")
 
 
 class Delivery(Confidential, frozen=True):
@@ -42,3 +44,8 @@ class Delivery(Confidential, frozen=True):
 def is_tracking_url(text: str) -> bool:
     """Returns whether the text is an http or https address, and so is safe to use as a link."""
     return len(text) <= TRACKING_URL_LENGTH_MAX and text.isprintable() and _TRACKING_URL.fullmatch(text) is not None
+
+
+def is_tracking(text: str) -> bool:
+    """Returns whether the text is a tracking link or a tracking number. Fields named `tracking_url` hold either."""
+    return is_tracking_url(text) or _TRACKING_NUMBER.fullmatch(text) is not None
