@@ -139,11 +139,15 @@ class ArchiveKeeper:
         if last.finished_at_ms:
             return last
         absent = self.missing - len(self.outdated_ids) + last.accepted_loss
-        return LastBackup(unprotected=max(0, evicted - absent))
+        return LastBackup(unprotected=max(0, evicted - absent), problem=last.problem)
 
-    async def record_backup(self, up_to_index: int) -> None:
+    async def record_backup(self, up_to_index: int, location: str = "") -> None:
         await self.check()
-        await self._store.record_backup(up_to_index)
+        await self._store.record_backup(up_to_index, location)
+
+    async def set_backup_problem(self, problem: str) -> None:
+        await self.check()
+        await self._store.set_backup_problem(problem)
 
     async def _find_outdated(self) -> list[str]:
         """Returns the evicted orders whose latest change is lost. They cannot be changed until that is accepted."""

@@ -1,10 +1,18 @@
 """ArchiveService: the state of the order records in PostgreSQL, for backups and for recovery."""
 
-from typing import Any
+from typing import Any, Final
 
 from order_queue.listing_servicer import ListingServicer
 from utils.pb import archive_pb2 as pb, archive_pb2_grpc, fulfilment_pb2
 from utils.rpc.errors import InvalidArgument
+
+# A text has room for the longest path, twice.
+_TEXT_CHARS_MAX: Final = 10_000
+
+
+def _check_text(name: str, text: str) -> None:
+    if len(text) > _TEXT_CHARS_MAX or "\0" in text:
+        raise InvalidArgument(f"{name} must have at most {_TEXT_CHARS_MAX} characters, and no NUL")
 
 
 class ArchiveServicer(ListingServicer, archive_pb2_grpc.ArchiveServiceServicer):
@@ -24,16 +32,26 @@ class ArchiveServicer(ListingServicer, archive_pb2_grpc.ArchiveServiceServicer):
             response.missing = self._keeper.missing
             response.outdated_ids.extend(self._keeper.outdated_ids)
             response.unprotected, response.last_backup_ms = last.unprotected, last.finished_at_ms
+            response.backup_location, response.backup_problem = last.location, last.problem
         return response
 
     async def RecordBackup(self, request: pb.RecordBackupRequest, context: Any) -> pb.RecordBackupResponse:
         await self._confirm_leadership(context)
         if request.recorded_up_to > self._node.status.last_applied:
             raise InvalidArgument(f"the queue's log has not reached index {request.recorded_up_to}")
+        _check_text("location", request.location)
         if self._keeper is not None:
             with self._keeper_errors():
-                await self._keeper.record_backup(request.recorded_up_to)
+                await self._keeper.record_backup(request.recorded_up_to, request.location)
         return pb.RecordBackupResponse()
+
+    async def SetBackupProblem(self, request: pb.SetBackupProblemRequest, context: Any) -> pb.SetBackupProblemResponse:
+        await self._confirm_leadership(context)
+        _check_text("problem", request.problem)
+        if self._keeper is not None:
+            with self._keeper_errors():
+                await self._keeper.set_backup_problem(request.problem)
+        return pb.SetBackupProblemResponse()
 
     async def AcceptLoss(self, request: pb.AcceptLossRequest, context: Any) -> pb.AcceptLossResponse:
         await self._confirm_leadership(context)

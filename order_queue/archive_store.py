@@ -18,6 +18,11 @@ CREATE TABLE IF NOT EXISTS last_backup (
     accepted_loss  bigint NOT NULL DEFAULT 0
 )
 """
+# An earlier version may have created the table, and keeps working with these columns.
+_ADD_REPORT: Final = """
+ALTER TABLE last_backup
+ADD COLUMN IF NOT EXISTS location text NOT NULL DEFAULT '', ADD COLUMN IF NOT EXISTS problem text NOT NULL DEFAULT ''
+"""
 # The queue's nodes forget evicted changes when they restart, so those that were found to be lost are stored here.
 _LOST_CHANGES: Final = """
 CREATE TABLE IF NOT EXISTS lost_changes (
@@ -38,9 +43,14 @@ SELECT lost_changes.* FROM lost_changes JOIN order_records USING (order_id)
 WHERE order_records.changed_index < lost_changes.changed_index ORDER BY order_id
 """
 _RECORD_BACKUP: Final = """
-INSERT INTO last_backup VALUES (true, extract(epoch FROM now()) * 1000, %s, 0) ON CONFLICT (is_only_row) DO UPDATE
-SET finished_at_ms = EXCLUDED.finished_at_ms, up_to_index = EXCLUDED.up_to_index, unprotected = 0
+INSERT INTO last_backup VALUES (true, extract(epoch FROM now()) * 1000, %s, 0, 0, %s) ON CONFLICT (is_only_row) DO UPDATE
+SET finished_at_ms = EXCLUDED.finished_at_ms, up_to_index = EXCLUDED.up_to_index, unprotected = 0,
+    location = EXCLUDED.location, problem = ''
 WHERE last_backup.up_to_index <= EXCLUDED.up_to_index
+"""
+_SET_PROBLEM: Final = """
+INSERT INTO last_backup VALUES (true, 0, 0, 0, 0, '', %s) ON CONFLICT (is_only_row) DO UPDATE
+SET problem = EXCLUDED.problem
 """
 _ACCEPT_LOSS: Final = """
 INSERT INTO last_backup VALUES (true, 0, 0, 0, %s) ON CONFLICT (is_only_row) DO UPDATE
@@ -61,6 +71,10 @@ class LastBackup(msgspec.Struct, frozen=True):
     unprotected: int = 0
     # The number of lost orders that, according to the owner, no backup has.
     accepted_loss: int = 0
+    # The backup's file, as the owner would find it.
+    location: str = ""
+    # Why backups have failed since, or "".
+    problem: str = ""
 
 
 class LostChange(msgspec.Struct, frozen=True):
@@ -92,6 +106,7 @@ class ArchiveStore(RecordStore):
         """Creates the tables that the remaining methods need."""
         async with self._cursor() as cursor:
             await cursor.execute(_LAST_BACKUP)
+            await cursor.execute(_ADD_REPORT)
             await cursor.execute(_LOST_CHANGES)
 
     async def lost_changes(self, known: Mapping[str, int]) -> list[LostChange]:
@@ -112,9 +127,13 @@ class ArchiveStore(RecordStore):
             row = await (await cursor.execute("SELECT * FROM last_backup")).fetchone()
         return msgspec.convert(row or {}, LastBackup)
 
-    async def record_backup(self, up_to_index: int) -> None:
+    async def record_backup(self, up_to_index: int, location: str = "") -> None:
         async with self._cursor() as cursor:
-            await cursor.execute(_RECORD_BACKUP, (up_to_index,))
+            await cursor.execute(_RECORD_BACKUP, (up_to_index, location))
+
+    async def set_backup_problem(self, problem: str) -> None:
+        async with self._cursor() as cursor:
+            await cursor.execute(_SET_PROBLEM, (problem,))
 
     async def set_accepted_loss(self, orders: int) -> None:
         async with self._cursor() as cursor:

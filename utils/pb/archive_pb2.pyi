@@ -60,6 +60,8 @@ class CheckArchiveResponse(_message.Message):
     IS_LIVE_FIELD_NUMBER: _builtins.int
     EVICTED_IDS_FIELD_NUMBER: _builtins.int
     OUTDATED_IDS_FIELD_NUMBER: _builtins.int
+    BACKUP_LOCATION_FIELD_NUMBER: _builtins.int
+    BACKUP_PROBLEM_FIELD_NUMBER: _builtins.int
     recorded_up_to: _builtins.int
     """PostgreSQL has every change up to this index of the queue's log, except for the `missing` orders."""
     missing: _builtins.int
@@ -69,6 +71,10 @@ class CheckArchiveResponse(_message.Message):
     last_backup_ms: _builtins.int
     """When the last backup finished, in Unix milliseconds, or 0 if none is recorded."""
     is_live: _builtins.bool
+    backup_location: _builtins.str
+    """The absolute path of the last backup's file, as the owner would find it. Empty if that is not recorded."""
+    backup_problem: _builtins.str
+    """Why the scheduled backups fail and how to fix that, in full sentences. Empty after a successful backup."""
     @_builtins.property
     def evicted_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Those of `order_ids` that the queue has completed and evicted."""
@@ -87,10 +93,12 @@ class CheckArchiveResponse(_message.Message):
         is_live: _builtins.bool = ...,
         evicted_ids: _abc.Iterable[_builtins.str] | None = ...,
         outdated_ids: _abc.Iterable[_builtins.str] | None = ...,
+        backup_location: _builtins.str = ...,
+        backup_problem: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["evicted_ids", b"evicted_ids", "is_live", b"is_live", "last_backup_ms", b"last_backup_ms", "missing", b"missing", "outdated_ids", b"outdated_ids", "recorded_up_to", b"recorded_up_to", "unprotected", b"unprotected"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["backup_location", b"backup_location", "backup_problem", b"backup_problem", "evicted_ids", b"evicted_ids", "is_live", b"is_live", "last_backup_ms", b"last_backup_ms", "missing", b"missing", "outdated_ids", b"outdated_ids", "recorded_up_to", b"recorded_up_to", "unprotected", b"unprotected"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -101,16 +109,20 @@ class RecordBackupRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     RECORDED_UP_TO_FIELD_NUMBER: _builtins.int
+    LOCATION_FIELD_NUMBER: _builtins.int
     recorded_up_to: _builtins.int
     """From a CheckArchive that returned before the backup began."""
+    location: _builtins.str
+    """See CheckArchiveResponse.backup_location."""
     def __init__(
         self,
         *,
         recorded_up_to: _builtins.int = ...,
+        location: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["recorded_up_to", b"recorded_up_to"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["location", b"location", "recorded_up_to", b"recorded_up_to"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -130,6 +142,41 @@ class RecordBackupResponse(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___RecordBackupResponse: _TypeAlias = RecordBackupResponse  # noqa: Y015
+
+@_typing.final
+class SetBackupProblemRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    PROBLEM_FIELD_NUMBER: _builtins.int
+    problem: _builtins.str
+    """See CheckArchiveResponse.backup_problem. An empty text clears it."""
+    def __init__(
+        self,
+        *,
+        problem: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["problem", b"problem"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SetBackupProblemRequest: _TypeAlias = SetBackupProblemRequest  # noqa: Y015
+
+@_typing.final
+class SetBackupProblemResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    def __init__(
+        self,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SetBackupProblemResponse: _TypeAlias = SetBackupProblemResponse  # noqa: Y015
 
 @_typing.final
 class AcceptLossRequest(_message.Message):

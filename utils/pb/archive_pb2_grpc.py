@@ -46,6 +46,11 @@ class ArchiveServiceStub:
                 request_serializer=utils_dot_pb_dot_archive__pb2.RecordBackupRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_archive__pb2.RecordBackupResponse.FromString,
                 _registered_method=True)
+        self.SetBackupProblem = channel.unary_unary(
+                '/bookstore.v1.ArchiveService/SetBackupProblem',
+                request_serializer=utils_dot_pb_dot_archive__pb2.SetBackupProblemRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_archive__pb2.SetBackupProblemResponse.FromString,
+                _registered_method=True)
         self.AcceptLoss = channel.unary_unary(
                 '/bookstore.v1.ArchiveService/AcceptLoss',
                 request_serializer=utils_dot_pb_dot_archive__pb2.AcceptLossRequest.SerializeToString,
@@ -71,6 +76,13 @@ class ArchiveServiceServicer:
 
     def RecordBackup(self, request, context):
         """Records a finished backup, so that a live shop may evict the orders that are in it.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def SetBackupProblem(self, request, context):
+        """Stores why backups fail. It is a separate method, because an older node takes any RecordBackup for a success.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -102,6 +114,11 @@ def add_ArchiveServiceServicer_to_server(servicer, server):
                     servicer.RecordBackup,
                     request_deserializer=utils_dot_pb_dot_archive__pb2.RecordBackupRequest.FromString,
                     response_serializer=utils_dot_pb_dot_archive__pb2.RecordBackupResponse.SerializeToString,
+            ),
+            'SetBackupProblem': grpc.unary_unary_rpc_method_handler(
+                    servicer.SetBackupProblem,
+                    request_deserializer=utils_dot_pb_dot_archive__pb2.SetBackupProblemRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_archive__pb2.SetBackupProblemResponse.SerializeToString,
             ),
             'AcceptLoss': grpc.unary_unary_rpc_method_handler(
                     servicer.AcceptLoss,
@@ -169,6 +186,33 @@ class ArchiveService:
             '/bookstore.v1.ArchiveService/RecordBackup',
             utils_dot_pb_dot_archive__pb2.RecordBackupRequest.SerializeToString,
             utils_dot_pb_dot_archive__pb2.RecordBackupResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def SetBackupProblem(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.ArchiveService/SetBackupProblem',
+            utils_dot_pb_dot_archive__pb2.SetBackupProblemRequest.SerializeToString,
+            utils_dot_pb_dot_archive__pb2.SetBackupProblemResponse.FromString,
             options,
             channel_credentials,
             insecure,

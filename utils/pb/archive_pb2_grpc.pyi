@@ -21,6 +21,8 @@ class ArchiveServiceStub:
     """Writes again the orders that the queue has and PostgreSQL lacks, and reports what is left."""
     RecordBackup: _aio.UnaryUnaryMultiCallable[_archive_pb2.RecordBackupRequest, _archive_pb2.RecordBackupResponse]
     """Records a finished backup, so that a live shop may evict the orders that are in it."""
+    SetBackupProblem: _aio.UnaryUnaryMultiCallable[_archive_pb2.SetBackupProblemRequest, _archive_pb2.SetBackupProblemResponse]
+    """Stores why backups fail. It is a separate method, because an older node takes any RecordBackup for a success."""
     AcceptLoss: _aio.UnaryUnaryMultiCallable[_archive_pb2.AcceptLossRequest, _archive_pb2.AcceptLossResponse]
     """Stops counting the orders that are missing now. Does nothing if none is missing."""
     ListOutcomes: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.ListOrdersRequest, _archive_pb2.ListOutcomesResponse]
@@ -44,6 +46,14 @@ class ArchiveServiceServicer(metaclass=_abc_1.ABCMeta):
         context: _aio.ServicerContext[_archive_pb2.RecordBackupRequest, _abc.Awaitable[_archive_pb2.RecordBackupResponse]],
     ) -> _abc.Awaitable[_archive_pb2.RecordBackupResponse]:
         """Records a finished backup, so that a live shop may evict the orders that are in it."""
+
+    @_abc_1.abstractmethod
+    def SetBackupProblem(
+        self,
+        request: _archive_pb2.SetBackupProblemRequest,
+        context: _aio.ServicerContext[_archive_pb2.SetBackupProblemRequest, _abc.Awaitable[_archive_pb2.SetBackupProblemResponse]],
+    ) -> _abc.Awaitable[_archive_pb2.SetBackupProblemResponse]:
+        """Stores why backups fail. It is a separate method, because an older node takes any RecordBackup for a success."""
 
     @_abc_1.abstractmethod
     def AcceptLoss(

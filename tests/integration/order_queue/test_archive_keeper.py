@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 from structlog.testing import capture_logs
 
+from order_queue import archive_store
 from order_queue.archive_keeper import ArchiveKeeper
 from order_queue.archive_servicer import ArchiveServicer
 from order_queue.archive_store import ArchiveStore
@@ -17,7 +18,13 @@ from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context, Harness, started
-from utils.pb.archive_pb2 import AcceptLossRequest, CheckArchiveRequest, CheckArchiveResponse, RecordBackupRequest
+from utils.pb.archive_pb2 import (
+    AcceptLossRequest,
+    CheckArchiveRequest,
+    CheckArchiveResponse,
+    RecordBackupRequest,
+    SetBackupProblemRequest,
+)
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, Unavailable
 
 
@@ -44,8 +51,12 @@ class Queue(Harness):
     async def status(self, *, thorough: bool = False) -> CheckArchiveResponse:
         return await self.service.CheckArchive(CheckArchiveRequest(thorough=thorough), Context())
 
-    async def back_up(self, recorded_up_to: int) -> None:
-        await self.service.RecordBackup(RecordBackupRequest(recorded_up_to=recorded_up_to), Context())
+    async def back_up(self, recorded_up_to: int, location: str = "") -> None:
+        request = RecordBackupRequest(recorded_up_to=recorded_up_to, location=location)
+        await self.service.RecordBackup(request, Context())
+
+    async def fail_backup(self, problem: str) -> None:
+        await self.service.SetBackupProblem(SetBackupProblemRequest(problem=problem), Context())
 
     async def accept_loss(self, orders: int) -> None:
         await self.service.AcceptLoss(AcceptLossRequest(orders=orders), Context())
@@ -162,6 +173,23 @@ async def test_a_live_shop_keeps_what_no_backup_has_and_reports_what_it_could_no
     assert (await queue.status()).unprotected == 0
     with pytest.raises(InvalidArgument):
         await queue.back_up(1_000)
+
+
+async def test_a_failed_backup_is_no_backup_and_the_next_leader_reports_it_until_one_succeeds(queue: Queue) -> None:
+    # This is the table as earlier versions created it.
+    queue.sql(archive_store._LAST_BACKUP)
+    await queue.fail_backup("The disk is full.")
+    status = await queue.status()
+    assert (status.last_backup_ms, status.backup_location, status.backup_problem) == (0, "", "The disk is full.")
+    await queue.back_up(status.recorded_up_to, "/mnt/shop.backup")
+    assert (await queue.status()).backup_problem == ""
+    await queue.fail_backup("The folder is missing.")
+    with pytest.raises(InvalidArgument, match="no NUL"):
+        await queue.fail_backup("\0")
+    keeper = ArchiveKeeper(queue.consensus, queue.machine, queue.wakeups, queue.store)
+    queue.service = ArchiveServicer(*queue.shared, archive=queue.store, keeper=keeper)
+    status = await queue.status()
+    assert (status.backup_location, status.backup_problem) == ("/mnt/shop.backup", "The folder is missing.")
 
 
 async def test_without_a_backup_every_evicted_order_is_reported(queue: Queue) -> None:
