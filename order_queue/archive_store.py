@@ -43,7 +43,8 @@ SELECT lost_changes.* FROM lost_changes JOIN order_records USING (order_id)
 WHERE order_records.changed_index < lost_changes.changed_index ORDER BY order_id
 """
 _RECORD_BACKUP: Final = """
-INSERT INTO last_backup VALUES (true, extract(epoch FROM now()) * 1000, %s, 0, 0, %s) ON CONFLICT (is_only_row) DO UPDATE
+INSERT INTO last_backup VALUES (true, extract(epoch FROM now()) * 1000, %s, 0, 0, %s)
+ON CONFLICT (is_only_row) DO UPDATE
 SET finished_at_ms = EXCLUDED.finished_at_ms, up_to_index = EXCLUDED.up_to_index, unprotected = 0,
     location = EXCLUDED.location, problem = ''
 WHERE last_backup.up_to_index <= EXCLUDED.up_to_index
