@@ -2,11 +2,13 @@
 
 - An approved order can be refunded once. The first request wins. An order with a bill follows the bill's rules.
 - A sold order can be marked as shipped once. A mistaken mark can be undone, and its tracking link can be replaced.
-- The address can be corrected until the order is shipped.
+- The address can be corrected until the order is shipped. The contact can be corrected later, too.
+- A message that no longer waits can be sent again once. So can its copy.
 - Personal data can be erased once the shop no longer needs it.
 """
 
 import hashlib
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -15,8 +17,11 @@ from utils.clocks.history import ORDER_QUEUE, append_event
 from utils.clocks.vector_clock import VectorClock
 from utils.domain import bill_events
 from utils.domain.bill import REVIEW, Closing
-from utils.domain.mail import MailKind, MailState
+from utils.domain.mail import Mail, MailKind, MailState
 from utils.domain.order_record import OrderRecord, OrderState, Refund, Sent
+
+# No copy is added to an outbox of this size, so that room is left for the email about later changes.
+_MAILS_WITH_COPIES_MAX: Final = 250
 
 
 def changed(record: OrderRecord, command: commands.Change, index: int) -> OrderRecord | None:
@@ -31,6 +36,8 @@ def changed(record: OrderRecord, command: commands.Change, index: int) -> OrderR
             return _marked(record, sent, index)
         case commands.TakeBackSent(packing_list=packing_list):
             return _unmarked(record, packing_list, index)
+        case commands.CorrectContact():
+            return _contact_corrected(record, command, index)
         case commands.CorrectDelivery():
             return _corrected(record, command, index)
         case commands.ErasePersonalData():
@@ -39,6 +46,8 @@ def changed(record: OrderRecord, command: commands.Change, index: int) -> OrderR
             return with_event(record, event, at_ms, index)
         case commands.FinishMail(number=number, state=state):
             return _mail_finished(record, number, state, index)
+        case commands.SendMailAgain(number=number):
+            return _mail_copied(record, number, index)
 
 
 def with_event(record: OrderRecord, event: bill_events.BillEvent, at_ms: int, index: int) -> OrderRecord | None:
@@ -98,6 +107,17 @@ def _corrected(record: OrderRecord, command: commands.CorrectDelivery, index: in
     return replace(record, delivery=command.after, revised_index=index)
 
 
+def _contact_corrected(record: OrderRecord, command: commands.CorrectContact, index: int) -> OrderRecord | None:
+    if record.state is not OrderState.APPROVED or record.order is None or not record.delivery:
+        return None
+    if (record.delivery, record.order.customer_hash) == (command.after, command.customer_hash):
+        return record
+    if hashlib.sha256(record.delivery).digest() != command.before_digest:
+        return None
+    order = replace(record.order, customer_hash=command.customer_hash)
+    return replace(record, order=order, delivery=command.after, revised_index=index)
+
+
 def _refund_requested(record: OrderRecord, command: commands.RequestRefund, index: int) -> OrderRecord | None:
     if record.bill is not None:
         whole = bill_events.Refund(bill_events.WHOLE, command.operator, command.reason, command.restock)
@@ -136,3 +156,15 @@ def _mail_finished(record: OrderRecord, number: int, state: MailState, index: in
         return record
     mails = (*record.mails[:number], replace(record.mails[number], state=state), *record.mails[number + 1 :])
     return replace(record, mails=mails, revised_index=index)
+
+
+def _mail_copied(record: OrderRecord, number: int, index: int) -> OrderRecord | None:
+    mails = list(record.mails)
+    if number >= len(mails) or (mail := mails[number]).state is MailState.WAITING:
+        return None
+    if mail.resent_as:
+        return record
+    if len(mails) >= _MAILS_WITH_COPIES_MAX:
+        return None
+    mails[number] = replace(mail, resent_as=len(mails))
+    return replace(record, mails=(*mails, Mail(mail.kind, refund_id=mail.refund_id)), revised_index=index)

@@ -136,6 +136,12 @@ class CorrectDelivery(msgspec.Struct, frozen=True, tag=True):
     archived: OrderRecord | None = None
 
 
+class CorrectContact(CorrectDelivery, frozen=True, tag=True, kw_only=True):
+    """Corrects the customer's email address or phone number and its hash, even if the order is shipped."""
+
+    customer_hash: str
+
+
 class ChangeBill(msgspec.Struct, frozen=True, tag=True):
     order_id: str
     event: BillEvent
@@ -151,6 +157,16 @@ class FinishMail(msgspec.Struct, frozen=True, tag=True):
     order_id: str
     number: int
     state: MailState
+    # The record from PostgreSQL, if the queue has evicted the order.
+    archived: OrderRecord | None = None
+
+
+class SendMailAgain(msgspec.Struct, frozen=True, tag=True):
+    """Adds a copy of message `number` to an order's outbox. A message gets one copy at most."""
+
+    order_id: str
+    number: int
+    bounds: Bounds
     # The record from PostgreSQL, if the queue has evicted the order.
     archived: OrderRecord | None = None
 
@@ -173,10 +189,12 @@ Change = (
     | MarkSent
     | TakeBackSent
     | CorrectDelivery
+    | CorrectContact
     | ErasePersonalData
     | EraseWithTexts
     | ChangeBill
     | FinishMail
+    | SendMailAgain
 )
 Command = (
     Enqueue
@@ -198,12 +216,14 @@ _VERSION_WITHOUT_BILLS: Final = 7
 _FIELDS_SINCE_BILLS: Final = ("currency", "tax_cents", "tax_percent", "notify", "terms")
 # Orders in this version have no fraud review or tracking link.
 _VERSION_WITHOUT_REVIEWS: Final = 8
+# In this version, no email is sent again and no contact is corrected.
+_VERSION_WITHOUT_RESENDING: Final = 9
 
 
 def encode(command: Command) -> bytes:
     """Encodes in the oldest possible format version, so that nodes not yet upgraded can read the leader's commands."""
     version = _version_for(command)
-    if version == QUEUE_VERSION or not isinstance(command, Enqueue):
+    if version > _VERSION_WITHOUT_REVIEWS or not isinstance(command, Enqueue):
         return COMMAND.encode(command, version=version)
     # Leave out the fields that this version lacks, which keeps the log's most frequent entry small.
     fields: Any = msgspec.to_builtins(command, builtin_types=(bytes,))
@@ -217,6 +237,8 @@ def encode(command: Command) -> bytes:
 
 def _version_for(command: Command) -> int:
     archived = command.archived if isinstance(command, Change) else None
+    if isinstance(command, CorrectContact | SendMailAgain) or (archived and any(m.resent_as for m in archived.mails)):
+        return QUEUE_VERSION
     order = command.order if isinstance(command, Enqueue) else archived.order if archived else None
     marks = (command.sent if isinstance(command, MarkSent) else None, archived.sent if archived else None)
     if (
@@ -224,7 +246,7 @@ def _version_for(command: Command) -> int:
         or (order is not None and order.review_reasons)
         or any(sent and sent.tracking_url for sent in marks)
     ):
-        return QUEUE_VERSION
+        return _VERSION_WITHOUT_RESENDING
     if isinstance(command, ChangeBill | FinishMail | SetLive | MarkEventsRead) or (archived and archived.is_test):
         return _VERSION_WITHOUT_REVIEWS
     if order is None:

@@ -1,4 +1,4 @@
-"""FulfilmentService: operators list orders, correct addresses, mark orders as shipped, and erase personal data.
+"""FulfilmentService: operators list orders, correct and ship them, send email again, and erase personal data.
 
 Each change is a command in the queue's log, so the change stays idempotent across a change of leader.
 """
@@ -14,6 +14,7 @@ from order_queue.changes import without_personal_data, without_texts
 from order_queue.listing_servicer import ListingServicer
 from utils.domain.lab_orders import is_lab_order
 from utils.domain.order_record import OrderRecord, Sent
+from utils.domain.outbox import why_not_again
 from utils.observe.logging import get_logger
 from utils.pb import fulfilment_pb2 as pb, fulfilment_pb2_grpc
 from utils.rpc.convert import order_record_to_proto
@@ -61,15 +62,38 @@ class FulfilmentServicer(ListingServicer, fulfilment_pb2_grpc.FulfilmentServiceS
         before_digest = hashlib.sha256(validation.delivery(request.before)).digest()
         if not validation.delivery(request.after):
             raise InvalidArgument("after is missing")
+        customer_hash = validation.customer_hash(request.customer_hash)
 
         def command(archived: OrderRecord | None) -> commands.Change:
-            return commands.CorrectDelivery(order_id, before_digest, request.after, self._bounds, archived)
+            fields = (order_id, before_digest, request.after, self._bounds, archived)
+            if customer_hash:
+                return commands.CorrectContact(*fields, customer_hash=customer_hash)
+            return commands.CorrectDelivery(*fields)
 
         result = await self._change(order_id, command, context)
-        changed = _accepted(order_id, result, "is pending or shipped, or its address has been changed or erased")
+        too_late = "" if customer_hash else " or shipped"
+        changed = _accepted(order_id, result, f"is pending{too_late}, or its address has been changed or erased")
         if changed.is_new:
-            log.info("address corrected", order_id=order_id, operator=operator)
+            log.info(
+                "contact corrected" if customer_hash else "address corrected", order_id=order_id, operator=operator
+            )
         return pb.CorrectDeliveryResponse(record=order_record_to_proto(changed.record, with_delivery=True))
+
+    async def SendMailAgain(self, request: pb.SendMailAgainRequest, context: Any) -> pb.SendMailAgainResponse:
+        order_id, number = validation.order_id(request.order_id), request.number
+        operator = validation.required_text("operator", request.operator)
+
+        def command(archived: OrderRecord | None) -> commands.Change:
+            # The state machine does not ask whether a message is true, so that this rule can change between versions.
+            if (record := archived or self._machine.record(order_id)) and (cause := why_not_again(record, number)):
+                raise FailedPrecondition(f"the email of order {order_id} cannot be sent again: {cause}")
+            return commands.SendMailAgain(order_id, number, self._bounds, archived)
+
+        await self._confirm_leadership(context)
+        changed = _accepted(order_id, await self._change(order_id, command, context), "has too much email already")
+        if changed.is_new:
+            log.info("email queued again", order_id=order_id, operator=operator, mail=number)
+        return pb.SendMailAgainResponse(record=order_record_to_proto(changed.record))
 
     async def ErasePersonalData(
         self, request: pb.ErasePersonalDataRequest, context: Any

@@ -7,6 +7,7 @@ from utils.domain.bill import REVIEW, BillState
 from utils.domain.lab_orders import is_lab_order
 from utils.domain.mail import MailState
 from utils.domain.order_record import OrderRecord
+from utils.domain.outbox import undelivered
 
 
 class OrderFilter(msgspec.Struct, frozen=True):
@@ -78,7 +79,7 @@ def titles_of(record: OrderRecord) -> str:
 
 def needs_attention(record: OrderRecord) -> bool:
     """Whether the owner has to deal with the order. `bookstore.shop.orders.problems` says why."""
-    if record.needs_personal_data and any(mail.state is MailState.UNDELIVERABLE for mail in record.mails):
+    if undelivered(record):
         return True
     if (bill := record.bill) is None:
         return False

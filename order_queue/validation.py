@@ -70,6 +70,12 @@ def delivery(value: bytes) -> bytes:
     return value
 
 
+def customer_hash(value: str) -> str:
+    is_valid = _CUSTOMER_HASH.fullmatch(value) is not None
+    _require(is_valid, "customer_hash must be 32 lower-case hexadecimal digits, or empty")
+    return value
+
+
 def tracking_url(value: str) -> str:
     message = f"tracking_url must be an http or https address of at most {TRACKING_URL_LENGTH_MAX} characters"
     _require(not value or is_tracking_url(value), message)
@@ -100,8 +106,7 @@ def queued_order(message: order_queue_pb2.QueuedOrder) -> QueuedOrder:
         _text("clock's node id", node_id, _NAME_LENGTH_MAX)
         _require(events <= _BIGINT_MAX, "clock's entry is too large")
     _require(message.accepted_at_ms <= _TIME_MS_MAX, "accepted_at_ms must be before the year 10000")
-    hash_ok = _CUSTOMER_HASH.fullmatch(message.customer_hash) is not None
-    _require(hash_ok, "customer_hash must be 32 lower-case hexadecimal digits, or empty")
+    customer_hash(message.customer_hash)
     order = convert.queued_order_from_proto(message)
     _require(re.fullmatch("[A-Z]{3}", order.currency) is not None, "currency must be an ISO 4217 code")
     _require(order.tax_cents <= order.amount_cents, "tax_cents must not exceed amount_cents")

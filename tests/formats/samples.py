@@ -147,6 +147,10 @@ QUEUE_COMMANDS: Final[dict[str, queue.Command]] = {
     "ChangeBill: reviewed": queue.ChangeBill(_SUSPECT.order_id, bill_events.Release(("review",)), 1_767_226_060_000),
     "MarkSent with a tracking link": queue.MarkSent(_SUSPECT.order_id, _TRACKED, _BOUNDS),
     "EraseWithTexts": queue.EraseWithTexts(_FIRST, _BOUNDS),
+    "CorrectContact": queue.CorrectContact(
+        _SUSPECT.order_id, hashlib.sha256(b"\x01corrected").digest(), b"\x01contact", _BOUNDS, customer_hash="76543210"
+    ),
+    "SendMailAgain": queue.SendMailAgain(_BILLED.order_id, 0, _BOUNDS),
 }
 
 _ATTEMPTS = tuple(Attempt(order_id, 3, 1) for order_id in (_FIRST, _SECOND, _THIRD))

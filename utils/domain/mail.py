@@ -39,3 +39,5 @@ class Mail(msgspec.Struct, frozen=True, omit_defaults=True):
     state: MailState = MailState.WAITING
     # The refund that a REFUNDED message is about. Empty if the payment was simulated.
     refund_id: str = ""
+    # The number of the copy that the owner sent in this message's place, or 0.
+    resent_as: int = 0

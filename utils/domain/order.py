@@ -27,7 +27,7 @@ REASONS_MAX: Final = 50
 
 # The format version of the queue's commands and snapshots, which contain orders. Increment the version for every new
 # field.
-QUEUE_VERSION: Final = 9
+QUEUE_VERSION: Final = 10
 
 
 class PaymentMethod(enum.StrEnum):

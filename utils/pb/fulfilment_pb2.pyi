@@ -351,11 +351,16 @@ class CorrectDeliveryRequest(_message.Message):
     OPERATOR_FIELD_NUMBER: _builtins.int
     BEFORE_FIELD_NUMBER: _builtins.int
     AFTER_FIELD_NUMBER: _builtins.int
+    CUSTOMER_HASH_FIELD_NUMBER: _builtins.int
     order_id: _builtins.str
     operator: _builtins.str
     before: _builtins.bytes
     """The encrypted delivery data that the caller has read, and the data that replaces it."""
     after: _builtins.bytes
+    customer_hash: _builtins.str
+    """Set if `after` differs only in the customer's email address or phone number: the hash of the new one. Such a
+    correction is also allowed after shipping.
+    """
     def __init__(
         self,
         *,
@@ -363,10 +368,11 @@ class CorrectDeliveryRequest(_message.Message):
         operator: _builtins.str = ...,
         before: _builtins.bytes = ...,
         after: _builtins.bytes = ...,
+        customer_hash: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["after", b"after", "before", b"before", "operator", b"operator", "order_id", b"order_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after", b"after", "before", b"before", "customer_hash", b"customer_hash", "operator", b"operator", "order_id", b"order_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -398,18 +404,21 @@ class SendMailAgainRequest(_message.Message):
 
     ORDER_ID_FIELD_NUMBER: _builtins.int
     NUMBER_FIELD_NUMBER: _builtins.int
+    OPERATOR_FIELD_NUMBER: _builtins.int
     order_id: _builtins.str
     number: _builtins.int
     """The message's index in record.mails."""
+    operator: _builtins.str
     def __init__(
         self,
         *,
         order_id: _builtins.str = ...,
         number: _builtins.int = ...,
+        operator: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["number", b"number", "order_id", b"order_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["number", b"number", "operator", b"operator", "order_id", b"order_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -111,7 +111,9 @@ class FulfilmentServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def SendMailAgain(self, request, context):
-        """Missing associated documentation comment in .proto file."""
+        """Adds a copy of the message to the outbox, unless it has one already. FAILED_PRECONDITION if the message is still
+        waiting or no longer true, or if the customer's data is erased.
+        """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')

@@ -27,6 +27,9 @@ class FulfilmentServiceStub:
     CorrectDelivery: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.CorrectDeliveryRequest, _fulfilment_pb2.CorrectDeliveryResponse]
     """FAILED_PRECONDITION if the order is pending or shipped, has no address, or no longer has the data in `before`."""
     SendMailAgain: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.SendMailAgainRequest, _fulfilment_pb2.SendMailAgainResponse]
+    """Adds a copy of the message to the outbox, unless it has one already. FAILED_PRECONDITION if the message is still
+    waiting or no longer true, or if the customer's data is erased.
+    """
     ErasePersonalData: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.ErasePersonalDataRequest, _fulfilment_pb2.ErasePersonalDataResponse]
     """FAILED_PRECONDITION if the order is pending, is waiting to be shipped, or has an open bill."""
 
@@ -78,7 +81,10 @@ class FulfilmentServiceServicer(metaclass=_abc_1.ABCMeta):
         self,
         request: _fulfilment_pb2.SendMailAgainRequest,
         context: _aio.ServicerContext[_fulfilment_pb2.SendMailAgainRequest, _abc.Awaitable[_fulfilment_pb2.SendMailAgainResponse]],
-    ) -> _abc.Awaitable[_fulfilment_pb2.SendMailAgainResponse]: ...
+    ) -> _abc.Awaitable[_fulfilment_pb2.SendMailAgainResponse]:
+        """Adds a copy of the message to the outbox, unless it has one already. FAILED_PRECONDITION if the message is still
+        waiting or no longer true, or if the customer's data is erased.
+        """
 
     @_abc_1.abstractmethod
     def ErasePersonalData(

@@ -118,20 +118,24 @@ class Mail(_message.Message):
     KIND_FIELD_NUMBER: _builtins.int
     STATE_FIELD_NUMBER: _builtins.int
     REFUND_ID_FIELD_NUMBER: _builtins.int
+    RESENT_AS_FIELD_NUMBER: _builtins.int
     kind: _builtins.str
     state: _builtins.str
     """Empty while the message is waiting."""
     refund_id: _builtins.str
+    resent_as: _builtins.int
+    """The index of the copy that the owner sent in this message's place, or 0."""
     def __init__(
         self,
         *,
         kind: _builtins.str = ...,
         state: _builtins.str = ...,
         refund_id: _builtins.str = ...,
+        resent_as: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["kind", b"kind", "refund_id", b"refund_id", "state", b"state"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["kind", b"kind", "refund_id", b"refund_id", "resent_as", b"resent_as", "state", b"state"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

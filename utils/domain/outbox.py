@@ -1,0 +1,50 @@
+"""What the messages in an order's outbox mean now. The order may have changed since they were queued."""
+
+from utils.domain.bill import RETURNED, BillRefund, BillState, RefundState
+from utils.domain.mail import Mail, MailKind, MailState
+from utils.domain.order_record import OrderRecord
+
+
+def is_true(record: OrderRecord, mail: Mail) -> bool:
+    """Returns False if later events have made the message wrong or pointless."""
+    bill = record.bill
+    match mail.kind:
+        case MailKind.INSTRUCTIONS:
+            return bill is not None and bill.state is BillState.DUE and bill.received_cents < bill.amount_cents
+        case MailKind.SHIPPED:
+            return record.is_sent and bool(record.items_left)
+        case MailKind.REFUNDED if bill is not None:
+            if (refund := refund_of(record, mail)) is None:
+                return False
+            # A repayment's amount drops to 0 when a refund from the dashboard takes its place.
+            return refund.state is RefundState.SUCCEEDED or (refund.state in RETURNED and refund.amount_cents > 0)
+        case MailKind.ATTENTION:
+            return bill is not None and bool(bill.open_notices or bill.owed_cents)
+    return True
+
+
+def refund_of(record: OrderRecord, mail: Mail) -> BillRefund | None:
+    return next((it for it in record.bill.refunds if it.refund_id == mail.refund_id), None) if record.bill else None
+
+
+def undelivered(record: OrderRecord) -> list[Mail]:
+    """Returns the undeliverable messages that the owner should send again.
+
+    Nobody can dismiss a failed email, so it stops being a problem when the order is settled.
+    """
+    failed = (mail for mail in record.mails if mail.state is MailState.UNDELIVERABLE and not mail.resent_as)
+    return [mail for mail in failed if record.needs_personal_data and is_true(record, mail)]
+
+
+def why_not_again(record: OrderRecord, number: int) -> str:
+    """Returns why a copy of this message could not be sent, or "". Repeating an accepted request is never refused."""
+    if not 0 <= number < len(record.mails):
+        return "the order has no such message"
+    mail = record.mails[number]
+    if mail.resent_as:
+        return ""
+    if mail.state is MailState.WAITING:
+        return "it is still waiting to be sent"
+    if not record.delivery and mail.kind is not MailKind.ATTENTION:
+        return "the customer's data was erased"
+    return "" if is_true(record, mail) else "the order has changed, so the message is no longer true"
