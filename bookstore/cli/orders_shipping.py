@@ -15,8 +15,9 @@ from utils.domain.order_number import order_number
 
 
 def add_parsers(actions: Commands) -> None:
-    ship = actions.add_parser("ship", help="mark an order as shipped, or add a tracking link to a shipped order")
-    ship.add_argument("--tracking-url", default="", metavar="URL", help="where the customer can track the parcel")
+    ship = actions.add_parser("ship", help="mark an order as shipped, or add tracking to a shipped order")
+    tracking = "the parcel's tracking number or link, which the customer gets by email"
+    ship.add_argument("--tracking", "--tracking-url", default="", metavar="NUMBER_OR_URL", help=tracking)
     address = actions.add_parser("address", help="correct the shipping address; the fields that you leave out stay")
     address.add_argument("--name", help="the recipient")
     for field in Address.__struct_fields__:
@@ -27,9 +28,10 @@ def add_parsers(actions: Commands) -> None:
 
 
 def _ship(shop: Shop, given: argparse.Namespace, operator: str) -> None:
-    record = packing.mark_shipped(shop, given.order_id, operator=operator, tracking_url=given.tracking_url.strip())
-    link = f" Tracking link: {record.sent.tracking_url}" if record.sent.tracking_url else ""
-    say(f"Order {order_number(record.position)} is marked as shipped.{link}")
+    record = packing.mark_shipped(shop, given.order_id, operator=operator, tracking_url=given.tracking.strip())
+    if tracking := record.sent.tracking_url:
+        tracking = f" {packing.tracking_label(tracking).capitalize()}: {tracking}"
+    say(f"Order {order_number(record.position)} is marked as shipped.{tracking}")
 
 
 def _address(shop: Shop, given: argparse.Namespace, operator: str) -> None:

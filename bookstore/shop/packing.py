@@ -31,7 +31,7 @@ from bookstore.shop.orders import (
 from bookstore.shop.parcels import HELD, UNPAID, WRONG_KEY, Printout, printout
 from bookstore.shop.slips import as_page
 from utils.domain.bill import BillState
-from utils.domain.delivery import TRACKING_URL_LENGTH_MAX, is_tracking_url
+from utils.domain.delivery import TRACKING_URL_LENGTH_MAX, is_tracking, is_tracking_url
 from utils.domain.settings import ShopSettings
 from utils.durable_files import sync_directory, write_durably
 from utils.pb.fulfilment_pb2 import MarkSentRequest, TakeBackSentRequest
@@ -112,15 +112,26 @@ def mark_shipped(
 ) -> OrderRecord:
     """Marks an order as shipped, on a packing list of its own unless one is named. Idempotent.
 
-    If the order is already shipped, a `tracking_url` replaces its link. Raises RefusedError if it cannot be shipped.
+    `tracking_url` is a tracking link or a tracking number, and replaces that of an order that is already shipped.
+    Raises RefusedError if the order cannot be shipped.
     """
-    if tracking_url and not is_tracking_url(tracking_url):
-        advice = f"a web address that starts with https://, and has at most {TRACKING_URL_LENGTH_MAX:,} characters"
-        raise InvalidInputError(f"the tracking link must be {advice}", argument="tracking_url")
+    check_tracking(tracking_url)
     name = packing_list or new_packing_list()
     request = MarkSentRequest(order_id=order_id, operator=operator, packing_list=name, tracking_url=tracking_url)
     record: OrderRecord = shop.run(shop.fulfilment.MarkSent, request, timeout=FULFILMENT_TIMEOUT_S).record
     return record
+
+
+def check_tracking(text: str) -> None:
+    """Raises InvalidInputError unless the text is a tracking number, a tracking link, or empty."""
+    if text and not is_tracking(text):
+        link = f"a web address that starts with https://, and has at most {TRACKING_URL_LENGTH_MAX:,} characters"
+        message = f"enter a tracking number, such as RR123456785GB, or a link. A link must be {link}"
+        raise InvalidInputError(message, argument="tracking_url")
+
+
+def tracking_label(text: str) -> str:
+    return "tracking link" if is_tracking_url(text) else "tracking number"
 
 
 def new_packing_list() -> str:

@@ -20,7 +20,7 @@ def test_slips_can_be_printed_before_the_order_is_shipped_with_a_link(queue: Loc
     queue.output("slips")
     assert "2 Oak St" in (queue.folder / "packing" / "slips.html").read_text()
     assert not queue.record(number).is_sent
-    assert "must be a web address" in queue.run("ship", number, "--tracking-url", "12345")[1]
+    assert "must be a web address" in queue.run("ship", number, "--tracking-url", "carrier.example/1")[1]
     queue.output("ship", number, "--tracking-url", "https://carrier.example/1")
     assert "tracking link: https://carrier.example/1" in queue.output("show", number)
     assert "already shipped" in queue.run("address", number, "--name", "Bob")[1]
