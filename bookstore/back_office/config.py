@@ -57,17 +57,29 @@ class BackOfficeConfig(SiteConfig):
     bind_host: str = variable("BIND_HOST", default="127.0.0.1")
     shop_url: str = variable("SHOP_URL", default="")
     trusted_proxies: tuple[str, ...] = variable("TRUSTED_PROXIES", default=())
+    # The host:port of the HTTPS proxy whose certificate for BACK_OFFICE_URL is checked.
+    tls_proxy: str = variable("TLS_PROXY", default="")
 
     def __post_init__(self) -> None:
         """Raises ConfigError."""
         super().__post_init__()
         _check_origin("SHOP_URL", self.shop_url)
+        self._check_tls_proxy()
         try:
             TrustedProxies(self.trusted_proxies)
         except ValueError as error:
             raise ConfigError(
                 f"TRUSTED_PROXIES must list addresses or networks, such as 10.0.0.0/24: {error}"
             ) from None
+
+    def _check_tls_proxy(self) -> None:
+        if not self.tls_proxy:
+            return
+        found = HOST.fullmatch(self.tls_proxy)
+        if not found or not found[2] or not 0 < int(found[2][1:]) < 2**16:
+            raise ConfigError("TLS_PROXY must be a host and a port, such as caddy:443")
+        if not self.origin.startswith("https://"):
+            raise ConfigError("TLS_PROXY needs a BACK_OFFICE_URL that starts with https://")
 
 
 def password_link(home: str, token: str) -> str:

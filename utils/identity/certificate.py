@@ -18,8 +18,7 @@ class Certificate:
     issuer: str
 
     def is_overdue(self, now: datetime) -> bool:
-        """Renewal is due at half of the lifetime, so it is failing if less than a quarter is left."""
-        return self.not_after - now < (self.not_after - self.not_before) / 4
+        return is_renewal_overdue(self.not_before, self.not_after, now)
 
     def expiry_error(self, now: datetime, where: str = "") -> str | None:
         """Returns an error message with renewal instructions if the certificate has expired, else None."""
@@ -29,6 +28,11 @@ class Certificate:
             f"the certificate of {self.identity.uri}{where} expired at {self.not_after:%Y-%m-%d %H:%M:%S} UTC: "
             "renew it with `python -m utils.identity issue` (utils/identity/README.md)"
         )
+
+
+def is_renewal_overdue(not_before: datetime, not_after: datetime, now: datetime) -> bool:
+    """Whether less than a quarter of the lifetime is left. Our authority renews at a half, and Caddy at a third."""
+    return not_after - now < (not_after - not_before) / 4
 
 
 def read_certificate(pem: bytes) -> Certificate:
