@@ -11,7 +11,7 @@ from typing import Final
 from google.protobuf.message import Message
 
 from utils.domain.bill_events import BillEvent
-from utils.domain.delivery import TRACKING_URL_LENGTH_MAX, is_tracking_url
+from utils.domain.delivery import TRACKING_URL_LENGTH_MAX, is_tracking
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import (
     ATTRIBUTE_LENGTH_MAX,
@@ -78,7 +78,7 @@ def customer_hash(value: str) -> str:
 
 def tracking_url(value: str) -> str:
     message = f"tracking_url must be an http or https address of at most {TRACKING_URL_LENGTH_MAX} characters"
-    _require(not value or is_tracking_url(value), message)
+    _require(not value or is_tracking(value), f"{message}, or a tracking number")
     return value
 
 

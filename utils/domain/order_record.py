@@ -50,7 +50,7 @@ class Sent(msgspec.Struct, frozen=True, omit_defaults=True):
     # True if an operator has since marked the order as not shipped. The queue still keeps this struct, because
     # `OrderRecord.changed_index` depends on `sent_index`, but does not pass it to other services.
     taken_back: bool = False
-    # Where the customer can track the parcel, or empty. See `utils.domain.delivery.is_tracking_url`.
+    # The parcel's tracking link or tracking number, or empty. Show it as a link only if `delivery.is_tracking_url`.
     tracking_url: str = ""
 
 

@@ -254,8 +254,8 @@ class MarkSentRequest(_message.Message):
     operator: _builtins.str
     packing_list: _builtins.str
     tracking_url: _builtins.str
-    """An http or https address at which the customer can track the parcel, or empty. If the order is already marked as
-    shipped, only its link is replaced.
+    """The parcel's tracking number, an http or https address at which to track it, or empty. If the order is already
+    marked as shipped, only this field is replaced.
     """
     def __init__(
         self,

@@ -261,7 +261,7 @@ class Sent(_message.Message):
     sent_at_ms: _builtins.int
     """Unix milliseconds on the queue leader's clock. For display only."""
     tracking_url: _builtins.str
-    """Where the customer can track the parcel, or empty."""
+    """The parcel's tracking link or tracking number, or empty."""
     def __init__(
         self,
         *,

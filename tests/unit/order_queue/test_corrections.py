@@ -74,6 +74,11 @@ async def test_a_tracking_link_must_be_a_web_address(link: str) -> None:
         await Owner().ship(link)
 
 
+@pytest.mark.parametrize("number", ["RR123456785GB", "DHL 0034 0434 1610", "99.00.123456.12345678"])
+async def test_a_tracking_number_is_accepted_in_place_of_a_link(number: str) -> None:
+    assert (await Owner().ship(number)).tracking_url == number
+
+
 async def test_a_correction_can_be_retried_but_overwrites_no_other() -> None:
     queue = Owner()
     queue.send_mail()
