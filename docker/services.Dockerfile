@@ -32,6 +32,8 @@ COPY --from=packages /opt/venv /opt/venv
 COPY . .
 RUN python3 -m compileall -q /app
 COPY docker/bookstore /usr/local/bin/
+# Tells `bookstore secrets` that it must not store a secret in the container.
+ENV BOOKSTORE_IMAGE=on
 USER bookstore
 
 FROM uv AS packages-torch
@@ -62,4 +64,5 @@ COPY --from=packages-torch /opt/venv /opt/venv
 COPY --from=model /opt/hub /opt/hub
 COPY --from=services /app /app
 COPY docker/bookstore /usr/local/bin/
+ENV BOOKSTORE_IMAGE=on
 USER bookstore

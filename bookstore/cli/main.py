@@ -10,11 +10,25 @@ from pathlib import Path
 
 from rich.console import Console
 
-from bookstore.cli import audit, back_office, backup, books, cluster, database, hints, orders, payments, settings, up
+from bookstore.cli import (
+    audit,
+    back_office,
+    backup,
+    books,
+    cluster,
+    database,
+    hints,
+    orders,
+    payments,
+    secrets,
+    settings,
+    up,
+)
 from bookstore.cli.nodes import is_remote
 from bookstore.cli.table import process_table
 from bookstore.launcher import environment, lifecycle, state
 from bookstore.launcher.memory import memory_by_process
+from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.launcher.system import disk_is_full
 
 
@@ -38,9 +52,11 @@ def main() -> None:
     status = commands.add_parser("status", help="show every process, its health and its memory (PSS)")
     status.set_defaults(run=_status)
     commands.add_parser("reset", help="stop the bookstore and delete its data").set_defaults(run=_reset)
-    for module in (database, cluster, settings, books, orders, payments, back_office, audit, backup):
+    for module in (database, cluster, settings, secrets, books, orders, payments, back_office, audit, backup):
         module.add_parser(commands)
-    arguments = parser.parse_args()
+    arguments, surplus = parser.parse_known_args()
+    if surplus:
+        parser.error(getattr(arguments, "surplus_message", f"unrecognized arguments: {' '.join(surplus)}"))
     data_directory = arguments.data_dir.resolve()
     # Print which bookstore the command acts on, unless the user chose it with --data-dir, --nodes or REMOTE_SHOP.
     is_chosen = arguments.data_dir != hints.DATA_DIRECTORY or getattr(arguments, "nodes", None) or is_remote()
@@ -81,8 +97,9 @@ def _down(data_directory: Path, _: argparse.Namespace) -> None:
 
 def _reset(data_directory: Path, arguments: argparse.Namespace) -> None:
     _down(data_directory, arguments)
+    stored = ", ".join(name for name, secret in OWNER_SECRETS.items() if secret.is_stored(data_directory))
     if lifecycle.delete_data(data_directory):
-        print(f"Deleted {data_directory}.")
+        print(f"Deleted {data_directory}" + (f", including the stored {stored}." if stored else "."))
     else:
         print(f"There is no bookstore in {data_directory}, so nothing is deleted.")
 

@@ -4,15 +4,14 @@ import os
 from collections.abc import Mapping
 from pathlib import Path
 
-from utils.topology import BACK_OFFICE, ORCHESTRATOR, PAYMENT
+from bookstore.launcher.owner_secrets import OWNER_SECRETS
+from utils.topology import BACK_OFFICE
 
 # Variables with these prefixes are removed. PGSSLMODE and PGHOSTADDR affect libpq, PYTHONPATH and PYTHONWARNINGS affect
 # our processes, GOOGLE_GEMINI_* redirects Google's client, and SSLKEYLOGFILE makes OpenSSL log TLS keys.
 _FOREIGN_PREFIXES = ("PG", "PYTHON", "GOOGLE_GEMINI_", "SSLKEYLOGFILE")
-# Each of these secrets, and its NAME_FILE variable, goes only to the process that uses it.
-_SECRET_USERS = {"STRIPE_SECRET_KEY": PAYMENT, "SMTP_URL": ORCHESTRATOR}
 # The back office reaches orders only through the services, which check its permissions.
-_NOT_FOR_BACK_OFFICE = ("DATABASE_URL", "FRAUD_KEY", "GOOGLE_API_KEY")
+_NOT_FOR_BACK_OFFICE = ("DATABASE_URL", "FRAUD_KEY")
 
 
 def without_others(environment: Mapping[str, str]) -> dict[str, str]:
@@ -22,10 +21,11 @@ def without_others(environment: Mapping[str, str]) -> dict[str, str]:
 
 def inherited_by(process: str, environment: Mapping[str, str]) -> dict[str, str]:
     """Returns `environment` without the secrets of other processes."""
+    withheld = {secret.name for secret in OWNER_SECRETS.values() if process not in secret.users}
     return {
         name: value
         for name, value in environment.items()
-        if _SECRET_USERS.get(name.removesuffix("_FILE"), process) == process
+        if name.removesuffix("_FILE") not in withheld
         and not (process == BACK_OFFICE and name.startswith(_NOT_FOR_BACK_OFFICE))
     }
 

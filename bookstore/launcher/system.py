@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Final, Literal
 
 from bookstore.launcher.environment import inherited_by, with_own
+from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.launcher.ports import is_in_use, reserve_ports
 from utils.config import from_environment, variable
 from utils.durable_files import sync_directory, write_durably
@@ -90,6 +91,8 @@ class ProcessSpec:
     probe: Literal["grpc", "http", "postgres"]
     # The comma-separated addresses of a cluster node's peers.
     peers: str = ""
+    # The shop's data directory, if the process may get the secrets that the owner has stored there.
+    shop_directory: Path | None = None
 
 
 def moved_away(folder: Path) -> Path:
@@ -103,14 +106,18 @@ def recording_file(data_directory: Path) -> Path:
 
 
 def environment_now(spec: ProcessSpec) -> dict[str, str]:
-    """Returns the environment to start the process with.
+    """Returns the environment to start the process with. It has the owner's secrets that are stored right now.
 
     A node whose damaged data was moved aside has lost its Raft votes, so it must join its cluster as a new member. A
     node that has data ignores RAFT_JOIN.
     """
-    if spec.peers and moved_away(Path(spec.environment["DATA_DIR"])).exists():
-        return {"RAFT_JOIN": spec.peers, **spec.environment}
-    return dict(spec.environment)
+    environment = dict(spec.environment)
+    for owner_secret in OWNER_SECRETS.values():
+        if spec.shop_directory and spec.name in owner_secret.users:
+            environment = owner_secret.added_to(environment, spec.shop_directory)
+    if spec.peers and moved_away(Path(environment["DATA_DIR"])).exists():
+        environment.setdefault("RAFT_JOIN", spec.peers)
+    return environment
 
 
 # Extra environment variables, by process name.
@@ -201,6 +208,7 @@ def processes(
     return [
         replace(
             spec,
+            shop_directory=data_directory,
             environment=with_own(
                 inherited_by(spec.name, with_own(os.environ, shared)),
                 {**spec.environment, **own_settings.get(spec.name, {})},
