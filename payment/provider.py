@@ -1,12 +1,36 @@
 """The interface of the providers that collect bills, and the provider for money that the owner handles."""
 
-from typing import Protocol
+import enum
+from typing import Final, Protocol
 
 import msgspec
 
 from utils.domain.bill import Bill, BillRefund, RefundState
 from utils.domain.bill_events import Expired, RefundReported, Report
 from utils.domain.order import QueuedOrder
+from utils.rpc.errors import Unavailable
+
+SET_KEY: Final = "Run `bookstore secrets set STRIPE_SECRET_KEY` with the secret key from Stripe, and restart the shop."
+
+
+class Cause(enum.StrEnum):
+    NO_KEY = "no_key"
+    KEY_REFUSED = "key_refused"
+    PAGE_REFUSED = "page_refused"
+    UNREACHABLE = "unreachable"
+
+
+class Unusable(Unavailable):
+    """The provider cannot be used for any bill. The message gives the owner the cause and the remedy."""
+
+    def __init__(self, cause: Cause, message: str) -> None:
+        super().__init__(message, cause=cause.value)
+        self.cause = cause
+
+
+def unreachable(what: str) -> Unusable:
+    remedy = "The shop keeps trying. If this lasts, check the server's internet connection and status.stripe.com."
+    return Unusable(Cause.UNREACHABLE, f"{what.rstrip('.')}. {remedy}")
 
 
 class BilledOrder(msgspec.Struct, frozen=True):
@@ -67,8 +91,11 @@ class Provider(Protocol):
         """Lists all payments, and all refunds that have not failed. A provider without records lists none."""
         return LedgerPage()
 
-    async def check(self, amount_cents: int, currency: str) -> None:
-        """Raises FailedPrecondition, with a message for the customer, if the provider does not take the amount."""
+    async def check(self, amount_cents: int, currency: str, *, fresh: bool = False, with_page: bool = False) -> None:
+        """Raises Unusable, or FailedPrecondition with a message for the customer if the amount is not accepted.
+
+        utils/pb/billing.proto explains the options.
+        """
 
 
 class ManualProvider(Provider):
@@ -92,7 +119,7 @@ class ManualProvider(Provider):
     async def events(self, since_ms: int, after: str = "") -> EventPage:
         return EventPage()
 
-    async def check(self, amount_cents: int, currency: str) -> None:
+    async def check(self, amount_cents: int, currency: str, *, fresh: bool = False, with_page: bool = False) -> None:
         return None
 
 

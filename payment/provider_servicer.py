@@ -9,7 +9,7 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from payment.provider import BilledOrder, ManualProvider, Provider
+from payment.provider import SET_KEY, BilledOrder, Cause, ManualProvider, Provider, Unusable, unreachable
 from utils.domain.bill_events import Report
 from utils.domain.bill_steps import Step, StepKind
 from utils.domain.order import PaymentMethod
@@ -17,7 +17,7 @@ from utils.domain.order_number import order_number
 from utils.observe.logging import get_logger
 from utils.pb import billing_pb2 as pb, billing_pb2_grpc
 from utils.rpc.convert import order_record_from_proto, payment_method_from_proto
-from utils.rpc.errors import FailedPrecondition, InvalidArgument, Unavailable
+from utils.rpc.errors import FailedPrecondition, InvalidArgument
 from utils.rpc.mirror import event_to_proto, struct_from_proto
 
 log = get_logger()
@@ -36,6 +36,7 @@ class ProviderServicer(billing_pb2_grpc.ProviderServiceServicer):
             PaymentMethod.PREPAYMENT: ManualProvider(),
             PaymentMethod.ON_COLLECTION: ManualProvider(),
         }
+        self._has_logged_missing_key = False
 
     async def PerformStep(self, request: pb.PerformStepRequest, context: Any) -> pb.PerformStepResponse:
         record, step = order_record_from_proto(request.task.record), struct_from_proto(request.task.step, Step)
@@ -63,15 +64,18 @@ class ProviderServicer(billing_pb2_grpc.ProviderServiceServicer):
 
     async def CheckProvider(self, request: pb.CheckProviderRequest, context: Any) -> pb.CheckProviderResponse:
         provider = self._provider(payment_method_from_proto(request.method))
-        await _in_time(provider.check(request.amount_cents, request.currency))
+        check = provider.check(request.amount_cents, request.currency, fresh=request.fresh, with_page=request.with_page)
+        await _in_time(check)
         return pb.CheckProviderResponse()
 
     def _provider(self, method: PaymentMethod) -> Provider:
         if method.is_simulated:
             raise InvalidArgument(f"the simulated method {method} has no provider")
         if (provider := self._providers[method]) is None:
-            log.error("alarm: an order needs Stripe, but STRIPE_SECRET_KEY is not set")
-            raise Unavailable("STRIPE_SECRET_KEY is not set")
+            if not self._has_logged_missing_key:
+                self._has_logged_missing_key = True
+                log.error("alarm: the shop needs Stripe, but STRIPE_SECRET_KEY is not set")
+            raise Unusable(Cause.NO_KEY, f"STRIPE_SECRET_KEY is not set. {SET_KEY}")
         return provider
 
 
@@ -96,4 +100,4 @@ async def _in_time(call: Awaitable[_T]) -> _T:
         async with asyncio.timeout(CALL_TIMEOUT_S):
             return await call
     except TimeoutError:
-        raise Unavailable(f"the provider did not respond within {CALL_TIMEOUT_S:g} s") from None
+        raise unreachable(f"Stripe did not respond within {CALL_TIMEOUT_S:g} s") from None

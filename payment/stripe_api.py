@@ -1,6 +1,5 @@
 """The connection to Stripe: it sends requests through the SDK, classifies failures, and tracks Stripe's health."""
 
-import asyncio
 import logging
 import re
 import time
@@ -13,22 +12,21 @@ import msgspec
 import stripe
 
 from payment.config import StripeConfig
-from payment.stripe_objects import Event, Page
+from payment.provider import SET_KEY, Cause, Unusable, unreachable
+from payment.stripe_health import Forbidden, StripeHealth
 from utils.observe.logging import get_logger
 from utils.rpc.errors import Unavailable
 
 log = get_logger()
 
 REQUEST_TIMEOUT_S: Final = 5.0
-# The minimum time between a failed probe and the next one.
-PROBE_PAUSE_S: Final = 2.0
 _KEY: Final = re.compile(r"[a-z]k_(live|test)_[\w*-]+")
 
 _T = TypeVar("_T")
 
 
 class Refused(Unavailable):
-    """Stripe has rejected the request itself, and would reject it again. `metadata["param"]` names the parameter."""
+    """Stripe has rejected the request itself, and would reject it again. `metadata` has Stripe's `code` and `param`."""
 
 
 class UnknownId(Unavailable):
@@ -50,10 +48,7 @@ class StripeApi:
         self.v1 = stripe.StripeClient(config.key, base_addresses={"api": address}, http_client=self._http).v1
         # How far Stripe's clock is ahead of ours, according to the latest response.
         self.clock_offset_s = 0.0
-        # Why Stripe cannot be used, or empty if it has responded properly to the latest request.
-        self._problem = "Stripe has not responded yet"
-        self._probe: asyncio.Task[None] | None = None
-        self._next_probe_at = 0.0
+        self.health = StripeHealth()
 
     async def call(self, request: Awaitable[stripe.StripeObject], kind: type[_T]) -> _T:
         """Awaits a request of `v1`. Raises Unavailable, whose message never contains a key or a response's body."""
@@ -66,33 +61,15 @@ class StripeApi:
             self._read_clock(error.headers or {})
             raise self._failure(error) from None
         except Exception as error:  # noqa: BLE001 - the SDK can raise anything for a malformed response
-            self._problem = f"Stripe's response cannot be read ({type(error).__name__})"
+            self.health.failure = unreachable(f"Stripe's response cannot be read ({type(error).__name__})")
             log.error("alarm: Stripe's response cannot be read", kind=str(kind), error=type(error).__name__)  # noqa: TRY400
-            raise Unavailable(self._problem) from None
-        self._problem = ""
+            raise self.health.failure from None
+        self.health.responded()
         return result
 
-    async def require_working(self) -> None:
-        """Raises Unavailable. Sends a probe only at first use and after a failure; concurrent callers share it."""
-        if self._problem and self._probe is None and time.monotonic() >= self._next_probe_at:
-            self._probe = asyncio.create_task(self._send_probe())
-        if self._problem and self._probe is not None:
-            await asyncio.shield(self._probe)
-        if self._problem:
-            raise Unavailable(self._problem)
-
     async def disconnect(self) -> None:
-        if self._probe is not None:
-            self._probe.cancel()
+        self.health.stop()
         await self._http.close_async()  # type: ignore[no-untyped-call]
-
-    async def _send_probe(self) -> None:
-        try:
-            await self.call(self.v1.events.list_async({"limit": 1}), Page[Event])
-        except Unavailable:
-            self._next_probe_at = time.monotonic() + PROBE_PAUSE_S
-        finally:
-            self._probe = None
 
     def _read_clock(self, headers: Mapping[str, str]) -> None:
         with suppress(ValueError):
@@ -109,12 +86,23 @@ class StripeApi:
         if code == "resource_missing":
             return UnknownId(cause)
         if status in (400, 402) and details and not isinstance(error, stripe.RateLimitError):
-            return Refused(message or cause, param=str(details.get("param") or ""))
+            return Refused(_ended(message or cause), code=str(code or ""), param=str(details.get("param") or ""))
         if status >= 500 and (error.headers or {}).get("Idempotent-Replayed") == "true":
             return StoredFailure(cause)
-        self._problem = cause if status else f"Stripe cannot be reached ({type(error.__cause__).__name__})"
-        if status in (401, 403):
+        if status == 401:
+            failure = Unusable(Cause.KEY_REFUSED, f"Stripe does not accept the shop's key. {_ended(cause)} {SET_KEY}")
+        elif status == 403:
+            remedy = f"Give the key that permission in Stripe's dashboard, or replace it. {SET_KEY}"
+            failure = Forbidden(Cause.KEY_REFUSED, f"The shop's key lacks a permission. {_ended(cause)} {remedy}")
+        else:
+            failure = unreachable(cause if status else f"Stripe cannot be reached ({type(error.__cause__).__name__})")
+        if failure.cause is Cause.KEY_REFUSED:
             log.error("alarm: Stripe does not accept STRIPE_SECRET_KEY", cause=cause)
         else:
-            log.warning("a request to Stripe failed", cause=self._problem, request_id=error.request_id)
-        return Unavailable(self._problem)
+            log.warning("a request to Stripe failed", cause=failure.message, request_id=error.request_id)
+        self.health.failure = failure
+        return failure
+
+
+def _ended(sentence: str) -> str:
+    return sentence if sentence.endswith((".", "!", "?")) else f"{sentence}."

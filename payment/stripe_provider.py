@@ -1,6 +1,5 @@
 """Collects bills on Stripe's hosted Checkout page (docs/payments.md). Import this module only if a key is set."""
 
-import time
 import uuid
 from collections.abc import Awaitable
 from contextlib import suppress
@@ -8,24 +7,23 @@ from typing import Final, TypeVar
 
 from stripe import StripeObject
 from stripe.params import EventListParams, RefundCreateParams, RefundListParams
-from stripe.params.checkout import SessionCreateParams
 
 from payment.config import StripeConfig
-from payment.provider import BilledOrder, EventPage, LedgerPage, Provider, owed
+from payment.provider import BilledOrder, Cause, EventPage, LedgerPage, Provider, Unusable, owed, unreachable
 from payment.stripe_amounts import payable_units, to_units
 from payment.stripe_api import REQUEST_TIMEOUT_S, Refused, StoredFailure, StripeApi, UnknownId
+from payment.stripe_health import Forbidden
 from payment.stripe_ledger import ledger_page
 from payment.stripe_objects import EVENT_SUBJECTS, Dispute, Event, Page, PaymentIntent, Refund, Session
+from payment.stripe_pages import is_about_the_amount, open_page, pages_refused, try_page
 from utils.domain.bill import BillRefund, RefundState
 from utils.domain.bill_events import Expired, NotOpened, Opened, Report
+from utils.domain.money import CURRENCY_CODE
 from utils.observe.logging import get_logger
 from utils.rpc.errors import FailedPrecondition, Unavailable
 
 log = get_logger()
 
-# A Checkout Session lives from 30 minutes to 24 hours. The margins cover the time that a request takes.
-LIFETIME_S_MIN: Final = 31 * 60
-LIFETIME_S_MAX: Final = 24 * 3_600 - 60
 PAGE_SIZE: Final = 100
 # A page of events ends early once it has needed this many extra requests.
 LOOKUPS_MAX: Final = 8
@@ -41,40 +39,40 @@ class StripeProvider(Provider):
         v1 = self._api.v1
         self._sessions, self._payments = v1.checkout.sessions, v1.payment_intents
         self._refunds, self._events = v1.refunds, v1.events
+        # A probe page has this currency if the caller names none.
+        self._refused_currency = CURRENCY_CODE
 
     async def disconnect(self) -> None:
         await self._api.disconnect()
 
-    async def check(self, amount_cents: int, currency: str) -> None:
+    async def check(self, amount_cents: int, currency: str, *, fresh: bool = False, with_page: bool = False) -> None:
         # A bill of 0 is paid from the start.
         if amount_cents:
             payable_units(amount_cents, currency)
-        await self._api.require_working()
+        currency = currency or self._refused_currency
+        if with_page:
+            await _as_probe(self._try_page(currency))
+        await self._api.health.require_working(
+            lambda: _as_probe(self._probe(currency)), fresh=fresh, urgent=amount_cents > 0
+        )
 
     async def open(self, billed: BilledOrder) -> Opened | NotOpened:
         try:
             return await self.create_page(billed)
+        except Forbidden as error:
+            self._api.health.page_refusal, self._refused_currency = error, billed.order.currency
+            raise
         except (Refused, FailedPrecondition) as error:
             log.error("alarm: Stripe refuses a payment page", order_id=billed.order.order_id, cause=error.message)  # noqa: TRY400
+            if isinstance(error, Refused) and not is_about_the_amount(error):
+                self._api.health.page_refusal, self._refused_currency = pages_refused(error), billed.order.currency
             return NotOpened()
 
     async def create_page(self, billed: BilledOrder) -> Opened:
-        """Raises Refused or FailedPrecondition if a retry cannot succeed.
-
-        Every request has a new idempotency key, from the SDK. That is safe because the queue keeps only one page.
-        """
-        # A refusal of the expiry time also reveals Stripe's clock, so the second attempt corrects for any skew.
-        for _ in range(2):
-            parameters = _session_parameters(billed, int(time.time() + self._api.clock_offset_s))
-            try:
-                session = await self._api.call(self._sessions.create_async(parameters), Session)
-            except Refused as error:
-                if error.metadata["param"] != "expires_at":
-                    raise
-            else:
-                if session.url:
-                    return Opened(session.id, session.url, session.expires_at * 1_000)
-        raise Unavailable("Stripe has refused the expiry time, or returned no link")
+        """Raises Refused or FailedPrecondition if a retry cannot succeed."""
+        session = await open_page(self._api, billed)
+        assert session.url
+        return Opened(session.id, session.url, session.expires_at * 1_000)
 
     async def read(self, billed: BilledOrder) -> Report | None:
         request = self._sessions.retrieve_async(billed.bill.session_id, {"expand": ["payment_intent"]})
@@ -166,6 +164,29 @@ class StripeProvider(Provider):
         lines, cursor = await ledger_page(self._api, after, PAGE_SIZE)
         return LedgerPage(lines, cursor, is_sandbox=not self._is_live)
 
+    async def _probe(self, currency: str) -> None:
+        health = self._api.health
+        if health.page_refusal is not None:
+            await self._try_page(currency)
+            return
+        if health.failure is not None and health.failure.cause is Cause.KEY_REFUSED:
+            # A key can stay revoked for months. Stripe rations only reads, so this tries a write without effect first.
+            with suppress(UnknownId, Refused):
+                await self._api.call(self._sessions.expire_async("cs_probe"), Session)
+        await self._api.call(self._events.list_async({"limit": 1}), Page[Event])
+
+    async def _try_page(self, currency: str) -> None:
+        health = self._api.health
+        try:
+            await try_page(self._api, currency)
+        except Refused as error:
+            # Stripe has responded, so an earlier outage is no longer the cause.
+            health.failure = None
+            if health.page_refusal is not None:
+                health.page_refusal = pages_refused(error)
+            raise pages_refused(error) from None
+        health.page_refusal = None
+
     async def _entry(self, subject: Session | Refund | Dispute, order_ids: dict[str, str]) -> tuple[str, Report] | None:
         """Returns None for another program's object. `order_ids` caches the order of each payment that was read."""
         if isinstance(subject, Session):
@@ -217,43 +238,16 @@ class StripeProvider(Provider):
             raise
 
 
+async def _as_probe(requests: Awaitable[None]) -> None:
+    """Gives every failure a cause for the owner."""
+    try:
+        await requests
+    except Unusable:
+        raise
+    except Unavailable as error:
+        raise unreachable(error.message) from None
+
+
 def _report_of(refund: BillRefund, existing: list[Refund]) -> Report | None:
     ours = [candidate for candidate in existing if candidate.tag("refund_id") == refund.refund_id]
     return ours[-1].report(refund.refund_id) if ours else None
-
-
-def _session_parameters(billed: BilledOrder, now_s: int) -> SessionCreateParams:
-    """`now_s` is the time on Stripe's clock."""
-    order, terms = billed.order, billed.order.terms
-    assert terms is not None, "an order with a bill has terms"
-    lifetime_s = min(max((terms.due_at_ms - order.accepted_at_ms) // 1_000, LIFETIME_S_MIN), LIFETIME_S_MAX)
-    name = f"{terms.shop_name}, order {billed.number}"
-    metadata = {
-        "order_id": order.order_id,
-        "order_number": billed.number,
-        "shop": terms.shop_name,
-        "currency": order.currency,
-    }
-    return {
-        "mode": "payment",
-        "line_items": [
-            {
-                "quantity": 1,
-                "price_data": {
-                    "currency": order.currency.lower(),
-                    "unit_amount": payable_units(billed.bill.amount_cents, order.currency),
-                    "product_data": {"name": name},
-                },
-            }
-        ],
-        # Other methods can take days to succeed or fail, and adaptive pricing would change the currency.
-        "allowed_payment_method_types": ["card"],
-        "adaptive_pricing": {"enabled": False},
-        "expires_at": now_s + lifetime_s,
-        "success_url": terms.return_url,
-        "cancel_url": terms.return_url,
-        "client_reference_id": order.order_id,
-        "metadata": metadata,
-        # A dispute or a refund from the dashboard names only the PaymentIntent.
-        "payment_intent_data": {"metadata": metadata, "description": name},
-    }

@@ -378,7 +378,8 @@ class ProviderServiceServicer:
 
     def CheckProvider(self, request, context):
         """Checks that a new bill could be collected. Fails with FAILED_PRECONDITION, and a message for the customer, if the
-        provider does not take the amount.
+        provider does not take the amount. The message of UNAVAILABLE gives the owner the cause and the remedy, and its
+        metadata has `cause`: no_key, key_refused, page_refused or unreachable. Callers may poll this method.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

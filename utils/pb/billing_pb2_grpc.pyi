@@ -98,7 +98,8 @@ class ProviderServiceStub:
     """
     CheckProvider: _aio.UnaryUnaryMultiCallable[_billing_pb2.CheckProviderRequest, _billing_pb2.CheckProviderResponse]
     """Checks that a new bill could be collected. Fails with FAILED_PRECONDITION, and a message for the customer, if the
-    provider does not take the amount.
+    provider does not take the amount. The message of UNAVAILABLE gives the owner the cause and the remedy, and its
+    metadata has `cause`: no_key, key_refused, page_refused or unreachable. Callers may poll this method.
     """
     ListLedger: _aio.UnaryUnaryMultiCallable[_billing_pb2.ListLedgerRequest, _billing_pb2.ListLedgerResponse]
     """Lists all payments and refunds at the provider. Fails with FAILED_PRECONDITION if no provider is configured."""
@@ -133,7 +134,8 @@ class ProviderServiceServicer(metaclass=_abc_1.ABCMeta):
         context: _aio.ServicerContext[_billing_pb2.CheckProviderRequest, _abc.Awaitable[_billing_pb2.CheckProviderResponse]],
     ) -> _abc.Awaitable[_billing_pb2.CheckProviderResponse]:
         """Checks that a new bill could be collected. Fails with FAILED_PRECONDITION, and a message for the customer, if the
-        provider does not take the amount.
+        provider does not take the amount. The message of UNAVAILABLE gives the owner the cause and the remedy, and its
+        metadata has `cause`: no_key, key_refused, page_refused or unreachable. Callers may poll this method.
         """
 
     @_abc_1.abstractmethod

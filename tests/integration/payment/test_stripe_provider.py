@@ -11,7 +11,7 @@ import stripe as sdk
 from msgspec.structs import replace
 from structlog.testing import capture_logs
 
-from payment import stripe_api, stripe_objects, stripe_provider
+from payment import stripe_health, stripe_objects, stripe_provider
 from payment.config import StripeConfig
 from payment.provider import BilledOrder
 from payment.stripe_provider import StripeProvider
@@ -385,7 +385,7 @@ async def test_checks_share_one_probe_and_send_none_while_stripe_works(provider,
 
 
 async def test_checks_fail_during_an_outage_and_probe_only_after_a_pause(provider, stripe, monkeypatch) -> None:
-    monkeypatch.setattr(stripe_api, "PROBE_PAUSE_S", DAY_S)
+    monkeypatch.setattr(stripe_health, "PROBE_PAUSE_S", DAY_S)
     await provider.check(1_250, "GBP")
     stripe.is_down = True
     with pytest.raises(Unavailable):
@@ -397,7 +397,7 @@ async def test_checks_fail_during_an_outage_and_probe_only_after_a_pause(provide
 
 
 async def test_checks_recover_by_themselves(provider, stripe, monkeypatch) -> None:
-    monkeypatch.setattr(stripe_api, "PROBE_PAUSE_S", 0)
+    monkeypatch.setattr(stripe_health, "PROBE_PAUSE_S", 0)
     stripe.is_key_revoked = True
     with pytest.raises(Unavailable, match="401"):
         await provider.check(1_250, "GBP")

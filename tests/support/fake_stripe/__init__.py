@@ -16,8 +16,8 @@ What customers, banks and the owner do is in `Account`: `pay`, `decline`, `begin
 Checkout Session by its id, its URL, its PaymentIntent or its order. The order is the `client_reference_id`, or else
 the metadata entry with "order" in its key. `sessions()`, `refunds()`, `ledger()` and `calls` show what happened.
 
-Faults are in `FakeStripe`: `inject`, `inject_randomly`, `hold`, `is_down`, `is_key_revoked` and `heal`. The keys of
-`ENDPOINTS` name the endpoints.
+Faults are in `FakeStripe`: `inject`, `inject_randomly`, `hold`, `is_down`, `is_key_revoked`, `forbidden`,
+`page_refusal` and `heal`. The keys of `ENDPOINTS` name the endpoints.
 
 `python -m tests.support.fake_stripe` runs it, to try a shop by hand.
 """

@@ -79,6 +79,10 @@ class Account:
         self.url, self.is_live = url, is_live
         # The status of new refunds. "pending" plays a low balance.
         self.refund_status = "succeeded"
+        # Managed Payments is on by default for some new accounts: "always", only in "live" mode, or "never".
+        self.managed_payments = "never"
+        # If set, every Checkout Session is refused with this message, as for an account that is not activated.
+        self.page_refusal = ""
         self._lock = threading.RLock()
         self._offset_s = 0.0
         self._objects: dict[str, dict[str, Json]] = {kind: {} for kind in _PREFIXES}
@@ -225,6 +229,11 @@ class Account:
     @_atomic
     def create_session(self, request: Json) -> Json:
         _check_session(request)
+        if self.page_refusal:
+            raise Refusal(self.page_refusal)
+        is_managed = self.managed_payments == "always" or (self.managed_payments == "live" and self.is_live)
+        if request.get("managed_payments", {}).get("enabled", is_managed):
+            _check_managed(request)
         total, currency = _total(request["line_items"])
         now = self.now()
         expires_at = request.get("expires_at", now + DAY_S)
@@ -486,6 +495,17 @@ def _check_session(request: Json) -> None:
         raise Refusal("Invalid string: must be at most 200 characters", param="client_reference_id")
     if "customer_email" in request and not re.fullmatch(r"[^@\s]+@[^@\s]+\.[^@\s]+", request["customer_email"]):
         raise Refusal("Invalid email address", param="customer_email", code="email_invalid")
+
+
+def _check_managed(request: Json) -> None:
+    if "allowed_payment_method_types" in request:
+        raise Refusal(
+            "Unsupported parameter: allowed_payment_method_types. Managed Payments handles this parameter for you.",
+            param="allowed_payment_method_types",
+        )
+    if any("tax_code" not in line.get("price_data", {}).get("product_data", {}) for line in request["line_items"]):
+        raise Refusal("The product tax code is missing, which Managed Payments requires.", param="line_items")
+    raise _not_simulated("managed_payments")
 
 
 def _total(lines: list[Json]) -> tuple[int, str]:

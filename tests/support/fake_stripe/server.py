@@ -94,6 +94,8 @@ class FakeStripe(Account):
         # An outage: every API request loses its connection. The hosted page still works.
         self.is_down = False
         self.is_key_revoked = False
+        # The endpoints for which a restricted key has no permission.
+        self.forbidden: set[str] = set()
         self.calls: list[Call] = []
         self.faults_injected: Counter[Fault] = Counter()
         self._planned: list[tuple[Fault, str | None]] = []
@@ -147,6 +149,7 @@ class FakeStripe(Account):
         with self._lock:
             self._planned, self._random = [], []
             self.is_down = self.is_key_revoked = False
+            self.forbidden, self.page_refusal = set(), ""
 
     @contextlib.contextmanager
     def hold(self, endpoint: str) -> Iterator[threading.Event]:
@@ -183,6 +186,8 @@ class FakeStripe(Account):
         try:
             if self.is_key_revoked or authorization != f"Bearer {self.key}":
                 raise Refusal("Invalid API Key provided.", status=401)
+            if call.endpoint in self.forbidden:
+                raise Refusal(f"The provided key '{self.key}' does not have the required permissions.", status=403)
             if call.fault is Fault.RATE_LIMIT:
                 raise Refusal("Request rate limit exceeded.", status=429, code="rate_limit")
             if not call.endpoint:
