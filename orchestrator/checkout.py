@@ -99,12 +99,17 @@ class Checkout(OrderLookup):
         settings: Callable[[], ShopSettings] = ShopSettings,
         billing: Billing | None = None,
         sends_email: bool = False,
+        awaits_mail_server: bool = False,
     ) -> None:
-        """`settings` may raise ComponentUnavailable. A live shop needs `billing`."""
+        """`settings` may raise ComponentUnavailable. A live shop needs `billing`.
+
+        With `awaits_mail_server`, a live shop's orders get email although none can be sent yet.
+        """
         super().__init__(identities=identities, queue=queue, limits=limits, shutdown=shutdown, sleep=sleep)
         self._settings = settings
         self._billing = billing
         self.sends_email = sends_email
+        self._awaits_mail_server = awaits_mail_server
         self._books = books
         self._verifier = verifier
         self._sealer = sealer
@@ -233,7 +238,7 @@ class Checkout(OrderLookup):
             currency=settings.currency,
             tax_cents=charges.tax_cents,
             tax_percent=charges.tax_percent,
-            notify=self.sends_email,
+            notify=self.sends_email or (self._awaits_mail_server and settings.is_live),
         )
 
     def _enqueue(

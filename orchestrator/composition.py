@@ -24,6 +24,7 @@ from orchestrator.deadline import ShutdownDeadline
 from orchestrator.discovery import Discovery
 from orchestrator.identity import Identities
 from orchestrator.mail import start_mailer
+from orchestrator.mail.smtp_url import is_off
 from orchestrator.origins import Origins
 from orchestrator.pages import Pages
 from orchestrator.routes import Routes
@@ -79,12 +80,19 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         shutdown=shutdown,
         settings=catalogue.settings,
         billing=Billing(identities, provider, Origins(config.cors_origins)),
-        sends_email=bool(config.smtp_url),
+        sends_email=bool(config.smtp_url) and not is_off(config.smtp_url),
+        awaits_mail_server=not config.smtp_url,
     )
-    if config.smtp_url:
-        stack.callback(
-            start_mailer(runtime, config.order_queue, config.smtp_url, sealer, catalogue.known_settings).close
-        )
+    mail = start_mailer(
+        runtime,
+        config.order_queue,
+        config.smtp_url,
+        sealer,
+        catalogue.known_settings,
+        key=config.order_id_key,
+        back_office_url=config.back_office_url,
+    )
+    stack.callback(mail.close)
     histories = stack.enter_context(closing(HistoryClient(runtime, clusters, participants)))
     routes = Routes(
         checkout, catalogue, Discovery(guide, finder), histories, prober, finder=finder, checkout_probe=prober.checkout

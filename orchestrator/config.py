@@ -22,7 +22,8 @@ class OrchestratorConfig:
     # The keys that encrypt customers' names and addresses, separated by whitespace. New data is encrypted with the
     # first key. If this setting is empty, ORDER_ID_KEY is used.
     delivery_key: str = variable("DELIVERY_KEY", default="", secret=True)
-    # The mail server, with its login. If this setting is empty, the shop sends no email.
+    # The mail server, with its login. With "off", the shop sends no email. If this setting is empty, a live shop's
+    # email waits in the outbox.
     smtp_url: str = variable("SMTP_URL", default="", secret=True)
     transaction_verification: str = variable("TRANSACTION_VERIFICATION")
     fraud_detection: str = variable("FRAUD_DETECTION")
@@ -40,6 +41,8 @@ class OrchestratorConfig:
     cors_origins: tuple[str, ...] = variable("CORS_ORIGINS", default=("http://localhost:8080", "http://127.0.0.1:8080"))
     # The storefront's public address, for the links in book pages and the sitemap. The default is the request's host.
     shop_url: str = variable("SHOP_URL", default="")
+    # The back office's public address, for the links in the owner's email. Empty if there is no back office.
+    back_office_url: str = variable("BACK_OFFICE_URL", default="")
     # The addresses or networks of the reverse proxies whose X-Forwarded-For header names the client.
     trusted_proxies: tuple[str, ...] = variable("TRUSTED_PROXIES", default=())
     # The maximum number of requests in flight. Each one uses a thread.
@@ -60,8 +63,9 @@ class OrchestratorConfig:
         """Raises ConfigError."""
         if len(self.order_id_key) < ORDER_ID_KEY_LENGTH_MIN:
             raise ConfigError(f"ORDER_ID_KEY must have at least {ORDER_ID_KEY_LENGTH_MIN} characters")
-        if self.shop_url and not re.fullmatch(f"https?://{HOST.pattern}/?", self.shop_url):
-            raise ConfigError("SHOP_URL must be an address without a path, such as https://books.example.org")
+        for name, url in (("SHOP_URL", self.shop_url), ("BACK_OFFICE_URL", self.back_office_url)):
+            if url and not re.fullmatch(f"https?://{HOST.pattern}/?", url):
+                raise ConfigError(f"{name} must be an address without a path, such as https://books.example.org")
         try:
             TrustedProxies(self.trusted_proxies)
         except ValueError as error:

@@ -47,6 +47,11 @@ class OpenWork:
         oldest = itertools.islice(self._mails.items(), _MAILS_SCANNED_MAX)
         return ((order_id, number) for order_id, numbers in oldest for number in numbers)
 
+    def is_next_mail(self, mail: tuple[str, int]) -> bool:
+        """Whether the message with this order id and number can be sent now."""
+        order_id, number = mail
+        return number in self._mails.get(order_id, ())
+
     @property
     def orders_with_mail(self) -> int:
         return len(self._mails)

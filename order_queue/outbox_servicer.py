@@ -1,10 +1,11 @@
-"""OutboxService: hands out waiting email to the orchestrators, and records what became of it."""
+"""OutboxService: hands out waiting email, records what became of it, and says why it cannot be sent."""
 
 from collections.abc import Iterable
 from typing import Any, Final
 
 from order_queue import commands, validation
-from order_queue.node_servicer import NodeServicer, poll_deadline
+from order_queue.mail_status import Job, MailStatus
+from order_queue.node_servicer import NodeServicer, poll_deadline, remaining_s
 from order_queue.schedule import Schedule
 from order_queue.wakeups import MAIL
 from utils.domain.mail import MailState
@@ -14,19 +15,20 @@ from utils.rpc.errors import InvalidArgument, NotFound
 
 _LEASE_S: Final = 60.0
 _BACKOFF_S_MAX: Final = 60.0
+# This topic is woken when an orchestrator reports its status.
+_STATUS: Final = "mail status"
 
 
 class OutboxServicer(NodeServicer, outbox_pb2_grpc.OutboxServiceServicer):
     def __init__(self, *shared: Any, **options: Any) -> None:
         super().__init__(*shared, **options)
-        self._schedule: Schedule[tuple[str, int]] = Schedule(
-            self._wakeups, MAIL, lease_s=_LEASE_S, backoff_s_max=_BACKOFF_S_MAX
-        )
+        self._schedule: Schedule[Job] = Schedule(self._wakeups, MAIL, lease_s=_LEASE_S, backoff_s_max=_BACKOFF_S_MAX)
+        self._status = MailStatus()
 
     async def PollMail(self, request: pb.PollMailRequest, context: Any) -> pb.PollMailResponse:
-        def jobs() -> Iterable[tuple[str, int]]:
+        def jobs() -> Iterable[Job]:
             self._leading_term()
-            return self._machine.work.mails()
+            return self._machine.work.mails() if self._status.may_log_in(request.account) else ()
 
         mails_max = validation.handed_out_max("max_mails", request.max_mails)
         # A leader that is deposed, or still replays its log, would hand out messages that were already sent.
@@ -39,6 +41,10 @@ class OutboxServicer(NodeServicer, outbox_pb2_grpc.OutboxServiceServicer):
         return response
 
     async def ReportMail(self, request: pb.ReportMailRequest, context: Any) -> pb.ReportMailResponse:
+        if request.HasField("mailer"):
+            self._leading_term()
+            self._wakeups.wake(_STATUS)
+            return self._status.note_mailer(request.mailer)
         order_id, number = job = validation.order_id(request.order_id), request.number
         try:
             state = MailState(request.state)
@@ -47,9 +53,27 @@ class OutboxServicer(NodeServicer, outbox_pb2_grpc.OutboxServiceServicer):
         if state is MailState.WAITING:
             self._leading_term()
             self._schedule.back_off(job)
+            self._note_refusal(job, request.refusal)
             return pb.ReportMailResponse()
         result = await self._change(order_id, lambda old: commands.FinishMail(order_id, number, state, old), context)
         if isinstance(result, commands.ChangeRefused):
             raise NotFound(f"order {order_id} has no message {number}")
         self._schedule.finish(job)
+        if state is MailState.SENT and not result.record.mails[number].kind.is_for_owner:
+            self._status.note_customer_reached()
         return pb.ReportMailResponse()
+
+    async def GetMailStatus(self, request: pb.GetMailStatusRequest, context: Any) -> pb.GetMailStatusResponse:
+        deadline = poll_deadline(request.wait_ms, context)
+        while True:
+            self._leading_term()
+            status = self._status.summary(self._machine.work.is_next_mail)
+            if status.is_known or remaining_s(deadline) <= 0:
+                return status
+            await self._wakeups.wait(_STATUS, remaining_s(deadline))
+
+    def _note_refusal(self, job: Job, refusal: pb.MailRefusal) -> None:
+        order_id, number = job
+        if self._machine.work.is_next_mail(job) and (record := self._machine.record(order_id)) and record.order:
+            recipient = "owner" if record.mails[number].kind.is_for_owner else record.order.customer_hash or order_id
+            self._status.note_refusal(job, recipient, refusal.problem, blames_shop=refusal.blames_shop)

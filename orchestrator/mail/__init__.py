@@ -1,15 +1,45 @@
 """Sends the email that waits in the queue's outbox (docs/email.md)."""
 
-from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
+import asyncio
+import hmac
+from collections.abc import Callable, Coroutine, Sequence
+from typing import Any
 
-from orchestrator.mail.smtp_url import parse_smtp_url
+from orchestrator.mail import no_server
+from orchestrator.mail.outbox import Outbox
+from orchestrator.mail.smtp_url import is_off, parse_smtp_url
 from utils.domain.settings import ShopSettings
+from utils.pb.outbox_pb2_grpc import OutboxServiceStub
 from utils.rpc.blocking import BlockingRuntime
+from utils.rpc.cluster import ClusterChannel
 from utils.sealing import Sealer
 
-if TYPE_CHECKING:
-    from orchestrator.mail.mailer import Mailer
+_Loops = list[Coroutine[Any, Any, None]]
+
+
+class MailTasks:
+    """Runs loops on the runtime's event loop until it is closed."""
+
+    def __init__(
+        self, runtime: BlockingRuntime, queue_addresses: Sequence[str], account: str, loops: Callable[[Outbox], _Loops]
+    ) -> None:
+        self._runtime = runtime
+        runtime.run(self._start(queue_addresses, account, loops))
+
+    def close(self) -> None:
+        """Does not wait for the mail server. The queue hands an interrupted message out again."""
+        self._runtime.run(self._stop())
+
+    async def _start(self, queue_addresses: Sequence[str], account: str, loops: Callable[[Outbox], _Loops]) -> None:
+        self._channel = ClusterChannel(queue_addresses)
+        outbox = Outbox(OutboxServiceStub(self._channel), account)  # type: ignore[arg-type]
+        self._tasks = [asyncio.create_task(loop) for loop in loops(outbox)]
+
+    async def _stop(self) -> None:
+        # The timeouts in a library can swallow a cancellation that arrives together with a response.
+        while running := [task for task in self._tasks if task.cancel()]:
+            await asyncio.wait(running, timeout=0.1)
+        await self._channel.close()
 
 
 def start_mailer(
@@ -18,11 +48,24 @@ def start_mailer(
     smtp_url: str,
     sealer: Sealer,
     settings: Callable[[], ShopSettings | None],
-) -> "Mailer":
+    *,
+    key: str = "",
+    back_office_url: str = "",
+) -> MailTasks:
     """Sends mail in the background until the result is closed. Raises ConfigError if `smtp_url` is invalid.
 
-    `settings` must not block. It returns None while the settings are unknown, and no mail is sent meanwhile.
+    `settings` must not block. It returns None while the settings are unknown, and no mail is sent meanwhile. `key` is a
+    secret of all orchestrators. Without it, the queue could guess the password from the hash of `smtp_url`.
     """
-    from orchestrator.mail.mailer import Mailer  # noqa: PLC0415 - a shop without email does not load its libraries
 
-    return Mailer(runtime, queue_addresses, parse_smtp_url(smtp_url), sealer, settings)
+    def loops(outbox: Outbox) -> _Loops:
+        if not smtp_url:
+            return [no_server.keep_reporting(outbox, settings, no_server.NO_SERVER)]
+        if is_off(smtp_url):
+            return [no_server.keep_reporting(outbox, settings, ""), no_server.keep_skipping(outbox)]
+        from orchestrator.mail.mailer import Mailer  # noqa: PLC0415 - a shop without email does not load its libraries
+
+        return Mailer(outbox, parse_smtp_url(smtp_url), sealer, settings, back_office_url).loops()
+
+    account = hmac.new(key.encode(), f"mail account\0{smtp_url}".encode(), "sha256").hexdigest()[:32]
+    return MailTasks(runtime, queue_addresses, account, loops)

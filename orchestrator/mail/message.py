@@ -43,6 +43,10 @@ def message_id(order_id: str, number: int) -> str:
     return f"<{hashlib.sha256(f'mail {order_id} {number}'.encode()).hexdigest()[:32]}@bookstore.invalid>"
 
 
+def sender_of(settings: ShopSettings, server: SmtpServer) -> str:
+    return server.sender or mailbox(settings.email) or mailbox(server.username) or _LAST_RESORT_SENDER
+
+
 def compose(record: OrderRecord, number: int, settings: ShopSettings, server: SmtpServer, sealer: Sealer) -> Message:
     """Builds the message `record.mails[number]`. Raises SkippedError or CannotOpenError."""
     mail = record.mails[number]
@@ -60,7 +64,7 @@ def compose(record: OrderRecord, number: int, settings: ShopSettings, server: Sm
         raise SkippedError(
             "the settings have no email" if mail.kind.is_for_owner else "the contact is no email address"
         )
-    sender = server.sender or owner or mailbox(server.username) or _LAST_RESORT_SENDER
+    sender = sender_of(settings, server)
     content = render(record, number, delivery, settings)
     headers = {
         "From": f"{_phrase(settings.name)} <{sender}>",

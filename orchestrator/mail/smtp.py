@@ -1,38 +1,48 @@
-"""Hands one message to the mail server, and tells a recipient's refusal from every other failure."""
+"""Hands one message to the mail server, and says what a failure means for the message and for the owner."""
 
 import asyncio
-import re
 import socket
 import ssl
-from contextlib import suppress
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
 from typing import Final
 
 import aiosmtplib
 
 from orchestrator.mail.message import Message
+from orchestrator.mail.replies import STATUS, Blame, blame
 from orchestrator.mail.smtp_url import Security, SmtpServer
 
 # A whole attempt must end before the queue hands the message out again, which it does after 60 s.
 SEND_TIMEOUT_S: Final = 45.0
+# A server with fail2ban may ban the shop's address after three failed logins in ten minutes.
+LOGIN_PAUSE_S: Final = 310.0
 _QUIT_TIMEOUT_S: Final = 1.0
-# An enhanced status code (RFC 3463).
-_STATUS: Final = re.compile(r"[245]\.\d{1,3}\.\d{1,3}(?!\S)")
-# The statuses that blame the recipient's address or mailbox. 5.1.7 and 5.1.8 blame the sender's address.
-_RECIPIENT_STATUS: Final = re.compile(r"5\.(1\.([0-46]|10)|2\.[01]|6\.7)")
-_ABOUT_THE_SHOP: Final = re.compile(r"relay|sender|auth|log ?in|spam|block|limit|quota", re.IGNORECASE)
+# Servers often offer CRAM-MD5 although it cannot work with their hashed passwords.
+_MECHANISMS: Final = ("plain", "login", "cram-md5")
+_UNKNOWN_MECHANISM: Final = 504
+
+_SET_URL: Final = "run `bookstore secrets set SMTP_URL`, and restart the shop."
+_IF_IT_LASTS: Final = f"The shop keeps trying. If the server's name or port is wrong, {_SET_URL}"
+_ASK_PROVIDER: Final = f"Ask your mail provider whether the account may send. To use another account, {_SET_URL}"
 
 
 class SendError(Exception):
-    """The message should be sent again. The text has no address or secret, so it can be logged."""
+    """The message should be sent again. No text has an address or a secret, so all can be logged."""
 
-    def __init__(self, cause: str, *, is_refusal: bool = False) -> None:
-        """`is_refusal` means that the server works, but has refused this message or its recipient for now."""
+    def __init__(self, cause: str, remedy: str = _IF_IT_LASTS, blames: Blame = Blame.UNKNOWN) -> None:
         super().__init__(cause)
-        self.is_refusal = is_refusal
+        self.blames = blames
+        # What the owner reads if the failure affects the whole shop.
+        self.problem = f"Email is not being sent, because {cause}. {remedy}"
 
 
 class ServerUnusableError(SendError):
     """The failure has nothing to do with this message, so the next one would meet it too."""
+
+
+class LoginPausedError(Exception):
+    """Nothing was tried, because another login has just failed."""
 
 
 class RecipientRefusedError(Exception):
@@ -46,94 +56,140 @@ class SmtpClient:
         self._server = server
         # The default context verifies the host name, and reads SSL_CERT_FILE.
         self._tls = ssl.create_default_context()
+        # Concurrent logins would all fail before the first failure could stop the others.
+        self._login_lock = asyncio.Lock()
+        self._login_at = -float("inf")
+
+    @property
+    def login_pause_s(self) -> float:
+        """The time until the next login is allowed."""
+        return max(0.0, self._login_at - asyncio.get_running_loop().time())
+
+    def pause_logins(self, pause_s: float) -> None:
+        """Does not extend a pause that has already begun."""
+        if not self.login_pause_s:
+            self._login_at = asyncio.get_running_loop().time() + pause_s
+
+    async def check(self, sender: str) -> None:
+        """Does everything up to naming a recipient. Raises ServerUnusableError or LoginPausedError."""
+        try:
+            async with self._session(sender) as smtp:
+                await _start_message(smtp, sender, needs_utf8=not sender.isascii())
+        except (aiosmtplib.SMTPException, OSError) as error:
+            raise ServerUnusableError(*_explained(error)) from None
 
     async def send(self, message: Message) -> None:
-        """Raises SendError or RecipientRefusedError."""
+        """Raises SendError, LoginPausedError or RecipientRefusedError."""
+        failure: type[SendError] = ServerUnusableError
+        try:
+            async with self._session(message.sender) as smtp:
+                if not message.recipient.isascii() and not smtp.supports_extension("smtputf8"):
+                    raise RecipientRefusedError("the address is not ASCII, and the server lacks SMTPUTF8")
+                await _start_message(smtp, message.sender, needs_utf8=not message.content.isascii())
+                failure = SendError
+                await smtp.rcpt(message.recipient, encoding="utf-8")
+                await smtp.data(message.content)
+        except (aiosmtplib.SMTPRecipientRefused, aiosmtplib.SMTPDataError) as error:
+            raise _refusal(error) from None
+        except (aiosmtplib.SMTPException, OSError) as error:
+            raise failure(*_explained(error)) from None
+
+    @asynccontextmanager
+    async def _session(self, sender: str) -> AsyncIterator[aiosmtplib.SMTP]:
         server = self._server
         smtp = aiosmtplib.SMTP(
             hostname=server.host,
             port=server.port,
-            username=server.username or None,
-            password=server.password or None,
             # The library's default is a reverse DNS lookup, which can hang and then delay the process's exit.
-            local_hostname=message.sender.partition("@")[2],
+            local_hostname=sender.partition("@")[2],
             use_tls=server.security is Security.TLS,
             start_tls=None if server.security is Security.STARTTLS_IF_OFFERED else server.security is Security.STARTTLS,
             tls_context=self._tls,
         )
-        failure: type[SendError] = ServerUnusableError
         try:
             async with asyncio.timeout(SEND_TIMEOUT_S):
                 await smtp.connect()
-                await _address(smtp, message)
-                failure = SendError
-                await smtp.rcpt(message.recipient, encoding="utf-8")
-                await smtp.data(message.content)
+                if smtp.is_ehlo_or_helo_needed:
+                    await smtp.ehlo()
+                if server.username:
+                    await self._log_in(smtp)
+                yield smtp
             # The server has accepted the message, whatever happens now.
             with suppress(aiosmtplib.SMTPException, OSError):
                 await smtp.quit(timeout=_QUIT_TIMEOUT_S)
-        except aiosmtplib.SMTPRecipientRefused as error:
-            if _blames_recipient(error.code, error.message.replace(message.recipient, "")):
-                raise RecipientRefusedError(_reply(error)) from None
-            cause = f"the server does not accept mail for the recipient now ({_reply(error)})"
-            raise SendError(cause, is_refusal=True) from None
-        except aiosmtplib.SMTPDataError as error:
-            raise SendError(_cause(error), is_refusal=True) from None
-        except (aiosmtplib.SMTPException, OSError) as error:
-            raise failure(_cause(error)) from None
         finally:
             smtp.close()
 
+    async def _log_in(self, smtp: aiosmtplib.SMTP) -> None:
+        """The library's own login would try a wrong password once with each mechanism."""
+        async with self._login_lock:
+            if self.login_pause_s:
+                raise LoginPausedError
+            for name in (name for name in _MECHANISMS if name in smtp.server_auth_methods):
+                try:
+                    await getattr(smtp, f"auth_{name.replace('-', '')}")(self._server.username, self._server.password)
+                except BaseException as error:
+                    if isinstance(error, aiosmtplib.SMTPAuthenticationError) and error.code == _UNKNOWN_MECHANISM:
+                        continue
+                    # The server may also count a login that it deferred, dropped or left without a reply.
+                    self.pause_logins(LOGIN_PAUSE_S)
+                    raise
+                return
+        raise ServerUnusableError("the mail server offers no login with a password", _ASK_PROVIDER)
 
-async def _address(smtp: aiosmtplib.SMTP, message: Message) -> None:
-    """Starts the mail transaction."""
-    if smtp.is_ehlo_or_helo_needed:
-        await smtp.ehlo()
-    needs_utf8 = not message.content.isascii()
+
+async def _start_message(smtp: aiosmtplib.SMTP, sender: str, *, needs_utf8: bool) -> None:
     if needs_utf8 and not smtp.supports_extension("smtputf8"):
-        if message.recipient.isascii():
-            raise ServerUnusableError("the shop's address is not ASCII, and the server lacks SMTPUTF8")
-        raise RecipientRefusedError("the address is not ASCII, and the server lacks SMTPUTF8")
-    await smtp.mail(message.sender, options=["SMTPUTF8"] if needs_utf8 else [], encoding="utf-8")
+        cause = "the shop's address is not ASCII, and the mail server lacks SMTPUTF8"
+        raise ServerUnusableError(cause, "Use another email address in the settings.")
+    await smtp.mail(sender, options=["SMTPUTF8"] if needs_utf8 else [], encoding="utf-8")
 
 
-def _blames_recipient(code: int, text: str) -> bool:
-    """Many servers report a missing login or a refused sender only in their reply to the recipient."""
-    status = _STATUS.match(text)
-    if status and status[0] not in ("5.0.0", "5.1.0"):
-        return code >= 500 and bool(_RECIPIENT_STATUS.fullmatch(status[0]))
-    return code in (501, 550, 551, 553, 556) and not _ABOUT_THE_SHOP.search(text)
+def _refusal(error: aiosmtplib.SMTPResponseException) -> Exception:
+    blames, reply = blame(error.code, error.message), _reply(error)
+    # After the content, a bad address may also be the one in From or Reply-To.
+    if blames is Blame.RECIPIENT and isinstance(error, aiosmtplib.SMTPRecipientRefused):
+        return RecipientRefusedError(reply)
+    if blames is Blame.SHOP:
+        return SendError(f"the mail server refuses the shop's account or address ({reply})", _ASK_PROVIDER, blames)
+    return SendError(f"the mail server refuses messages ({reply})", _ASK_PROVIDER, blames)
 
 
 def _reply(error: aiosmtplib.SMTPResponseException) -> str:
     """Returns only the reply's codes, because its text often repeats an address."""
-    status = _STATUS.match(error.message)
+    status = STATUS.match(error.message)
     return f"{error.code} {status[0]}" if status else str(error.code)
 
 
-def _cause(error: BaseException) -> str:
+def _explained(error: BaseException) -> tuple[str, str]:
+    """Returns the cause and the remedy."""
     match error:
+        case aiosmtplib.SMTPAuthenticationError() if error.code < 500:
+            cause = f"the mail server cannot check the login now ({_reply(error)})"
+            return cause, "The shop tries again every five minutes. If this lasts, ask your mail provider."
         case aiosmtplib.SMTPAuthenticationError():
-            return f"the server refused the user name or password in SMTP_URL ({_reply(error)})"
+            cause = f"the mail server refused the user name or password in SMTP_URL ({_reply(error)})"
+            return cause, f"To correct them, {_SET_URL}"
         case aiosmtplib.SMTPSenderRefused():
-            return f"the server refused the shop's address as the sender, or wants a login ({_reply(error)})"
-        case aiosmtplib.SMTPDataError():
-            return f"the server refused the message ({_reply(error)})"
+            cause = f"the mail server refused the shop's address as the sender, or wants a login ({_reply(error)})"
+            return cause, f"Check that your account may send from the address in the settings. To change it, {_SET_URL}"
         case aiosmtplib.SMTPResponseException():
-            return f"the server refused the connection ({_reply(error)})"
+            return f"the mail server refused the connection ({_reply(error)})", _IF_IT_LASTS
         case ssl.SSLCertVerificationError():
-            return f"the server's certificate is not trusted: {error.verify_message}"
+            cause = f"the mail server's certificate is not trusted ({error.verify_message.rstrip('.')})"
+            return cause, f"Ask your mail provider for the server's name. If yours differs, {_SET_URL}"
         case ssl.SSLError():
-            return "the TLS handshake failed: port 465 needs smtps://, and port 587 needs smtp://"
+            cause = "the TLS handshake with the mail server failed"
+            return cause, f"Port 465 needs smtps://, and port 587 needs smtp://. To correct this, {_SET_URL}"
         case socket.gaierror():
-            return "the host name in SMTP_URL was not found"
+            return "the host name in SMTP_URL was not found", _IF_IT_LASTS
         case TimeoutError():
-            return "the server did not respond in time"
+            return "the mail server did not respond in time", _IF_IT_LASTS
         case aiosmtplib.SMTPConnectError() if error.__cause__:
-            return _cause(error.__cause__)
+            return _explained(error.__cause__)
         case ConnectionRefusedError():
-            return "nothing listens at the host and port in SMTP_URL"
+            return "nothing listens at the mail server's host and port", _IF_IT_LASTS
         case OSError():
-            return "the connection failed or was closed"
+            return "the connection to the mail server failed or was closed", _IF_IT_LASTS
     # The library's remaining messages are constant, such as "SMTP STARTTLS extension not supported by server."
-    return str(error)
+    return f"the mail server cannot be used ({str(error).rstrip('.')})", _IF_IT_LASTS

@@ -28,6 +28,11 @@ class SmtpServer:
     sender: str = ""
 
 
+def is_off(text: str) -> bool:
+    """Whether the owner has chosen to send no email, as opposed to forgetting SMTP_URL."""
+    return text.strip().lower() == "off"
+
+
 def parse_smtp_url(text: str) -> SmtpServer:
     """Raises ConfigError."""
     try:

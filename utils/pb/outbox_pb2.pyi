@@ -29,17 +29,21 @@ class PollMailRequest(_message.Message):
 
     MAX_MAILS_FIELD_NUMBER: _builtins.int
     WAIT_MS_FIELD_NUMBER: _builtins.int
+    ACCOUNT_FIELD_NUMBER: _builtins.int
     max_mails: _builtins.int
     wait_ms: _builtins.int
+    account: _builtins.str
+    """See MailerStatus. No message is handed out while this account's logins are paused."""
     def __init__(
         self,
         *,
         max_mails: _builtins.int = ...,
         wait_ms: _builtins.int = ...,
+        account: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["max_mails", b"max_mails", "wait_ms", b"wait_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["account", b"account", "max_mails", b"max_mails", "wait_ms", b"wait_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -92,26 +96,103 @@ class PollMailResponse(_message.Message):
 Global___PollMailResponse: _TypeAlias = PollMailResponse  # noqa: Y015
 
 @_typing.final
+class MailerStatus(_message.Message):
+    """What one orchestrator knows about the mail server. The leader keeps it in memory for a few seconds."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    MAILER_ID_FIELD_NUMBER: _builtins.int
+    ACCOUNT_FIELD_NUMBER: _builtins.int
+    IS_CHECKED_FIELD_NUMBER: _builtins.int
+    PROBLEM_FIELD_NUMBER: _builtins.int
+    WANTS_CHECK_FIELD_NUMBER: _builtins.int
+    LOGIN_PAUSE_MS_FIELD_NUMBER: _builtins.int
+    mailer_id: _builtins.str
+    """Random, and new at each start."""
+    account: _builtins.str
+    """A keyed hash of SMTP_URL."""
+    is_checked: _builtins.bool
+    """False until the first check has a result."""
+    problem: _builtins.str
+    """See GetMailStatusResponse."""
+    wants_check: _builtins.bool
+    """True while a check of the connection and login is due or running."""
+    login_pause_ms: _builtins.int
+    """The rest of the pause after a failed login."""
+    def __init__(
+        self,
+        *,
+        mailer_id: _builtins.str = ...,
+        account: _builtins.str = ...,
+        is_checked: _builtins.bool = ...,
+        problem: _builtins.str = ...,
+        wants_check: _builtins.bool = ...,
+        login_pause_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["account", b"account", "is_checked", b"is_checked", "login_pause_ms", b"login_pause_ms", "mailer_id", b"mailer_id", "problem", b"problem", "wants_check", b"wants_check"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___MailerStatus: _TypeAlias = MailerStatus  # noqa: Y015
+
+@_typing.final
+class MailRefusal(_message.Message):
+    """A failure of one message that may affect all messages."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    PROBLEM_FIELD_NUMBER: _builtins.int
+    BLAMES_SHOP_FIELD_NUMBER: _builtins.int
+    problem: _builtins.str
+    blames_shop: _builtins.bool
+    """True if the reply names the shop's account. Otherwise, `problem` counts only if several recipients are refused."""
+    def __init__(
+        self,
+        *,
+        problem: _builtins.str = ...,
+        blames_shop: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["blames_shop", b"blames_shop", "problem", b"problem"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___MailRefusal: _TypeAlias = MailRefusal  # noqa: Y015
+
+@_typing.final
 class ReportMailRequest(_message.Message):
+    """Reports either a message's outcome or, with `mailer`, the orchestrator's status."""
+
     DESCRIPTOR: _descriptor.Descriptor
 
     ORDER_ID_FIELD_NUMBER: _builtins.int
     NUMBER_FIELD_NUMBER: _builtins.int
     STATE_FIELD_NUMBER: _builtins.int
+    REFUSAL_FIELD_NUMBER: _builtins.int
+    MAILER_FIELD_NUMBER: _builtins.int
     order_id: _builtins.str
     number: _builtins.int
     state: _builtins.str
     """"sent", "undeliverable" or "skipped". With "waiting", the message is handed out again after a growing pause."""
+    @_builtins.property
+    def refusal(self) -> Global___MailRefusal: ...
+    @_builtins.property
+    def mailer(self) -> Global___MailerStatus: ...
     def __init__(
         self,
         *,
         order_id: _builtins.str = ...,
         number: _builtins.int = ...,
         state: _builtins.str = ...,
+        refusal: Global___MailRefusal | None = ...,
+        mailer: Global___MailerStatus | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["mailer", b"mailer", "refusal", b"refusal"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["number", b"number", "order_id", b"order_id", "state", b"state"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["mailer", b"mailer", "number", b"number", "order_id", b"order_id", "refusal", b"refusal", "state", b"state"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -119,14 +200,27 @@ Global___ReportMailRequest: _TypeAlias = ReportMailRequest  # noqa: Y015
 
 @_typing.final
 class ReportMailResponse(_message.Message):
+    """Empty, except in response to a status."""
+
     DESCRIPTOR: _descriptor.Descriptor
 
+    MAY_CHECK_FIELD_NUMBER: _builtins.int
+    LOGIN_PAUSE_MS_FIELD_NUMBER: _builtins.int
+    PROBLEM_FIELD_NUMBER: _builtins.int
+    may_check: _builtins.bool
+    login_pause_ms: _builtins.int
+    """The rest of the pause after any orchestrator's failed login to this account, and that orchestrator's problem."""
+    problem: _builtins.str
     def __init__(
         self,
+        *,
+        may_check: _builtins.bool = ...,
+        login_pause_ms: _builtins.int = ...,
+        problem: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["login_pause_ms", b"login_pause_ms", "may_check", b"may_check", "problem", b"problem"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -136,12 +230,17 @@ Global___ReportMailResponse: _TypeAlias = ReportMailResponse  # noqa: Y015
 class GetMailStatusRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
+    WAIT_MS_FIELD_NUMBER: _builtins.int
+    wait_ms: _builtins.int
+    """How long to wait for `is_known`."""
     def __init__(
         self,
+        *,
+        wait_ms: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["wait_ms", b"wait_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -152,16 +251,22 @@ class GetMailStatusResponse(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     PROBLEM_FIELD_NUMBER: _builtins.int
+    IS_KNOWN_FIELD_NUMBER: _builtins.int
     problem: _builtins.str
     """Why email cannot be sent, and what the owner can do about it. Empty if no problem is known."""
+    is_known: _builtins.bool
+    """False until an orchestrator has reported, which takes a few seconds after a start or a change of leader. An
+    orchestrator of an older version never reports, and neither does one of a demonstration shop without a mail server.
+    """
     def __init__(
         self,
         *,
         problem: _builtins.str = ...,
+        is_known: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["problem", b"problem"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["is_known", b"is_known", "problem", b"problem"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager, closing
+from contextlib import aclosing, asynccontextmanager, closing
 from pathlib import Path
 
 import pytest
@@ -10,7 +10,7 @@ import structlog
 from msgspec.structs import replace
 from structlog.testing import LogCapture
 
-from orchestrator.mail import mailer, smtp, start_mailer
+from orchestrator.mail import mailer, monitor, smtp, start_mailer
 from orchestrator.mail.message import message_id
 from tests.integration.order_queue.queue_cluster import NODE_IDS, TIMEOUT_S, LocalQueue, local_queue
 from tests.support.mail_server import MailFault, MailServer
@@ -21,8 +21,10 @@ from tests.unit.order_queue.words import fingerprint, order_id
 from utils.domain.order import Customer, PaymentMethod
 from utils.domain.order_record import OrderState
 from utils.domain.settings import ShopSettings
-from utils.pb import order_queue_pb2 as pb
+from utils.pb import order_queue_pb2 as pb, outbox_pb2
+from utils.pb.outbox_pb2_grpc import OutboxServiceStub
 from utils.rpc.blocking import BlockingRuntime
+from utils.rpc.cluster import ClusterChannel
 from utils.rpc.convert import order_record_from_proto, queued_order_to_proto
 
 # Without an address of its own, the shop writes only to customers.
@@ -31,10 +33,10 @@ QUIET_SHOP = replace(SHOP, email="")
 
 @asynccontextmanager
 async def mailing(
-    queue: LocalQueue, server: MailServer, settings: Callable[[], ShopSettings | None] = lambda: QUIET_SHOP
+    queue: LocalQueue, url: str, settings: Callable[[], ShopSettings | None] = lambda: QUIET_SHOP
 ) -> AsyncIterator[None]:
     with closing(BlockingRuntime()) as runtime:
-        started = start_mailer(runtime, [queue.address(node) for node in NODE_IDS], server.url, SEALER, settings)
+        started = start_mailer(runtime, [queue.address(node) for node in NODE_IDS], url, SEALER, settings)
         try:
             yield
         finally:
@@ -60,16 +62,17 @@ async def outbox_becomes(queue: LocalQueue, number: int, *states: str) -> None:
 async def test_a_dead_mail_server_delays_no_order_and_loses_no_message(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(mailer, "PAUSE_S_MAX", mailer.PAUSE_S_FIRST)
+    monkeypatch.setattr(monitor, "PAUSE_S_MAX", monitor.PAUSE_S_FIRST)
     capture = LogCapture()
-    monkeypatch.setattr(mailer, "log", structlog.wrap_logger(None, [capture], structlog.BoundLogger))
+    for module in (mailer, monitor):
+        monkeypatch.setattr(module, "log", structlog.wrap_logger(None, [capture], structlog.BoundLogger))
     logs = capture.entries
     with MailServer(login=("shop", "s3cret")) as server:
         server.stop()
         async with local_queue(tmp_path) as queue:
             await sell(queue, 1, "before.mail.was.on@example.org", notify=False)
             settings = None
-            async with mailing(queue, server, lambda: settings):
+            async with mailing(queue, server.url, lambda: settings):
                 await sell(queue, 2, "ann@example.org")
                 settings = SHOP
                 await eventually_async(lambda: [it for it in logs if it["event"] == "email waits"], "a failed attempt")
@@ -78,7 +81,7 @@ async def test_a_dead_mail_server_delays_no_order_and_loses_no_message(
             await queue.stop(await queue.leader())
             server.fail_once(MailFault.ACCEPT_AND_DROP, MailFault.TEMPORARY)
             server.start()
-            async with mailing(queue, server, lambda: SHOP):
+            async with mailing(queue, server.url, lambda: SHOP):
                 await outbox_becomes(queue, 2, "sent", "sent")
                 await outbox_becomes(queue, 3, "sent", "sent")
             await outbox_becomes(queue, 1)
@@ -100,7 +103,7 @@ async def test_a_bad_message_holds_up_neither_the_others_nor_shutdown(
     with MailServer() as server:
         server.refusals["gone@example.org"] = "550 5.1.1 No such user"
         server.fail_once(MailFault.HANG)
-        async with local_queue(tmp_path) as queue, mailing(queue, server):
+        async with local_queue(tmp_path) as queue, mailing(queue, server.url):
             await sell(queue, 1, "hangs@example.org")
             await eventually_async(lambda: server.faults, "the server hangs")
             for number in range(2, 2 + mailer.SENDERS):
@@ -114,15 +117,25 @@ async def test_a_bad_message_holds_up_neither_the_others_nor_shutdown(
             await outbox_becomes(queue, 2, "waiting", "waiting")
 
 
-async def test_a_message_that_is_always_refused_becomes_undeliverable_but_an_outage_loses_none(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+async def status_of(queue: LocalQueue) -> outbox_pb2.GetMailStatusResponse:
+    async with aclosing(ClusterChannel([queue.address(node) for node in NODE_IDS])) as channel:
+        request = outbox_pb2.GetMailStatusRequest(wait_ms=int(TIMEOUT_S * 1_000))
+        return await OutboxServiceStub(channel).GetMailStatus(request, timeout=TIMEOUT_S)
+
+
+async def test_a_wrong_password_is_reported_after_one_login_and_a_corrected_one_is_tried_immediately(
+    tmp_path: Path,
 ) -> None:
-    monkeypatch.setattr(mailer, "REFUSED_S_MAX", 0.001)
-    with MailServer() as server:
-        server.refusals["blocked@example.org"] = "554 5.7.1 Access denied"
-        server.fail_once(MailFault.ACCEPT_AND_DROP, MailFault.ACCEPT_AND_DROP)
-        async with local_queue(tmp_path) as queue, mailing(queue, server):
-            await sell(queue, 1, "blocked@example.org")
-            await sell(queue, 2, "ann@example.org")
-            await outbox_becomes(queue, 1, "undeliverable", "skipped")
-            await outbox_becomes(queue, 2, "sent", "skipped")
+    with MailServer(login=("shop", "s3cret")) as server:
+        async with local_queue(tmp_path) as queue:
+            wrong = server.url.replace("s3cret", "wr0ng")
+            async with mailing(queue, wrong), mailing(queue, wrong), mailing(queue, wrong):
+                await sell(queue, 1, "ann@example.org")
+                assert (await status_of(queue)).problem == (
+                    "Email is not being sent, because the mail server refused the user name or password in SMTP_URL "
+                    "(535 5.7.8). To correct them, run `bookstore secrets set SMTP_URL`, and restart the shop."
+                )
+            assert server.login_attempts == 1
+            async with mailing(queue, server.url):
+                await outbox_becomes(queue, 1, "sent", "skipped")
+                assert await status_of(queue) == outbox_pb2.GetMailStatusResponse(is_known=True)

@@ -1,8 +1,11 @@
+import asyncio
+from collections import Counter
+
 import pytest
 
 from orchestrator.mail import smtp
 from orchestrator.mail.message import Message
-from orchestrator.mail.smtp import RecipientRefusedError, SendError, ServerUnusableError, SmtpClient
+from orchestrator.mail.smtp import LoginPausedError, RecipientRefusedError, SendError, ServerUnusableError, SmtpClient
 from orchestrator.mail.smtp_url import Security, SmtpServer, parse_smtp_url
 from tests.support.mail_server import HOST, MailFault, MailServer
 from utils.config import ConfigError
@@ -94,11 +97,20 @@ async def test_a_failed_login_keeps_the_message(login: tuple[str, ...], cause: s
         await send(SmtpServer(HOST, server.port, Security.NONE, *login))
 
 
+async def test_concurrent_messages_try_a_wrong_password_once_although_the_server_offers_two_mechanisms() -> None:
+    with MailServer("plain", LOGIN) as server:
+        client = SmtpClient(SmtpServer(HOST, server.port, Security.NONE, SHOP, "wrong"))
+        errors = await asyncio.gather(*(client.send(Message(SHOP, ANN, b"")) for _ in range(3)), return_exceptions=True)
+    assert Counter(map(type, errors)) == {ServerUnusableError: 1, LoginPausedError: 2}
+    assert server.login_attempts == 1
+
+
 @pytest.mark.parametrize(
     ("address", "reply", "error"),
     [
         (ANN, f"550 5.1.1 <{ANN}>: Recipient address rejected: User unknown", RecipientRefusedError),
         (ANN, f"550 No mailbox {ANN}", RecipientRefusedError),
+        (ANN, "550 Requested action not taken: mailbox unavailable", SendError),
         ("author@example.org", "550 No mailbox author@example.org", RecipientRefusedError),
         (ANN, f"450 4.2.0 <{ANN}>: Greylisted", SendError),
         (ANN, f"554 5.7.1 <{ANN}>: Relay access denied", SendError),
