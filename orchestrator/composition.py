@@ -66,6 +66,7 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
     stack.callback(verification.close)
     identities, sealer = Identities(config.order_id_key), Sealer([*config.delivery_key.split(), config.order_id_key])
     provider = stack.enter_context(closing(ProviderClient(runtime, config.payment_service)))
+    billing = Billing(identities, provider, Origins(config.cors_origins))
     checkout = Checkout(
         identities=identities,
         books=finder,
@@ -79,7 +80,7 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         ),
         shutdown=shutdown,
         settings=catalogue.settings,
-        billing=Billing(identities, provider, Origins(config.cors_origins)),
+        billing=billing,
         sends_email=bool(config.smtp_url) and not is_off(config.smtp_url),
         awaits_mail_server=not config.smtp_url,
     )
@@ -95,7 +96,14 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
     stack.callback(mail.close)
     histories = stack.enter_context(closing(HistoryClient(runtime, clusters, participants)))
     routes = Routes(
-        checkout, catalogue, Discovery(guide, finder), histories, prober, finder=finder, checkout_probe=prober.checkout
+        checkout,
+        catalogue,
+        Discovery(guide, finder),
+        histories,
+        prober,
+        finder=finder,
+        checkout_probe=prober.checkout,
+        billing=billing,
     )
     images = stack.enter_context(closing(CoverClient(runtime, config.suggestions)))
     covers = Covers(images.image, catalogue.book)

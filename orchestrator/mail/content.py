@@ -16,7 +16,7 @@ from babel.dates import format_date
 
 from utils.addresses import address_lines
 from utils.domain.bill import RETURNED, BillRefund, BillState, RefundState
-from utils.domain.delivery import Delivery
+from utils.domain.delivery import Delivery, is_tracking_url
 from utils.domain.mail import Mail, MailKind, MailState
 from utils.domain.money import format_cents
 from utils.domain.order import Confidential
@@ -98,6 +98,7 @@ def _environment(form: str) -> jinja2.Environment:
     )
     wrap = functools.partial(textwrap.fill, width=76, break_long_words=False, break_on_hyphens=False)
     environment.filters |= {"one_line": _one_line, "wrap": wrap}
+    environment.tests["tracking_url"] = is_tracking_url
     environment.globals["address_lines"] = address_lines
     environment.globals["ui"] = environment.get_template(f"{form}.jinja").module
     return environment

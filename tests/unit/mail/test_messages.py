@@ -267,6 +267,13 @@ def test_the_shipping_message_has_the_tracking_link() -> None:
     assert html.unescape(re.findall(r'href="([^"]*)"[^>]*>Track your parcel', mail.html)[0]) == link
 
 
+def test_a_tracking_number_is_text_and_not_a_link() -> None:
+    mail = mail_about(replace(record_of(CARD), sent=replace(SENT, tracking_url="RR123456785GB")), MailKind.SHIPPED)
+    assert "Tracking number: RR123456785GB" in mail.text.splitlines()
+    assert ">Tracking number: RR123456785GB</p>" in mail.html
+    assert "Track your parcel" not in mail.html
+
+
 def test_only_the_owner_hears_of_a_fraud_review() -> None:
     usual = record_of(STRIPE, *PAID)
     order = replace(usual.order, review_reasons=(Reason("random_name", "the name looks random"),))
