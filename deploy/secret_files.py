@@ -6,11 +6,13 @@ services.
 
 import os
 import subprocess
+import sys
 from collections.abc import Iterable, Mapping
 from datetime import timedelta
 from pathlib import Path
 from typing import Final
 
+from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from deploy.compose_file import ROOT
 from utils.durable_files import write_file
 from utils.identity.authority import Authorities
@@ -33,17 +35,22 @@ class SecretFiles:
         self._tls = self._directory / "tls"
 
     def make(self, members: Iterable[CertificateOwner]) -> None:
-        """Creates any missing secrets. Also issues or renews certificates for `members` and for the operator."""
+        """Creates any missing secrets. Also issues or renews certificates for `members` and for the operator.
+
+        Stores the owner's secrets from the variables that are set, and keeps the others. Exits if one is invalid.
+        """
         self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         secrets = self._directory / "secrets"
         secrets.mkdir(exist_ok=True)
         environment = {
-            **dict.fromkeys(("GOOGLE_API_KEY_FILE", "STRIPE_SECRET_KEY_FILE", "SMTP_URL_FILE"), os.devnull),
             **os.environ,
+            **{f"{name}_FILE": os.environ.get(f"{name}_FILE") or os.devnull for name in OWNER_SECRETS},
+            "PYTHON": sys.executable,
             "SECRETS_DIR": str(secrets),
             "GRANTED_DIR": str(self._granted),
         }
-        subprocess.run(["sh", "docker/make-secrets.sh"], cwd=ROOT, env=environment, check=True)
+        if subprocess.run(["sh", "docker/make-secrets.sh"], cwd=ROOT, env=environment, check=False).returncode:
+            sys.exit(f"The secrets in {self._directory} could not be prepared.")
         # Swarm rejects empty secrets, so write a newline, which the services ignore.
         for empty in (path for path in self._granted.glob("*/*") if not path.stat().st_size):
             empty.chmod(0o600)

@@ -1,9 +1,10 @@
 #!/bin/sh
 # Creates the secrets on first start, and copies the ones each service needs to that service's volume.
+# Any arguments go to `bookstore secrets` first, as in `docker compose run --rm secrets set SMTP_URL`.
 # deploy/secret_files.py also runs this on the host, so it must work with the BSD tools of macOS.
 set -eu
 umask 077
-# deploy/secret_files.py overrides these paths.
+# deploy/secret_files.py overrides these paths, and PYTHON.
 secrets=${SECRETS_DIR:-/secrets}
 granted=${GRANTED_DIR:-/granted}
 for name in order_id_key fraud_key postgres_password; do
@@ -35,14 +36,32 @@ else
     echo "postgresql://bookstore:$(cat "$secrets/postgres_password")@postgres:5432/postgres" >"$secrets/database_url"
 fi
 
-# Stores an optional secret of the owner's. The arguments are its name, its file, and its value if that file is empty.
-copy() {
-    cat "$2" >"$secrets/$1"
-    [ -s "$secrets/$1" ] || printf %s "$3" >"$secrets/$1"
+# `bookstore secrets` checks a value with its service's parser, so a bad value never replaces a good one.
+mkdir -p "$granted"
+owner_secrets() {
+    REMOTE_SHOP=off "${PYTHON:-python}" -m bookstore --data-dir "$(dirname "$secrets")" secrets "$@"
 }
-copy google_api_key "${GOOGLE_API_KEY_FILE:-/run/google_api_key}" "${GOOGLE_API_KEY:-}"
-copy stripe_secret_key "${STRIPE_SECRET_KEY_FILE:-/run/stripe_secret_key}" "${STRIPE_SECRET_KEY:-}"
-copy smtp_url "${SMTP_URL_FILE:-/run/smtp_url}" "${SMTP_URL:-}"
+requested=$(printf '%s %s' "${1:-}" "${2:-}" | tr '[:lower:]' '[:upper:]')
+# Stores a secret of the owner's from a variable. The arguments are its name, its file, and its value if that file is
+# empty. Without either, the stored secret stays, because Compose passes an empty string for a variable that is not set.
+take() {
+    value=$(cat "$2")
+    [ -n "${value:=$3}" ] || return 0
+    if [ "$requested" = "SET $1" ] || [ "$requested" = "REMOVE $1" ]; then
+        echo "Nothing was changed, because the variable $1 or $1_FILE would undo it at the next start." \
+            "Remove the variable from .env and from this terminal, and run the command again." >&2
+        exit 1
+    fi
+    # Python takes seconds to start, so skip it if the value is stored already.
+    stored=$secrets/$(echo "$1" | tr '[:upper:]' '[:lower:]')
+    [ "$value" = "$(cat "$stored" 2>/dev/null)" ] || printf %s "$value" | owner_secrets set "$1" >/dev/null
+}
+take GOOGLE_API_KEY "${GOOGLE_API_KEY_FILE:-/run/google_api_key}" "${GOOGLE_API_KEY:-}"
+take STRIPE_SECRET_KEY "${STRIPE_SECRET_KEY_FILE:-/run/stripe_secret_key}" "${STRIPE_SECRET_KEY:-}"
+take SMTP_URL "${SMTP_URL_FILE:-/run/smtp_url}" "${SMTP_URL:-}"
+[ $# -eq 0 ] || owner_secrets "$@"
+# A service needs its file even if the secret is not set.
+(cd "$secrets" && touch google_api_key stripe_secret_key smtp_url)
 chmod 0600 "$secrets"/*
 
 grant() {

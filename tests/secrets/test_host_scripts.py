@@ -2,10 +2,13 @@
 
 import os
 import re
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
+from bookstore.launcher.owner_secrets import OWNER_SECRETS, STRIPE_SECRET_KEY
 from deploy.compose_file import ROOT
 from deploy.secret_files import SecretFiles
 
@@ -30,7 +33,7 @@ def test_secrets_are_made_once_and_granted_read_only(tmp_path: Path, monkeypatch
     assert (key.read_text(), key.stat().st_mode & 0o777) == (made, 0o444)
 
 
-def test_only_payment_gets_stripe_s_key_and_only_the_orchestrator_the_mail_login(
+def test_only_payment_gets_stripe_s_key_and_only_the_orchestrator_the_mail_login_also_in_a_new_terminal(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     smtp_url = "smtp://shop:a%20b$c\\n@mail.example.org"
@@ -38,11 +41,53 @@ def test_only_payment_gets_stripe_s_key_and_only_the_orchestrator_the_mail_login
     monkeypatch.setenv("STRIPE_SECRET_KEY_FILE", str(tmp_path / "key"))
     monkeypatch.setenv("SMTP_URL", smtp_url)
     SecretFiles(tmp_path).make([])
+    for name in ("STRIPE_SECRET_KEY_FILE", "STRIPE_SECRET_KEY", "SMTP_URL"):
+        monkeypatch.setenv(name, "")
+    SecretFiles(tmp_path).make([])
     granted = {f"{path.parent.name}/{path.name}": path.read_text() for path in tmp_path.glob("granted/*/*")}
     assert {name: text for name, text in granted.items() if "sk_test" in text or "smtp:" in text} == {
-        "payment/stripe_secret_key": "sk_test_1\n",
+        "payment/stripe_secret_key": "sk_test_1",
         "orchestrator/smtp_url": smtp_url,
     }
+
+
+def secrets_job(directory: Path, *arguments: str, given: str = "", **variables: str) -> tuple[int, str, str]:
+    """Runs the script as Compose does. Returns its exit status, its output, and the key that payment gets."""
+    (directory / "secrets").mkdir(exist_ok=True)
+    environment = {
+        "PATH": os.environ["PATH"],
+        "PYTHON": sys.executable,
+        "BOOKSTORE_IMAGE": "on",
+        "SECRETS_DIR": str(directory / "secrets"),
+        "GRANTED_DIR": str(directory / "granted"),
+        **{f"{name}_FILE": os.devnull for name in OWNER_SECRETS},
+        **variables,
+    }
+    command = ["sh", "docker/make-secrets.sh", *arguments]
+    job = subprocess.run(command, cwd=ROOT, env=environment, input=given, capture_output=True, text=True, check=False)
+    return job.returncode, job.stdout + job.stderr, (directory / "granted/payment/stripe_secret_key").read_text()
+
+
+def test_the_job_sets_a_secret_from_standard_input_and_removes_it(tmp_path: Path) -> None:
+    status, output, key = secrets_job(tmp_path, "set", "STRIPE_SECRET_KEY", given="sk_live_1\r\n")
+    assert (status, key) == (0, "sk_live_1")
+    assert "run `docker compose restart payment-service`" in output
+    status, _, key = secrets_job(tmp_path, "remove", "STRIPE_SECRET_KEY")
+    assert (status, key) == (0, "")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "variable", "why"),
+    [((), "pk_live_2", "is a publishable key"), (("remove", "STRIPE_SECRET_KEY"), "sk_live_1", "would undo it")],
+)
+def test_the_job_refuses_a_bad_variable_and_a_change_that_a_variable_would_undo(
+    tmp_path: Path, arguments: tuple[str, ...], variable: str, why: str
+) -> None:
+    STRIPE_SECRET_KEY.store(tmp_path, "sk_live_1")
+    secrets_job(tmp_path)
+    status, output, key = secrets_job(tmp_path, *arguments, STRIPE_SECRET_KEY=variable)
+    assert (status, key, STRIPE_SECRET_KEY.path(tmp_path).read_text()) == (1, "sk_live_1", "sk_live_1")
+    assert why in output
 
 
 @pytest.mark.parametrize("variable", ["EXTERNAL_DATABASE_URL", "EXTERNAL_DATABASE_URL_FILE"])
