@@ -37,10 +37,10 @@ def add_parsers(actions: Commands) -> None:
     add("cancel", "cancel an unpaid order, and return its copies to stock")
     refund = add("refund", "refund an approved order, in full or in part")
     refund.add_argument("--reason", required=True, help="private in a live shop; otherwise shown to the customer")
-    refund.add_argument("--no-restock", action="store_true", help="do not return the copies to stock")
+    refund.add_argument("--no-restock", action="store_true", help="do not return the copies of a paid order to stock")
     refund.add_argument("--amount", help="refund only this amount (default with --book: the price of the copies)")
     refund.add_argument(
-        "--book", action="append", default=[], help="refund this book: its line number, title or SKU; may be repeated"
+        "--book", action="append", default=[], help="its title, ISBN, SKU or line (2 or line2); may be repeated"
     )
     refund.add_argument(
         "--copies", action="append", default=[], type=int, metavar="N", help="one for each --book (default: 1)"

@@ -2,17 +2,20 @@
 
 import hashlib
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 import msgspec
 
 from bookstore.shop.bills import amount_in_currency_of, change_bill, require_bill
+from bookstore.shop.catalogue import list_books
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
+from bookstore.shop.lookup import isbn_in
 from bookstore.shop.orders import get_order, items_of
 from utils.domain import spelling
 from utils.domain.bill_events import Refund, refund_id_of
-from utils.domain.order import QUANTITY_MAX, PricedItem
+from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, PricedItem
+from utils.domain.order_number import order_number
 from utils.pb.order_queue_pb2 import OrderRecord
 from utils.pb.refund_pb2 import RequestRefundRequest
 
@@ -31,13 +34,27 @@ def refund_order(
     """Requests a full refund, and waits up to `wait_s` for it. It is complete once `refund.refund_code` is set.
 
     An unpaid order is cancelled instead, and only its bill shows the outcome. The customer sees `reason` unless the
-    shop is live. Idempotent: the first request wins. Raises RefusedError unless the order is approved.
+    shop is live. Idempotent: the first request wins. Raises RefusedError unless the order is approved, or if it is
+    unpaid and `restock` is False.
     """
+    if not restock:
+        _require_paid(get_order(shop, order_id))
     request = RequestRefundRequest(
         order_id=order_id, operator=operator, reason=reason, restock=restock, wait_ms=max(0, int(wait_s * 1_000))
     )
     record: OrderRecord = shop.run(shop.refunds.RequestRefund, request, timeout=wait_s + TIMEOUT_S).record
     return record
+
+
+def _require_paid(record: OrderRecord) -> None:
+    """A pending order counts as unpaid, because it can get its bill before the request arrives."""
+    if record.order.HasField("terms") and record.state != OrderRecord.STATE_REJECTED and not record.bill.is_paid:
+        raise RefusedError(
+            f"order {order_number(record.position)} was not paid, so it can only be cancelled, which always returns "
+            "its copies to stock. Nothing was changed. To keep a copy off sale, cancel the order and then lower the "
+            "book's stock",
+            argument="restock",
+        )
 
 
 def refund_part(
@@ -63,7 +80,7 @@ def refund_part(
     for book, count in copies:
         if not 0 < count <= QUANTITY_MAX:
             raise InvalidInputError(f"the number of copies must be from 1 to {QUANTITY_MAX}", argument="copies")
-        title = find_item(items, book).title
+        title = find_item(items, book, _keys_with_isbn(shop, items, book)).title
         counts[title] = counts.get(title, 0) + count
     if amount is not None:
         amount_cents = amount_in_currency_of(before, amount)
@@ -83,22 +100,35 @@ def refund_part(
     return PartialRefund(change_bill(shop, order_id, event, operator, wait_s), refund_id, earlier is not None)
 
 
-def find_item(items: Sequence[PricedItem], book: str) -> PricedItem:
-    """Finds the line with this number ("2" or "line 2"), SKU or title, or else the only one with this part of a title.
+def find_item(items: Sequence[PricedItem], book: str, keys: Collection[str] = ()) -> PricedItem:
+    """Finds the line with this number, SKU or title, or else the only one with this part of a title.
 
-    An empty text selects the only line. Raises InvalidInputError, which lists the lines.
+    "line 2" is always a line, and "2" can also be a title or an SKU. An empty text selects the only line. The items
+    with these `keys` match, too. Raises InvalidInputError, which lists the lines.
     """
     wanted, lines = spelling.key(book), list(enumerate(items, 1))
-    found = [
-        item
-        for number, item in lines
-        if wanted and wanted in (str(number), f"line{number}", spelling.key(item.sku), spelling.key(item.display_title))
+    found = [item for number, item in lines if wanted == f"line{number}"] or [
+        item for number, item in lines if wanted == str(number) or _is_named(item, wanted) or item.title in keys
     ]
     # A mistyped line number must not select a title that contains this digit.
-    if not found and not re.fullmatch(r"(line)?[0-9]+", wanted):
+    is_line = re.fullmatch(r"line[0-9]+", wanted) or (re.fullmatch(r"[0-9]{1,3}", wanted) and int(wanted) <= ITEMS_MAX)
+    if not found and not is_line:
         found = [item for item in items if wanted in spelling.key(item.display_title)]
     if len(found) == 1:
         return found[0]
     problem = f"{book!r} matches {'several books' if found else 'no book'}" if book else "name the book"
     choices = "; ".join(f"line {number}: {item.display_title}" for number, item in lines)
-    raise InvalidInputError(f"{problem}. The order has {choices}", argument="book")
+    raise InvalidInputError(f'{problem}. The order has {choices}. Name a line like this: "line 1"', argument="book")
+
+
+def _is_named(item: PricedItem, wanted: str) -> bool:
+    # A label is the title, and then the format and the condition in parentheses.
+    names = (item.sku, item.display_title, item.label.rpartition(" (")[0])
+    return wanted != "" and wanted in map(spelling.key, names)
+
+
+def _keys_with_isbn(shop: Shop, items: Sequence[PricedItem], book: str) -> set[str]:
+    """An order stores no ISBNs, so they come from the catalogue. An SKU that is an ISBN needs no catalogue."""
+    if (isbn := isbn_in(book)) is None or any(_is_named(item, spelling.key(book)) for item in items):
+        return set()
+    return {each.key for each in list_books(shop, include_removed=True) if each.details.isbn == isbn}
