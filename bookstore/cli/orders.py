@@ -2,12 +2,16 @@
 
     python -m bookstore orders list --day 2026-12-23 --unsent
     python -m bookstore orders list --attention
+    python -m bookstore orders list --customer "Ada Lovelace"
     python -m bookstore orders export orders.csv --from 2026-10-01 --to 2026-12-31
     python -m bookstore orders paid ORDER --amount 12.50
     python -m bookstore orders cancel ORDER
     python -m bookstore orders pack
     python -m bookstore orders address ORDER --street "12 High Street"
     python -m bookstore orders ship ORDER --tracking-url https://carrier.example/123
+    python -m bookstore orders contact ORDER ada@example.com
+    python -m bookstore orders emails ORDER
+    python -m bookstore orders resend ORDER 1
     python -m bookstore orders unsend ORDER
     python -m bookstore orders erase ada@example.com
     python -m bookstore orders show ORDER
@@ -36,7 +40,7 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-from bookstore.cli import orders_lists, orders_money, orders_shipping
+from bookstore.cli import orders_emails, orders_lists, orders_money, orders_shipping
 from bookstore.cli.nodes import (
     Commands,
     add_command,
@@ -51,12 +55,13 @@ from bookstore.shop import order_history, orders, packing, privacy
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
+from bookstore.shop.order_search import could_be_contact
 from bookstore.shop.orders import OrderOutcome
 from utils.config import ConfigError, from_environment, variable
 
 _RESUME = " Repeat the command to resume."
 _REPEAT = " The change may have been made: it is safe to repeat the command."
-_CHANGES = orders_money.ACTIONS | orders_shipping.ACTIONS
+_CHANGES = orders_money.ACTIONS | orders_shipping.ACTIONS | orders_emails.ACTIONS
 _RETRY_HINTS = {
     **dict.fromkeys(_CHANGES, _REPEAT),
     "refund": " The refund may have been requested: repeat the command.",
@@ -86,13 +91,14 @@ def add_parser(commands: Commands) -> None:
     slips = actions.add_parser("slips", help="write packing slips, without marking the orders as shipped")
     slips.add_argument("order_id", nargs="*", metavar="ORDER", help="only these orders")
     orders_shipping.add_parsers(actions)
+    orders_emails.add_parsers(actions)
     unsend = actions.add_parser("unsend", help="mark orders as not shipped")
     unsend.add_argument("order_id", nargs="*", metavar="ORDER")
     unsend.add_argument("--packing-list", default="", help="all orders of this packing list")
     unsend.add_argument("--operator", help="who is making the correction (default: your user name)")
     erase = actions.add_parser("erase", help="erase the personal data of one customer")
     whose = erase.add_mutually_exclusive_group(required=True)
-    whose.add_argument("contact", nargs="?", help="the customer's email address or phone number, as on the order")
+    whose.add_argument("contact", nargs="?", help="the customer's email address or phone number")
     whose.add_argument("--order", dest="order_id", metavar="ORDER", help="erase only this order; needs no key")
     orders_money.add_parsers(actions)
 
@@ -129,7 +135,7 @@ def _customers(data_directory: Path, arguments: argparse.Namespace) -> CustomerD
         raise ConfigError("ORDER_ID_KEY_FILE must name a copy of the orchestrator's key (docs/containers.md)")
     except ConfigError as error:
         names_customer = any(getattr(arguments, name, None) for name in ("customer", "contact"))
-        if arguments.action in ("pack", "slips", "address") or names_customer:
+        if arguments.action in ("pack", "slips", "address", "resend") or names_customer:
             sys.exit(str(error))
         return None
 
@@ -169,8 +175,9 @@ def _act(shop: Shop, slips_folder: Path, arguments: argparse.Namespace) -> None:
             _show_erased(OrderOutcome(privacy.erase_order(shop, arguments.order_id).order_id))
             packing.delete_slips(slips_folder)
         case "erase":
-            outcomes = privacy.erase_customer(shop, arguments.contact, slips_folder, _show_erased)
-            print(f"Orders of this customer: {len(outcomes)}")
+            _erase_customer(shop, arguments.contact, slips_folder)
+        case "emails":
+            orders_emails.show_emails(orders.get_order(shop, arguments.order_id))
         case action:
             _CHANGES[action](shop, arguments, _operator(arguments))
 
@@ -189,6 +196,18 @@ def _show_unsent(outcome: OrderOutcome) -> None:
     state = "marked as not shipped" if outcome.packing_list is None else f"now on packing list {outcome.packing_list}"
     prefix = f"“{outcome.order_id}” is invalid: " if isinstance(outcome.error, InvalidInputError) else ""
     print(f"{prefix}{outcome.error}" if outcome.error else f"Order {outcome.order_id} is {state}.")
+
+
+def _erase_customer(shop: Shop, contact: str, slips_folder: Path) -> None:
+    if not (outcomes := privacy.erase_customer(shop, contact, slips_folder, _show_erased)):
+        cause = "`erase` needs a whole email address or phone number, because people share names"
+        if could_be_contact(contact):
+            cause = "none has this contact. That is expected if you have erased this customer before"
+        advice = "`orders list --customer NAME` finds orders by name, and `orders show` prints their contact."
+        sys.exit(f"No order was erased: {cause}. {advice}")
+    print(f"Orders of this customer: {len(outcomes)}")
+    if kept := sum(outcome.error is not None for outcome in outcomes):
+        sys.exit(f"Orders that still have the customer's data: {kept}")
 
 
 def _show_erased(outcome: OrderOutcome) -> None:

@@ -45,7 +45,7 @@ def _add_filters(parser: argparse.ArgumentParser) -> None:
     _add_days(parser)
     parser.add_argument("--title", help="part of a book's title, as it was sold")
     parser.add_argument("--id", help="the start of the order id")
-    parser.add_argument("--customer", metavar="CONTACT", help="the customer's email address or phone number")
+    parser.add_argument("--customer", metavar="TEXT", help="an email address, a phone number, a name or a postcode")
 
 
 def _add_days(parser: argparse.ArgumentParser) -> None:
@@ -66,9 +66,8 @@ def _list(shop: Shop, arguments: argparse.Namespace) -> None:
 
 
 def _filtered(shop: Shop, given: argparse.Namespace, time_zone: str, *, lab: bool | None) -> list[OrderRecord]:
-    wanted = orders.OrderFilter(
-        given.state, given.sent, given.day, given.title, given.id, given.customer, given.overdue, given.attention
-    )
+    wanted = orders.OrderFilter(given.state, given.sent, given.day, given.title, given.id, customer=given.customer)
+    wanted = replace(wanted, overdue=given.overdue, attention=given.attention)
     wanted = replace(wanted, first_day=given.first_day, last_day=given.last_day, review=given.review, lab=lab)
     return orders.list_orders(shop, wanted, time_zone)
 

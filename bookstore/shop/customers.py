@@ -1,5 +1,6 @@
 """Decrypts and encrypts the customer data in orders."""
 
+from bookstore.shop import customer_matching
 from orchestrator.identity import Identities
 from utils import addresses
 from utils.domain import spelling
@@ -32,9 +33,16 @@ class CustomerData:
         """Returns whether the order belongs to the customer with this email address or phone number."""
         if record.order.customer_hash == self.hash_of(contact):
             return True
-        # The same phone number has a different hash if it is spaced differently, so also compare the decrypted number.
+        # The same phone number has a different hash if it is written differently, so also compare the decrypted number.
         delivery = None if "@" in contact else self.delivery(record)
-        return delivery is not None and spelling.key(delivery.customer.contact) == spelling.key(contact)
+        return delivery is not None and customer_matching.has_phone(delivery, contact)
+
+    def mentions(self, record: OrderRecord, text: str) -> bool:
+        """Like `was_placed_by`, but `text` can also be a name or a postcode. Different people can match one text."""
+        if record.order.customer_hash == self.hash_of(text):
+            return True
+        delivery = None if "@" in text else self.delivery(record)
+        return delivery is not None and customer_matching.mentions(delivery, text)
 
 
 def address_lines(delivery: Delivery) -> list[str]:

@@ -1,4 +1,4 @@
-"""Finds orders by whatever the owner types: an order number or id, an email address, a phone number or a title."""
+"""Finds orders by whatever the owner types: an order number or id, a title, or a customer's details."""
 
 import contextlib
 import re
@@ -35,7 +35,9 @@ def search_orders(
     # The next page starts where the first of the searches stopped. Anything older may have gaps.
     stop = max([page.before for page in pages] + [newest[count - 1].position if len(newest) > count else 0])
     records = [record for record in newest if record.position >= stop]
-    return OrderPage(records, stop, any(page.is_partial for page in pages))
+    # If the page ends before the comparison of addresses did, the next page continues that comparison.
+    compared_to = max((page.compared_to for page in pages if page.compared_to > stop), default=0)
+    return OrderPage(records, stop, compared_to > 0, compared_to)
 
 
 def could_be_contact(query: str) -> bool:
@@ -45,8 +47,8 @@ def could_be_contact(query: str) -> bool:
 
 def _meanings(shop: Shop, query: str, wanted: OrderFilter) -> Iterator[OrderFilter]:
     code = spelling.code(query).lower()
-    if could_be_contact(query) and not wanted.contact:
-        yield replace(wanted, contact=query)
+    if spelling.key(query) and shop.customers and not (wanted.contact or wanted.customer):
+        yield replace(wanted, customer=query)
     if spelling.key(query) and not wanted.title_part:
         yield replace(wanted, title_part=query)
     starts = {code} if _ID_START.fullmatch(code) else set()

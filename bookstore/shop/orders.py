@@ -43,8 +43,8 @@ from utils.rpc.convert import order_record_from_proto
 
 FULFILMENT_TIMEOUT_S: Final = 15.0
 PAGE_SIZE_MAX: Final = 100
-# A search for a phone number decrypts the addresses of this many orders for each page.
-_ADDRESSES_COMPARED_MAX: Final = 500
+# A search for a name, a postcode or a phone number decrypts the addresses of this many orders for each page.
+_ADDRESSES_COMPARED_MAX: Final = 2_000
 _SEARCH_TIMEOUT_S: Final = 30.0
 _POSITION_MAX: Final = 2**63 - 1
 
@@ -55,6 +55,9 @@ class OrderFilter(msgspec.Struct, frozen=True):
     `state` is compared with `state_of`. `overdue` selects unpaid orders past their deadline, and `attention` the orders
     that have `problems`. `first_day` and `last_day` are inclusive. `review` selects the orders that fraud detection
     marked and that still await a decision, and `mail_waiting` those with an email that has not been sent yet.
+
+    `contact` is a whole email address or phone number. `customer` is one of these, a name or a postcode, so it can
+    match several people.
 
     The lab's orders are left out, unless `id_prefix` names them. `lab=True` selects only them, and None includes them.
     """
@@ -72,17 +75,20 @@ class OrderFilter(msgspec.Struct, frozen=True):
     review: bool = False
     mail_waiting: bool = False
     lab: bool | None = False
+    customer: str | None = None
 
 
 class OrderPage(msgspec.Struct, frozen=True):
     """Orders, newest first. Pass `before` to get the next page. It is 0 on the last page.
 
-    `is_partial` is True if older orders were searched only for the exact spelling of a phone number.
+    `is_partial` is True if addresses were compared only back to the position `compared_to`. Older orders then match
+    only the exact spelling of a phone number. Pass `compared_to` as `before` to compare their addresses, too.
     """
 
     orders: list[OrderRecord]
     before: int = 0
     is_partial: bool = False
+    compared_to: int = 0
 
 
 class OrderOutcome(msgspec.Struct, frozen=True):
@@ -153,7 +159,7 @@ def find_orders(shop: Shop, wanted: OrderFilter, *, time_zone: str = "", before:
     # One more order than the page holds shows whether there is a next page.
     request.newest_first, request.before, request.count = True, before, 0 if request.or_with_address else count + 1
     found: list[OrderRecord] = []
-    deadline, compared, is_partial = time.monotonic() + _SEARCH_TIMEOUT_S, 0, False
+    deadline, compared, compared_to = time.monotonic() + _SEARCH_TIMEOUT_S, 0, 0
     while True:
         page = shop.run(shop.fulfilment.ListOrders, request, timeout=FULFILMENT_TIMEOUT_S)
         if not page.is_filtered:
@@ -162,12 +168,12 @@ def find_orders(shop: Shop, wanted: OrderFilter, *, time_zone: str = "", before:
             return _page([record for record in everything if not before or record.position < before], count)
         found += [record for record in page.orders if _matches(shop, wanted, request, record)]
         if len(found) > count or not page.next:
-            return _page(found, count, is_partial=is_partial, is_last=not page.next)
+            return _page(found, count, compared_to=compared_to, is_last=not page.next)
         if time.monotonic() > deadline:
             raise UnavailableError("the search takes too long just now: try again in a few minutes")
         request.before, compared = page.next, compared + len(page.orders)
         if request.or_with_address and compared >= _ADDRESSES_COMPARED_MAX:
-            request.or_with_address, is_partial = False, True
+            request.or_with_address, compared_to = False, page.next
 
 
 def check_days(first_day: date, last_day: date) -> None:
@@ -175,13 +181,13 @@ def check_days(first_day: date, last_day: date) -> None:
         raise InvalidInputError("the last day must not be before the first day", argument="last_day")
 
 
-def _page(found: list[OrderRecord], count: int, *, is_partial: bool = False, is_last: bool = True) -> OrderPage:
+def _page(found: list[OrderRecord], count: int, *, compared_to: int = 0, is_last: bool = True) -> OrderPage:
     if len(found) <= count:
-        return OrderPage(found, 0, is_partial)
+        return OrderPage(found, 0, compared_to > 0, compared_to)
     # Orders with the same position stay on one page, because the next page starts below that position.
     end = found[count - 1].position
     shown = [record for record in found if record.position >= end]
-    return OrderPage(shown, 0 if is_last and len(shown) == len(found) else end, is_partial)
+    return OrderPage(shown, 0 if is_last and len(shown) == len(found) else end, compared_to > 0, compared_to)
 
 
 def _all(shop: Shop, request: ListOrdersRequest) -> Iterator[OrderRecord]:
@@ -194,7 +200,8 @@ def _all(shop: Shop, request: ListOrdersRequest) -> Iterator[OrderRecord]:
 
 
 def _request(shop: Shop, wanted: OrderFilter, time_zone: str) -> ListOrdersRequest:
-    if any(len(text or "") > LABEL_LENGTH_MAX for text in (wanted.title_part, wanted.id_prefix, wanted.contact)):
+    person = wanted.contact or wanted.customer or ""
+    if any(len(text or "") > LABEL_LENGTH_MAX for text in (wanted.title_part, wanted.id_prefix, person)):
         raise InvalidInputError(f"a search can have at most {LABEL_LENGTH_MAX} characters")
     if wanted.first_day and wanted.last_day:
         check_days(wanted.first_day, wanted.last_day)
@@ -208,8 +215,9 @@ def _request(shop: Shop, wanted: OrderFilter, time_zone: str) -> ListOrdersReque
         placed_before_ms=day_start_ms(last, time_zone, days_later=1) if last else 0,
         title_part=spelling.key(wanted.title_part or ""),
         id_prefix=wanted.id_prefix or "",
-        customer_hash=shop.require_customers().hash_of(wanted.contact) if wanted.contact else "",
-        or_with_address=_is_phone_number(wanted.contact or ""),
+        customer_hash=shop.require_customers().hash_of(person) if person else "",
+        # Only an email address has one spelling, and so one hash. Anything else needs the decrypted address.
+        or_with_address=person != "" and "@" not in person,
         due_before_ms=time.time_ns() // 1_000_000 if wanted.overdue else 0,
         needs_attention=wanted.attention,
         needs_review=wanted.review,
@@ -218,18 +226,13 @@ def _request(shop: Shop, wanted: OrderFilter, time_zone: str) -> ListOrdersReque
     )
 
 
-def _is_phone_number(contact: str) -> bool:
-    """The hash of a phone number depends on its spacing, so only the decrypted address finds every spelling."""
-    return contact != "" and "@" not in contact
-
-
 def _has_wanted_origin(request: ListOrdersRequest, record: OrderRecord) -> bool:
     """An older queue ignores `from_lab`."""
     return not request.HasField("from_lab") or request.from_lab == is_from_lab(record)
 
 
 def _matches(shop: Shop, wanted: OrderFilter, request: ListOrdersRequest, record: OrderRecord) -> bool:
-    """Checks the filter again, because an older queue ignores most of it, and no queue can read a phone number."""
+    """Checks the filter again, because an older queue ignores most of it, and no queue can read an address."""
     placed_ms, title = record.order.accepted_at_ms, request.title_part
     return (
         _has_wanted_origin(request, record)
@@ -240,6 +243,7 @@ def _matches(shop: Shop, wanted: OrderFilter, request: ListOrdersRequest, record
         and (not title or any(title in spelling.key(item.display_title) for item in items_of(record.order)))
         and record.order_id.startswith(request.id_prefix)
         and (not wanted.contact or shop.require_customers().was_placed_by(record, wanted.contact))
+        and (not wanted.customer or shop.require_customers().mentions(record, wanted.customer))
         and (not wanted.overdue or is_overdue(record))
         and (not wanted.attention or bool(problems(record)))
         and (not wanted.review or needs_review(order_record_from_proto(record)))

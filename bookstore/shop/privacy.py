@@ -5,7 +5,9 @@ from pathlib import Path
 from typing import Final
 
 from bookstore.shop.connection import TIMEOUT_S, Shop
-from bookstore.shop.errors import RefusedError
+from bookstore.shop.customer_matching import phone_of
+from bookstore.shop.customers import CustomerData
+from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.orders import OrderFilter, OrderOutcome, bill_of, get_order, list_orders
 from bookstore.shop.packing import delete_slips
 from utils.domain import spelling
@@ -30,13 +32,15 @@ def erase_customer(
 ) -> list[OrderOutcome]:
     """Erases the customer's personal data from all their orders, and deletes all saved packing slips. Idempotent.
 
-    `contact` is an email address or a phone number. An order that is pending, is not yet shipped or has an open bill
-    keeps its data, and is reported with an error that says what to do.
+    `contact` is an email address or a phone number, never a name. An order that is pending, is not yet shipped or has
+    an open bill keeps its data, and is reported with an error that says what to do. The result is empty if no order
+    has this contact. Raises InvalidInputError if a national phone number belongs to customers in several countries.
     """
-    shop.require_customers()
-    outcomes = []
+    customers, outcomes = shop.require_customers(), []
     # A filter without a contact would match every customer.
-    for record in list_orders(shop, OrderFilter(contact=contact, lab=None)) if spelling.key(contact) else ():
+    records = list_orders(shop, OrderFilter(contact=contact, lab=None)) if spelling.key(contact) else []
+    _require_one_customer(customers, records, contact)
+    for record in records:
         try:
             erase_order(shop, record.order_id)
             outcomes.append(OrderOutcome(record.order_id))
@@ -59,6 +63,18 @@ def erase_order(shop: Shop, order_id: str) -> OrderRecord:
     except RefusedError as error:
         raise _explained(get_order(shop, order_id), error) from error
     return record
+
+
+def _require_one_customer(customers: CustomerData, records: list[OrderRecord], contact: str) -> None:
+    deliveries = [delivery for record in records if (delivery := customers.delivery(record))]
+    if "@" in contact or all(spelling.key(each.customer.contact) == spelling.key(contact) for each in deliveries):
+        return
+    codes = sorted({f"+{phone.country_code}" for each in deliveries if (phone := phone_of(each))})
+    if len(codes) > 1 and not spelling.code(contact).lstrip("(").startswith(("+", "00")):
+        raise InvalidInputError(
+            f"customers in several countries have this phone number, so nothing was erased. Give it with its country "
+            f"code: {' or '.join(codes)}"
+        )
 
 
 def _explained(record: OrderRecord, error: RefusedError) -> RefusedError:

@@ -25,9 +25,9 @@ TITLE = "Pride and Prejudice"
 GRACE = {"name": "Grace Hopper", "contact": "grace.hopper@example.com"}
 
 
-def run(system: RunningSystem, *arguments: str) -> str:
+def run(system: RunningSystem, *arguments: str, status: int = 0) -> str:
     done = subprocess.run(command(system, *arguments), capture_output=True, text=True, timeout=120, check=False)
-    assert done.returncode == 0, done.stderr
+    assert done.returncode == status, done.stderr
     return done.stdout
 
 
@@ -53,7 +53,7 @@ def test_an_order_is_packed_sent_and_its_customer_erased(
     order_id = approved(http)
     assert order_id in run(system, "list", "--unsent", "--title", TITLE)
     assert "Grace Hopper" in run(system, "show", order_id)
-    assert "still has to be sent" in run(system, "erase", GRACE["contact"])
+    assert "still has to be sent" in run(system, "erase", GRACE["contact"], status=1)
     killed = leader(system, "order_queue")
     os.kill(system.pid(killed), signal.SIGKILL)
     printed = run(system, "pack", order_id)

@@ -1,26 +1,30 @@
 """The Orders page: the list, one order, and packing slips. The forms that change an order are in orders_changes.py."""
 
+import base64
 import itertools
 from datetime import date
 from typing import Any, Final
 
 from flask import Blueprint, Response, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
+from flask_login import current_user
 from msgspec.structs import replace
 
 from bookstore.back_office import forms
-from bookstore.back_office.context import display_settings, office, shop
-from bookstore.shop import order_timeline, orders, parcels, slips
+from bookstore.back_office.context import config, display_settings, office, shop
+from bookstore.shop import emails, order_timeline, orders, parcels, slips
 from bookstore.shop.customers import address_lines
 from bookstore.shop.errors import InvalidInputError, NotFoundError
-from bookstore.shop.order_search import could_be_contact, search_orders
+from bookstore.shop.order_search import QUERY_LENGTH_MAX, search_orders
 from bookstore.shop.orders import OrderFilter, OrderPage
 from utils import addresses
 from utils.domain.bill import OWED, REVIEW, Bill, BillState
 from utils.domain.order import ORDER_ID, PaymentMethod
 from utils.domain.order_number import order_number
+from utils.domain.outbox import undelivered
 from utils.pb.order_queue_pb2 import OrderRecord
 from utils.rpc.convert import order_record_from_proto
+from utils.sealing import CannotOpenError, Sealer
 
 blueprint = Blueprint("orders", __name__, url_prefix="/orders")
 PAGE_SIZE: Final = 50
@@ -137,7 +141,7 @@ def load(reference: str) -> Order:
 
 @blueprint.get("/")
 def index() -> str:
-    """`customer` is the id of an order. It stands for that order's contact, which must stay out of addresses."""
+    """Personal data stays out of addresses: `search` is an encrypted query, and `customer` is the id of an order."""
     view = given if (given := request.args.get("view", "")) in _VIEWS else ""
     query, before = request.values.get("q", "").strip(), request.args.get("before", 0, type=int)
     if customer := request.args.get("customer"):
@@ -145,6 +149,8 @@ def index() -> str:
             raise NotFoundError("this order no longer shows who its customer is")
         query = delivery.customer.contact
     try:
+        if token := request.args.get("search"):
+            query = _opened(token)
         wanted = replace(_VIEWS[view][1], first_day=_day("from"), last_day=_day("to"))
         paging: dict[str, Any] = {"before": before if 0 < before < 2**62 else 0, "count": PAGE_SIZE}
         page = search_orders(shop(), query, wanted, time_zone=display_settings().time_zone, **paging)
@@ -152,22 +158,33 @@ def index() -> str:
         forms.show_error(error)
         page = OrderPage([], 0, False)
     rows = [Order(record) for record in page.orders]
-    return render_template("orders/index.html", views=_VIEWS, view=view, query=query, page=page, rows=rows)
+    oldest_compared = order_number(page.compared_to) if page.is_partial else ""
+    return render_template(
+        "orders/index.html", views=_VIEWS, view=view, query=query, page=page, rows=rows, oldest_compared=oldest_compared
+    )
 
 
 @blueprint.post("/")
 def search() -> ResponseReturnValue:
     """The search is posted, because browsers and proxies keep addresses, even after a customer has been erased."""
     forms.renew_token()
-    wanted: dict[str, Any] = {name: forms.text(name) or None for name in ("q", "from", "to")}
-    if could_be_contact(query := forms.text("q")):
-        found = search_orders(shop(), query, OrderFilter(), count=PAGE_SIZE).orders
-        customers = shop().require_customers()
-        own = (each.order_id for each in found if customers.delivery(each) and customers.was_placed_by(each, query))
-        if (order_id := next(own, None)) is None:
-            return index()
-        wanted |= {"q": None, "customer": order_id}
+    wanted: dict[str, Any] = {name: forms.text(name) or None for name in ("from", "to")}
+    # One character too many is kept, so that the list reports the error.
+    if query := forms.text("q")[: QUERY_LENGTH_MAX + 1]:
+        wanted["search"] = _sealed(query)
     return redirect(url_for(".index", view=request.args.get("view"), **wanted), 303)
+
+
+def _sealed(query: str) -> str:
+    """Any query can be a name. It is bound to the session, so the browser's history is unreadable after a logout."""
+    return base64.urlsafe_b64encode(Sealer([config().order_id_key]).seal(query.encode(), current_user.id)).decode()
+
+
+def _opened(token: str) -> str:
+    try:
+        return Sealer([config().order_id_key]).open(base64.urlsafe_b64decode(token), current_user.id).decode()
+    except (CannotOpenError, ValueError):
+        raise InvalidInputError("this search is from an earlier login. Type it again") from None
 
 
 def _day(name: str) -> date | None:
@@ -188,7 +205,8 @@ def show(order_id: str) -> str:
         billing_address=addresses.address_lines(delivery.customer.name, billing) if delivery and billing else [],
         events=order_timeline.timeline(record),
         changes=office().store.activity(PAGE_SIZE, link=order.url),
-        emails=order_timeline.emails(record),
+        emails=emails.emails_of(record),
+        undelivered=undelivered(order.facts),
         has_leftovers=bool(orders.unshipped_leftovers(record)),
     )
 

@@ -251,7 +251,12 @@ def test_an_old_order_is_found_by_its_exact_phone_number_and_always_by_a_complet
     monkeypatch.setattr("order_queue.listing_servicer._LISTED_MAX", 2)
     monkeypatch.setattr(orders, "_ADDRESSES_COMPARED_MAX", 2)
     respaced = OrderFilter(contact="+442079460000")
-    assert orders.find_orders(history.shop, respaced) == orders.OrderPage([], is_partial=True)
+    page = orders.find_orders(history.shop, respaced)
+    assert (page.orders, page.before, page.is_partial) == ([], 0, True)
+    by_name, found, before = OrderFilter(customer=BOB.customer.name), [], 0
+    while (page := orders.find_orders(history.shop, by_name, before=before)).is_partial:
+        found, before = found + page.orders, page.compared_to
+    assert history.names(found + page.orders) == "shipped"
     assert history.pages(OrderFilter(contact=BOB.customer.contact), 9) == ["shipped"]
     assert history.names(orders.list_orders(history.shop, respaced)) == "shipped"
 

@@ -2,6 +2,7 @@
 
 import re
 from unittest import mock
+from urllib.parse import unquote_plus
 
 import pytest
 from msgspec.structs import replace
@@ -88,6 +89,7 @@ def test_a_range_of_days_filters_the_list(office: LocalOffice) -> None:
         ("?from=tomorrow", 422, "Enter dates like 2026-12-24."),
         ("?from=2030-02-01&to=2030-01-31", 422, "The last day must not be before the first day."),
         ("?customer=000-013", 404, "There is no such order."),
+        ("?search=é", 422, "Type it again."),
         ("?q=" + "x" * 255, 422, "at most 254 characters"),
         ("?from=0001-01-01&to=9999-12-31&before=99999999999999999999&view=x", 200, "No orders found"),
         ("/000-013", 404, "There is no such order."),
@@ -145,7 +147,7 @@ def test_markup_stays_text_on_every_page(office: LocalOffice) -> None:
     number = office.queue.paid_order(delivery=delivery, items=items, review_reasons=reasons)
     office.queue.happens(number, events.Release(("review",)))
     office.queue.happens(number, events.Refund("k", MARKUP, MARKUP, copies={MARKUP: 1}))
-    for path in ("", "/slips", f"/{number}", f"/{number}/refund", f"/{number}/address"):
+    for path in ("", "/slips", f"/{number}", f"/{number}/refund", f"/{number}/address", f"/{number}/contact"):
         page = office.get(f"/office/orders{path}")
         assert "&lt;script&gt;alert" in page.html
         assert "<script>" not in page.html
@@ -158,8 +160,10 @@ def test_reloading_all_slips_does_not_add_newer_orders(office: LocalOffice) -> N
     assert "Mark 1 order as shipped" in office.get(printed.response.request.full_path).text
 
 
-@pytest.mark.parametrize(("query", "count"), [("ada@example.com", 2), ("+372 5555 1234", 1), ("bob@example.com", 0)])
-def test_a_contact_stays_out_of_addresses(office: LocalOffice, query: str, count: int) -> None:
+@pytest.mark.parametrize(
+    ("query", "count"), [("ada@example.com", 2), ("+372 5555 1234", 1), ("Grace", 1), ("78701", 3), ("Lovelace", 0)]
+)
+def test_personal_data_stays_out_of_addresses(office: LocalOffice, query: str, count: int) -> None:
     for delivery in (ADA, GRACE, ADA):
         office.queue.order(delivery=delivery)
     form = office.get("/office/orders")
@@ -168,7 +172,11 @@ def test_a_contact_stays_out_of_addresses(office: LocalOffice, query: str, count
     page = office.submit(form, "Search", q=query)
     assert (len(listed(page)), page.value("q")) == (count, query)
     addresses = [page.response.request.url, *re.findall(r'(?:href|action)="([^"]*)"', page.html)]
-    assert not [address for address in addresses if "example.com" in address or "+5555" in address]
+    assert not [address for address in addresses if query in unquote_plus(address)]
+    # The address is enough for the tabs and the Back button, but only until the session ends.
+    assert len(listed(office.get(page.response.request.full_path + "&view=unpaid"))) == count
+    office.log_in()
+    assert "This search is from an earlier login" in office.get(page.response.request.full_path).text
 
 
 def test_an_order_links_to_its_customer_by_its_id(office: LocalOffice) -> None:

@@ -332,7 +332,9 @@ def test_erasure_says_how_to_close_each_open_bill(queue: LocalQueue) -> None:
     unpaid, owed, lapsed = queue.order(), queue.paid_order("prepayment"), queue.order()
     queue.output("refund", owed, "--reason", "Lost.")
     queue.output("cancel", lapsed)
-    first, second, third, _ = queue.output("erase", ADA.customer.contact).splitlines()
+    printed, error = queue.run("erase", ADA.customer.contact)
+    first, second, third, _ = printed.splitlines()
+    assert error == "Orders that still have the customer's data: 2"
     assert "is unpaid: nothing was erased. Cancel it" in first
     assert "has a refund that is owed: nothing was erased. Return the money" in second
     assert third.endswith(": erased")

@@ -152,3 +152,45 @@ async def test_an_erasure_is_readable_by_older_nodes_unless_a_refund_overtakes_i
     await queue.fulfilment.erase(FIRST)
     assert [command[0] for command in log] == [6, 6, 9]
     assert queue.record.refund.reason == ""
+
+
+async def test_a_message_of_an_evicted_order_gets_one_copy_although_the_response_is_lost() -> None:
+    queue, request = Owner(), pb.SendMailAgainRequest(order_id=FIRST, number=0, operator="ada")
+    queue.send_mail()
+    queue.evict_all()
+    queue.consensus.failures = [OutcomeUnknownError("lost")]
+    with pytest.raises(Unavailable):
+        await queue.fulfilment.SendMailAgain(request, Context())
+    await queue.fulfilment.SendMailAgain(request, Context())
+    assert list(queue.machine.work.mails()) == [(FIRST, 2)]
+    queue.send_mail()
+    queue.evict_all()
+    mails = (await queue.fulfilment.SendMailAgain(request, Context())).record.mails
+    assert [(mail.kind, mail.state) for mail in mails] == [
+        ("receipt", "sent"),
+        ("newOrder", "sent"),
+        ("receipt", "sent"),
+    ]
+
+
+async def test_copies_leave_room_for_the_email_about_later_changes() -> None:
+    queue = Owner()
+    for _ in range(500):
+        last = len(queue.record.mails) - 1
+        queue.commit(
+            commands.FinishMail(FIRST, last, MailState.SENT), commands.SendMailAgain(FIRST, last, words.BOUNDS)
+        )
+    with pytest.raises(FailedPrecondition, match="too much email"):
+        await queue.fulfilment.SendMailAgain(
+            pb.SendMailAgainRequest(order_id=FIRST, number=last, operator="a"), Context()
+        )
+    await queue.ship()
+    assert queue.record.mails[-1].kind == "shipped"
+
+
+def test_an_order_with_a_copied_message_needs_version_10_even_for_an_older_command() -> None:
+    queue = Owner()
+    queue.send_mail()
+    before = queue.record
+    queue.commit(commands.SendMailAgain(FIRST, 0, words.BOUNDS))
+    assert [commands.encode(replace(REFUND, archived=record))[0] for record in (before, queue.record)] == [8, 10]

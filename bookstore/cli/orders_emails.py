@@ -1,0 +1,61 @@
+"""The actions of `bookstore orders` that concern an order's email."""
+
+import argparse
+import contextlib
+from typing import Final
+
+from bookstore.cli.nodes import Commands
+from bookstore.cli.orders_output import say
+from bookstore.shop import delivery, emails, orders
+from bookstore.shop.connection import Shop
+from bookstore.shop.errors import ShopError
+from bookstore.shop.settings import read_settings
+from utils.domain.order_number import order_number
+from utils.pb.order_queue_pb2 import OrderRecord
+
+
+def add_parsers(actions: Commands) -> None:
+    listing = actions.add_parser("emails", help="list an order's email, with the number and state of each message")
+    contact = actions.add_parser("contact", help="correct the customer's email address or phone number")
+    resend = actions.add_parser("resend", help="send one of an order's messages again")
+    for parser in (listing, contact, resend):
+        parser.add_argument("order_id", metavar="ORDER", help="the order number or the order id")
+    for parser in (contact, resend):
+        parser.add_argument("--operator", help="who is making the change (default: your user name)")
+    contact.add_argument("contact", metavar="CONTACT", help="the right email address or phone number")
+    resend.add_argument("message", type=int, metavar="MESSAGE", help="the number that `orders emails` shows")
+
+
+def show_emails(record: OrderRecord) -> None:
+    for email in emails.emails_of(record):
+        copy = f", sent again as message {email.resent_as}" if email.resent_as else ""
+        print(f"{email.number:3}. {email.name}: {email.state}{copy}")
+    if not record.mails:
+        print(f"Order {order_number(record.position)} has no email.")
+
+
+def _contact(shop: Shop, given: argparse.Namespace, operator: str) -> None:
+    record = delivery.correct_contact(shop, given.order_id, given.contact, operator=operator)
+    number, details = order_number(record.position), shop.require_customers().delivery(record)
+    assert details is not None
+    say(f"The contact of order {number} is now {details.customer.contact}")
+    if "@" in details.customer.contact and any(email.can_be_resent for email in emails.emails_of(record)):
+        print(f"To send an earlier message to this address, run `orders resend {number} MESSAGE`:")
+        show_emails(record)
+
+
+def _resend(shop: Shop, given: argparse.Namespace, operator: str) -> None:
+    before, settings = orders.get_order(shop, given.order_id), None
+    with contextlib.suppress(ShopError):
+        settings = read_settings(shop)
+    copy = emails.send_again(shop, given.order_id, given.message, operator=operator, settings=settings)
+    if copy.number > len(before.mails):
+        print(f"{copy.name}: queued again as message {copy.number}.")
+    else:
+        print(
+            f"Message {given.message} already has a copy, so nothing was added: message {copy.number} ({copy.state})."
+        )
+        print(f"To send it once more, run `orders resend {order_number(before.position)} {copy.number}`.")
+
+
+ACTIONS: Final = {"contact": _contact, "resend": _resend}
