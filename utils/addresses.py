@@ -8,10 +8,9 @@ import unicodedata
 from functools import cache
 from typing import Final
 
-from babel import Locale
 from i18naddress import get_validation_rules
 
-from utils.countries import country_code
+from utils.countries import country_code, country_name
 from utils.domain.order import Address
 from utils.domain.spelling import key
 
@@ -31,7 +30,7 @@ def address_lines(name: str, address: Address) -> list[str]:
     if key(address.state) == key(address.city) and not (needs_state and "%C" in layout):
         values["S"] = ""
     lines = [_filled(line, values, " " if is_latin else "") for line in _with_all_fields(layout, values).split("%n")]
-    lines.append(Locale("en").territories.get(code, address.country))
+    lines.append(country_name(code) if code else address.country)
     return [line.strip() for line in "\n".join(lines).splitlines() if line.strip()]
 
 

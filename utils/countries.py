@@ -1,21 +1,27 @@
-"""Resolves a country code, or a country name in any language that pycountry supports, to an ISO 3166 code."""
+"""The countries, with the names that the shop prints and the names that it reads.
+
+The printed names are CLDR's, which browsers use too. Those are read, and so are ISO's in all languages of pycountry.
+"""
 
 import gettext
+import itertools
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from functools import cache
 from pathlib import Path
 from typing import Final
 
 import pycountry
+from babel import Locale
 
 from utils.domain.spelling import key
 
-# pycountry lacks these common names. The names are normalised with `key`.
+# Neither ISO nor CLDR has these common names. They are normalised with `_english_key`.
 _ALIASES: Final = {
     "uk": "GB", "britain": "GB", "greatbritain": "GB", "england": "GB", "scotland": "GB", "wales": "GB",
-    "northernireland": "GB", "holland": "NL", "uae": "AE", "russia": "RU", "россия": "RU", "turkey": "TR",
-    "korea": "KR", "vatican": "VA",
+    "northernireland": "GB", "holland": "NL", "uae": "AE", "россия": "RU", "turkey": "TR", "korea": "KR",
+    "ivorycoast": "CI", "easttimor": "TL", "swaziland": "SZ", "burma": "MM", "macau": "MO", "macedonia": "MK",
+    "bosnia": "BA", "trinidad": "TT", "palestine": "PS", "drcongo": "CD", "drc": "CD", "kosova": "XK", "kosove": "XK",
 }  # fmt: skip
 # The optional parts of a country's name, such as "Republic of" or the "(Malvinas)" in "Falkland Islands (Malvinas)".
 _FORMAL: Final = re.compile(r"\b(the|(republic|kingdom|commonwealth) of|sar|city)\b|\(.*\)", re.IGNORECASE)
@@ -31,8 +37,25 @@ def may_be_country(text: str) -> bool:
 
 
 def country_code(text: str) -> str | None:
-    """Returns the ISO 3166 alpha-2 code, or None if the country is not known."""
-    return _IN_ENGLISH.get(_english_key(text)) or _in_other_languages().get(text.strip().casefold())
+    """Returns one of CODES, or None if the country is not known."""
+    return _in_english().get(_english_key(text)) or _in_other_languages().get(text.strip().casefold())
+
+
+def country_name(code: str) -> str:
+    """Returns the English name, which `country_code` reads back, or an unknown code as it is."""
+    return str(Locale("en").territories.get(code, code))
+
+
+@cache
+def _in_english() -> dict[str, str]:
+    names = [(name, code) for code in CODES for name in (code, country_name(code), *_NAMES.get(code, ()))]
+    names += [(country.alpha_3, country.alpha_2) for country in pycountry.countries]
+    return _ALIASES | _unambiguous((_english_key(each), code) for name, code in names for each in _spellings(name))
+
+
+def _spellings(name: str) -> Iterator[str]:
+    for conjunction, saint in itertools.product((" and ", " & "), ("Saint ", "St ")):
+        yield re.sub(r"\b(Saint|St\.) ", saint, re.sub(" (and|&) ", conjunction, name))
 
 
 @cache
@@ -68,13 +91,5 @@ _NAMES: Final = {
     ]
     for country in pycountry.countries
 }
-_IN_ENGLISH: Final = _ALIASES | _unambiguous(
-    [
-        *((_english_key(name), code) for code, names in _NAMES.items() for name in names),
-        *(
-            (code.lower(), country.alpha_2)
-            for country in pycountry.countries
-            for code in (country.alpha_2, country.alpha_3)
-        ),
-    ]
-)
+# The alpha-2 codes of ISO 3166. Kosovo has none, but CLDR, postal services and Stripe all use XK.
+CODES: Final = (*_NAMES, "XK")

@@ -12,6 +12,8 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.settings import SettingsPreview
 from bookstore.shop.settings_checklist import checklist, stripe_works
 from bookstore.shop.settings_file import form, values
+from utils.countries import CODES, country_name
+from utils.domain import spelling
 from utils.domain.settings import OnCollection, Prepayment, ShopSettings, Stripe
 
 # The values that a payment method's fields show before it is switched on.
@@ -68,7 +70,7 @@ _LABELS: Final = {
 
 def label(field: str) -> str:
     if field.startswith(form.RATE_PREFIX):
-        return f"{form.country_name(field.removeprefix(form.RATE_PREFIX))} (%)"
+        return f"{country_name(field.removeprefix(form.RATE_PREFIX))} (%)"
     return _LABELS.get(re.sub(r"\[[0-9]+\]", "[]", field)) or re.sub(r"delivery\[(.*)\]", r"Delivery option \1", field)
 
 
@@ -115,8 +117,8 @@ def currencies() -> list[tuple[str, str]]:
 
 @cache
 def countries() -> list[tuple[str, str]]:
-    codes = (country.alpha_2 for country in pycountry.countries)
-    return [("", "Choose a country"), *sorted(((code, form.country_name(code)) for code in codes), key=lambda c: c[1])]
+    named = ((code, country_name(code)) for code in CODES)
+    return [("", "Choose a country"), *sorted(named, key=lambda country: spelling.key(country[1]))]
 
 
 @cache

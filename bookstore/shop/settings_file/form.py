@@ -9,12 +9,11 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 import msgspec
-from babel import Locale
 
 from bookstore.shop.settings_file.reading import InvalidSettingsError, read_document
 from bookstore.shop.settings_file.values import EVERYWHERE
 from bookstore.shop.settings_file.writing import as_document, leaves
-from utils.countries import country_code
+from utils.countries import country_code, country_name
 from utils.domain.settings import ShopSettings
 
 Fields = Mapping[str, str]
@@ -58,7 +57,8 @@ def fields_of(settings: ShopSettings, section: str) -> dict[str, str]:
     for number, option in enumerate(options, 1):
         countries = option.get("countries", ())
         kind = "collect" if option.get("collect") else "elsewhere" if EVERYWHERE in countries else "countries"
-        names = ", ".join(country_name(code) for code in countries if code != EVERYWHERE)
+        # Commas separate the countries, so a name that contains one would not be read back.
+        names = ", ".join(c if "," in country_name(c) else country_name(c) for c in countries if c != EVERYWHERE)
         shown = {key: option.get(key, "") for key in ("name", *_AMOUNTS)} | {"kind": kind, "countries": names}
         fields |= {f"delivery[{number}].{key}": value for key, value in shown.items()}
     return fields
@@ -109,12 +109,6 @@ def section_of(field: str) -> str:
 def delivery_rows(fields: Fields) -> list[str]:
     """Returns the prefix of each delivery option's fields, such as "delivery[2]"."""
     return [found[1] for key in fields if (found := re.fullmatch(r"(delivery\[[0-9]{1,4}\])\.name", key))]
-
-
-def country_name(code: str) -> str:
-    """Returns the English name, or the code if the name would not be read back as this country."""
-    name = Locale("en").territories.get(code, code)
-    return name if "," not in name and country_code(name) == code else code
 
 
 def _is_filled(fields: Fields, row: str) -> bool:

@@ -1,12 +1,12 @@
 """The settings as forms."""
 
-import pycountry
 import pytest
 from msgspec.structs import replace
 
 from bookstore.shop.settings_file.form import SECTIONS, fields_of, read_form, section_of
 from bookstore.shop.settings_file.reading import InvalidSettingsError
 from tests.unit.bookstore.test_settings_file import EXAMPLE, read
+from utils.countries import CODES
 from utils.domain.settings import DeliveryOption, ShopSettings, Tax
 
 SHOP = read(EXAMPLE + "[payment.stripe]\nminutes = 60\n[limits]\nin_total = 70")
@@ -31,8 +31,7 @@ def test_the_forms_cover_every_setting() -> None:
 
 
 def test_every_country_is_read_back_from_the_name_that_is_shown() -> None:
-    codes = tuple(country.alpha_2 for country in pycountry.countries)
-    settings = replace(ShopSettings(), delivery=(DeliveryOption("Post", codes),))
+    settings = replace(ShopSettings(), delivery=(DeliveryOption("Post", CODES),))
     assert read_form(settings, "delivery", fields_of(settings, "delivery")) == settings
 
 

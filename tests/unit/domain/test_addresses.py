@@ -1,7 +1,7 @@
-import pycountry
 import pytest
 
 from utils.addresses import address_lines
+from utils.countries import CODES, country_code
 from utils.domain.order import Address
 
 
@@ -31,6 +31,16 @@ def test_an_address_is_laid_out_for_its_country(typed: str, label: str) -> None:
 
 @pytest.mark.parametrize("typed", [("Street 1", "City", "State", "98765"), ("通り1", "市", "県", "98765")])
 def test_no_country_loses_a_typed_field(typed: tuple[str, str, str, str]) -> None:
-    for country in pycountry.countries:
-        label = "\n".join(address_lines("Ada", Address(*typed, country.alpha_2)))
-        assert [text for text in ("Ada", *typed) if text not in label] == [], country.name
+    for code in CODES:
+        label = "\n".join(address_lines("Ada", Address(*typed, code)))
+        assert [text for text in ("Ada", *typed) if text not in label] == [], code
+        assert country_code(label.splitlines()[-1]) == code
+
+
+def test_a_country_is_known_by_the_names_that_people_use() -> None:
+    names = {
+        "Kosovo": "XK", "xk": "XK", "Kosovë": "XK", "St Lucia": "LC", "St. Lucia": "LC", "Saint Lucia": "LC",
+        "Ivory Coast": "CI", "Cote d'Ivoire": "CI", "Trinidad & Tobago": "TT", "Trinidad and Tobago": "TT",
+        "St Kitts and Nevis": "KN", "Cape Verde": "CV", "Congo": "CG", "DR Congo": "CD", "Europe": None,
+    }  # fmt: skip
+    assert {name: country_code(name) for name in names} == names
