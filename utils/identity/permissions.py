@@ -74,6 +74,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     "bookstore.v1.ArchiveService": {
         "CheckArchive": _OWNER,
         "RecordBackup": (OPERATOR,),
+        "SetBackupProblem": (OPERATOR,),
         "AcceptLoss": (OPERATOR,),
         "ListOutcomes": (ORDER_EXECUTOR,),
     },
