@@ -1,10 +1,15 @@
 """Prepares the bill of an order with a real payment method.
 
-If the payment service or Stripe is slow or down, a Stripe order gets 503 and reserves nothing. The other methods do not
-call the payment service here.
+If the payment service or Stripe is slow or down, a Stripe order gets 503 and reserves nothing, and GET /shop lists the
+method as unavailable. The other methods do not call the payment service here.
 """
 
+import math
+import threading
+import time
+from datetime import UTC, datetime, timedelta
 from typing import Final
+from zoneinfo import ZoneInfo
 
 import msgspec
 
@@ -21,7 +26,9 @@ log = get_logger()
 
 _CHECK_TIMEOUT_S: Final = 8.0
 _MINUTE_MS: Final = 60_000
-_DAY_MS: Final = 24 * 60 * _MINUTE_MS
+# At most one visitor in this interval waits for the payment service, and for no longer than the timeout.
+_AVAILABILITY_INTERVAL_S: Final = 1.0
+_AVAILABILITY_TIMEOUT_S: Final = 0.5
 
 
 class Client(msgspec.Struct, frozen=True):
@@ -38,22 +45,38 @@ class Billing:
         self._identities = identities
         self._provider = provider
         self._origins = origins
+        self._takes_cards = True
+        self._asked_at = -math.inf
+        self._asking = threading.Lock()
+
+    def unavailable_methods(self, settings: ShopSettings) -> list[PaymentMethod]:
+        """Returns those of the shop's payment methods with which an order would now be refused."""
+        if not settings.stripe:
+            return []
+        if time.monotonic() - self._asked_at >= _AVAILABILITY_INTERVAL_S and self._asking.acquire(blocking=False):
+            try:
+                found = self._provider.takes_cards(settings.currency, timeout_s=_AVAILABILITY_TIMEOUT_S)
+                self._takes_cards = self._takes_cards if found is None else found
+                self._asked_at = time.monotonic()
+            finally:
+                self._asking.release()
+        return [] if self._takes_cards else [PaymentMethod.STRIPE]
 
     def billed(self, order: QueuedOrder, settings: ShopSettings, client: Client, *, timeout_s: float) -> QueuedOrder:
         """Returns the order with its bill's terms. Raises RequestInvalid, ComponentUnavailable."""
         method = order.instrument.method
         if method.is_hosted and order.amount_cents:
-            self._check_provider(order, min(timeout_s, _CHECK_TIMEOUT_S))
+            self._check_provider(order, settings, min(timeout_s, _CHECK_TIMEOUT_S))
         storefront = self._origins.storefront(client.origin, client.host, settings.url)
         terms = BillTerms(
-            due_at_ms=order.accepted_at_ms + _time_to_pay_ms(method, settings),
+            due_at_ms=_due_at_ms(order, settings),
             client_hash=self._identities.client_hash(client.address),
             shop_name=settings.name,
             return_url=f"{storefront}/?order={order.order_id}",
         )
         return msgspec.structs.replace(order, terms=terms)
 
-    def _check_provider(self, order: QueuedOrder, timeout_s: float) -> None:
+    def _check_provider(self, order: QueuedOrder, settings: ShopSettings, timeout_s: float) -> None:
         try:
             self._provider.check(order.instrument.method, order.currency, order.amount_cents, timeout_s=timeout_s)
         except FailedPrecondition as error:
@@ -61,8 +84,13 @@ class Billing:
             raise RequestInvalid(error.message, reasons=(reason,)) from error
         except ServiceError as error:
             log.warning("the payment provider cannot be used", order_id=order.order_id, error=error.message)
+            self._takes_cards = False
+            other = "choose another payment method, or " if len(settings.payment_methods) > 1 else ""
             raise ComponentUnavailable(
-                "Card payment is temporarily unavailable; nothing was ordered. Please try again later."
+                f"Card payment is temporarily unavailable; nothing was ordered. Please {other}try again later.",
+                reasons=(
+                    Reason("payment_method_unavailable", "Card payment is temporarily unavailable.", "/paymentMethod"),
+                ),
             ) from error
 
 
@@ -78,9 +106,15 @@ def too_many_unpaid(limit: str, order: QueuedOrder, limits: UnpaidLimits) -> Too
     return TooManyUnpaid(f"Nothing was ordered. {advice}")
 
 
-def _time_to_pay_ms(method: PaymentMethod, settings: ShopSettings) -> int:
+def _due_at_ms(order: QueuedOrder, settings: ShopSettings) -> int:
+    method = order.instrument.method
     if method is PaymentMethod.STRIPE and settings.stripe:
-        return settings.stripe.minutes * _MINUTE_MS
+        return order.accepted_at_ms + settings.stripe.minutes * _MINUTE_MS
     details = settings.prepayment if method is PaymentMethod.PREPAYMENT else settings.on_collection
     assert details is not None, "an order has a payment method that the shop does not offer"
-    return details.days * _DAY_MS
+    # The customer's email names a day, so the whole of that day counts.
+    ordered = datetime.fromtimestamp(
+        order.accepted_at_ms / 1_000, ZoneInfo(settings.time_zone) if settings.time_zone else UTC
+    )
+    last_day = ordered + timedelta(days=details.days)
+    return int(last_day.replace(hour=23, minute=59, second=59, microsecond=0, fold=1).timestamp()) * 1_000

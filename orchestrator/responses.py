@@ -113,7 +113,9 @@ def _bill_response(bill: Bill, order: QueuedOrder, reference: str, settings: Sho
     return body
 
 
-def shop_response(settings: ShopSettings, *, sends_email: bool) -> dict[str, Any]:
+def shop_response(
+    settings: ShopSettings, *, sends_email: bool, unavailable: Sequence[PaymentMethod] = ()
+) -> dict[str, Any]:
     """Returns a body that conforms to the OpenAPI schema `Shop`."""
     days = {PaymentMethod.PREPAYMENT: settings.prepayment, PaymentMethod.ON_COLLECTION: settings.on_collection}
     body: dict[str, Any] = {
@@ -144,6 +146,8 @@ def shop_response(settings: ShopSettings, *, sends_email: bool) -> dict[str, Any
         "paymentMethods": settings.payment_methods,
         "paymentDays": {method.value: details.days for method, details in days.items() if details},
     }
+    if unavailable:
+        body["unavailablePaymentMethods"] = unavailable
     if country := _home_country(settings):
         body["homeCountry"] = country
     return body

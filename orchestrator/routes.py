@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from flask import Blueprint, Response, g, request
 
-from orchestrator.billing import Client
+from orchestrator.billing import Billing, Client
 from orchestrator.book_finder import BookFinder
 from orchestrator.catalogue_cache import CatalogueCache
 from orchestrator.checkout import Checkout, Ticket
@@ -73,6 +73,7 @@ class Routes:
         *,
         finder: BookFinder,
         checkout_probe: Probe | None = None,
+        billing: Billing | None = None,
     ) -> None:
         """`checkout_probe` covers only what accepting an order needs. It defaults to `probe`."""
         self._checkout = checkout
@@ -82,6 +83,7 @@ class Routes:
         self._histories = histories
         self._probe = probe
         self._checkout_probe = checkout_probe or probe
+        self._billing = billing
         self._api = API_FILE.read_bytes()
 
     def blueprint(self) -> Blueprint:
@@ -122,7 +124,8 @@ class Routes:
 
     def get_shop(self) -> Response:
         settings, version = self._cache.versioned_settings()
-        body = shop_response(settings, sends_email=self._checkout.sends_email)
+        unavailable = self._billing.unavailable_methods(settings) if self._billing else []
+        body = shop_response(settings, sends_email=self._checkout.sends_email, unavailable=unavailable)
         return json_response(body, headers={"Settings-Version": str(version)})
 
     def get_quote(self) -> Response:

@@ -1,13 +1,19 @@
 """A blocking client for the payment service's ProviderService."""
 
-from typing import Any
+import asyncio
+from typing import Any, Final
 
 from utils.domain.order import PaymentMethod
 from utils.pb import billing_pb2, billing_pb2_grpc
 from utils.rpc.blocking import BlockingRuntime
+from utils.rpc.channel import Channel
 from utils.rpc.convert import payment_method_to_proto
+from utils.rpc.errors import DeadlineExceeded, ServiceError
 from utils.rpc.replicas import ReplicaChannel
 from utils.topology import split_addresses
+
+# Only the node that asked Stripe for a page knows of this failure, but every node would meet it.
+_PAGE_REFUSED: Final = "page_refused"
 
 
 class ProviderClient:
@@ -26,5 +32,31 @@ class ProviderClient:
         )
         self._runtime.run(self._stub.CheckProvider(request, timeout=timeout_s))
 
+    def takes_cards(self, currency: str, *, timeout_s: float) -> bool | None:
+        """Asks every node whether Stripe works. Returns None if the result depends on a node that is slow."""
+        return self._runtime.run(self._takes_cards(currency, timeout_s))
+
     def close(self) -> None:
         self._runtime.run(self._channel.close())
+
+    async def _takes_cards(self, currency: str, timeout_s: float) -> bool | None:
+        try:
+            nodes = await self._channel.replicas(timeout_s=timeout_s)
+        except ServiceError:
+            return False
+        errors = await asyncio.gather(*(_stripe_error(node, currency, timeout_s) for node in nodes))
+        if any(error and error.metadata.get("cause") == _PAGE_REFUSED for error in errors):
+            return False
+        if None in errors:
+            return True
+        return None if any(isinstance(error, DeadlineExceeded) for error in errors) else False
+
+
+async def _stripe_error(node: Channel, currency: str, timeout_s: float) -> ServiceError | None:
+    stub: Any = billing_pb2_grpc.ProviderServiceStub(node)  # type: ignore[arg-type]
+    request = billing_pb2.CheckProviderRequest(method=payment_method_to_proto(PaymentMethod.STRIPE), currency=currency)
+    try:
+        await stub.CheckProvider(request, timeout=timeout_s)
+    except ServiceError as error:
+        return error
+    return None

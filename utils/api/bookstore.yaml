@@ -952,6 +952,10 @@ components:
         paymentMethods:
           type: array
           items: {$ref: "#/components/schemas/CheckoutRequest/properties/paymentMethod"}
+        unavailablePaymentMethods:
+          description: Those of `paymentMethods` with which an order would now get a 503. Absent if there are none.
+          type: array
+          items: {type: string, enum: [stripe]}
         paymentDays:
           description: The days that a customer has to pay, for each of these methods that the shop offers.
           type: object

@@ -89,7 +89,10 @@ export class CheckoutForm extends EventTarget {
     const label = (name) => (isDefaultShop() && name === "Next-Day" ? "Next day" : name);
     const names = [...new Set(settings.delivery.map((option) => option.name))];
     offer($("shipping-methods"), "shipping-method", names.map((name) => [name, element("span", "", label(name)), element("span", "price")]));
-    offer($("payment-methods"), "payment-method", settings.paymentMethods.map((method) => [method, METHODS[method]]));
+    const hadChosenCard = chosen("payment-method") === "stripe";
+    offer($("payment-methods"), "payment-method", settings.paymentMethods.map((method) => [method, METHODS[method] + (isUnavailable(method) ? " (temporarily unavailable)" : "")]));
+    // A card that is selected stays selected, so that nobody orders with a method that they have not seen.
+    radios("payment-method").forEach((radio) => (radio.checked &&= hadChosenCard || !isUnavailable(radio.value)));
     $("payment-methods").classList.toggle("stacked", settings.live);
     $("contact-hint").textContent = settings.sendsEmail ? "If you give an email address, we send your receipt there." : "";
     this.#update();
@@ -100,7 +103,8 @@ export class CheckoutForm extends EventTarget {
     $("address-fold").hidden = this.isCollected;
     const methods = radios("payment-method");
     for (const radio of methods) {
-      radio.disabled = radio.value === "onCollection" && !this.isCollected;
+      const isReplaceable = isUnavailable(radio.value) && !radio.checked && methods.length > 1;
+      radio.disabled = isReplaceable || (radio.value === "onCollection" && !this.isCollected);
       radio.checked &&= !radio.disabled;
     }
     if (!chosen("payment-method")) {
@@ -139,7 +143,14 @@ export class CheckoutForm extends EventTarget {
   }
 }
 
+function isUnavailable(method) {
+  return settings.unavailablePaymentMethods?.includes(method) ?? false;
+}
+
 function paymentHint(method) {
+  if (isUnavailable(method)) {
+    return `Card payment is temporarily unavailable. Please ${settings.paymentMethods.length > 1 ? "choose another method" : "try again later"}.`;
+  }
   const count = settings.paymentDays[method];
   const days = count === 1 ? "1 day" : `${count} days`;
   return {

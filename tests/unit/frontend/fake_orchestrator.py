@@ -20,7 +20,7 @@ from orchestrator.pages import Pages
 from orchestrator.responses import shop_response
 from utils.catalogue import CatalogueBook, load_catalogue
 from utils.countries import country_code
-from utils.domain.order import PricedItem
+from utils.domain.order import PaymentMethod, PricedItem
 from utils.domain.settings import ShopSettings
 
 # A fixed number of books, so that adding sample books does not affect these tests.
@@ -94,6 +94,7 @@ class FakeOrchestrator:
     # Orders stay pending until this is set.
     may_complete: threading.Event = field(default_factory=threading.Event)
     settings: ShopSettings = field(default_factory=ShopSettings)
+    unavailable: tuple[PaymentMethod, ...] = ()
     # The response to a cancellation, which also becomes the order's state.
     cancelled: dict[str, Any] = field(default_factory=dict)
     port: int = 0
@@ -212,7 +213,8 @@ class _Handler(BaseHTTPRequestHandler):
         url = urlsplit(self.path)
         query = parse_qs(url.query)
         if url.path == "/shop":
-            self._respond(200, shop_response(self.orchestrator.settings, sends_email=False))
+            shop = self.orchestrator
+            self._respond(200, shop_response(shop.settings, sends_email=False, unavailable=shop.unavailable))
         elif url.path == "/books":
             self._respond(200, self.orchestrator.books(query))
         elif url.path == "/books/search":

@@ -13,6 +13,7 @@ from tests.page.visit import defects_of
 from tests.support.chromium import hook, needs_chromium, new_page, press
 from tests.unit.frontend.fake_orchestrator import ORDER_ID, PENDING, FakeOrchestrator, refusal
 from tests.unit.frontend.visit import opened
+from utils.domain.order import PaymentMethod
 from utils.domain.settings import DeliveryOption, OnCollection, Prepayment, ShopSettings, Stripe, Tax, Texts
 
 pytestmark = [pytest.mark.slow, needs_chromium]
@@ -120,6 +121,22 @@ def test_open_page_follows_a_change_of_currency(page: Page, shop: FakeOrchestrat
     page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
     expect(page.locator("#total")).to_have_text("JP¥1,490")
     expect(page.get_by_label("Name", exact=True)).to_have_value("Mary Webb")
+
+
+def test_other_methods_are_offered_while_cards_are_unavailable(page: Page, shop: FakeOrchestrator) -> None:
+    card, transfer = (page.get_by_role("radio", name=name) for name in ("Card", "Bank transfer in advance"))
+    shop.unavailable = (PaymentMethod.STRIPE,)
+    reason = ("payment_method_unavailable", "Card payment is temporarily unavailable.", "/paymentMethod")
+    shop.checkout_responses = [(503, refusal("unavailable", "No.", reason))]
+    press(page)
+    expect(hook(page, "alert-error")).to_contain_text("Card payment is temporarily unavailable.")
+    expect(page.locator("#payment-hint")).to_contain_text("Please choose another method.")
+    expect(card).to_be_checked()
+    page.evaluate("sessionStorage.clear()")
+    page.reload()
+    expect(card).to_have_accessible_name("Card (temporarily unavailable)")
+    expect(card).to_be_disabled()
+    expect(transfer).to_be_checked()
 
 
 def test_gift_is_priced_for_its_destination_and_a_late_quote_is_ignored(page: Page, shop: FakeOrchestrator) -> None:

@@ -29,7 +29,7 @@ from utils.domain import bill_events
 from utils.domain.order import Book, PaymentInstrument, PaymentMethod, QueuedOrder, Reason, UnpaidLimits
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.domain.settings import ShopSettings
-from utils.rpc.errors import NotFound, ServiceError
+from utils.rpc.errors import DeadlineExceeded, NotFound, ServiceError
 from utils.sealing import Sealer
 from utils.settings import stored
 
@@ -291,6 +291,9 @@ class FakeProvider(ProviderClient):
         self.amounts.append((amount_cents, currency))
         if self.failure is not None:
             raise self.failure
+
+    def takes_cards(self, currency: str, *, timeout_s: float) -> bool | None:
+        return None if isinstance(self.failure, DeadlineExceeded) else self.failure is None
 
 
 class FakePrices:

@@ -70,12 +70,18 @@ class Shop:
             sealer=SEALER,
             limits=CheckoutLimits(**limits),
             settings=self.catalogue.settings,
-            billing=Billing(identities, self.provider, Origins([PAGE])),
+            billing=(billing := Billing(identities, self.provider, Origins([PAGE]))),
             sends_email=sends_email,
         )
         discovery = Discovery(self.guide, self.finder)
         routes = Routes(
-            checkout, self.catalogue, discovery, self.histories, lambda: self.components, finder=self.finder
+            checkout,
+            self.catalogue,
+            discovery,
+            self.histories,
+            lambda: self.components,
+            finder=self.finder,
+            billing=billing,
         )
         self.app: Flask = create_app(routes, cors_origins=[PAGE], shop_url=self.catalogue.shop_url)
         self.client: FlaskClient = self.app.test_client()

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from datetime import datetime
 from typing import Any
+from unittest import mock
 
 import pytest
 from flask import Response
@@ -20,7 +21,7 @@ from utils.domain import bill_events
 from utils.domain.order import BillTerms, UnpaidLimits
 from utils.domain.order_record import OrderRecord, OrderState, Refund
 from utils.domain.settings import DeliveryOption, OnCollection, Prepayment, ShopSettings, Stripe, Tax, Texts
-from utils.rpc.errors import FailedPrecondition, ResourceExhausted, Unavailable
+from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, ResourceExhausted, ServiceError, Unavailable
 
 URL = "https://quay-books.example"
 PAY_URL = "https://checkout.stripe.example/pay"
@@ -250,13 +251,23 @@ def test_a_due_prepayment_says_where_to_send_the_money(shop: LiveShop) -> None:
     assert (closed["state"], closed["cause"], "iban" in closed) == ("lapsed", "cancelled", False)
 
 
-@pytest.mark.parametrize(("method", "minutes"), [("stripe", 40), ("prepayment", 7 * 1440), ("onCollection", 14 * 1440)])
-def test_each_method_has_its_own_time_to_pay(shop: LiveShop, method: str, minutes: int) -> None:
-    response = shop.order(method).get_json()
-    order = shop.queue.records[response["orderId"]].order
-    assert order is not None
-    due_at_ms = datetime.fromisoformat(response["bill"]["dueAt"]).timestamp() * 1_000
-    assert round(due_at_ms) - order.accepted_at_ms == minutes * 60_000
+@pytest.mark.parametrize(
+    ("method", "due"),
+    [
+        ("stripe", "2027-03-20T14:40:00+00:00"),
+        ("prepayment", "2027-03-27T23:59:59+00:00"),
+        # Summer time begins in between.
+        ("onCollection", "2027-04-03T23:59:59+01:00"),
+    ],
+)
+def test_a_card_is_due_in_minutes_and_other_methods_at_the_end_of_a_day_in_the_shop(
+    shop: LiveShop, method: str, due: str
+) -> None:
+    shop.import_settings(replace(SETTINGS, time_zone="Europe/London"))
+    now = datetime.fromisoformat("2027-03-20T14:00:00+00:00")
+    with mock.patch("time.time_ns", return_value=int(now.timestamp()) * 10**9):
+        response = shop.order(method).get_json()
+    assert datetime.fromisoformat(response["bill"]["dueAt"]) == datetime.fromisoformat(due)
 
 
 def test_a_free_order_is_paid_without_stripe(shop: LiveShop) -> None:
@@ -266,11 +277,24 @@ def test_a_free_order_is_paid_without_stripe(shop: LiveShop) -> None:
     assert not shop.provider.amounts
 
 
+def test_the_shop_says_while_card_payment_is_unavailable(shop: LiveShop, monkeypatch: pytest.MonkeyPatch) -> None:
+    def unavailable(failure: ServiceError | None) -> list[str]:
+        shop.provider.failure = failure
+        return shop.get("/shop", "/shop").get_json().get("unavailablePaymentMethods", [])
+
+    monkeypatch.setattr("orchestrator.billing._AVAILABILITY_INTERVAL_S", 0)
+    slow, failed = DeadlineExceeded("slow"), Unavailable("no key")
+    assert [unavailable(failure) for failure in (slow, failed, slow, None)] == [[], ["stripe"], ["stripe"], []]
+    shop.import_settings(replace(SETTINGS, stripe=None))
+    assert unavailable(failed) == []
+
+
 def test_nothing_is_ordered_unless_stripe_can_collect_the_money(shop: LiveShop) -> None:
     shop.provider.failure = Unavailable("the key of payment-1 is revoked")
     unavailable = shop.order()
     assert error(unavailable) == (503, "unavailable")
     assert "payment-1" not in unavailable.text
+    assert [reason["field"] for reason in unavailable.get_json()["error"]["reasons"]] == ["/paymentMethod"]
     shop.provider.failure = FailedPrecondition("Card payments start at £0.30.")
     assert shop.order().get_json()["error"]["reasons"] == [
         {"code": "amount_not_accepted", "message": "Card payments start at £0.30.", "field": "/paymentMethod"}
