@@ -20,11 +20,12 @@ import httpx
 
 from bookstore.cli.book_output import console
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, parse_addresses, write_export
-from bookstore.launcher.system import ORCHESTRATOR
+from bookstore.launcher.system import ORCHESTRATOR, PAYMENT
 from bookstore.shop import settings
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.settings import SettingsPreview
+from bookstore.shop.settings_checklist import stripe_problem
 from bookstore.shop.settings_file.writing import Difference
 from bookstore.shop.storage import ConflictError
 from utils.domain.settings import ShopSettings
@@ -77,7 +78,8 @@ def _import(data_directory: Path, arguments: argparse.Namespace) -> None:
         sys.exit("An import into a remote shop needs both --nodes for the database and --queue-nodes for the queue.")
     database = addressed_nodes(data_directory, arguments, "db_node")
     queue = arguments.queue_nodes if arguments.nodes else addressed_nodes(data_directory, arguments, "order_queue")
-    with Shop(database_nodes=database, queue_nodes=queue) as shop:
+    payment = [] if arguments.nodes else addressed_nodes(data_directory, arguments, PAYMENT)
+    with Shop(database_nodes=database, queue_nodes=queue, payment_node=",".join(payment)) as shop:
         preview = settings.preview_settings(shop, wanted)
         for change in preview.changes:
             console.print(f"  {change.key}: {_describe(change)}")
@@ -89,6 +91,10 @@ def _import(data_directory: Path, arguments: argparse.Namespace) -> None:
             sys.exit(f"{error}.\nNothing was changed. To go ahead, add --keep-prices. Immediately after, {_REPRICE}.")
         for warning in _warnings(preview):
             console.print(warning, style="yellow")
+        if preview.needs_stripe_check:
+            unchecked = "Stripe is not checked with --nodes. The shop needs STRIPE_SECRET_KEY."
+            if problem := stripe_problem(shop, wanted.currency) if payment else unchecked:
+                console.print(problem, style="yellow")
         if not arguments.yes:
             if preview.changes:
                 console.print("Nothing was changed yet: add --yes to apply these changes.")
@@ -143,8 +149,6 @@ def _warnings(preview: SettingsPreview) -> Iterator[str]:
             )
     if before.is_live and not after.is_live:
         yield "The shop stops being live: payments are simulated again, so anybody can order without paying."
-    if after.stripe and not before.stripe:
-        yield "[payment.stripe] needs STRIPE_SECRET_KEY in the environment when the shop starts."
 
 
 def _wait_for_storefront(address: str, version: int) -> bool:

@@ -7,18 +7,20 @@ import functools
 import os
 import signal
 import sys
+from collections.abc import Callable
 from pathlib import Path
 
 from rich.console import Console, RenderableType
 from rich.markup import escape
 
-from bookstore.cli import hints
+from bookstore.cli import hints, warnings
 from bookstore.cli.nodes import Commands
 from bookstore.cli.table import process_table
 from bookstore.launcher import postgres
 from bookstore.launcher.lifecycle import CannotStart, Cause, Plan, claim
 from bookstore.launcher.postgres_programs import PostgresError
 from bookstore.launcher.runner import Runner
+from bookstore.launcher.state import SystemState
 from bookstore.launcher.system import POSTGRES, ProcessSpec, recording_file
 from lab.live_shop import CLOSED
 from lab.server import Lab
@@ -91,7 +93,9 @@ async def _run(plan: Plan, postgres_spec: ProcessSpec, *, on_free_ports: bool) -
     lab = Lab(
         runner.supervisor.processes, on_free_port=on_free_ports, recording_file=recording_file(plan.data_directory)
     )
-    reporter = asyncio.create_task(_report(runner, lab, started_at))
+    live: asyncio.Queue[SystemState] = asyncio.Queue()
+    reporter = asyncio.create_task(_report(runner, lab, started_at, live.put_nowait))
+    warner = asyncio.create_task(_warn(live))
     runner.start()
     serving = asyncio.create_task(lab.run_unless_live(runner.set_lab_link))
     try:
@@ -101,15 +105,26 @@ async def _run(plan: Plan, postgres_spec: ProcessSpec, *, on_free_ports: bool) -
     finally:
         reporter.cancel()
         serving.cancel()
-        await asyncio.wait((serving,))
+        warner.cancel()
+        await asyncio.wait((serving, warner))
         _say("Stopping...")
         await runner.stop()
         start, delete = (hints.command(plan.data_directory, name) for name in ("up", "reset"))
         _say(escape(f"Stopped. Orders and stock are kept: `{start}` resumes with them, `{delete}` deletes them."))
 
 
-async def _report(runner: Runner, lab: Lab, started_at: float) -> None:
-    """Prints startup progress, process restarts and exit reasons, and updates the lab. Raises CannotStart."""
+async def _warn(live: asyncio.Queue[SystemState]) -> None:
+    async for line in warnings.news(await live.get()):
+        _say(f"[yellow]{escape(line)}")
+
+
+async def _report(
+    runner: Runner, lab: Lab, started_at: float, on_live: Callable[[SystemState], None] = lambda _: None
+) -> None:
+    """Prints startup progress, process restarts and exit reasons, and updates the lab. Raises CannotStart.
+
+    Calls `on_live` once the shop is ready and live.
+    """
     processes = runner.supervisor.processes
     shown_healthy, shown_restarts, was_ready = -1, dict.fromkeys(processes, 0), False
     shown_problems: dict[str, str] = {}
@@ -141,3 +156,5 @@ async def _report(runner: Runner, lab: Lab, started_at: float) -> None:
         if was_ready and lab.is_shop_live != shown_live:
             shown_live = lab.is_shop_live
             _say(f"[bold]{CLOSED}" if shown_live else f"Watch it at work, and break it: [bold]{system.lab}[/]")
+            if shown_live:
+                on_live(system)

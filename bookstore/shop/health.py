@@ -1,4 +1,4 @@
-"""What endangers the shop: services that are down, an old backup or certificate, and endangered or lost orders."""
+"""What endangers the shop: services, Stripe or email that fail, an old backup or certificate, and lost orders."""
 
 import asyncio
 import contextlib
@@ -11,10 +11,12 @@ from typing import Any, Final, Literal
 import msgspec
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
+from bookstore.shop import providers
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from utils.catalogue.covers import ALL_COVERS
 from utils.config import variable
+from utils.domain.settings import ShopSettings
 from utils.pb.archive_pb2 import AcceptLossRequest, CheckArchiveRequest, CheckArchiveResponse, RecordBackupRequest
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
@@ -56,17 +58,21 @@ _SERVICES: Final = {
 
 
 class Problem(msgspec.Struct, frozen=True):
-    kind: Literal["node", "backup", "records"]
+    kind: Literal["node", "backup", "records", "cards", "email"]
     text: str
 
 
-def problems(shop: Shop, nodes: Nodes) -> list[Problem]:
-    """Returns what the owner should know, within a few seconds. A service that does not respond is such a problem."""
+def problems(shop: Shop, nodes: Nodes, settings: ShopSettings | None = None) -> list[Problem]:
+    """Returns what the owner should know, within a few seconds. A service that does not respond is such a problem.
+
+    Stripe and the mail server are checked only if `settings` are given.
+    """
 
     async def ask_all() -> list[Problem]:
         services = (_service_problems(shop, getattr(nodes, field), *words) for field, words in _SERVICES.items())
         stored = (_archive_problems(shop), _cover_problems(shop, nodes.suggestions))
-        return [problem for found in await asyncio.gather(*services, *stored) for problem in found]
+        outside = (_card_problems(shop, nodes, settings), _mail_problems(shop, nodes, settings)) if settings else ()
+        return [problem for found in await asyncio.gather(*services, *outside, *stored) for problem in found]
 
     return shop.run(ask_all) + _certificate_problems(shop)
 
@@ -90,7 +96,13 @@ def accept_loss(shop: Shop, orders: int) -> None:
 
 def last_backup_ms(shop: Shop) -> int:
     """Returns when the last backup finished, in Unix milliseconds, or 0 if none is recorded."""
-    return int(shop.run(shop.archive.CheckArchive, CheckArchiveRequest(), timeout=_PROBE_TIMEOUT_S).last_backup_ms)
+    return last_backup(shop)[0]
+
+
+def last_backup(shop: Shop) -> tuple[int, str]:
+    """Returns the time as `last_backup_ms` does, and the path of the file, which is empty if it is not recorded."""
+    status = shop.run(shop.archive.CheckArchive, CheckArchiveRequest(), timeout=_PROBE_TIMEOUT_S)
+    return status.last_backup_ms, status.backup_location
 
 
 def archive_problems(status: CheckArchiveResponse) -> list[Problem]:
@@ -101,6 +113,8 @@ def archive_problems(status: CheckArchiveResponse) -> list[Problem]:
     if status.unprotected:
         text = f"Only one disk has the history of {_orders(status.unprotected)}. Make a backup now."
         found.append(Problem("records", text))
+    if status.backup_problem:
+        found.append(Problem("backup", status.backup_problem))
     days = int(time.time() * 1_000 - status.last_backup_ms) // _DAY_MS
     # A demonstration shop that was never backed up has nothing to lose.
     if not status.last_backup_ms and status.is_live:
@@ -122,6 +136,22 @@ def _certificate_problems(shop: Shop) -> list[Problem]:
     end = f"{certificate.not_after:%Y-%m-%d %H:%M} UTC"
     text = f"Internal certificates are not being renewed, so the shop will stop at {end}. Check the authority's log."
     return [Problem("node", text)]
+
+
+async def _card_problems(shop: Shop, nodes: Nodes, settings: ShopSettings) -> list[Problem]:
+    if not settings.stripe:
+        return []
+    payment = [address for address in await _addresses(nodes.payment) if not address.startswith(DNS_PREFIX)]
+    request = providers.card_request(settings.currency, fresh=True)
+    return [Problem("cards", text) for text in await providers.card_problems(payment, request, shop.credentials)]
+
+
+async def _mail_problems(shop: Shop, nodes: Nodes, settings: ShopSettings) -> list[Problem]:
+    try:
+        found = await providers.mail_problems(shop.outbox, is_live=settings.is_live) if nodes.queue else []
+    except ServiceError:
+        found = ["Email cannot be checked, because the order storage is not responding."]
+    return [Problem("email", text) for text in found]
 
 
 async def _archive_problems(shop: Shop) -> list[Problem]:

@@ -51,6 +51,11 @@ class SettingsPreview(msgspec.Struct, frozen=True):
     def changes_currency(self) -> bool:
         return self.before.currency != self.after.currency
 
+    @property
+    def needs_stripe_check(self) -> bool:
+        """Whether Stripe will be asked for payment pages of a kind that it has not yet made for this shop."""
+        return bool(self.after.stripe) and (not self.before.stripe or self.changes_currency)
+
     def price_example(self, verb: str) -> str:
         """Returns, for example, "Dune: €12.50 would become ¥1,250". There must be a book on sale."""
         book = (self.own_books or self.sample_books)[0]

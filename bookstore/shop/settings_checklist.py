@@ -5,16 +5,16 @@ from typing import Final
 
 import msgspec
 
-from bookstore.shop import browsing, health, orders, storage
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop import browsing, health, orders, providers, storage
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from utils.domain.mail import MailState
-from utils.domain.order import PaymentMethod
 from utils.domain.settings import DEMONSTRATION, ShopSettings
-from utils.pb.billing_pb2 import CheckProviderRequest
-from utils.rpc.convert import payment_method_to_proto
+from utils.rpc.errors import DeadlineExceeded, Unreachable
 
 _RECENT_ORDERS: Final = 50
+# The payment service responds within 15 s.
+_STRIPE_TIMEOUT_S: Final = 16.0
 
 
 class Checklist(msgspec.Struct, frozen=True):
@@ -40,9 +40,18 @@ def checklist(shop: Shop, settings: ShopSettings) -> Checklist:
 
 
 def stripe_works(shop: Shop, currency: str) -> bool:
-    """Returns whether the payment service has a key that Stripe accepts."""
-    request = CheckProviderRequest(method=payment_method_to_proto(PaymentMethod.STRIPE), currency=currency)
-    return bool(_fact(lambda: shop.run(shop.provider.CheckProvider, request, timeout=TIMEOUT_S) is not None))
+    return not stripe_problem(shop, currency)
+
+
+def stripe_problem(shop: Shop, currency: str) -> str:
+    """Has the payment service open a payment page and expire it. Returns why that failed, or "" if it worked."""
+    request = providers.card_request(currency, fresh=True, with_page=True)
+    try:
+        shop.run(shop.provider.CheckProvider, request, timeout=_STRIPE_TIMEOUT_S)
+    except ShopError as error:
+        is_down = isinstance(error.__cause__, Unreachable | DeadlineExceeded)
+        return "The payment service is not responding, so Stripe was not checked." if is_down else str(error)
+    return ""
 
 
 def _has_own_book(shop: Shop) -> bool:

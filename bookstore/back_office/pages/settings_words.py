@@ -10,7 +10,7 @@ import pycountry
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.settings import SettingsPreview
-from bookstore.shop.settings_checklist import checklist, stripe_works
+from bookstore.shop.settings_checklist import checklist, stripe_problem
 from bookstore.shop.settings_file import form, values
 from utils.countries import CODES, country_name
 from utils.domain import spelling
@@ -105,8 +105,8 @@ def warnings(shop: Shop, preview: SettingsPreview) -> Iterator[str]:
         yield from (f"Still to do: {STEPS[step].lower()}." for step, is_done in steps.items() if not is_done)
     if before.is_live and not after.is_live:
         yield "Your shop returns to test mode: payments are simulated, so anybody can order without paying."
-    if after.stripe and not before.stripe and not stripe_works(shop, after.currency):
-        yield "Stripe is not connected, so customers cannot pay by card yet. The shop’s server needs your Stripe key."
+    if preview.needs_stripe_check and (problem := stripe_problem(shop, after.currency)):
+        yield f"Stripe is not connected, so customers cannot pay by card yet. {problem}"
 
 
 @cache

@@ -11,7 +11,7 @@ from typing import Any, Final
 from flask import Blueprint, render_template
 
 from bookstore.back_office.context import config, display_settings, shop
-from bookstore.shop import browsing, health, orders, reports
+from bookstore.shop import browsing, health, orders, public_certificate, reports
 from bookstore.shop.errors import ShopError
 from bookstore.shop.orders import OrderFilter
 from utils.domain.order_number import order_number
@@ -43,15 +43,17 @@ class _Chart:
 
 @blueprint.get("/")
 def index() -> str:
-    connection, pool = shop(), concurrent.futures.ThreadPoolExecutor(len(_LISTS) + 4)
+    connection, pool = shop(), concurrent.futures.ThreadPoolExecutor(len(_LISTS) + 6)
     calls: dict[str, concurrent.futures.Future[Any]] = {
         name: pool.submit(orders.find_orders, connection, wanted, count=orders.PAGE_SIZE_MAX - 1)
         for name, wanted in _LISTS.items()
     }
     calls["late_mail"] = pool.submit(reports.orders_with_late_mail, connection)
-    calls["problems"] = pool.submit(health.problems, connection, _nodes())
+    calls["backup"] = pool.submit(health.last_backup, connection)
+    calls["https"] = pool.submit(public_certificate.problem, config().tls_proxy, config().origin)
     calls["low_stock"] = pool.submit(browsing.low_stock, connection, count=_SHOWN)
     settings = display_settings()
+    calls["problems"] = pool.submit(health.problems, connection, _nodes(), settings)
     today = reports.today(settings.time_zone)
     calls["sales"] = pool.submit(
         reports.daily_sales, connection, today, _CHART_DAYS, settings.currency, settings.time_zone
@@ -59,6 +61,8 @@ def index() -> str:
     pool.shutdown(wait=False)
     concurrent.futures.wait(calls.values(), _WAIT_S)
     parts = {name: _result(call) for name, call in calls.items()}
+    if parts["https"]:
+        parts["problems"] = [health.Problem("node", parts["https"]), *(parts["problems"] or ())]
     return render_template(
         "today/index.html",
         **parts,

@@ -98,7 +98,8 @@ def test_going_live_is_confirmed_with_what_is_still_to_do(office: LocalOffice, *
     office.shop.provider.CheckProvider.side_effect = None if has_key else Unavailable("no key")
     page = save(office, "payments", {"payment.stripe": "on"})
     assert "Still to do: take a backup." in page.text
-    assert ("Stripe is not connected" in page.text) != has_key
+    assert ("cannot pay by card yet. no key" in page.text) != has_key
+    assert office.shop.provider.CheckProvider.call_args.args[0].with_page
     assert not read_settings(office.shop).is_live
 
     assert "Your shop is live." in office.submit(page, "Go live").text

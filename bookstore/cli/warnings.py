@@ -1,0 +1,59 @@
+"""What `up` and `status` say about a live shop's Stripe account, mail server and backups."""
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator
+from typing import Any, Final
+
+from bookstore.launcher.state import SystemState
+from bookstore.launcher.system import HOST, PAYMENT
+from bookstore.shop import providers
+from utils.db_client.client import DatabaseClient
+from utils.formats import FormatTooNewError
+from utils.pb.archive_pb2 import CheckArchiveRequest
+from utils.pb.archive_pb2_grpc import ArchiveServiceStub
+from utils.pb.outbox_pb2_grpc import OutboxServiceStub
+from utils.rpc.cluster import ClusterChannel
+from utils.rpc.errors import ServiceError
+from utils.settings import stored
+
+INTERVAL_S: Final = 5.0
+_TIMEOUT_S: Final = 3.0
+
+
+async def current_warnings(system: SystemState, *, fresh: bool) -> list[str] | None:
+    """Returns None if a service that knows is unavailable. Only a `fresh` check may cost a request to Stripe."""
+
+    def addresses(cluster: str) -> list[str]:
+        return [f"{HOST}:{system.process(node).port}" for node in system.nodes(cluster)]
+
+    try:
+        async with contextlib.aclosing(DatabaseClient(addresses("db_node"))) as database:
+            entries = await database.read_all(stored.PREFIX, timeout_s=_TIMEOUT_S)
+        settings = stored.decode({entry.key: entry.value for entry in entries})
+        if not settings.is_live:
+            return []
+        request = providers.card_request(settings.currency, fresh=fresh)
+        found = await providers.card_problems(addresses(PAYMENT), request) if settings.stripe else []
+        queue: Any = ClusterChannel(addresses("order_queue"))
+        async with contextlib.aclosing(queue):
+            found += await providers.mail_problems(OutboxServiceStub(queue), is_live=True)
+            archive: Any = ArchiveServiceStub(queue)
+            found.append((await archive.CheckArchive(CheckArchiveRequest(), timeout=_TIMEOUT_S)).backup_problem)
+    except (ServiceError, FormatTooNewError, ValueError):
+        return None
+    return list(filter(None, found))
+
+
+async def news(system: SystemState) -> AsyncIterator[str]:
+    """Yields each warning when it appears, and a line when the last one has gone."""
+    shown: list[str] = []
+    while True:
+        if (found := await current_warnings(system, fresh=False)) is not None:
+            for text in found:
+                if text not in shown:
+                    yield f"Warning: {text}"
+            if shown and not found:
+                yield "The problems above are resolved."
+            shown = found
+        await asyncio.sleep(INTERVAL_S)

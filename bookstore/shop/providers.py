@@ -1,0 +1,62 @@
+"""Asks the shop's services why Stripe or the mail server cannot be used. Each text has the cause and the remedy.
+
+The functions are coroutines, so that `up` can call them on its own event loop.
+"""
+
+import asyncio
+import contextlib
+from collections.abc import Sequence
+from typing import Any, Final
+
+from utils.domain.order import PaymentMethod
+from utils.pb.billing_pb2 import CheckProviderRequest
+from utils.pb.billing_pb2_grpc import ProviderServiceStub
+from utils.pb.outbox_pb2 import GetMailStatusRequest
+from utils.rpc.channel import Channel
+from utils.rpc.convert import payment_method_to_proto
+from utils.rpc.errors import DeadlineExceeded, ServiceError, Unimplemented, Unreachable
+from utils.rpc.transport import Credentials
+
+# The first request to Stripe, and the first check of the mail server, each end within 5 s.
+_MAIL_WAIT_MS: Final = 5_500
+_TIMEOUT_S: Final = 6.5
+
+
+def card_request(currency: str, *, fresh: bool = False, with_page: bool = False) -> CheckProviderRequest:
+    method = payment_method_to_proto(PaymentMethod.STRIPE)
+    return CheckProviderRequest(method=method, currency=currency, fresh=fresh, with_page=with_page)
+
+
+async def card_problems(
+    payment_nodes: Sequence[str], request: CheckProviderRequest, credentials: Credentials | None = None
+) -> list[str]:
+    """Asks every node, because each has its own key and connection. A node that is down is left to `health`."""
+
+    async def ask(address: str) -> str:
+        async with contextlib.aclosing(Channel(address, credentials)) as channel:
+            stub: Any = ProviderServiceStub(channel)  # type: ignore[arg-type]
+            try:
+                await stub.CheckProvider(request, timeout=_TIMEOUT_S)
+            except Unreachable:
+                return ""
+            except DeadlineExceeded:
+                return "Stripe or the payment service is responding too slowly, so card orders may fail."
+            except ServiceError as error:
+                return error.message
+        return ""
+
+    return list(dict.fromkeys(filter(None, await asyncio.gather(*map(ask, payment_nodes)))))
+
+
+async def mail_problems(outbox: Any, *, is_live: bool) -> list[str]:
+    """`outbox` is a stub of OutboxService. Raises ServiceError if the queue is unavailable."""
+    # The orchestrator of a demonstration shop without a mail server never reports.
+    request = GetMailStatusRequest(wait_ms=_MAIL_WAIT_MS if is_live else 0)
+    try:
+        status = await outbox.GetMailStatus(request, timeout=_TIMEOUT_S)
+    except Unimplemented:
+        # The queue's leader has not been upgraded yet.
+        return []
+    if is_live and not status.is_known and not status.problem:
+        return ["The orchestrator, which takes orders and sends email, has not reported. Check that it is running."]
+    return [status.problem] if status.problem else []
