@@ -75,6 +75,8 @@ def show(job_id: str) -> str:
         is_idle=is_idle,
         problem=_problem(job.error) if is_idle and job.error else "",
         labels=_LABELS,
+        # The page shows these fields without a click, because the error asks for them.
+        asked=[field for field, _ in _CHOICE.findall(str(job.error or ""))],
         defaulted=_DEFAULTED,
         reworded=_reworded,
     )

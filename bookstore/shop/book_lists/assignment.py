@@ -5,7 +5,15 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
 from bookstore.shop.book_lists.cells import FileTable, Row
-from bookstore.shop.book_lists.columns import Column, Header, find_heading, layout_columns, meaning_of_column, values_of
+from bookstore.shop.book_lists.columns import (
+    Column,
+    Header,
+    find_heading,
+    layout_columns,
+    meaning_of_column,
+    suggestion,
+    values_of,
+)
 from bookstore.shop.book_lists.currencies import foreign_currency, shop_currency
 from bookstore.shop.book_lists.headings import Fit, Meaning, currency_of, meaning_of
 from bookstore.shop.book_lists.layouts import (
@@ -16,6 +24,7 @@ from bookstore.shop.book_lists.layouts import (
     find_layout,
     is_listed,
 )
+from bookstore.shop.book_lists.statuses import status_role, with_unused_statuses
 from bookstore.shop.errors import InvalidInputError
 
 # Each of these fields merges the values of all its columns. Any other field uses its first non-empty column.
@@ -32,11 +41,11 @@ def assign_columns(
 ) -> Header:
     """`chosen` maps fields to the headings that the user chose for them. Raises InvalidInputError."""
     layout, body = find_layout(headings), table.rows[row:]
-    explicit = _chosen_columns(headings, chosen)
+    explicit = _chosen_columns(headings, chosen, body)
     taken = {column for each in explicit.values() for column in each}
     # A row states either the total stock or a delivery. If the user chose a column for one, do not detect the other.
     settled = {*chosen, *(_QUANTITIES if explicit.keys() & _QUANTITIES else ())}
-    known = layout_columns(layout, headings, _place(layout, headings, chosen, explicit))
+    known = layout_columns(layout, headings, _place(layout, headings, chosen, explicit, body))
     columns = {
         role: free
         for role, each in known.items()
@@ -59,7 +68,7 @@ def assign_columns(
     header = Header(row, headings, {role: each for role, each in (columns | explicit).items() if each}, layout)
     for column in (*header.columns.get("price", ()), *header.columns.get("sale_price", ())):
         _check_currency(column)
-    return header
+    return with_unused_statuses(header, body, chosen)
 
 
 def _candidates(
@@ -67,39 +76,46 @@ def _candidates(
 ) -> dict[str, list[tuple[Meaning, Column]]]:
     """Groups the unassigned columns by the role that each column could have."""
     candidates: dict[str, list[tuple[Meaning, Column]]] = {}
+    ignored = layout.translated(layout.ignored)
     for index, name in enumerate(headings):
         column = Column(index, name)
-        if column not in taken and not is_listed(name, layout.ignored) and (meaning := meaning_of_column(column, body)):
+        if column not in taken and not is_listed(name, ignored) and (meaning := meaning_of_column(column, body)):
             candidates.setdefault(meaning.role, []).append((meaning, column))
     return candidates
 
 
-def _chosen_columns(headings: Sequence[str], chosen: Mapping[str, str]) -> dict[str, list[Column]]:
+def _chosen_columns(headings: Sequence[str], chosen: Mapping[str, str], body: Sequence[Row]) -> dict[str, list[Column]]:
     columns = {}
     for field, name in chosen.items():
         if (index := find_heading(headings, name)) is not None:
             column = Column(index, headings[index] or name)
             if headings.count(name) > 1:
-                raise _question(f"several columns are called “{name}”: choose one by position", field, f"#{index + 1}")
+                same = [Column(at, name) for at, heading in enumerate(headings) if heading == name]
+                raise _question(f"several columns are called “{name}”: choose one by position", field, same, body)
             # The heading matters even if the user chose the column: it determines whether "yes" means sold or for sale,
             # and whether a code must be an ISBN.
             meaning = meaning_of(column.name)
-            columns[meaning.role if meaning and field_of(meaning.role) == field else field] = [column]
+            role = meaning.role if meaning and field_of(meaning.role) == field else field
+            columns[status_role(column.name) if field == "status" else role] = [column]
     return columns
 
 
 def _place(
-    layout: Layout, headings: Sequence[str], chosen: Mapping[str, str], explicit: Mapping[str, Sequence[Column]]
+    layout: Layout,
+    headings: Sequence[str],
+    chosen: Mapping[str, str],
+    explicit: Mapping[str, Sequence[Column]],
+    body: Sequence[Row],
 ) -> str:
     """Returns the stock location to import, if the layout has separate columns for each location."""
     prefix = f"{layout.places} "
-    stocks = [name for name in headings if layout.places and name.casefold().startswith(prefix)]
-    places = [name[len(prefix) :] for name in stocks]
+    stocks = [Column(*each) for each in enumerate(headings) if layout.places and each[1].casefold().startswith(prefix)]
+    places = [column.name[len(prefix) :] for column in stocks]
     if len(places) < 2:
         return "".join(places)
     if "copies" not in chosen:
         raise _question(
-            f"the file has stock for several locations ({', '.join(places)}): choose one", "copies", stocks[0]
+            f"the file has stock for several locations ({', '.join(places)}): choose one", "copies", stocks, body
         )
     names = [column.name for column in explicit.get("copies", ())]
     return max((place for place in places for name in names if name.endswith(place)), key=len, default="")
@@ -112,7 +128,7 @@ def _check_doubts(
 
     Also refuses the table if the best column for a required field holds only a related value, such as "Net price".
     """
-    clear = [column.name for meaning, column in found if meaning.fit < Fit.UNCLEAR]
+    clear = [column for meaning, column in found if meaning.fit < Fit.UNCLEAR]
     for meaning, column in sorted(found, key=lambda each: each[0].fit):
         is_doubtful = meaning.fit == Fit.UNCLEAR or (meaning.fit == Fit.OTHER and not clear and not is_optional)
         if not is_doubtful or all(map(_NOTHING.fullmatch, values_of(column, body))):
@@ -120,13 +136,14 @@ def _check_doubts(
         if role == "price" and not clear:
             _check_currency(column)
         if clear:
-            raise _question(
-                f"the column “{column.name}” may change the {role}: choose the column to use", role, clear[0]
-            )
+            text = f"the column “{column.name}” may change the {role}: choose the column to use"
+            # Choosing a doubtful status keeps the other statuses, so no book goes on sale by mistake.
+            raise _question(text, role, clear if role != "status" and suggestion(role, clear, body) else [column], body)
         delivery = f', received="{column.name}" if it is a delivery' if role == "copies" else ""
+        choice = f'{role}="{column.name}" if it does{delivery}'
         raise InvalidInputError(
-            f'the column “{column.name}” may not hold the {role} for the shop: choose {role}="{column.name}" if it '
-            f'does{delivery}, or {role}="" to ignore it',
+            f"the column “{column.name}” may not hold the {role} for the shop: choose "
+            f'{choice if suggestion(role, [column], body) else "the column that does"}, or {role}="" to ignore it',
             argument="column",
         )
 
@@ -141,11 +158,8 @@ def _best(role: str, found: Sequence[tuple[Meaning, Column]], body: Sequence[Row
     if (words := DATA.qualifiers.get(role)) and any(is_listed(column.name, words.preferred) for column in best):
         best = [column for column in best if not is_listed(column.name, words.superseded)]
     if len(best) > 1:
-        names = [column.name for column in best]
-        example = names[0] if names.count(names[0]) == 1 else f"#{best[0].index + 1}"
-        raise _question(
-            f"the columns “{names[0]}” and “{names[1]}” both look like the {role}: choose one", role, example
-        )
+        text = f"the columns “{best[0].name}” and “{best[1].name}” both look like the {role}: choose one"
+        raise _question(text, role, best, body)
     return best
 
 
@@ -171,5 +185,9 @@ def _check_currency(column: Column) -> None:
         )
 
 
-def _question(text: str, field: str, example: str) -> InvalidInputError:
-    return InvalidInputError(f'{text}, as in {field}="{example}"', argument="column")
+def _question(text: str, field: str, columns: Sequence[Column], body: Sequence[Row]) -> InvalidInputError:
+    """Gives one of the columns as an example, if its values suit the field."""
+    if column := suggestion(field, columns, body):
+        name = column.name if sum(each.name == column.name for each in columns) == 1 else f"#{column.index + 1}"
+        text += f', as in {field}="{name}"'
+    return InvalidInputError(text, argument="column")

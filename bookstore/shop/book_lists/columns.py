@@ -1,7 +1,7 @@
 """Describes a table's columns, and infers each column's meaning from its heading and cells."""
 
 import re
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
 import msgspec
@@ -21,6 +21,9 @@ from bookstore.shop.book_lists.layouts import (
 from utils.catalogue import load_catalogue
 
 _POSITION: Final = re.compile(r"#(\d{1,4})")
+_PUBLISHED: Final = "published, veroffentlicht, publie, publicado, pubblicato, gepubliceerd"
+_NUMBER: Final = re.compile(r"\D{0,4}\d[\d.,' ]*\D{0,7}")
+_WORD: Final = re.compile(r"[^\W\d_]{2,}")
 
 
 class Column(msgspec.Struct, frozen=True, gc=False):
@@ -35,6 +38,8 @@ class Header(msgspec.Struct, frozen=True):
     headings: Sequence[str]
     columns: Mapping[str, Sequence[Column]]
     layout: Layout = Layout()
+    # These columns may say that a book is not for sale, but the user's choice of the status leaves them out.
+    overruled: Sequence[Column] = ()
 
 
 def find_heading(headings: Sequence[str], name: str) -> int | None:
@@ -51,7 +56,7 @@ def layout_columns(layout: Layout, headings: Sequence[str], place: str = "") -> 
     """Maps each role to the columns that the layout assigns to that role."""
     columns: dict[str, list[Column]] = {}
     for role, names in layout.columns.items():
-        for name in listed(names):
+        for name in listed(layout.translated(names)):
             if place or "{place}" not in name:
                 for index, heading in enumerate(headings):
                     if has_name(heading, name.replace("{place}", place)):
@@ -63,6 +68,24 @@ def values_of(column: Column, body: Sequence[Row]) -> set[str]:
     """Returns the distinct texts in the column."""
     cells = {row[column.index] for row in body if column.index < len(row)}
     return {texts.plain(cell).strip() for cell in cells} - {""}
+
+
+def suggestion(field: str, columns: Iterable[Column], body: Sequence[Row]) -> Column | None:
+    """Returns the column whose values suit the field best, or None if the values of no column suit it."""
+    scores = {column: _suitability(field, values_of(column, body)) for column in columns}
+    return max((column for column, score in scores.items() if score), key=scores.__getitem__, default=None)
+
+
+def _suitability(field: str, values: set[str]) -> float:
+    if field == "title":
+        return sum(len(_WORD.findall(value)) for value in values if not status_of(value))
+    if field not in ("price", "copies", "received") or not values:
+        return bool(values)
+    if values == {"0", "1"}:
+        # These may be counts, but they are just as likely to mean "no" and "yes".
+        return 0
+    share = sum(bool(_NUMBER.fullmatch(value)) for value in values) / len(values)
+    return 0 if share < 0.5 else 0.1 if values <= {"0", "1"} else share
 
 
 def meaning_of_column(column: Column, body: Sequence[Row]) -> Meaning | None:
@@ -83,7 +106,7 @@ def _meaning_of_values(column: Column, meaning: Meaning, values: Collection[str]
     is_status = all(map(status_of, values))
     has_numbers = any(value.lstrip("+-").replace(".", "", 1).isdecimal() for value in values)
     match meaning.role:
-        case "year" if is_status and has_phrase(words_of(column.name), "published, veroffentlicht, publie"):
+        case "year" if is_status and has_phrase(words_of(column.name), _PUBLISHED):
             return Meaning("status")
         case "copies" if is_status and not has_numbers:
             return Meaning("in_stock")

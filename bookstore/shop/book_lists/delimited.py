@@ -9,12 +9,14 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
-from bookstore.shop.book_lists.cells import Row, check_size
+from bookstore.shop.book_lists.cells import BrokenCell, Cell, Row, check_size
 from bookstore.shop.errors import InvalidInputError
 
 SEPARATORS: Final = ",;\t|"
 _LINE_LENGTH_MAX: Final = 4_000_000
 _SHARED_CELLS: Final = 16_384
+# Matches a byte that could not be decoded.
+_STRAY: Final = re.compile("[\udc80-\udcff]")
 _QUOTED: Final = re.compile(r'"((?:[^"]|"")*)"')
 
 
@@ -46,7 +48,7 @@ class DelimitedRows(Sequence[Row]):
             rows: list[Row] = []
             cells = 0
             # Equal cells, such as prices and publishers, share one string.
-            shared = functools.lru_cache(_SHARED_CELLS)(str)
+            shared = functools.lru_cache(_SHARED_CELLS)(lambda cell: cell)
             for number, row in enumerate(self._records(), 1):
                 # Empty rows are stored only when a non-empty row follows, because a spreadsheet can save a million
                 # trailing empty rows.
@@ -58,7 +60,7 @@ class DelimitedRows(Sequence[Row]):
             self._rows = rows
         return self._rows
 
-    def _records(self) -> Iterator[list[str]]:
+    def _records(self) -> Iterator[Row]:
         lines = _Lines(self._data, self._encoding)
         # Without strict mode, a stray quotation mark would swallow all following rows.
         reader = csv.reader(lines, delimiter=self._separator, skipinitialspace=True, strict=True)
@@ -80,14 +82,15 @@ class DelimitedRows(Sequence[Row]):
                 # Many programs write tab-separated files without quoting, so a quotation mark can be ordinary text.
                 row = _literal_cells(lines.keep_first())
             width = max(width, len(row))
-            yield [_unwrapped(cell) for cell in row] if any('="' in line for line in lines.record) else row
+            is_plain = not any('="' in line or (not line.isascii() and _STRAY.search(line)) for line in lines.record)
+            yield row if is_plain else list(map(_cell, row))
 
 
 class _Lines(Iterator[str]):
     """Decodes one line at a time. `record` keeps the current record's lines, so that the lines can be parsed again."""
 
     def __init__(self, data: bytes, encoding: str) -> None:
-        self._text = io.TextIOWrapper(io.BytesIO(data), encoding)
+        self._text = io.TextIOWrapper(io.BytesIO(data), encoding, "surrogateescape")
         self._returned: deque[str] = deque()
         self.record: list[str] = []
 
@@ -122,6 +125,8 @@ def _literal_cells(line: str) -> list[str]:
     return [quoted[1].replace('""', '"') if (quoted := _QUOTED.fullmatch(cell)) else cell for cell in cells]
 
 
-def _unwrapped(cell: str) -> str:
-    """Removes the wrapper from a cell such as ="0141439793". The wrapper makes a spreadsheet keep all digits."""
+def _cell(cell: str) -> Cell:
+    if _STRAY.search(cell):
+        return BrokenCell(_STRAY.sub("\ufffd", cell), "has a damaged character: type it again")
+    # The wrapper in a cell such as ="0141439793" makes a spreadsheet keep all digits.
     return cell[2:-1] if cell.startswith('="') and cell.endswith('"') and len(cell) > 2 else cell

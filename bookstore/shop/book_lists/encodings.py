@@ -1,7 +1,6 @@
 """Detects the encoding of a text file."""
 
 import codecs
-import contextlib
 import io
 import re
 from collections.abc import Iterable, Iterator
@@ -22,21 +21,31 @@ _BYTE_ORDER_MARKS: Final = (
 )
 _EAST_ASIAN: Final = ["cp932", "gb18030", "big5", "cp949"]
 _WORD: Final = re.compile(r"\w*[^\x00-\x7f]\w*")
+_UTF8: Final = re.compile(r"utf[-_]?8(-sig)?", re.IGNORECASE)
+_WESTERN: Final = re.compile(r"[\x00-\u017f\u2010-\u20ac\ufeff]*")
+_DAMAGED: Final = "The file is in UTF-8, but some characters are damaged. A cell that has one is not imported."
 _WORDS_SHOWN: Final = 3
 _CHUNK_BYTES: Final = 1024 * 1024
 _SAMPLE_BYTES: Final = 128 * 1024
 
 
 def detect(data: bytes, encoding: str | None = None) -> tuple[str, str]:
-    """Returns an encoding that decodes all of the data, and a warning if it is a guess. Raises InvalidInputError."""
-    encoding, warning = encoding or unicode_encoding(data), ""
-    if encoding is None:
-        with contextlib.suppress(InvalidInputError):
-            _validate(data, "utf-8")
-            return "utf-8", ""
+    """Returns the encoding, and a warning if it is a guess. Raises InvalidInputError.
+
+    The encoding decodes all of the data, except for stray bytes in a file that is otherwise UTF-8.
+    """
+    encoding = encoding or unicode_encoding(data)
+    try:
+        _validate(data, encoding or "utf-8")
+    except InvalidInputError:
+        if _UTF8.fullmatch(encoding or "utf-8") and _is_mostly_utf8(_sample(data)):
+            return encoding or "utf-8", _DAMAGED
+        if encoding:
+            raise
         encoding, warning = _by_code_page(_sample(data))
-    _validate(data, encoding)
-    return encoding, warning
+        _validate(data, encoding)
+        return encoding, warning
+    return encoding or "utf-8", ""
 
 
 def unicode_encoding(head: bytes) -> str | None:
@@ -67,6 +76,16 @@ def decoded_chunks(chunks: Iterable[bytes], encoding: str) -> Iterator[str]:
 def _validate(data: bytes, encoding: str) -> None:
     for _ in decoded_chunks((data[at : at + _CHUNK_BYTES] for at in range(0, len(data), _CHUNK_BYTES)), encoding):
         pass
+
+
+def _is_mostly_utf8(data: bytes) -> bool:
+    text = data.decode("utf-8", "ignore")
+    valid, stray = len(text) - len(text.encode("ascii", "ignore")), len(data) - len(text.encode())
+    if data.startswith(codecs.BOM_UTF8) or valid >= 4 * stray:
+        return True
+    # Text in an East Asian encoding is often valid UTF-8 by chance, but hardly ever yields only Western letters. A file
+    # that makes sense as cp1252 is read as such, because its cells in UTF-8 are repaired later.
+    return valid >= stray and bool(_WESTERN.fullmatch(text)) and (guess(data) or ("",))[0] != "cp1252"
 
 
 def _sample(data: bytes) -> bytes:

@@ -1,6 +1,7 @@
 """Exports books and other tables as CSV, TSV, Excel or JSON."""
 
 import csv
+import functools
 import io
 import re
 from collections.abc import Iterable, Sequence
@@ -8,6 +9,7 @@ from decimal import Decimal
 from typing import Any, Final
 
 import msgspec
+from babel import Locale
 from openpyxl import Workbook
 from openpyxl.cell import WriteOnlyCell
 from stdnum import isbn as isbn_numbers
@@ -22,11 +24,9 @@ COLUMNS: Final = (
     "Book id", "SKU", "Format", "Condition", "Publisher", "Language", "Location", "Copies at export",
 )  # fmt: skip
 _FORMULA: Final = ("=", "+", "-", "@", "\t", "\r")
-# A spreadsheet turns codes such as 00123, 1E5, 3-4 and MAR1 into numbers or dates. It keeps a short integer intact.
-_LOOKS_NUMERIC: Final = re.compile(
-    r"(?![1-9]\d{0,10}\Z)(\d|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[\de .,:/+-]*(?<=\d)",
-    re.IGNORECASE | re.ASCII,
-)
+# A spreadsheet reads dates and truth values in the language of its user.
+_LANGUAGES: Final = ("en", "da", "de", "es", "et", "fi", "fr", "it", "nb", "nl", "pl", "pt", "sv")
+_TRUTH_VALUES: Final = "true|false|wahr|falsch|vrai|faux|verdadero|verdadeiro|vero|falso|waar|onwaar"
 # No Unicode encoding can store half of a surrogate pair.
 _SURROGATE: Final = re.compile("[\ud800-\udfff]")
 # Matches the characters that XML forbids. Also matches an underscore that looks like the start of an _xHHHH_ escape.
@@ -35,8 +35,8 @@ _NEEDS_ESCAPE: Final = re.compile("[\x00-\x08\x0b-\x1f\ufffe\uffff]|_(?=x[0-9A-F
 Value = str | int | Decimal
 
 
-class _Code(str):
-    """An identifier, which must keep its exact characters even if it looks like a number."""
+class _Text(str):
+    """Text that must keep its exact characters even if it looks like a number or a date."""
 
     __slots__ = ()
 
@@ -63,22 +63,15 @@ def export_books(books: Sequence[ShopBook], suffix: str) -> bytes:
 def _row(book: ShopBook) -> tuple[Value, ...]:
     details = book.details
     return (
-        book.title,
-        details.author,
+        _Text(book.title),
+        _Text(details.author),
         # The hyphens keep a spreadsheet from treating the ISBN as a number. Other barcodes have no hyphens.
-        isbn_numbers.format(details.isbn) if details.isbn.startswith(("978", "979")) else _Code(details.isbn),
+        isbn_numbers.format(details.isbn) if details.isbn.startswith(("978", "979")) else _Text(details.isbn),
         Decimal(book.price_cents) / 10 ** decimals(book.currency),
         book.copies,
         details.year or "",
-        "; ".join(details.subjects),
-        details.description,
-        _Code(book.book_id),
-        _Code(details.sku),
-        details.format,
-        details.condition,
-        details.publisher,
-        details.language,
-        _Code(details.location),
+        *map(_Text, ("; ".join(details.subjects), details.description, book.book_id, details.sku, details.format)),
+        *map(_Text, (details.condition, details.publisher, details.language, details.location)),
         # The stock is exported twice, so that a later import can tell whether the user edited the Copies column.
         book.copies,
     )
@@ -103,9 +96,28 @@ def delimited(columns: Sequence[str], rows: Iterable[Iterable[Value]], separator
 
 def _delimited_cell(value: Value) -> Value:
     """Protects text that a spreadsheet would otherwise convert to a number or evaluate as a formula."""
-    if isinstance(value, _Code) and _LOOKS_NUMERIC.fullmatch(value):
-        return f'="{value}"'
-    return _encodable(f"'{value}" if isinstance(value, str) and value.lstrip("'").startswith(_FORMULA) else value)
+    if isinstance(value, str) and value.lstrip("'").startswith(_FORMULA):
+        return _encodable(f"'{value}")
+    return f'="{value}"' if isinstance(value, _Text) and _convertible().fullmatch(value) else _encodable(value)
+
+
+@functools.cache
+def _convertible() -> re.Pattern[str]:
+    """Matches text such as 007, 1E5, 50%, 10/19 or March 1921, but not a short integer, which stays intact."""
+    names = {
+        name.rstrip(".").lower()
+        for locale in map(Locale.parse, _LANGUAGES)
+        for table in (
+            locale.months["format"]["wide"],
+            locale.months["format"]["abbreviated"],
+            locale.days["format"]["wide"],
+        )
+        for name in table.values()
+    }
+    word = rf"(?:{'|'.join(map(re.escape, sorted(names)))}|sept|mrz|am|pm)(?![^\W\d])|(?<=[\d.])[et](?=[\d+-])"
+    return re.compile(
+        rf"{_TRUTH_VALUES}|(?![1-9][0-9]{{0,10}}\Z)(?=.{{0,64}}\Z)(?=.*\d)(?:[\d .,:/+()%$€£¥-]|{word})+", re.IGNORECASE
+    )
 
 
 def workbook(name: str, columns: Sequence[str], rows: Iterable[Sequence[Value]]) -> bytes:

@@ -5,7 +5,7 @@ from typing import Final
 
 from bookstore.shop.book_lists.assignment import assign_columns
 from bookstore.shop.book_lists.cells import FileTable, Row
-from bookstore.shop.book_lists.columns import Header, find_heading, layout_columns
+from bookstore.shop.book_lists.columns import Column, Header, find_heading, layout_columns, suggestion
 from bookstore.shop.book_lists.headings import meaning_of
 from bookstore.shop.book_lists.layouts import field_of, find_layout
 from bookstore.shop.errors import InvalidInputError
@@ -27,7 +27,7 @@ def find_table(
         if not tables:
             raise InvalidInputError(f"there is no sheet {sheet!r}")
     found: list[tuple[int, int, FileTable]] = []
-    seen: list[list[str]] = []
+    seen: list[list[list[str]]] = []
     failure: InvalidInputError | None = None
     for table in tables:
         try:
@@ -35,7 +35,7 @@ def find_table(
         except InvalidInputError as error:
             failure = error
             continue
-        seen += rows
+        seen.append(rows)
         counts = [len(fields) if (fields := _fields(row, chosen)) & _IDENTIFIERS else 0 for row in rows]
         # If the user gave defaults for other fields, one recognised column is enough, as in a list of scanned ISBNs.
         if (count := max(counts, default=0)) >= (1 if defaults else 2):
@@ -76,8 +76,10 @@ def _fields(headings: Sequence[str], chosen: Mapping[str, str]) -> set[str]:
     return set(map(field_of, roles)) | {field for field, name in chosen.items() if name}
 
 
-def _no_header(rows: Sequence[Sequence[str]], chosen: Mapping[str, str]) -> InvalidInputError:
-    likely = max(rows, key=_likeness, default=[])
+def _no_header(tables: Sequence[Sequence[Sequence[str]]], chosen: Mapping[str, str]) -> InvalidInputError:
+    """`tables` holds the first rows of each table."""
+    starts = (rows[index:] for rows in tables for index in range(len(rows)))
+    likely, *body = max(starts, key=lambda rows: _likeness(rows[0]), default=[[]])
     names = [f"“{name}”" for name in likely if name]
     shown = ", ".join(names[:_HEADINGS_SHOWN])
     if len(names) > _HEADINGS_SHOWN:
@@ -86,8 +88,10 @@ def _no_header(rows: Sequence[Sequence[str]], chosen: Mapping[str, str]) -> Inva
         return InvalidInputError("no header row found: the file is empty")
     if missing := [name for name in chosen.values() if name and find_heading(likely, name) is None]:
         return InvalidInputError(f"there is no column “{missing[0]}”: the columns are {shown}", argument="column")
+    title = suggestion("title", (Column(index, name) for index, name in enumerate(likely) if name), body)
+    example = f', as in title="{title.name}"' if title else ""
     return InvalidInputError(
         "no header row found: a list needs a column of titles, ISBNs or SKUs, and one more column such as price or "
-        f'copies. If {shown} is the header, name its columns, as in title="{next(filter(None, likely))}"',
+        f"copies. If {shown} is the header, name its columns{example}",
         argument="column",
     )

@@ -50,7 +50,10 @@ _MEANINGS: Final = {
 
 def meaning_of(heading: str) -> Meaning | None:
     """Returns None if the heading is not about a book's fields."""
-    return _meaning_of(heading, shop_currency().code)
+    meaning = _meaning_of(heading, shop_currency().code)
+    # A heading such as "In stock?" asks for a yes or a no, not for a quantity.
+    is_question = meaning and meaning.role == "copies" and meaning.fit < Fit.UNCLEAR and heading.endswith("?")
+    return Meaning("in_stock") if is_question else meaning
 
 
 @functools.lru_cache(maxsize=4096)
@@ -58,8 +61,6 @@ def _meaning_of(heading: str, _currency: str) -> Meaning | None:
     """The meaning depends on the shop's currency, so that is part of the cache key."""
     exact = _MEANINGS.get(name_key(heading).rstrip("?"))
     base = exact or _MEANINGS.get(name_key(_BRACKETED.sub("", heading).strip()).rstrip("?"))
-    if base and base.role == "copies" and heading.endswith("?"):
-        return Meaning("in_stock")
     if base and base.role not in (*DATA.qualifiers, "received"):
         return (
             base if exact else Meaning(base.role, Fit.FALLBACK if base.role == "title" else base.fit, base.rank + 100)

@@ -46,6 +46,12 @@ class Layout(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     patterns: Mapping[str, str] = {}
     # Maps the exporting system's escape sequences to the text that they stand for.
     escapes: Mapping[str, str] = {}
+    # Maps a header in `signatures`, `columns` or `ignored` to the same header in other languages.
+    translations: Mapping[str, str] = {}
+
+    def translated(self, names: str) -> str:
+        """Returns a list of headers in which each header is followed by its translations."""
+        return ", ".join(f"{name}, {self.translations.get(name, '')}" for name in listed(names))
 
     @property
     def is_foreign(self) -> bool:
@@ -70,12 +76,20 @@ class Qualifiers(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class _Documents(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     phrases: str
     names: str
+    figures: str
     certain: str
+
+
+class _Flags(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    offering: str
+    withdrawing: str
+    negating: str
 
 
 class _Data(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     withdrawing_remarks: str
     documents: _Documents
+    flags: _Flags
     names: Mapping[str, str]
     fallback_names: Mapping[str, str]
     unclear_names: Mapping[str, str]
@@ -115,13 +129,16 @@ def find_layout(headings: Collection[str]) -> Layout:
     """Returns the layout that matches these headings, or an unnamed layout if none matches."""
     keys = set(map(name_key, headings))
     for layout in DATA.layouts:
-        if any(keys >= _keys(signature) for signature in layout.signatures):
-            return layout
+        for signature in layout.signatures:
+            if all(keys & _keys(layout.translated(name)) for name in listed(signature)):
+                return layout
     return Layout()
 
 
 def has_name(heading: str, name: str) -> bool:
     """Returns whether the heading matches a name from a layout's `columns`."""
+    if "*" not in name:
+        return name_key(name) == name_key(heading)
     return re.fullmatch(".*".join(re.escape(name_key(part)) for part in name.split("*")), name_key(heading)) is not None
 
 

@@ -97,13 +97,13 @@ class RecordMaker:
 
     def _decoded(self, role: str, cell: Cell) -> Cell:
         layout = self._layout
-        if role in layout.values:
-            cell = layout.values[role].get(texts.plain(cell).strip().casefold(), cell)
         if isinstance(cell, str):
             for escape, replacement in layout.escapes.items():
                 cell = cell.replace(escape, replacement)
             if role in layout.patterns and (found := re.search(layout.patterns[role], cell)):
-                return found[1]
+                cell = found[1]
+        if role in layout.values:
+            return layout.values[role].get(texts.plain(cell).strip().casefold(), cell)
         return cell
 
     def _cleaned(self, number: int, role: str, text: str) -> str:

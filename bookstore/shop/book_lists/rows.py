@@ -1,6 +1,7 @@
 """Parses and validates the rows of a book list."""
 
 import re
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from decimal import Decimal
 from typing import Final
@@ -23,6 +24,7 @@ from bookstore.shop.book_lists.variants import Variants
 from bookstore.shop.errors import InvalidInputError
 from utils.domain import spelling
 from utils.domain.money import CURRENCY_CODE
+from utils.domain.order import QUANTITY_MAX
 
 __all__ = ["BookRow", "BookRows", "read_fields", "read_isbn", "read_rows"]
 
@@ -98,8 +100,8 @@ def read_rows(
     offers = OfferReader(header, mark, ignores_copies=columns.get("copies") == "")
     variants = Variants(header, RecordMaker(header, notes), columns.keys())
     rows = []
-    for record in variants.records(body):
-        book = _book(record, header, offers)
+    books = ((record, _book(record, header, offers)) for record in variants.records(body))
+    for record, book in _merged_places(books) if "place" in header.columns else books:
         if record.problems:
             problems += record.problems
         elif book.title or book.isbn or book.sku or book.book_id:
@@ -180,15 +182,39 @@ def _with_defaults(book: BookRow, values: Mapping[str, object]) -> BookRow:
     return msgspec.structs.replace(book, **missing, defaulted=tuple(sorted(missing)))
 
 
+def _merged_places(books: Iterable[tuple[Record, BookRow]]) -> list[tuple[Record, BookRow]]:
+    """Merges the rows that give one item's stock at different locations. A problem in one row rejects the item."""
+    merged: dict[object, tuple[Record, BookRow]] = {}
+    repeats: Counter[object] = Counter()
+    for record, book in books:
+        item = record.text("key"), book.sku, book.format, book.condition
+        # Two rows for the same location are not added up.
+        repeats[item, record.text("place")] += 1
+        key = item, repeats[item, record.text("place")]
+        first, total = merged.setdefault(key, (record, book))
+        if first is record:
+            continue
+        first.problems += record.problems
+        copies, added = _sum(total.copies, book.copies), _sum(total.copies_added, book.copies_added)
+        if (copies or 0) > QUANTITY_MAX:
+            first.problems.append(RowProblem(book.row, "", f"brings the stock to more than {QUANTITY_MAX:,} copies"))
+        merged[key] = first, msgspec.structs.replace(total, copies=copies, copies_added=added)
+        places = f"“{record.text('place')}” is added to the stock at “{first.text('place')}”"
+        record.notes.add(book.row, f"the stock at {places} in row {total.row}", kind=places)
+    return list(merged.values())
+
+
+def _sum(first: int | None, second: int | None) -> int | None:
+    return first if second is None else (first or 0) + second
+
+
 def _merged_deliveries(rows: Iterable[BookRow], notes: Notes) -> list[BookRow]:
     """Merges delivery rows that differ only in quantity, such as two scans of one ISBN, and sums the quantities."""
     merged: dict[BookRow | int, BookRow] = {}
     for row in rows:
         key = row.row if row.copies_added is None else msgspec.structs.replace(row, row=0, copies_added=0)
         if (first := merged.setdefault(key, row)) is not row:
-            merged[key] = msgspec.structs.replace(
-                first, copies_added=(first.copies_added or 0) + (row.copies_added or 0)
-            )
+            merged[key] = msgspec.structs.replace(first, copies_added=_sum(first.copies_added, row.copies_added))
             notes.add(row.row, f"the delivery is added to the same book in row {first.row}", kind="repeated delivery")
     return list(merged.values())
 
@@ -243,6 +269,9 @@ def _header_notes(header: Header) -> list[str]:
     used = {column.index for columns in header.columns.values() for column in columns}
     unused = [heading for index, heading in enumerate(header.headings) if heading and index not in used]
     notes = [f"These columns are not used: {', '.join(unused)}."] if unused else []
+    notes += (
+        f"The column “{each.name}” may say that a book is not for sale, but it is ignored." for each in header.overruled
+    )
     if header.layout.is_foreign and "price" in header.columns and "currency" not in header.columns:
         notes.append(f"The file does not name its currency, so the prices are read as {shop_currency().name}.")
     return notes

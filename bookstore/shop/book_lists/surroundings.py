@@ -46,9 +46,10 @@ def _signs_of_document(header: Header, texts: dict[str, str], names: dict[str, s
         sign for name, sign in names.items() if has_phrase(words_of(name), f"{phrases}, {DATA.documents.names}")
     )
     starts = tuple(f"{phrase} " for phrase in listed(phrases))
-    yield from (
-        f"the table has a column “{name}”" for name in header.headings if f"{words_of(name)} ".startswith(starts)
-    )
+    for name in header.headings:
+        words = words_of(shop_currency().pattern.sub(" ", name))
+        if f"{words} ".startswith(starts) or words == "sales" or has_phrase(words, DATA.documents.figures):
+            yield f"the table has a column “{name}”"
 
 
 def _price_doubts(header: Header, name: str, texts: dict[str, str], document: str) -> Iterator[str]:

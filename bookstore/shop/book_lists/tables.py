@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from bookstore.shop.book_lists.cells import ROWS_MAX, BrokenCell, Cell, FileTable, FileTables, Row, is_empty
 from bookstore.shop.book_lists.delimited import SEPARATORS, DelimitedRows
-from bookstore.shop.book_lists.encodings import detect, unicode_encoding
+from bookstore.shop.book_lists.encodings import decoded_chunks, detect, unicode_encoding
 from bookstore.shop.book_lists.json_rows import json_rows
 from bookstore.shop.book_lists.onix.message import declared_encoding, is_xml, read_onix
 from bookstore.shop.book_lists.workbooks.sheets import SIGNATURES, read_workbook
@@ -47,7 +47,7 @@ def _read(file: IO[bytes], encoding: str | None) -> FileTables:
         return read_workbook(data)
     encoding, warning = detect(data, encoding)
     if start.startswith(("[", "{")):
-        text = data.decode(encoding).removeprefix("\ufeff")
+        text = "".join(decoded_chunks([data], encoding)).removeprefix("\ufeff")
         del content, data
         return FileTables([FileTable(json_rows(text))], warning)
     return FileTables([FileTable(DelimitedRows(data, encoding, separator)) for separator in SEPARATORS], warning)

@@ -34,7 +34,8 @@ _LEAD_BYTE: Final = re.compile("[ÂÃâĀĆā]")
 _YEAR: Final = re.compile(r"(?<!\d)(1\d{3}|20\d\d)(?!\d)")
 _COMPACT_DATE: Final = re.compile(r"(1\d{3}|20\d\d)[01]\d(?:[0-3]\d)?")
 _ANCIENT: Final = re.compile(r"(-?)(\d{1,4})(?:\.0+)?\s*(bce?)?", re.IGNORECASE)
-_BETWEEN_AUTHORS: Final = re.compile(r"[;|\n]|\s&\s")
+_BETWEEN_AUTHORS: Final = re.compile(r"[;|\n]")
+_INVERTED_NAMES: Final = re.compile(r"[^,&]+, [^,&]+(?: & [^,&]+, [^,&]+)+")
 _BETWEEN_SUBJECTS: Final = re.compile(r"[;|,\n>]")
 # Matches a year that a spreadsheet formatted with a thousands separator, such as 1,862.
 _GROUPED_YEAR: Final = re.compile(r"([12])[.,' ](\d{3})")
@@ -123,6 +124,8 @@ def name(cell: Cell) -> str:
 def authors(cell: Cell) -> str:
     """Joins the authors with commas. Reorders "Last, First" only if there are several authors, all in that form."""
     names = [text for part in _BETWEEN_AUTHORS.split(plain(cell)) if (text := name(part))]
+    # An ampersand can be part of a name, as in "Ida & Tom Falk". It separates only names such as "Falk, Ida".
+    names = [one for each in names for one in (each.split(" & ") if _INVERTED_NAMES.fullmatch(each) else [each])]
     if len(names) > 1 and all(each.count(",") == 1 for each in names):
         names = [" ".join(reversed(each.split(", "))) for each in names]
     return ", ".join(names)

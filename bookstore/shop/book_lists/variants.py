@@ -8,6 +8,7 @@ from bookstore.shop.book_lists import texts
 from bookstore.shop.book_lists.cells import BrokenCell, Row
 from bookstore.shop.book_lists.columns import Column, Header
 from bookstore.shop.book_lists.headings import meaning_of
+from bookstore.shop.book_lists.layouts import is_listed
 from bookstore.shop.book_lists.records import Entry, Record, RecordMaker
 
 # A variant inherits its product's value for each of these roles, unless the variant has its own value.
@@ -20,6 +21,10 @@ _FROM_OPTIONS: Final = (
 )  # fmt: skip
 # A row that has no value for any of these roles is not an item: it only adds an image to its product.
 _OF_AN_ITEM: Final = frozenset({"title", "price", "copies", "sku", "barcode", "option_value"})
+_LEFT_OUT: Final = {
+    "not a book": "the product is a gift card, a group or an external link",
+    "auction": "the listing is an auction without a fixed price",
+}
 _NUMBER: Final = re.compile(r"\d+")
 
 
@@ -27,7 +32,9 @@ class Variants:
     """`sources` records which option columns supplied each role. Options never supply a role that is in `settled`."""
 
     def __init__(self, header: Header, maker: RecordMaker, settled: Iterable[str]) -> None:
-        self._keys = header.columns.get("key", ())
+        # WooCommerce refers to a product by its SKU, or as "id:17".
+        ids = header.layout.translated("id")
+        self._keys = {column: "id:" * is_listed(column.name, ids) for column in header.columns.get("key", ())}
         self._maker = maker
         self._roles = set(_FROM_OPTIONS) - {*settled, *(("barcode",) if "isbn" in settled else ())}
         self.sources: dict[str, dict[str, None]] = {}
@@ -35,10 +42,9 @@ class Variants:
     def records(self, rows: Sequence[tuple[int, Row]]) -> Iterator[Record]:
         products: dict[str, tuple[int, Row]] = {}
         for number, row in rows:
-            for column in self._keys:
+            for column, prefix in self._keys.items():
                 if column.index < len(row) and (key := texts.plain(row[column.index]).strip()):
-                    # WooCommerce refers to a product by its SKU, or as "id:17".
-                    products.setdefault(f"id:{key}" if column.name.casefold() == "id" else key, (number, row))
+                    products.setdefault(prefix + key, (number, row))
         for number, row in rows:
             record = self._maker.make(number, row)
             found = products.get(record.text("parent"))
@@ -52,8 +58,8 @@ class Variants:
                 self._inherit(record, product)
             elif "parent" in record.cells and not found:
                 record.notes.add(number, "the variation's parent is not in the file, so the parent's status is unknown")
-            if (product or record).text("kind") == "not a book":
-                record.notes.add(number, "the product is a gift card, a group or an external link, and is left out")
+            if reason := _LEFT_OUT.get((product or record).text("kind")):
+                record.notes.add(number, f"{reason}, and is left out")
             else:
                 yield record
 

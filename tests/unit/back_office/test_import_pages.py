@@ -47,6 +47,14 @@ def test_unclear_columns_are_corrected_in_the_preview(office: LocalOffice) -> No
     assert office.activity() == ["Started the import of “list.csv”: 1 new, 0 changed, 0 unchanged."]
 
 
+def test_a_question_about_the_status_is_answered_in_the_preview(office: LocalOffice) -> None:
+    page = upload(office, "Title,Price,Copies,Stage\nKelp,5,1,live\nDulse,6,2,draft\n")
+    assert "choose “Stage” for Status if so" in page.text
+    assert page.html.index('name="column_status"') < page.html.index("More columns")
+    office.submit(office.submit(page, "Update preview", column_status="=Stage"), "Import 1 change")
+    assert inventory(office) == {"Kelp": (500, 1)}
+
+
 def test_a_sheet_is_chosen(office: LocalOffice) -> None:
     workbook, content = Workbook(), io.BytesIO()
     for name in ("Kelp", "Dulse"):

@@ -112,3 +112,16 @@ def test_the_longest_details_fit_in_one_database_value() -> None:
     subjects = ('"' * texts.SUBJECT_LENGTH_MAX,) * texts.SUBJECTS_MAX
     details = BookDetails(**longest, subjects=subjects, year=-2100, isbn="9" * 13, cover="f" * 64, counted=10_000)
     assert len(encode(details)) < 16_384
+
+
+@pytest.mark.parametrize(
+    ("cell", "author"),
+    [
+        ("Gull & Tern Society", "Gull & Tern Society"),
+        ("Ida & Tom Falk; Ann Vale", "Ida & Tom Falk, Ann Vale"),
+        ("Falk, Ida & Tom", "Falk, Ida & Tom"),
+        ("Falk, Ida & Vale, Ann", "Ida Falk, Ann Vale"),
+    ],
+)
+def test_an_ampersand_separates_only_inverted_names(cell: str, author: str) -> None:
+    assert values(read("Title|Author", f"Kelp|{cell}"), "author") == [(author,)]

@@ -21,6 +21,7 @@ from tests.unit.book_lists.reading import read, values
         ("Einkaufspreis;Verkaufspreis", "6,10;12,50"), ("Omahind;Müügihind (€)", "6,10;12,50"),
         ("Price (USD);Price (€)", "14;12.50"), ("Price ($);Price", "14;12.50"), ("Price;Currency", "12.50;eur"),
         ("Price;Discount", "12.50;0"), ("RRP;Price", ";12.50"), ("Price;Cost;Cost currency", "12.50;7;USD"),
+        ("Precio de coste;Precio con IVA", "6,10;12,50"), ("Prezzo", "12,50"), ("Prijs", "12,50"),
     ],
 )  # fmt: skip
 def test_the_selling_price_is_found(headings: str, cells: str) -> None:
@@ -38,6 +39,7 @@ def test_the_selling_price_is_found(headings: str, cells: str) -> None:
         ("Qty ordered;Qty delivered", "9;5", None, 5), ("Menge (geliefert)", "+5", None, 5),
         ("Quantité reçue", "5", None, 5), ("Kogus (saabunud)", "5", None, 5), ("In stock?", "1", None, None),
         ("In stock?", "0", 0, None), ("In stock", "no", 0, None), ("Status", "Sold out", 0, None),
+        ("En stock ?;Stock", "1;45", 45, None), ("Cantidad;Cantidad vendida", "5;9", 5, None),
     ],
 )  # fmt: skip
 def test_a_total_is_told_from_a_delivery_and_from_other_numbers(
@@ -87,6 +89,9 @@ def test_a_book_that_is_not_for_sale_needs_no_valid_price() -> None:
         ("Title,Qty,Qty reserved\nKelp,6,2", "“Qty reserved” may change the copies"),
         ("Title,Qty,Sold\nKelp,6,1", "“Sold” may not hold the status"),
         ("Title,Qty,Web status\nKelp,6,off", "“Web status” may not hold the status"),
+        ("Title,Qty,Net sales\nKelp,6,70", 'a column “Net sales”: choose received="Qty" to add the copies'),
+        ("Title,Qty,Sales (€)\nKelp,6,70", "a column “Sales (€)”"),
+        ("Artikelname,Menge,Umsatz Netto\nKelp,6,70", "a column “Umsatz Netto”"),
         ("Werk,Betrag\nKelp,6", 'If “Werk”, “Betrag” is the header, name its columns, as in title="Werk"'),
     ],
 )  # fmt: skip
@@ -169,3 +174,54 @@ def test_an_invalid_choice_or_default_is_explained(argument: str, given: dict[st
     with pytest.raises(InvalidInputError, match=message) as raised:
         read("Title,Price,Price (£)", "Kelp,9,8", **{f"{argument}s": given})
     assert raised.value.argument == argument
+
+
+@pytest.mark.parametrize(
+    ("text", "ending"),
+    [
+        ("Title,In stock,Qty\nKelp,1,45\nBees,0,0", 'as in copies="Qty"'),
+        ("Title,In stock,Qty\nKelp,1,45", 'as in copies="Qty"'),
+        ("Title,Price,RRP\nKelp,on request,7", 'as in price="RRP"'),
+        ("Title,Price,Price\nKelp,ask,7", 'as in price="#3"'),
+        ("Title,Price,New price\nKelp,,7", 'as in price="New price"'),
+        ("Title,Price,RRP\nKelp,ask,ask", "both look like the price: choose one"),
+        ("Title,Stock flag\nKelp,1\nBees,0", 'choose the column that does, or copies="" to ignore it'),
+        ("Nr,Art,Werk\n1,simple,Kelp Harvest\n2,simple,Bees", 'as in title="Werk"'),
+        ("Token,Item Name,Current Quantity A,Current Quantity B\nT,Kelp,,4", 'as in copies="Current Quantity B"'),
+    ],
+)
+def test_a_column_is_suggested_only_if_its_values_fit(text: str, ending: str) -> None:
+    with pytest.raises(InvalidInputError, match=f"{re.escape(ending)}$"):
+        read(text)
+
+
+@pytest.mark.parametrize(
+    ("heading", "offered", "withdrawn"),
+    [
+        ("Viditelnost", "visible", "hidden"), ("Publikováno", "1", "-1"), ("Stage", "", "Draft"),
+        ("Show on website", "yes", "no"), ("Hide on website", "no", "yes"), ("Do not publish", "", "x"),
+    ],
+)  # fmt: skip
+def test_an_unknown_column_that_may_withdraw_a_book_is_a_question(heading: str, offered: str, withdrawn: str) -> None:
+    lines = (f"Title,Price,{heading}", f"Kelp,9,{offered}", f"Bees,8,{withdrawn}")
+    with pytest.raises(InvalidInputError, match=f'“{withdrawn}” in the column .* status="{heading}" if so'):
+        read(*lines)
+    assert [row.title for row in read(*lines, columns={"status": heading}).rows if row.for_sale is False] == ["Bees"]
+    ignored = read(*lines, columns={"status": ""})
+    assert values(ignored, "for_sale") == [(None,), (None,)]
+    assert f"The column “{heading}” may say that a book is not for sale, but it is ignored." in ignored.notes
+
+
+def test_confirming_one_doubtful_status_keeps_the_others() -> None:
+    lines = ("Title,Archived,Stage,Shown", "A,no,live,visible", "B,yes,live,", "C,no,draft,", "D,no,live,hidden")
+    assert values(read(*lines, columns={"status": "Stage"}), "for_sale") == [(True,), (False,), (False,), (False,)]
+
+
+@pytest.mark.parametrize(
+    ("heading", "cells"),
+    [("Signed", "yes no"), ("Grade", "A D"), ("Difference", "0 0 1 -1"), ("Series", "Hidden Tides Moor"),
+     ("Reading status", "reserved"), ("Website", "shop.example no")],
+)  # fmt: skip
+def test_a_column_that_only_resembles_a_status_is_no_question(heading: str, cells: str) -> None:
+    found = read(f"Title,Price,{heading}", *(f"Kelp,9,{cell}" for cell in cells.split()))
+    assert found.notes == [f"These columns are not used: {heading}."]

@@ -69,3 +69,16 @@ def test_a_lone_surrogate_becomes_a_replacement_character(suffix: str) -> None:
 def test_any_table_with_characters_that_xml_forbids_is_a_valid_workbook() -> None:
     data = workbook("Orders", ["books", "total"], [["2 × A\uffff\x07\udc00", Decimal(10)]])
     assert list(openpyxl.load_workbook(io.BytesIO(data))["Orders"].values)[1] == ("2 × A_xFFFF__x0007_\ufffd", 10)
+
+
+@pytest.mark.parametrize("text", ["007", "1.10", "March 1921", "8. März 45", "10/19", "50%", "$5", "5 pm", "True"])
+def test_any_text_that_a_spreadsheet_would_convert_is_wrapped(text: str) -> None:
+    fields = ("title", "author", "description", "format", "condition", "publisher", "language")
+    exported = book(**dict.fromkeys(fields, text), subjects=(text,))
+    assert export_books([exported], ".csv").decode().count(f'"=""{text}"""') == 8
+    assert list(read_back(exported, ".csv").values()).count(text) == 8
+
+
+@pytest.mark.parametrize("title", ["1984", "Catch-22", "Fahrenheit 451", "March", "May 1968 in Paris", "1Q84", "E1"])
+def test_an_ordinary_title_is_exported_as_it_is(title: str) -> None:
+    assert export_books([book(title=title)], ".csv").decode().splitlines()[1].startswith(f"{title},")

@@ -191,3 +191,101 @@ def test_text_in_the_shops_own_export_is_not_html() -> None:
 @pytest.mark.parametrize("book_id", ["own-1f", "emma"])
 def test_an_export_without_most_columns_keeps_its_ids(book_id: str) -> None:
     assert values(read("Book id,Price", f"{book_id},9"), "book_id", "sku") == [(book_id, "")]
+
+
+@pytest.mark.parametrize(
+    ("header", "author"),
+    [
+        (
+            (
+                "ID;Typ;Artikelnummer;GTIN, UPC, EAN oder ISBN;Name;Veröffentlicht;Sichtbarkeit im Katalog;"
+                "Datum, an dem der Angebotspreis endet;Vorrätig?;Bestand;Angebotspreis;Regulärer Preis;"
+                "Übergeordnetes Produkt;Attribut 1 Name;Attribut 1 Wert(e)"
+            ),
+            "Autor",
+        ),
+        (
+            (
+                "ID;Type;UGS;GTIN, UPC, EAN ou ISBN;Nom;Publié;Visibilité dans le catalogue;Date de fin de promo;"
+                "En stock\xa0?;Stock;Tarif promo;Tarif régulier;Parent;Nom de l’attribut 1;Valeur(s) de l’attribut 1 "
+            ),
+            "Auteur",
+        ),
+        (
+            (
+                "ID;Tipo;SKU;GTIN, UPC, EAN o ISBN;Nombre;Publicado;Visibilidad en el catálogo;"
+                "Día en que termina el precio rebajado;¿Existencias?;Inventario;Precio rebajado;Precio normal;Superior;"
+                "Nombre del atributo 1;Valor(es) del atributo 1"
+            ),
+            "Autor",
+        ),
+        (
+            (
+                "Identyfikator;Rodzaj;SKU;GTIN, UPC, EAN lub ISBN;Nazwa;Opublikowano;Widoczność w katalogu;"
+                "Data zakończenia promocji;W magazynie?;Stan magazynowy;Cena promocyjna;Cena;Nadrzędny;"
+                "Nazwa atrybutu 1;Wartości atrybutu 1"
+            ),
+            "Autor",
+        ),
+    ],
+    ids=["German", "French", "Spanish", "Polish"],
+)
+def test_woocommerce_is_read_in_other_languages(header: str, author: str) -> None:
+    found = read(
+        header,
+        f"1;simple;k1;9781999900113;Kelp;1;visible;;1;45;9,5;14;;{author};Mara Quill",
+        "2;simple;g1;;Gulls;1;visible;2001-01-31;0;;3;8;;;",
+        "3;simple;s1;;Salt;1;hidden;;1;2;;9;;;",
+        "4;variable;;;Bees;-1;visible;;1;;;;;;",
+        "5;variation;b1;;Bees - Soft;1;visible;;1;3;;24;id:4;;",
+    )
+    assert values(found, "title", "author", "isbn", "sku", "price_cents", "copies", "for_sale") == [
+        ("Kelp", "Mara Quill", "9781999900113", "k1", 950, 45, True),
+        ("Gulls", "", "", "g1", 800, 0, True),
+        ("Salt", "", "", "s1", 900, 2, False),
+        ("Bees", "", "", "b1", 2400, 3, False),
+    ]
+
+
+def test_ebay_auctions_and_the_totals_of_variations_are_left_out() -> None:
+    found = read(
+        "Item number,Title,Variation details,Custom label (SKU),Available quantity,Format,Currency,Start price,"
+        "Reserve price,Current price,Sold quantity,P:EAN,P:ISBN",
+        "101,Kelp,,k1,2,FIXED_PRICE,EUR,9.0,,8.0,4,Does not apply,9781999900113",
+        "102,Atlas,,a1,1,AUCTION,EUR,0.99,50.0,0.99,0,,",
+        "103,Bees,Cover=Soft;Hard,,4,FIXED_PRICE,EUR,5.0,,5.0,0,,",
+        "103,Bees,Cover=Soft,b1,1,FIXED_PRICE,EUR,5.0,,,0,,",
+        "103,Bees,Cover=Hard,b2,3,FIXED_PRICE,EUR,7.0,,,0,,",
+    )
+    assert values(found, "title", "sku", "isbn", "format", "price_cents", "copies") == [
+        ("Kelp", "k1", "9781999900113", "", 800, 2),
+        ("Bees", "b1", "", "Soft", 500, 1),
+        ("Bees", "b2", "", "Hard", 700, 3),
+    ]
+    assert found.notes[1:] == ["Row 3: the listing is an auction without a fixed price, and is left out."]
+
+
+SHOPIFY_INVENTORY = "Handle,Title,Option1 Value,SKU,Location,Available"
+
+
+def test_shopify_stock_is_added_up_over_locations() -> None:
+    found = read(
+        SHOPIFY_INVENTORY,
+        "kelp,Kelp,Soft,,Quay,3",
+        "kelp,Kelp,Hard,,Quay,not stocked",
+        "kelp,Kelp,Soft,,Mill,7",
+        "kelp,Kelp,Hard,,Mill,2",
+    )
+    assert values(found, "format", "copies", "location") == [("Soft", 10, ""), ("Hard", 2, "")]
+    assert "Row 4: the stock at “Mill” is added to the stock at “Quay” in row 2." in found.notes[0]
+
+
+@pytest.mark.parametrize(("count", "problem"), [("many", "is not a number"), ("10000", "more than 10,000 copies")])
+def test_a_problem_at_one_location_rejects_the_whole_item(count: str, problem: str) -> None:
+    found = read(SHOPIFY_INVENTORY, "kelp,Kelp,Soft,k1,Quay,3", f"kelp,Kelp,Soft,k1,Mill,{count}")
+    assert not found.rows
+    assert [(each.row, problem in each.message) for each in found.problems] == [(3, True)]
+
+
+def test_a_repeated_location_is_not_counted_twice() -> None:
+    assert values(read(SHOPIFY_INVENTORY, *["kelp,Kelp,Soft,k1,Quay,3"] * 2), "copies") == [(3,), (3,)]

@@ -10,6 +10,7 @@ import pytest
 from bookstore.shop.book_lists.onix import message as onix
 from bookstore.shop.book_lists.tables import BrokenCell, Cell, FileTables, read_tables
 from bookstore.shop.errors import InvalidInputError
+from tests.unit.book_lists import reading
 
 NAMESPACE = "http://ns.editeur.org/onix/3.0/"
 
@@ -166,7 +167,7 @@ def test_a_book_without_an_author_is_credited_to_its_editor() -> None:
         (price("13") + price("12", "04"), 12, "EUR"),
         (price("8", PriceQualifier="06") + price("12", PriceQualifier="05"), 12, "EUR"),
         (dated("10", "15", "2001") + dated("14", "14", "29990101") + dated("12", "24", "2002010129981231"), 12, "EUR"),
-        (price("11", "01") + price("9", currency="GBP"), 9, "GBP"),
+        (price("11", "01", "USD") + price("9", currency="GBP"), 9, "GBP"),
     ],
 )  # fmt: skip
 def test_the_price_is_todays_consumer_price_with_tax(prices: str, amount: int, currency: str) -> None:
@@ -177,7 +178,8 @@ def test_the_price_is_todays_consumer_price_with_tax(prices: str, amount: int, c
 @pytest.mark.parametrize(
     ("offer", "reason"),
     [
-        (price("12", "01"), "excludes tax"),
+        (price("12", "01", "USD"), "excludes tax"),
+        (price("9", currency="GBP") + dated("12", "15", "2001"), "has expired"),
         (price("12", "07"), "is a trade or special price"),
         (price("12", MinimumOrderQuantity="10"), "is a trade or special price"),
         (price("12", "02", "EUR", tag("PriceCondition", PriceConditionType="10")), "is a trade or special price"),
@@ -281,3 +283,21 @@ def test_a_message_is_never_held_in_memory_as_a_whole() -> None:
         assert tracemalloc.get_traced_memory()[1] < len(content) / 5
     finally:
         tracemalloc.stop()
+
+
+def test_a_price_without_tax_is_read_once_the_user_confirms_it() -> None:
+    offers = (price("9", currency="GBP") + price("11.99", "01"), price("7", "01") + price("8"))
+    feed = message(*(tag("Product", KELP, supply(each)) for each in offers))
+    assert list(map(str, reading.read(feed).problems)) == [
+        'row 2, Price: “11.99 EUR” excludes tax: if your shop charges no tax, choose price="Price with or without tax"'
+    ]
+    confirmed = reading.read(feed, columns={"price": "Price with or without tax"})
+    assert reading.values(confirmed, "price_cents") == [(1199,), (800,)]
+
+
+def test_the_confirmation_does_not_admit_an_expired_price() -> None:
+    expired = price("5", "01", "EUR", tag("PriceDate", PriceDateRole="15", Date="2001"))
+    feed = message(*(tag("Product", KELP, supply(each)) for each in (price("7", "01"), expired)))
+    found = reading.read(feed, columns={"price": "Price with or without tax"})
+    assert [row.price_cents for row in found.rows] == [700]
+    assert "“5 EUR” has expired" in found.problems[0].message

@@ -9,7 +9,7 @@ import openpyxl
 import pytest
 
 from bookstore.shop.book_lists.tables import BrokenCell, Cell, FileTables, read_tables
-from bookstore.shop.book_lists.workbooks import sheets
+from bookstore.shop.book_lists.workbooks import sheets, xlsx
 from bookstore.shop.errors import InvalidInputError
 
 # LibreOffice 7.4 saved these files.
@@ -149,3 +149,12 @@ def test_a_workbook_that_unpacks_to_too_much_is_refused(monkeypatch: pytest.Monk
 def test_formatted_empty_cells_do_not_count_towards_the_limits() -> None:
     data = with_rows('<row><c><v>7</v></c></row><row r="1048576"><c r="XFD1048576" s="1"/></row>')
     assert read(data).tables[0].rows == [[7]]
+
+
+def test_rows_of_formatted_empty_cells_are_not_scanned_one_by_one(monkeypatch: pytest.MonkeyPatch) -> None:
+    scanned, start = [], xlsx._SheetScanner._start
+    monkeypatch.setattr(xlsx._SheetScanner, "_start", lambda *args: scanned.append(start(*args)))
+    empty = "".join(f'<row r="{n}" spans="1:2"><c r="A{n}" s="1"/><c r="B{n}" s="1"/></row>' for n in range(1, 1_000))
+    found = read(with_rows(f'{empty}<row><c s="1"><v>5</v></c></row>')).tables[0].rows
+    assert (len(found), found[-1]) == (1_000, ["£5.00"])
+    assert len(scanned) < 20

@@ -9,7 +9,7 @@ from xml.etree.ElementTree import Element, ParseError, TreeBuilder
 from defusedxml import DefusedXmlException
 from defusedxml.ElementTree import DefusedXMLParser
 
-from bookstore.shop.book_lists.cells import BrokenCell, Cell, FileTable, FileTables, Row, check_size
+from bookstore.shop.book_lists.cells import BrokenCell, Cell, FileTable, FileTables, check_size
 from bookstore.shop.book_lists.currencies import shop_currency
 from bookstore.shop.book_lists.encodings import decoded_chunks
 from bookstore.shop.book_lists.onix import product, supply
@@ -20,6 +20,9 @@ COLUMNS: Final = (
     "Title", "Author", "ISBN", "SKU", "Price", "Currency", "Copies", "Year", "Subjects", "Description", "Format",
     "Publisher", "Language", "Status",
 )  # fmt: skip
+# The table has this column too if a record's only usable price excludes tax. It is read only if the user chooses it.
+_ANY_PRICE: Final = "Price with or without tax"
+_WITHOUT_TAX: Final = f'excludes tax: if your shop charges no tax, choose price="{_ANY_PRICE}"'
 RECORD_LENGTH_MAX: Final = 16_000_000
 
 _XML: Final = re.compile(r"<(\?xml|!--|!DOCTYPE|[\w:.-]+(\s+[\w:.-]+\s*=|\s*>\s*<))", re.IGNORECASE)
@@ -50,6 +53,9 @@ def read_onix(chunks: Iterable[bytes], encoding: str) -> FileTables:
         raise InvalidInputError(f"the file is not valid XML ({error}): ask its sender for a new copy") from error
     if len(table.rows) == 1:
         raise InvalidInputError("the ONIX file has no products")
+    if not table.has_price_without_tax:
+        for row in table.rows:
+            del row[len(COLUMNS) :]
     return FileTables([FileTable(table.rows)], layout="ONIX", notes=table.notes())
 
 
@@ -93,7 +99,8 @@ def _check_release(root: Element) -> None:
 
 class _Table:
     def __init__(self) -> None:
-        self.rows: list[Row] = [COLUMNS]
+        self.rows: list[list[Cell]] = [[*COLUMNS, _ANY_PRICE]]
+        self.has_price_without_tax = False
         self._header = Element("Header")
         self._today = f"{dt.datetime.now().astimezone():%Y%m%d}"
         self._tests = self._without_stock = self._with_stock = self._with_several_prices = 0
@@ -107,20 +114,27 @@ class _Table:
             check_size(len(self.rows), 0)
             is_test = text(record, "NotificationType") in _TEST_RECORDS
             self._tests += is_test
-            self.rows.append(() if is_test else self._row(record))
+            self.rows.append([] if is_test else self._row(record))
 
-    def _row(self, record: Element) -> Row:
+    def _row(self, record: Element) -> list[Cell]:
         status, copies = supply.status(record, self._today), supply.copies(record)
-        price = supply.price(record, self._header, self._today)
+        price = any_price = supply.price(record, self._header, self._today)
         if status == supply.NOT_FOR_SALE:
             # The book is being withdrawn, so ignore an invalid price or stock. Rejecting the row would leave it on
             # sale.
-            price = price if price.is_usable else supply.Price()
+            price = any_price = price if price.is_usable else supply.Price()
             copies = "" if isinstance(copies, BrokenCell) else copies
         else:
             self._without_stock += copies == ""
+        if isinstance(price.amount, BrokenCell):
+            any_price = supply.price(record, self._header, self._today, needs_tax=False)
+            if any_price.is_usable:
+                price = supply.Price(BrokenCell(f"{any_price.amount} {any_price.currency}", _WITHOUT_TAX))
+                self.has_price_without_tax = True
+            elif not isinstance(any_price.amount, BrokenCell):
+                any_price = price
         self._with_stock += copies != ""
-        self._with_several_prices += price.is_one_of_several
+        self._with_several_prices += any_price.is_one_of_several
         cells: dict[str, Cell] = {
             **product.description(record, self._header),
             "Price": price.amount,
@@ -131,7 +145,7 @@ class _Table:
         if all(cell == "" for name, cell in cells.items() if name not in ("ISBN", "SKU", "Language")):
             name = str(cells["ISBN"]) or text(record, "RecordReference")
             cells["Title"] = BrokenCell(name, "is an ONIX record without a title, author, price or stock")
-        return [cells[name] for name in COLUMNS]
+        return [*(cells[name] for name in COLUMNS), any_price.amount]
 
     def notes(self) -> list[str]:
         prices = f"consumer prices in {shop_currency().name}"

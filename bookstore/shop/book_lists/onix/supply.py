@@ -5,6 +5,7 @@ Dates are strings in the form YYYYMMDD.
 
 import itertools
 import re
+from collections.abc import Collection
 from decimal import Decimal
 from typing import Final
 from xml.etree.ElementTree import Element
@@ -66,25 +67,28 @@ class _Offer(msgspec.Struct, frozen=True):
     objection: str
 
 
-def price(record: Element, header: Element, today: str) -> Price:
-    """Returns today's consumer price including tax, preferably in the shop's currency.
+def price(record: Element, header: Element, today: str, *, needs_tax: bool = True) -> Price:
+    """Returns today's consumer price. A price in another currency is returned only if none is in the shop's.
 
     If the record has only other kinds of price, the amount is a BrokenCell.
     """
-    offers = [_offer(each, header, today) for each in record.findall(f"{_SUPPLY}/Price") if text(each, "PriceAmount")]
+    kinds = _RETAIL_WITH_TAX if needs_tax else _RETAIL_WITH_TAX + _RETAIL_WITHOUT_TAX
+    elements = record.findall(f"{_SUPPLY}/Price")
+    offers = [_offer(each, header, today, kinds) for each in elements if text(each, "PriceAmount")]
     if not offers:
         return Price()
     own = shop_currency().code
+    offers = [offer for offer in offers if offer.currency == own] or offers
     if valid := [offer for offer in offers if not offer.objection]:
-        best = min(valid, key=lambda offer: (offer.currency != own, _RETAIL_WITH_TAX.index(offer.kind)))
+        best = min(valid, key=lambda offer: kinds.index(offer.kind))
         amounts = {Decimal(offer.amount) for offer in valid if offer.currency == own}
         return Price(Decimal(best.amount), best.currency, len(amounts) > 1)
-    nearest = min(offers, key=lambda offer: (offer.currency != own, offer.kind not in _RETAIL_WITH_TAX))
+    nearest = min(offers, key=lambda offer: offer.kind not in _RETAIL_WITH_TAX)
     reason = f"{nearest.objection}: the ONIX record has no current consumer price that includes tax"
     return Price(BrokenCell(f"{nearest.amount} {nearest.currency}".strip(), reason))
 
 
-def _offer(element: Element, header: Element, today: str) -> _Offer:
+def _offer(element: Element, header: Element, today: str, kinds: Collection[str]) -> _Offer:
     amount = text(element, "PriceAmount")
     currency = (text(element, "CurrencyCode") or text(header, "DefaultCurrencyCode")).upper()
     kind = text(element, "PriceType") or text(header, "DefaultPriceType")
@@ -93,8 +97,8 @@ def _offer(element: Element, header: Element, today: str) -> _Offer:
         "is not an amount": not _AMOUNT.fullmatch(amount),
         "has no currency": not currency,
         "has no price type": not kind,
-        "excludes tax": kind in _RETAIL_WITHOUT_TAX,
-        "is a trade or special price": kind not in _RETAIL_WITH_TAX or _has_conditions(element),
+        "excludes tax": kind in _RETAIL_WITHOUT_TAX and kind not in kinds,
+        "is a trade or special price": kind not in kinds or _has_conditions(element),
         "is a future price": first_day > today,
         "has expired": last_day < today,
     }

@@ -127,8 +127,16 @@ def unit_in_text(shown: str) -> Unit | None:
     return None
 
 
-def parse_xml(file: IO[bytes], parser: expat.XMLParserType, start: Callable[[str, dict[str, str]], None]) -> None:
-    """Streams one XML part of a workbook through the parser. Raises ExpatError for invalid XML or declared entities."""
+def parse_xml(
+    file: IO[bytes],
+    parser: expat.XMLParserType,
+    start: Callable[[str, dict[str, str]], None],
+    skipped: re.Pattern[bytes] | None = None,
+) -> None:
+    """Streams one XML part of a workbook through the parser. Raises ExpatError for invalid XML or declared entities.
+
+    `skipped` matches whole elements that the parser need not see. It may miss a few.
+    """
 
     def refuse_entity(*_: object) -> None:
         raise expat.ExpatError("it declares XML entities")
@@ -136,5 +144,5 @@ def parse_xml(file: IO[bytes], parser: expat.XMLParserType, start: Callable[[str
     parser.EntityDeclHandler = refuse_entity
     parser.StartElementHandler = start
     while chunk := file.read(1 << 20):
-        parser.Parse(chunk)
+        parser.Parse(skipped.sub(b"", chunk) if skipped else chunk)
     parser.Parse(b"", True)

@@ -1,9 +1,10 @@
 """Finds the errors, uncalculated formulas and units (see marks.py) in an Office Open XML workbook (ECMA-376)."""
 
 import posixpath
+import re
 import zipfile
 from collections.abc import Mapping
-from typing import IO
+from typing import IO, Final
 from xml.parsers import expat
 
 from openpyxl.utils import column_index_from_string
@@ -11,6 +12,9 @@ from openpyxl.utils import column_index_from_string
 from bookstore.shop.book_lists.workbooks.marks import NO_VALUE, SheetMarks, Unit, error_cell, parse_xml, unit_of_format
 
 _Elements = list[tuple[str, dict[str, str]]]
+# A sheet that was formatted as a whole has a million rows of empty cells, which would each cost a call of the scanner.
+# Such a row can be skipped if the next row states its own number.
+_EMPTY_ROW: Final = re.compile(rb'<row r="[ \w=":.]*(?:/>|>(?:<c [ \w="]*/>)*</row>)(?=<row r=")')
 
 
 def scan(archive: zipfile.ZipFile) -> dict[str, SheetMarks]:
@@ -98,7 +102,7 @@ class _SheetScanner:
         self._value: list[str] | None = None
 
     def scan(self, file: IO[bytes]) -> SheetMarks:
-        parse_xml(file, self._parser, self._start)
+        parse_xml(file, self._parser, self._start, _EMPTY_ROW)
         return self._marks
 
     def _start(self, name: str, attributes: dict[str, str]) -> None:

@@ -1,0 +1,82 @@
+"""Finds the unused columns that may say whether a book is for sale, so that none is silently ignored."""
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from bookstore.shop.book_lists import texts
+from bookstore.shop.book_lists.cells import Row
+from bookstore.shop.book_lists.columns import Column, Header, values_of
+from bookstore.shop.book_lists.headings import Fit, has_phrase, meaning_of, words_of
+from bookstore.shop.book_lists.layouts import DATA, field_of, status_of
+from bookstore.shop.errors import InvalidInputError
+
+# A column with more distinct values is not a status.
+_VALUES_MAX: Final = 20
+
+
+def with_unused_statuses(header: Header, body: Sequence[Row], chosen: Mapping[str, str]) -> Header:
+    """Raises InvalidInputError if an unused column may withdraw a book, unless the user chose the status.
+
+    A user can choose only one column. Choosing one that was in doubt therefore confirms all the others too.
+    """
+    used = {column.index for columns in header.columns.values() for column in columns}
+    unused = (Column(index, name or f"#{index + 1}") for index, name in enumerate(header.headings) if index not in used)
+    found = {column: value for column in unused if (value := _withdrawing_value(column, body, header))}
+    if not found:
+        return header
+    if "status" not in chosen:
+        names = " and ".join(f"“{value}” in the column “{column.name}”" for column, value in found.items())
+        raise InvalidInputError(
+            f'{names} may mean that a book is not for sale: choose status="{next(iter(found)).name}" if so, or '
+            'status="" to ignore every status',
+            argument="column",
+        )
+    if not chosen["status"] or _clear_role(chosen["status"]):
+        return replace(header, overruled=list(found))
+    columns = dict(header.columns)
+    for column in found:
+        role = status_role(column.name)
+        columns[role] = [*columns.get(role, ()), column]
+    return replace(header, columns=columns)
+
+
+def status_role(heading: str) -> str:
+    """Returns the role in which a column gives a status. The role determines what "yes" means."""
+    if role := _clear_role(heading):
+        return role
+    words = words_of(heading)
+    is_negated = has_phrase(words, DATA.flags.negating)
+    return "withdrawn" if has_phrase(words, DATA.flags.withdrawing) != is_negated else "status"
+
+
+def _clear_role(heading: str) -> str:
+    meaning = meaning_of(heading)
+    return meaning.role if meaning and field_of(meaning.role) == "status" and meaning.fit < Fit.UNCLEAR else ""
+
+
+def _withdrawing_value(column: Column, body: Sequence[Row], header: Header) -> str:
+    """Returns a value that would withdraw a book if the column is a status, or ""."""
+    words, role = words_of(column.name), status_role(column.name)
+    if role == "remarks" or has_phrase(words, DATA.qualifiers["status"].unrelated):
+        return ""
+    values = values_of(column, body) - {column.name}
+    statuses = {value: status_of(value) for value in sorted(values)} if len(values) <= _VALUES_MAX else {}
+    if 2 * sum(map(bool, statuses.values())) < len(statuses):
+        return ""
+    # A layout knows its own flags, such as WooCommerce's "Attribute 1 visible".
+    is_hinted = not header.layout.is_foreign and has_phrase(words, f"{DATA.flags.offering}, {DATA.flags.withdrawing}")
+    is_flag = (is_hinted or _clear_role(column.name)) and all(statuses.values()) and role in ("status", "withdrawn")
+    for value, status in statuses.items():
+        if is_flag and status == ("yes" if role == "withdrawn" else "no"):
+            return value
+        # On its own, "D" is more likely to be a grade, and -1 a difference in a stocktake.
+        if status == "not for sale" and (is_flag or len(value) > 2 or (value == "-1" and _is_mostly_one(column, body))):
+            return value
+    return ""
+
+
+def _is_mostly_one(column: Column, body: Sequence[Row]) -> bool:
+    cells = [text for row in body if column.index < len(row) and (text := texts.plain(row[column.index]).strip())]
+    return set(cells) <= {"1", "0", "-1"} and 2 * cells.count("1") >= len(cells)
