@@ -29,7 +29,8 @@ def identifier(record: Record, role: str) -> str:
 def optional_text(record: Record, role: str) -> str:
     if role not in record.cells:
         return ""
-    return _limited(record, role, record.first(role, texts.line, is_optional=True))
+    parse = texts.paragraphs if role == "description" else texts.line
+    return _limited(record, role, record.first(role, parse, is_optional=True))
 
 
 def subjects(record: Record) -> tuple[str, ...]:

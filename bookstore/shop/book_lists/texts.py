@@ -42,7 +42,11 @@ _GROUPED_YEAR: Final = re.compile(r"([12])[.,' ](\d{3})")
 # CSV exports put an apostrophe before text that looks like a formula. See files.py.
 _ESCAPED_FORMULA: Final = re.compile(r"'+[=+\-@]")
 _BLOCKS: Final = "p|br|div|li|ul|ol|dl|dt|dd|h[1-6]|hr|blockquote|pre|table|tr|td|th|section|article"
-_BLOCK: Final = re.compile(rf"(?=</?(?:{_BLOCKS})[\s/>])", re.IGNORECASE)
+_BLOCK: Final = re.compile(rf"(?=</?({_BLOCKS})[\s/>])", re.IGNORECASE)
+_BREAKS: Final = {"br": "\n", "td": " ", "th": " "}
+# In HTML, a line end is a space. An empty line still starts a paragraph, because WordPress writes them that way.
+_LINE_END: Final = re.compile(r"[ \t]*\r?\n(\s*\n)?")
+_EMPTY_LINES: Final = re.compile(r"\n{3,}")
 # A tag must have a known name and well-formed attributes, so that "a<b and c>d" and "vector<int>" remain text.
 _TAG: Final = re.compile(
     rf"<!--|</?(?:{_BLOCKS}|a|b|i|u|em|strong|span|font|img|sub|sup|cite|meta|script|style|iframe)(?:\s*/?>|\s+[\w:-]+=)",
@@ -75,7 +79,9 @@ def without_html(text: str) -> str:
         text = without_entities(text)
         if not _TAG.search(text):
             return text
-    return html.unescape(nh3.clean(_BLOCK.sub(" ", text).encode(errors="replace").decode(), tags=set()))
+    text = _LINE_END.sub(lambda found: "\n\n" if found[1] else " ", text)
+    text = _BLOCK.sub(lambda found: _BREAKS.get(found[1].lower(), "\n\n"), text)
+    return html.unescape(nh3.clean(text.encode(errors="replace").decode(), tags=set()))
 
 
 def repair_mojibake(text: str) -> str:
@@ -93,8 +99,20 @@ def line(cell: Cell) -> str:
     text = cell if isinstance(cell, str) else plain(cell)
     if text.isascii() and text.isprintable() and "  " not in text and not text.startswith("'"):
         return text.strip()
-    if _ESCAPED_FORMULA.match(text):
-        text = text[1:]
+    return _normalized(_without_escape(text))
+
+
+def paragraphs(cell: Cell) -> str:
+    """Returns the cell as lines of normalized text, with at most one empty line between them."""
+    lines = map(_normalized, _without_escape(plain(cell)).splitlines())
+    return _EMPTY_LINES.sub("\n\n", "\n".join(lines)).strip()
+
+
+def _without_escape(text: str) -> str:
+    return text[1:] if _ESCAPED_FORMULA.match(text) else text
+
+
+def _normalized(text: str) -> str:
     # Exports from fixed-width columns may be padded with NUL.
     text = " ".join(spelling.line(text.rstrip("\0 ")).split())
     if not text.isprintable() and _CONTROL.search(text):

@@ -25,8 +25,11 @@ def sheet(**cells: Cell) -> BookRows:
 @pytest.mark.parametrize(
     ("cell", "text"),
     [
-        ("<p>A <b>harbour</b> story.<br/>Salt &amp; debt.</p>", "A harbour story. Salt & debt."),
-        ("<ul><li>One</li><li>Two&nbsp;&lt;3</li></ul>", "One Two <3"),
+        ("<p>A <b>harbour</b> story.<br/>Salt &amp; debt.</p>", "A harbour story.\nSalt & debt."),
+        ("<ul><li>One</li><li>Two&nbsp;&lt;3</li></ul>", "One\n\nTwo <3"),
+        ("<p>One\nline.</p>\n<p>Two.</p>", "One line.\n\nTwo."),
+        ("<b>One.</b>\r\n\r\nTwo.", "One.\n\nTwo."),
+        ("One. \r\n\r\n \r\n- a\r\n'- b\n", "One.\n\n- a\n'- b"),
         ('<style>p {color: red}</style><script>x()</script><!-- y --><a href="/">Link</a>', "Link"),
         ("&lt;p&gt;Escaped twice.&lt;/p&gt;", "Escaped twice."),
         ("It&#8217;s plain.", "It’s plain."),

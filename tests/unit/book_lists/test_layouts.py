@@ -74,7 +74,7 @@ def test_woocommerce_variations_inherit_from_their_parent() -> None:
         ("Bees", "", "Soft", "b1", 800, 2, False),
         ("Gulls", "", "", "g1", 500, None, True),
     ]
-    assert (found.rows[0].description, found.rows[0].year, found.rows[3].isbn) == ("One. Two.", None, "9781999900113")
+    assert (found.rows[0].description, found.rows[0].year, found.rows[3].isbn) == ("One.\nTwo.", None, "9781999900113")
     assert found.sources["author"] == "Attribute 2 value(s)"
 
 
