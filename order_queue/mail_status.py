@@ -47,9 +47,12 @@ class MailStatus:
         """Lets one orchestrator at a time check an account, and none during the pause after a failed login."""
         self._drop_outdated()
         now = _now()
-        if status.login_pause_ms:
-            self._failed_logins.setdefault(status.account, (now + status.login_pause_ms / 1_000, status.problem))
         mailer = self._mailers.setdefault(status.mailer_id, _Mailer(status, now))
+        earlier = self._failed_logins.get(status.account)
+        # When a password is revoked, several orchestrators can fail before any has reported. Their pauses add up.
+        if status.login_pause_ms and (earlier is None or status.failed_logins > mailer.status.failed_logins):
+            start = earlier[0] if earlier else now
+            self._failed_logins[status.account] = (start + status.login_pause_ms / 1_000, status.problem)
         mailer.status, mailer.reported_at, mailer.has_turn = status, now, False
         if failed := self._failed_logins.get(status.account):
             return pb.ReportMailResponse(login_pause_ms=round((failed[0] - now) * 1_000), problem=failed[1])

@@ -74,7 +74,8 @@ class QueueNode:
         orders = OrderQueueServicer(*shared, **records, check_bill=bills.check_soon)
         add_OrderQueueServiceServicer_to_server(orders, self._server)  # type: ignore[arg-type]
         add_BillServiceServicer_to_server(bills, self._server)  # type: ignore[arg-type]
-        add_OutboxServiceServicer_to_server(OutboxServicer(*shared, **records), self._server)  # type: ignore[arg-type]
+        self._outbox = OutboxServicer(*shared, **records)
+        add_OutboxServiceServicer_to_server(self._outbox, self._server)  # type: ignore[arg-type]
         add_StoryServiceServicer_to_server(HistoryServicer(*shared, **records), self._server)  # type: ignore[arg-type]
         add_RefundServiceServicer_to_server(RefundServicer(*shared, **records), self._server)  # type: ignore[arg-type]
         add_FulfilmentServiceServicer_to_server(self._fulfilment, self._server)  # type: ignore[arg-type]
@@ -89,6 +90,7 @@ class QueueNode:
         await self.consensus.start()
         await self._server.start()
         self._run_in_background(self._follow_leadership())
+        self._run_in_background(self._outbox.keep_expiring())
         if metrics.is_on():
             store = RecordStore(self._config.database_url) if self._config.database_url else None
             self._run_in_background(self.counting.keep_complete(self.consensus, self.machine, store))

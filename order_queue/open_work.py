@@ -52,6 +52,9 @@ class OpenWork:
         order_id, number = mail
         return number in self._mails.get(order_id, ())
 
+    def ids_with_mail(self) -> list[str]:
+        return list(self._mails)
+
     @property
     def orders_with_mail(self) -> int:
         return len(self._mails)

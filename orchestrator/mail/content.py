@@ -15,13 +15,13 @@ from babel import Locale
 from babel.dates import format_date
 
 from utils.addresses import address_lines
-from utils.domain.bill import RETURNED, BillRefund, BillState, RefundState
 from utils.domain.delivery import Delivery, is_tracking_url
-from utils.domain.mail import Mail, MailKind, MailState
+from utils.domain.mail import MailState
 from utils.domain.money import format_cents
 from utils.domain.order import Confidential
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
+from utils.domain.outbox import refund_of
 from utils.domain.settings import ShopSettings
 from utils.money_text import display_amount
 
@@ -33,40 +33,29 @@ class Content(Confidential, frozen=True):
     html: str
 
 
-def is_true(record: OrderRecord, mail: Mail) -> bool:
-    """Returns False if later events have made the message wrong or pointless."""
-    bill = record.bill
-    match mail.kind:
-        case MailKind.INSTRUCTIONS:
-            return bill is not None and bill.state is BillState.DUE and bill.received_cents < bill.amount_cents
-        case MailKind.SHIPPED:
-            return record.is_sent and bool(record.items_left)
-        case MailKind.REFUNDED if bill is not None:
-            if (refund := _refund(record, mail)) is None:
-                return False
-            # A repayment's amount drops to 0 when a refund from the dashboard takes its place.
-            return refund.state is RefundState.SUCCEEDED or (refund.state in RETURNED and refund.amount_cents > 0)
-        case MailKind.ATTENTION:
-            return bill is not None and bool(bill.open_notices or bill.owed_cents)
-    return True
-
-
-def render(record: OrderRecord, number: int, delivery: Delivery | None, settings: ShopSettings) -> Content:
+def render(
+    record: OrderRecord, number: int, delivery: Delivery | None, settings: ShopSettings, back_office_url: str = ""
+) -> Content:
     order, mail = record.order, record.mails[number]
     assert order is not None, "only an approved order has mail"
     zone, locale = ZoneInfo(settings.time_zone) if settings.time_zone else UTC, Locale.parse(settings.locale, sep="-")
     earlier = (it for it in record.mails[:number] if not it.kind.is_for_owner)
+    original = next((it for it in record.mails[:number] if it.resent_as == number), None)
+    number_text = order_number(record.position)
     values = {
         "record": record,
         "order": order,
         "bill": record.bill,
         "method": order.instrument.method,
-        "refund": _refund(record, mail),
+        "refund": refund_of(record, mail),
         "delivery": delivery,
         "shop": settings,
-        "number": order_number(record.position),
+        "number": number_text,
+        "office_link": back_office_url and f"{back_office_url.rstrip('/')}/office/orders/{number_text}",
         "is_for_owner": mail.kind.is_for_owner,
-        "is_first": not any(it.state is MailState.SENT for it in earlier),
+        # The earlier messages may have gone to an address that the owner has corrected since.
+        "has_terms": original is not None or not any(it.state is MailState.SENT for it in earlier),
+        "is_repeat": original is not None and original.state is MailState.SENT,
         "money": lambda cents: display_amount(cents, order.currency, settings.locale),
         "plain_amount": lambda cents: format_cents(cents, order.currency),
         "date": lambda at_ms: format_date(datetime.fromtimestamp(at_ms / 1_000, zone).date(), "long", locale),
@@ -76,10 +65,6 @@ def render(record: OrderRecord, number: int, delivery: Delivery | None, settings
         _environment(form).get_template(f"{mail.kind}.jinja").make_module(values) for form in ("text", "html")
     )
     return Content(text.subject, re.sub(r"\n{3,}", "\n\n", str(text)).strip() + "\n", str(html))
-
-
-def _refund(record: OrderRecord, mail: Mail) -> BillRefund | None:
-    return next((it for it in record.bill.refunds if it.refund_id == mail.refund_id), None) if record.bill else None
 
 
 def _one_line(text: str) -> str:

@@ -66,7 +66,15 @@ class Mailer:
             return MailState.WAITING, None
         try:
             record = order_record_from_proto(mail.record)
-            message = await asyncio.to_thread(compose, record, mail.number, settings, self._server, self._sealer)
+            message = await asyncio.to_thread(
+                compose,
+                record,
+                mail.number,
+                settings,
+                self._server,
+                self._sealer,
+                back_office_url=self._back_office_url,
+            )
             await self._smtp.send(message)
         except SkippedError as error:
             about.info("email skipped", why=str(error))

@@ -12,13 +12,14 @@ from email.message import EmailMessage
 from email.utils import format_datetime
 from typing import Final
 
-from orchestrator.mail.content import is_true, render
+from orchestrator.mail.content import render
 from orchestrator.mail.mailbox import mailbox
 from orchestrator.mail.smtp_url import SmtpServer
 from utils.domain.delivery import Delivery
 from utils.domain.mail import MailKind
 from utils.domain.order import Confidential
 from utils.domain.order_record import OrderRecord
+from utils.domain.outbox import is_true
 from utils.domain.settings import ShopSettings
 from utils.sealing import Sealer
 
@@ -47,7 +48,15 @@ def sender_of(settings: ShopSettings, server: SmtpServer) -> str:
     return server.sender or mailbox(settings.email) or mailbox(server.username) or _LAST_RESORT_SENDER
 
 
-def compose(record: OrderRecord, number: int, settings: ShopSettings, server: SmtpServer, sealer: Sealer) -> Message:
+def compose(
+    record: OrderRecord,
+    number: int,
+    settings: ShopSettings,
+    server: SmtpServer,
+    sealer: Sealer,
+    *,
+    back_office_url: str = "",
+) -> Message:
     """Builds the message `record.mails[number]`. Raises SkippedError or CannotOpenError."""
     mail = record.mails[number]
     if not is_true(record, mail):
@@ -65,7 +74,7 @@ def compose(record: OrderRecord, number: int, settings: ShopSettings, server: Sm
             "the settings have no email" if mail.kind.is_for_owner else "the contact is no email address"
         )
     sender = sender_of(settings, server)
-    content = render(record, number, delivery, settings)
+    content = render(record, number, delivery, settings, back_office_url)
     headers = {
         "From": f"{_phrase(settings.name)} <{sender}>",
         "To": recipient,

@@ -53,6 +53,7 @@ class Monitor:
                 problem=self._problem,
                 wants_check=has_settings and due_in_s <= 0,
                 login_pause_ms=int(self._smtp.login_pause_s * 1_000),
+                failed_logins=self._smtp.failed_logins,
             )
             response = await self._outbox.report_status(status)
             if response.login_pause_ms:

@@ -1,6 +1,7 @@
 """Hands one message to the mail server, and says what a failure means for the message and for the owner."""
 
 import asyncio
+import math
 import socket
 import ssl
 from collections.abc import AsyncIterator
@@ -58,7 +59,8 @@ class SmtpClient:
         self._tls = ssl.create_default_context()
         # Concurrent logins would all fail before the first failure could stop the others.
         self._login_lock = asyncio.Lock()
-        self._login_at = -float("inf")
+        self._login_at = -math.inf
+        self.failed_logins = 0
 
     @property
     def login_pause_s(self) -> float:
@@ -132,6 +134,7 @@ class SmtpClient:
                     if isinstance(error, aiosmtplib.SMTPAuthenticationError) and error.code == _UNKNOWN_MECHANISM:
                         continue
                     # The server may also count a login that it deferred, dropped or left without a reply.
+                    self.failed_logins += 1
                     self.pause_logins(LOGIN_PAUSE_S)
                     raise
                 return

@@ -107,6 +107,7 @@ class MailerStatus(_message.Message):
     PROBLEM_FIELD_NUMBER: _builtins.int
     WANTS_CHECK_FIELD_NUMBER: _builtins.int
     LOGIN_PAUSE_MS_FIELD_NUMBER: _builtins.int
+    FAILED_LOGINS_FIELD_NUMBER: _builtins.int
     mailer_id: _builtins.str
     """Random, and new at each start."""
     account: _builtins.str
@@ -119,6 +120,8 @@ class MailerStatus(_message.Message):
     """True while a check of the connection and login is due or running."""
     login_pause_ms: _builtins.int
     """The rest of the pause after a failed login."""
+    failed_logins: _builtins.int
+    """This orchestrator's own failed logins since it started."""
     def __init__(
         self,
         *,
@@ -128,10 +131,11 @@ class MailerStatus(_message.Message):
         problem: _builtins.str = ...,
         wants_check: _builtins.bool = ...,
         login_pause_ms: _builtins.int = ...,
+        failed_logins: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["account", b"account", "is_checked", b"is_checked", "login_pause_ms", b"login_pause_ms", "mailer_id", b"mailer_id", "problem", b"problem", "wants_check", b"wants_check"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["account", b"account", "failed_logins", b"failed_logins", "is_checked", b"is_checked", "login_pause_ms", b"login_pause_ms", "mailer_id", b"mailer_id", "problem", b"problem", "wants_check", b"wants_check"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

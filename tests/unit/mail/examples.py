@@ -69,10 +69,16 @@ def record_of(
 
 
 def mail_about(
-    record: OrderRecord, kind: MailKind, shop: ShopSettings = SHOP, smtp_url: str = "smtp://localhost"
+    record: OrderRecord,
+    kind: MailKind,
+    shop: ShopSettings = SHOP,
+    smtp_url: str = "smtp://localhost",
+    back_office_url: str = "",
 ) -> ReceivedMail:
     """Adds a message to the outbox, and returns it as its recipient would get it."""
     refund_id = record.bill.refunds[-1].refund_id if kind is MailKind.REFUNDED and record.bill else ""
     record = replace(record, mails=(*record.mails, Mail(kind, refund_id=refund_id)))
-    message = compose(record, len(record.mails) - 1, shop, parse_smtp_url(smtp_url), SEALER)
+    message = compose(
+        record, len(record.mails) - 1, shop, parse_smtp_url(smtp_url), SEALER, back_office_url=back_office_url
+    )
     return ReceivedMail(message.sender, (message.recipient,), message.content)

@@ -4,7 +4,6 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from orchestrator.mail.content import is_true
 from orchestrator.mail.message import SkippedError
 from tests.support.mail_server import ReceivedMail
 from tests.unit.mail.examples import DAY_MS, DELIVERY, ORDER_ID, ORDERED_AT_MS, SHOP, mail_about, record_of
@@ -13,6 +12,7 @@ from utils.domain.bill import RefundState
 from utils.domain.mail import Mail, MailKind, MailState
 from utils.domain.order import Address, Customer, PaymentMethod, Reason
 from utils.domain.order_record import OrderRecord, Sent
+from utils.domain.outbox import is_true
 from utils.domain.settings import ShopSettings
 
 CARD, STRIPE, PREPAYMENT = PaymentMethod.CARD, PaymentMethod.STRIPE, PaymentMethod.PREPAYMENT
@@ -154,6 +154,36 @@ def test_the_owner_hears_of_an_order_and_can_reply_to_the_customer() -> None:
     expect(mail, "not paid yet", "bookstore orders paid 001-041 --amount 35.90", "Total £35.90", "Bob Reader")
     expect(mail_about(record_of(PREPAYMENT, events.Received(3_590)), MailKind.NEW_ORDER), "is paid", never=("not",))
     expect(mail_about(with_contact("+44 20 7946 0000"), MailKind.NEW_ORDER), "+44 20 7946 0000")
+
+
+@pytest.mark.parametrize("kind", [MailKind.NEW_ORDER, MailKind.ATTENTION])
+def test_the_owner_gets_a_link_to_the_order_instead_of_a_command(kind: MailKind) -> None:
+    record = record_of(PREPAYMENT, events.Noticed("key", "A notice."))
+    mail, link = (
+        mail_about(record, kind, back_office_url="https://moor.example/"),
+        "https://moor.example/office/orders/001-041",
+    )
+    expect(mail, "Open the order in the back office", never=("bookstore", "command"))
+    assert link in mail.text.splitlines()
+    assert f'href="{link}"' in mail.html
+    expect(mail_about(record, kind), "bookstore orders", never=("back office",))
+
+
+def test_a_notice_about_a_lapsed_order_speaks_of_neither_packing_nor_a_debt() -> None:
+    record = record_of(STRIPE, events.NotOpened(), events.Noticed("page", "Stripe refused the payment page."))
+    expect(
+        mail_about(record, MailKind.ATTENTION),
+        "This order was cancelled before it was paid. Stripe refused the payment page.",
+        never=("packed", "owe"),
+    )
+
+
+@pytest.mark.parametrize(("state", "is_repeat"), [(MailState.SENT, True), (MailState.UNDELIVERABLE, False)])
+def test_a_message_that_is_sent_again_has_the_terms_and_admits_a_repeat(state: MailState, is_repeat: bool) -> None:
+    earlier = (Mail(MailKind.INSTRUCTIONS, MailState.SENT), Mail(MailKind.RECEIPT, state, resent_as=2))
+    mail = mail_about(replace(record_of(PREPAYMENT, events.Received(3_590)), mails=earlier), MailKind.RECEIPT)
+    expect(mail, "We ship within a week.")
+    assert ("We are sending this message again" in mail.text) == is_repeat
 
 
 def test_the_owner_hears_of_a_failed_refund_even_if_the_customers_data_is_erased() -> None:

@@ -32,11 +32,18 @@ class FakeArchive(RecordStore):
     def __init__(self) -> None:
         self.records: dict[str, OrderRecord] = {}
         self.failure: Exception | None = None
+        # The result of `recorded_before`.
+        self.old_index = 0
 
     async def read(self, order_id: str) -> OrderRecord | None:
         if self.failure is not None:
             raise self.failure
         return self.records.get(order_id)
+
+    async def recorded_before(self, age_s: float) -> int:
+        if self.failure is not None:
+            raise self.failure
+        return self.old_index
 
 
 class Harness:

@@ -1,0 +1,283 @@
+"""The queue's leader with real mailers and a simulated mail server, in virtual time."""
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Coroutine
+from contextlib import asynccontextmanager, suppress
+from typing import Any
+
+import aiosmtplib
+import psycopg
+import pytest
+from msgspec.structs import replace
+
+from orchestrator.mail import mailer, no_server
+from orchestrator.mail.message import Message
+from orchestrator.mail.outbox import Outbox
+from orchestrator.mail.smtp_url import parse_smtp_url
+from order_queue import commands
+from order_queue.outbox_servicer import OutboxServicer
+from tests.unit.mail.examples import SEALER, SHOP
+from tests.unit.order_queue import words
+from tests.unit.order_queue.harness import Context, Harness
+from utils.domain.mail import MailState
+from utils.domain.order_record import OrderRecord
+from utils.domain.settings import ShopSettings
+from utils.pb import outbox_pb2 as pb
+from utils.rpc.errors import InvalidArgument
+
+DAY_S = 86_400
+OWNER = "owner"
+
+
+def now() -> float:
+    return asyncio.get_running_loop().time()
+
+
+class Server:
+    """Stands for every connection of aiosmtplib. Each recipient is OWNER, or the number of an order."""
+
+    is_ehlo_or_helo_needed, server_auth_methods = False, ("plain", "login")
+
+    def __init__(self) -> None:
+        self.is_down, self.greeting_s, self.login_code = False, 0.1, 235
+        self.refusals: dict[str, tuple[int, str]] = {}
+        self.failed_logins: list[float] = []
+
+    async def connect(self) -> None:
+        await asyncio.sleep(self.greeting_s)
+        if self.is_down:
+            raise ConnectionRefusedError
+
+    async def auth_plain(self, _username: str, password: str) -> None:
+        await asyncio.sleep(0.1)
+        if (code := self.login_code if password == "right" else 535) != 235:
+            self.failed_logins.append(now())
+            raise aiosmtplib.SMTPAuthenticationError(code, "no")
+
+    async def rcpt(self, recipient: str, **_: object) -> None:
+        if recipient in self.refusals:
+            raise aiosmtplib.SMTPRecipientRefused(*self.refusals[recipient], recipient)
+
+    async def mail(self, *_: object, **__: object) -> None: ...
+
+    def close(self) -> None: ...
+
+    data = quit = mail
+
+
+class Queue(Harness):
+    """Is also the orchestrators' stub."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.is_old = False
+        self.change_leader()
+
+    def change_leader(self) -> None:
+        self.outbox = OutboxServicer(*self.shared, archive=self.archive)
+
+    async def PollMail(self, request: pb.PollMailRequest, timeout: float) -> pb.PollMailResponse:
+        return await self.outbox.PollMail(request, Context(timeout))
+
+    async def ReportMail(self, request: pb.ReportMailRequest, timeout: float) -> pb.ReportMailResponse:
+        await asyncio.sleep(0.01)
+        if self.is_old and not request.order_id:
+            raise InvalidArgument("order_id is missing")
+        return await self.outbox.ReportMail(request, Context(timeout))
+
+    async def status(self, wait_s: int = 0) -> pb.GetMailStatusResponse:
+        return await self.outbox.GetMailStatus(pb.GetMailStatusRequest(wait_ms=wait_s * 1_000), Context())
+
+    async def problem_after(self, seconds: float) -> str:
+        await asyncio.sleep(seconds)
+        status = await self.status()
+        assert status.is_known
+        return status.problem
+
+    def sell(self, *numbers: int) -> None:
+        for number in numbers:
+            order = replace(words.order(number), notify=True, customer_hash=str(number))
+            enqueue = commands.Enqueue(order, words.fingerprint(1), words.BOUNDS, delivery=b"sealed")
+            self.commit(enqueue, words.complete(words.approved(number)))
+
+    def record(self, number: int) -> OrderRecord:
+        return self.machine.record(words.order_id(number))
+
+    def states(self, *numbers: int) -> set[MailState]:
+        return {mail.state for number in numbers for mail in self.record(number).mails}
+
+
+@pytest.fixture
+def server(monkeypatch: pytest.MonkeyPatch) -> Server:
+    async def composed(_compose: object, record: OrderRecord, number: int, *_: object, **__: object) -> Message:
+        is_for_owner = record.mails[number].kind.is_for_owner
+        return Message(SHOP.email, OWNER if is_for_owner else str(words.number_of(record.order_id)), b"")
+
+    server = Server()
+    monkeypatch.setattr(aiosmtplib, "SMTP", lambda **_: server)
+    # Virtual time does not wait for threads.
+    monkeypatch.setattr(asyncio, "to_thread", composed)
+    monkeypatch.setattr("ssl.create_default_context", lambda: None)
+    return server
+
+
+@asynccontextmanager
+async def running(*loops: Coroutine[Any, Any, None]) -> AsyncIterator[None]:
+    tasks = [asyncio.create_task(loop) for loop in loops]
+    yield
+    for task in tasks:
+        task.cancel()
+        with suppress(asyncio.CancelledError):
+            await task
+
+
+def orchestrators(queue: Queue, count: int = 1, password: str = "right") -> list[Coroutine[Any, Any, None]]:
+    url = parse_smtp_url(f"smtp://shop:{password}@mail.example")
+    mailers = (mailer.Mailer(Outbox(queue, password), url, SEALER, lambda: SHOP) for _ in range(count))
+    return [loop for it in mailers for loop in it.loops()]
+
+
+def most_in_ten_minutes(times: list[float]) -> int:
+    return max(sum(start <= time <= start + 600 for time in times) for start in times)
+
+
+@pytest.mark.parametrize(("code", "cause"), [(535, "refused the user name or password"), (454, "cannot check the")])
+async def test_three_orchestrators_fail_at_most_two_logins_in_ten_minutes(
+    server: Server, code: int, cause: str
+) -> None:
+    queue, server.login_code = Queue(), code
+    queue.sell(1, 2, 3, 4)
+    async with running(*orchestrators(queue, 3)):
+        for _ in range(2):
+            assert cause in await queue.problem_after(250)
+            queue.change_leader()
+            assert cause in await queue.problem_after(2.1)
+    async with running(*orchestrators(queue, 3)):
+        assert cause in await queue.problem_after(30)
+        server.login_code = 235
+        assert await queue.problem_after(100) == ""
+    assert len(server.failed_logins) == 2
+    assert queue.states(1, 2, 3, 4) == {MailState.SENT}
+
+
+async def test_a_revoked_password_that_two_orchestrators_try_concurrently_doubles_the_pause(server: Server) -> None:
+    queue = Queue()
+    async with running(*orchestrators(queue, 3)):
+        assert await queue.problem_after(10) == ""
+        server.login_code = 535
+        queue.sell(1)
+        assert "password" in await queue.problem_after(1)
+        queue.sell(2, 3, 4)
+        await asyncio.sleep(700)
+    assert most_in_ten_minutes(server.failed_logins) == 2
+
+
+async def test_an_orchestrator_limits_its_own_logins_under_an_older_leader(server: Server) -> None:
+    queue, server.login_code = Queue(), 535
+    queue.is_old = True
+    queue.sell(1)
+    async with running(*orchestrators(queue)):
+        await asyncio.sleep(600)
+        server.login_code = 235
+        await asyncio.sleep(30)
+    assert (len(server.failed_logins), queue.states(1)) == (2, {MailState.SENT})
+
+
+async def test_a_corrected_url_replaces_the_problem_while_an_old_orchestrator_still_runs(server: Server) -> None:
+    queue = Queue()
+    async with running(*orchestrators(queue, password="wrong")):
+        assert "password" in await queue.problem_after(1)
+        async with running(*orchestrators(queue)):
+            assert await queue.problem_after(1) == ""
+
+
+@pytest.mark.parametrize(
+    ("fault", "cause"), [({"is_down": True}, "nothing listens"), ({"greeting_s": DAY_S}, "respond")]
+)
+async def test_a_dead_server_is_reported_without_any_message_until_it_recovers(
+    server: Server, fault: dict[str, object], cause: str
+) -> None:
+    queue = Queue()
+    vars(server).update(fault)
+    async with running(*orchestrators(queue, 3)):
+        assert not (await queue.status()).is_known
+        assert cause in (await queue.status(wait_s=6)).problem
+        assert cause in await queue.problem_after(120)
+        vars(server).update(vars(Server()))
+        assert await queue.problem_after(65) == ""
+
+
+async def test_a_server_that_greets_late_still_gets_the_mail(server: Server) -> None:
+    queue, server.greeting_s = Queue(), 20
+    queue.sell(1)
+    async with running(*orchestrators(queue)):
+        assert await queue.problem_after(45) == ""
+    assert queue.states(1) == {MailState.SENT}
+
+
+@pytest.mark.parametrize(
+    ("refused", "reply", "is_problem"),
+    [
+        (["1"], (550, "Mailbox unavailable"), False),
+        (["1", "2"], (450, "4.1.2 Domain not found"), False),
+        (["1", OWNER], (550, "Mailbox unavailable"), True),
+        (["1"], (550, "Outgoing mail has been suspended"), True),
+    ],
+)
+async def test_refused_messages_wait_and_alarm_the_owner_only_if_the_account_is_suspect(
+    server: Server, refused: list[str], reply: tuple[int, str], is_problem: bool
+) -> None:
+    queue, server.refusals = Queue(), dict.fromkeys(refused, reply)
+    queue.sell(*(int(it) for it in refused if it != OWNER))
+    async with running(*orchestrators(queue, 3)):
+        assert ("Ask your mail provider" in await queue.problem_after(30)) == is_problem
+        server.refusals.clear()
+        assert await queue.problem_after(61) == ""
+    assert queue.states(1) == {MailState.SENT}
+
+
+async def test_a_customer_who_gets_mail_shows_that_earlier_refusals_are_not_about_the_account(server: Server) -> None:
+    queue, server.refusals = Queue(), dict.fromkeys("13", (550, "Mailbox unavailable"))
+    async with running(*orchestrators(queue)):
+        for number in (1, 2, 3):
+            queue.sell(number)
+            assert await queue.problem_after(70) == ""
+
+
+@pytest.mark.parametrize(("settings", "problem"), [(lambda: SHOP, no_server.NO_SERVER), (ShopSettings, "")])
+async def test_a_missing_url_is_a_problem_only_in_a_live_shop(
+    settings: Callable[[], ShopSettings], problem: str
+) -> None:
+    queue = Queue()
+    async with running(no_server.keep_reporting(Outbox(queue, ""), settings, no_server.NO_SERVER)):
+        assert (await queue.status(wait_s=3)).problem == problem
+
+
+async def test_switching_email_off_empties_the_outbox() -> None:
+    queue = Queue()
+    queue.sell(1, 2)
+    async with running(no_server.keep_skipping(Outbox(queue, ""))):
+        await asyncio.sleep(1)
+    assert queue.states(1, 2) == {MailState.SKIPPED}
+
+
+async def test_mail_is_undeliverable_once_its_order_has_not_changed_for_seven_days() -> None:
+    queue = Queue()
+    queue.archive.failure = psycopg.OperationalError()
+    queue.sell(1, 2)
+    async with running(queue.outbox.keep_expiring()):
+        await asyncio.sleep(7 * DAY_S - 1)
+        assert queue.states(1, 2) == {MailState.WAITING}
+        queue.commit(words.request_refund(2))
+        await asyncio.sleep(3_600)
+    assert (queue.states(1), queue.states(2)) == ({MailState.UNDELIVERABLE}, {MailState.WAITING})
+    assert words.order_id(1) not in queue.machine.work
+
+
+async def test_a_shop_that_was_stopped_for_months_sends_no_old_mail(server: Server) -> None:
+    queue = Queue()
+    queue.sell(1, 2)
+    queue.archive.old_index = queue.record(1).ended_index
+    async with running(*orchestrators(queue)):
+        await asyncio.sleep(5)
+    assert (queue.states(1), queue.states(2)) == ({MailState.UNDELIVERABLE}, {MailState.SENT})
