@@ -103,6 +103,7 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         prober,
         finder=finder,
         checkout_probe=prober.checkout,
+        billing=billing,
     )
     images = stack.enter_context(closing(CoverClient(runtime, config.suggestions)))
     covers = Covers(images.image, catalogue.book)

@@ -21,7 +21,7 @@ Job = tuple[str, int]
 
 @dataclass
 class _Mailer:
-    status: pb.MailerStatus
+    status: pb.ReportMailerRequest
     reported_at: float
     has_turn: bool = False
 
@@ -43,7 +43,7 @@ class MailStatus:
         self._failed_logins: dict[str, tuple[float, str]] = {}
         self._refusals: dict[Job, _Refusal] = {}
 
-    def note_mailer(self, status: pb.MailerStatus) -> pb.ReportMailResponse:
+    def note_mailer(self, status: pb.ReportMailerRequest) -> pb.ReportMailerResponse:
         """Lets one orchestrator at a time check an account, and none during the pause after a failed login."""
         self._drop_outdated()
         now = _now()
@@ -55,10 +55,10 @@ class MailStatus:
             self._failed_logins[status.account] = (start + status.login_pause_ms / 1_000, status.problem)
         mailer.status, mailer.reported_at, mailer.has_turn = status, now, False
         if failed := self._failed_logins.get(status.account):
-            return pb.ReportMailResponse(login_pause_ms=round((failed[0] - now) * 1_000), problem=failed[1])
+            return pb.ReportMailerResponse(login_pause_ms=round((failed[0] - now) * 1_000), problem=failed[1])
         is_free = not any(it.has_turn for it in self._mailers.values() if it.status.account == status.account)
         mailer.has_turn = status.wants_check and is_free
-        return pb.ReportMailResponse(may_check=mailer.has_turn)
+        return pb.ReportMailerResponse(may_check=mailer.has_turn)
 
     def may_log_in(self, account: str) -> bool:
         self._drop_outdated()

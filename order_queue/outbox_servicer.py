@@ -60,10 +60,6 @@ class OutboxServicer(NodeServicer, outbox_pb2_grpc.OutboxServiceServicer):
         return response
 
     async def ReportMail(self, request: pb.ReportMailRequest, context: Any) -> pb.ReportMailResponse:
-        if request.HasField("mailer"):
-            self._leading_term()
-            self._wakeups.wake(_STATUS)
-            return self._status.note_mailer(request.mailer)
         job = validation.order_id(request.order_id), request.number
         try:
             state = MailState(request.state)
@@ -78,6 +74,11 @@ class OutboxServicer(NodeServicer, outbox_pb2_grpc.OutboxServiceServicer):
         if state is MailState.SENT and not mail.kind.is_for_owner:
             self._status.note_customer_reached()
         return pb.ReportMailResponse()
+
+    async def ReportMailer(self, request: pb.ReportMailerRequest, context: Any) -> pb.ReportMailerResponse:
+        self._leading_term()
+        self._wakeups.wake(_STATUS)
+        return self._status.note_mailer(request)
 
     async def GetMailStatus(self, request: pb.GetMailStatusRequest, context: Any) -> pb.GetMailStatusResponse:
         deadline = poll_deadline(request.wait_ms, context)

@@ -8,7 +8,7 @@ from typing import Final
 from orchestrator.mail.outbox import STATUS_INTERVAL_S, Outbox
 from orchestrator.mail.smtp import LoginPausedError, ServerUnusableError, SmtpClient
 from utils.observe.logging import get_logger
-from utils.pb.outbox_pb2 import MailerStatus
+from utils.pb.outbox_pb2 import ReportMailerRequest
 
 log = get_logger()
 
@@ -48,7 +48,7 @@ class Monitor:
             self._has_news.clear()
             due_in_s = max(self._check_at - _now(), self._smtp.login_pause_s)
             has_settings = self._sender() is not None
-            status = MailerStatus(
+            status = ReportMailerRequest(
                 is_checked=self.is_usable.is_set() or bool(self._problem),
                 problem=self._problem,
                 wants_check=has_settings and due_in_s <= 0,

@@ -8,7 +8,7 @@ from orchestrator.mail.outbox import STATUS_INTERVAL_S, Outbox
 from utils.domain.mail import MailState
 from utils.domain.settings import ShopSettings
 from utils.observe.logging import get_logger
-from utils.pb.outbox_pb2 import MailerStatus
+from utils.pb.outbox_pb2 import ReportMailerRequest
 from utils.rpc.errors import ServiceError
 
 log = get_logger()
@@ -24,7 +24,7 @@ async def keep_reporting(outbox: Outbox, settings: Callable[[], ShopSettings | N
     """Reports only while the shop is live, because a demonstration shop needs no email."""
     while True:
         if (known := settings()) and known.is_live:
-            await outbox.report_status(MailerStatus(is_checked=True, problem=problem))
+            await outbox.report_status(ReportMailerRequest(is_checked=True, problem=problem))
         await asyncio.sleep(STATUS_INTERVAL_S if known else _SETTINGS_INTERVAL_S)
 
 

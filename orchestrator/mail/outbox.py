@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from utils.domain.mail import MailState
 from utils.pb import outbox_pb2 as pb
-from utils.rpc.errors import InvalidArgument, ServiceError
+from utils.rpc.errors import ServiceError, Unimplemented
 
 # A new leader of the queue knows nothing about the mail server until the next report.
 STATUS_INTERVAL_S: Final = 2.0
@@ -29,15 +29,14 @@ class Outbox:
         report = pb.ReportMailRequest(order_id=mail.record.order_id, number=mail.number, state=state, refusal=refusal)
         await self._stub.ReportMail(report, timeout=_RPC_TIMEOUT_S)
 
-    async def report_status(self, status: pb.MailerStatus) -> pb.ReportMailResponse:
+    async def report_status(self, status: pb.ReportMailerRequest) -> pb.ReportMailerResponse:
         """Returns an empty response if the queue is unavailable."""
         status.mailer_id, status.account = self._mailer_id, self._account
         try:
-            request = pb.ReportMailRequest(mailer=status)
-            response: pb.ReportMailResponse = await self._stub.ReportMail(request, timeout=STATUS_INTERVAL_S)
-        except InvalidArgument:
+            response: pb.ReportMailerResponse = await self._stub.ReportMailer(status, timeout=STATUS_INTERVAL_S)
+        except Unimplemented:
             # The leader is of an older version, so each orchestrator limits only its own logins.
-            return pb.ReportMailResponse(may_check=status.wants_check)
+            return pb.ReportMailerResponse(may_check=status.wants_check)
         except ServiceError:
-            return pb.ReportMailResponse()
+            return pb.ReportMailerResponse()
         return response

@@ -92,7 +92,12 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "ListLedger": (OPERATOR,),
         "CheckProvider": (ORCHESTRATOR, *_OWNER),
     },
-    "bookstore.v1.OutboxService": {"PollMail": (ORCHESTRATOR,), "ReportMail": (ORCHESTRATOR,), "GetMailStatus": _OWNER},
+    "bookstore.v1.OutboxService": {
+        "PollMail": (ORCHESTRATOR,),
+        "ReportMail": (ORCHESTRATOR,),
+        "ReportMailer": (ORCHESTRATOR,),
+        "GetMailStatus": _OWNER,
+    },
     "bookstore.v1.ParticipantService": {
         "Prepare": (ORDER_EXECUTOR,),
         "Decide": (ORDER_EXECUTOR,),

@@ -33,7 +33,7 @@ class PollMailRequest(_message.Message):
     max_mails: _builtins.int
     wait_ms: _builtins.int
     account: _builtins.str
-    """See MailerStatus. No message is handed out while this account's logins are paused."""
+    """See ReportMailerRequest. No message is handed out while this account's logins are paused."""
     def __init__(
         self,
         *,
@@ -96,7 +96,77 @@ class PollMailResponse(_message.Message):
 Global___PollMailResponse: _TypeAlias = PollMailResponse  # noqa: Y015
 
 @_typing.final
-class MailerStatus(_message.Message):
+class MailRefusal(_message.Message):
+    """A failure of one message that may affect all messages."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    PROBLEM_FIELD_NUMBER: _builtins.int
+    BLAMES_SHOP_FIELD_NUMBER: _builtins.int
+    problem: _builtins.str
+    blames_shop: _builtins.bool
+    """True if the reply names the shop's account. Otherwise, `problem` counts only if several recipients are refused."""
+    def __init__(
+        self,
+        *,
+        problem: _builtins.str = ...,
+        blames_shop: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["blames_shop", b"blames_shop", "problem", b"problem"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___MailRefusal: _TypeAlias = MailRefusal  # noqa: Y015
+
+@_typing.final
+class ReportMailRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ORDER_ID_FIELD_NUMBER: _builtins.int
+    NUMBER_FIELD_NUMBER: _builtins.int
+    STATE_FIELD_NUMBER: _builtins.int
+    REFUSAL_FIELD_NUMBER: _builtins.int
+    order_id: _builtins.str
+    number: _builtins.int
+    state: _builtins.str
+    """"sent", "undeliverable" or "skipped". With "waiting", the message is handed out again after a growing pause."""
+    @_builtins.property
+    def refusal(self) -> Global___MailRefusal: ...
+    def __init__(
+        self,
+        *,
+        order_id: _builtins.str = ...,
+        number: _builtins.int = ...,
+        state: _builtins.str = ...,
+        refusal: Global___MailRefusal | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["refusal", b"refusal"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["number", b"number", "order_id", b"order_id", "refusal", b"refusal", "state", b"state"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReportMailRequest: _TypeAlias = ReportMailRequest  # noqa: Y015
+
+@_typing.final
+class ReportMailResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    def __init__(
+        self,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReportMailResponse: _TypeAlias = ReportMailResponse  # noqa: Y015
+
+@_typing.final
+class ReportMailerRequest(_message.Message):
     """What one orchestrator knows about the mail server. The leader keeps it in memory for a few seconds."""
 
     DESCRIPTOR: _descriptor.Descriptor
@@ -139,79 +209,17 @@ class MailerStatus(_message.Message):
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-Global___MailerStatus: _TypeAlias = MailerStatus  # noqa: Y015
+Global___ReportMailerRequest: _TypeAlias = ReportMailerRequest  # noqa: Y015
 
 @_typing.final
-class MailRefusal(_message.Message):
-    """A failure of one message that may affect all messages."""
-
-    DESCRIPTOR: _descriptor.Descriptor
-
-    PROBLEM_FIELD_NUMBER: _builtins.int
-    BLAMES_SHOP_FIELD_NUMBER: _builtins.int
-    problem: _builtins.str
-    blames_shop: _builtins.bool
-    """True if the reply names the shop's account. Otherwise, `problem` counts only if several recipients are refused."""
-    def __init__(
-        self,
-        *,
-        problem: _builtins.str = ...,
-        blames_shop: _builtins.bool = ...,
-    ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
-    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["blames_shop", b"blames_shop", "problem", b"problem"]  # noqa: Y015
-    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
-
-Global___MailRefusal: _TypeAlias = MailRefusal  # noqa: Y015
-
-@_typing.final
-class ReportMailRequest(_message.Message):
-    """Reports either a message's outcome or, with `mailer`, the orchestrator's status."""
-
-    DESCRIPTOR: _descriptor.Descriptor
-
-    ORDER_ID_FIELD_NUMBER: _builtins.int
-    NUMBER_FIELD_NUMBER: _builtins.int
-    STATE_FIELD_NUMBER: _builtins.int
-    REFUSAL_FIELD_NUMBER: _builtins.int
-    MAILER_FIELD_NUMBER: _builtins.int
-    order_id: _builtins.str
-    number: _builtins.int
-    state: _builtins.str
-    """"sent", "undeliverable" or "skipped". With "waiting", the message is handed out again after a growing pause."""
-    @_builtins.property
-    def refusal(self) -> Global___MailRefusal: ...
-    @_builtins.property
-    def mailer(self) -> Global___MailerStatus: ...
-    def __init__(
-        self,
-        *,
-        order_id: _builtins.str = ...,
-        number: _builtins.int = ...,
-        state: _builtins.str = ...,
-        refusal: Global___MailRefusal | None = ...,
-        mailer: Global___MailerStatus | None = ...,
-    ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["mailer", b"mailer", "refusal", b"refusal"]  # noqa: Y015
-    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["mailer", b"mailer", "number", b"number", "order_id", b"order_id", "refusal", b"refusal", "state", b"state"]  # noqa: Y015
-    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
-
-Global___ReportMailRequest: _TypeAlias = ReportMailRequest  # noqa: Y015
-
-@_typing.final
-class ReportMailResponse(_message.Message):
-    """Empty, except in response to a status."""
-
+class ReportMailerResponse(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     MAY_CHECK_FIELD_NUMBER: _builtins.int
     LOGIN_PAUSE_MS_FIELD_NUMBER: _builtins.int
     PROBLEM_FIELD_NUMBER: _builtins.int
     may_check: _builtins.bool
+    """True for one orchestrator of an account at a time."""
     login_pause_ms: _builtins.int
     """The rest of the pause after any orchestrator's failed login to this account, and that orchestrator's problem."""
     problem: _builtins.str
@@ -228,7 +236,7 @@ class ReportMailResponse(_message.Message):
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-Global___ReportMailResponse: _TypeAlias = ReportMailResponse  # noqa: Y015
+Global___ReportMailerResponse: _TypeAlias = ReportMailerResponse  # noqa: Y015
 
 @_typing.final
 class GetMailStatusRequest(_message.Message):

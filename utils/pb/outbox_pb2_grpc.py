@@ -45,6 +45,11 @@ class OutboxServiceStub:
                 request_serializer=utils_dot_pb_dot_outbox__pb2.ReportMailRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_outbox__pb2.ReportMailResponse.FromString,
                 _registered_method=True)
+        self.ReportMailer = channel.unary_unary(
+                '/bookstore.v1.OutboxService/ReportMailer',
+                request_serializer=utils_dot_pb_dot_outbox__pb2.ReportMailerRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_outbox__pb2.ReportMailerResponse.FromString,
+                _registered_method=True)
         self.GetMailStatus = channel.unary_unary(
                 '/bookstore.v1.OutboxService/GetMailStatus',
                 request_serializer=utils_dot_pb_dot_outbox__pb2.GetMailStatusRequest.SerializeToString,
@@ -70,6 +75,13 @@ class OutboxServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ReportMailer(self, request, context):
+        """Each orchestrator calls this every two seconds.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def GetMailStatus(self, request, context):
         """Missing associated documentation comment in .proto file."""
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
@@ -88,6 +100,11 @@ def add_OutboxServiceServicer_to_server(servicer, server):
                     servicer.ReportMail,
                     request_deserializer=utils_dot_pb_dot_outbox__pb2.ReportMailRequest.FromString,
                     response_serializer=utils_dot_pb_dot_outbox__pb2.ReportMailResponse.SerializeToString,
+            ),
+            'ReportMailer': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReportMailer,
+                    request_deserializer=utils_dot_pb_dot_outbox__pb2.ReportMailerRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_outbox__pb2.ReportMailerResponse.SerializeToString,
             ),
             'GetMailStatus': grpc.unary_unary_rpc_method_handler(
                     servicer.GetMailStatus,
@@ -150,6 +167,33 @@ class OutboxService:
             '/bookstore.v1.OutboxService/ReportMail',
             utils_dot_pb_dot_outbox__pb2.ReportMailRequest.SerializeToString,
             utils_dot_pb_dot_outbox__pb2.ReportMailResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReportMailer(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.OutboxService/ReportMailer',
+            utils_dot_pb_dot_outbox__pb2.ReportMailerRequest.SerializeToString,
+            utils_dot_pb_dot_outbox__pb2.ReportMailerResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -20,6 +20,8 @@ class OutboxServiceStub:
     """Each recipient gets an order's messages in sequence. A message that is not reported within 60 s is handed out again."""
     ReportMail: _aio.UnaryUnaryMultiCallable[_outbox_pb2.ReportMailRequest, _outbox_pb2.ReportMailResponse]
     """Idempotent: the first final state wins."""
+    ReportMailer: _aio.UnaryUnaryMultiCallable[_outbox_pb2.ReportMailerRequest, _outbox_pb2.ReportMailerResponse]
+    """Each orchestrator calls this every two seconds."""
     GetMailStatus: _aio.UnaryUnaryMultiCallable[_outbox_pb2.GetMailStatusRequest, _outbox_pb2.GetMailStatusResponse]
 
 class OutboxServiceServicer(metaclass=_abc_1.ABCMeta):
@@ -40,6 +42,14 @@ class OutboxServiceServicer(metaclass=_abc_1.ABCMeta):
         context: _aio.ServicerContext[_outbox_pb2.ReportMailRequest, _abc.Awaitable[_outbox_pb2.ReportMailResponse]],
     ) -> _abc.Awaitable[_outbox_pb2.ReportMailResponse]:
         """Idempotent: the first final state wins."""
+
+    @_abc_1.abstractmethod
+    def ReportMailer(
+        self,
+        request: _outbox_pb2.ReportMailerRequest,
+        context: _aio.ServicerContext[_outbox_pb2.ReportMailerRequest, _abc.Awaitable[_outbox_pb2.ReportMailerResponse]],
+    ) -> _abc.Awaitable[_outbox_pb2.ReportMailerResponse]:
+        """Each orchestrator calls this every two seconds."""
 
     @_abc_1.abstractmethod
     def GetMailStatus(

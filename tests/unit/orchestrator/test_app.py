@@ -46,7 +46,7 @@ FRAUD = Verdict((Reason("fraud_domain", "We suspect fraud.", "/user/contact"),),
 class Shop:
     """The Flask application with in-memory fakes for all other services."""
 
-    def __init__(self, *, sends_email: bool = False, **limits: Any) -> None:
+    def __init__(self, *, sends_email: bool = False, awaits_mail_server: bool = False, **limits: Any) -> None:
         self.queue = FakeQueue()
         self.verifier = FakeVerifier(PASSED)
         self.database = FakeDatabase(
@@ -72,6 +72,7 @@ class Shop:
             settings=self.catalogue.settings,
             billing=(billing := Billing(identities, self.provider, Origins([PAGE]))),
             sends_email=sends_email,
+            awaits_mail_server=awaits_mail_server,
         )
         discovery = Discovery(self.guide, self.finder)
         routes = Routes(

@@ -23,7 +23,7 @@ from utils.domain.mail import MailState
 from utils.domain.order_record import OrderRecord
 from utils.domain.settings import ShopSettings
 from utils.pb import outbox_pb2 as pb
-from utils.rpc.errors import InvalidArgument
+from utils.rpc.errors import Unimplemented
 
 DAY_S = 86_400
 OWNER = "owner"
@@ -80,10 +80,13 @@ class Queue(Harness):
         return await self.outbox.PollMail(request, Context(timeout))
 
     async def ReportMail(self, request: pb.ReportMailRequest, timeout: float) -> pb.ReportMailResponse:
-        await asyncio.sleep(0.01)
-        if self.is_old and not request.order_id:
-            raise InvalidArgument("order_id is missing")
         return await self.outbox.ReportMail(request, Context(timeout))
+
+    async def ReportMailer(self, request: pb.ReportMailerRequest, timeout: float) -> pb.ReportMailerResponse:
+        await asyncio.sleep(0.01)
+        if self.is_old:
+            raise Unimplemented("there is no such method")
+        return await self.outbox.ReportMailer(request, Context(timeout))
 
     async def status(self, wait_s: int = 0) -> pb.GetMailStatusResponse:
         return await self.outbox.GetMailStatus(pb.GetMailStatusRequest(wait_ms=wait_s * 1_000), Context())
