@@ -115,7 +115,9 @@ def set_password(token: str) -> ResponseReturnValue:
         if not office().store.set_password(token, password_hash := _hasher.hash(_password())):
             return password(token)
         _start_session(password_hash)
-    return forms.done("Set a new password.", f"{PREFIX}/")
+    record("Changed the password.")
+    flash("Your password is saved, and you are logged in.")
+    return redirect(f"{PREFIX}/", 303)
 
 
 @blueprint.post("/logout")

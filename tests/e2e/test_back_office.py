@@ -34,4 +34,4 @@ def test_the_owner_logs_in_under_mutual_tls_and_the_shop_sells_without_the_back_
 
         os.kill(pid, signal.SIGKILL)
         eventually(lambda: (now := system.state.process(BACK_OFFICE)).restarts and now.healthy, "it is restarted")
-        assert "Set a new password." in browser.get(f"{system.back_office}activity/").text
+        assert "Changed the password." in browser.get(f"{system.back_office}activity/").text

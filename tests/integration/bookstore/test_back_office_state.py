@@ -91,7 +91,7 @@ async def test_the_login_survives_the_loss_of_the_disk_and_an_outage_of_the_data
             await shows(browser, "/office/healthz", "ok")
             assert "database is not responding" in (await browser.get("/office/login")).text
             signal_database(signal.SIGCONT)
-            await shows(browser, ACTIVITY, "Set a new password.")
+            await shows(browser, ACTIVITY, "Changed the password.")
 
             signal_database(signal.SIGSTOP)
             browser.cookies.clear()

@@ -57,7 +57,7 @@ def test_a_new_instance_has_the_password_the_session_and_the_activity(office: Lo
     other = another_instance(office)
     assert is_logged_in(other)
     new_browser(other)
-    assert "Set a new password." in log_in(other).text
+    assert "Changed the password." in log_in(other).text
 
 
 def test_a_logout_and_a_new_password_hold_on_every_instance(office: LocalOffice) -> None:
@@ -108,7 +108,7 @@ def test_the_owner_logs_in_and_out_during_an_outage_and_the_database_learns_of_i
     sync(office)
     assert not is_logged_in(first_browser)
     assert is_logged_in(other := another_instance(office))
-    assert other.activity() == ["Set a new password.", "Logged out.", "Logged in."]
+    assert other.activity() == ["Changed the password.", "Logged out.", "Logged in."]
 
 
 def test_a_login_with_a_replaced_password_ends_with_the_outage(office: LocalOffice) -> None:
@@ -159,7 +159,7 @@ def test_an_entry_whose_response_is_lost_is_written_once(office: LocalOffice) ->
     office.database.faults = [lose_response]
     office.store.record("Mia", "Sold a copy.")
     sync(office)
-    assert office.activity() == another_instance(office).activity() == ["Set a new password.", "Sold a copy."]
+    assert office.activity() == another_instance(office).activity() == ["Changed the password.", "Sold a copy."]
 
 
 def test_a_restore_brings_back_the_password_but_no_session_or_link(office: LocalOffice) -> None:
@@ -168,7 +168,7 @@ def test_a_restore_brings_back_the_password_but_no_session_or_link(office: Local
     restored = another_instance(office)
     assert not is_logged_in(restored)
     assert not restored.store.is_link(link)
-    assert "Set a new password." in log_in(restored).text
+    assert "Changed the password." in log_in(restored).text
 
 
 def test_a_wrong_key_is_reported_and_a_link_still_works(office: LocalOffice) -> None:

@@ -56,7 +56,7 @@ def test_there_is_no_default_password(office: LocalOffice) -> None:
 
 def test_a_link_can_be_opened_often_but_sets_the_password_once(office: LocalOffice) -> None:
     path = open_link(office).path
-    set_password(office, office.get(path))
+    assert "Your password is saved, and you are logged in." in set_password(office, office.get(path)).text
     assert is_logged_in(office)
     assert "This link has expired" in office.post(path, password="x" * 12, repeated="x" * 12).text
     new_browser(office)
