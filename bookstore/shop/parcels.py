@@ -9,16 +9,17 @@ from msgspec.structs import replace
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotConfiguredError, NotFoundError, ShopError
-from bookstore.shop.orders import bill_of, money, state_of
-from bookstore.shop.slips import Parcel, render_sheets
+from bookstore.shop.order_facts import currency_of
+from bookstore.shop.orders import bill_of, state_of
+from bookstore.shop.slips import Parcel, is_gift, render_sheets
 from bookstore.shop.storage import samples
 from utils.catalogue.details import BookDetails, decode, details_of
 from utils.db_client.keys import details_key
-from utils.domain import spelling
 from utils.domain.bill import Bill
 from utils.domain.delivery import Delivery
 from utils.domain.order_number import order_number
 from utils.domain.settings import ShopSettings
+from utils.money_text import display_amount
 from utils.pb.order_queue_pb2 import OrderRecord
 from utils.rpc.convert import order_record_from_proto, queued_order_to_proto
 
@@ -30,7 +31,10 @@ _DETAILS_TIMEOUT_S: Final = 5.0
 
 
 class Printout(msgspec.Struct, frozen=True):
-    """`sheets` has the pick list and the slips of `records`. `without_slip` pairs every other order with the cause."""
+    """`sheets` has the pick list and the slips of `records`, in that order.
+
+    `without_slip` pairs every other order with the cause.
+    """
 
     sheets: Markup
     records: Sequence[OrderRecord]
@@ -42,17 +46,20 @@ class Printout(msgspec.Struct, frozen=True):
 def printout(
     shop: Shop, records: Iterable[OrderRecord], settings: ShopSettings | None = None, packing_list: str = ""
 ) -> Printout:
-    customers, printed, parcels, without_slip = shop.require_customers(), [], [], []
+    customers, printed, parcels, without_slip = shop.require_customers(), {}, [], []
+    locale = (settings or ShopSettings()).locale
     for record in records:
         if cause := why_no_slip(record):
             without_slip.append((record, cause))
         elif (delivery := customers.delivery(record)) is None:
             without_slip.append((record, WRONG_KEY))
         else:
-            printed.append(record)
-            parcels.append(_parcel(record, delivery))
+            printed[record.order.order_id] = record
+            parcels.append(_parcel(record, delivery, locale))
     books, warning = _read_books(shop, {item.title for parcel in parcels for item in parcel.order.items})
-    return Printout(render_sheets(packing_list, _by_urgency(parcels), settings, books), printed, without_slip, warning)
+    parcels = _by_urgency(parcels)
+    sheets = render_sheets(packing_list, parcels, settings, books)
+    return Printout(sheets, [printed[parcel.order.order_id] for parcel in parcels], without_slip, warning)
 
 
 def why_no_slip(record: OrderRecord) -> str:
@@ -86,18 +93,16 @@ def _read_books(shop: Shop, keys: Collection[str]) -> tuple[dict[str, BookDetail
     return books, ""
 
 
-def _parcel(record: OrderRecord, delivery: Delivery) -> Parcel:
+def _parcel(record: OrderRecord, delivery: Delivery, locale: str) -> Parcel:
     order, paid = record.order, ""
     if (bill := bill_of(record)) is not None:
         billed = order_record_from_proto(record)
         assert billed.order is not None, "an order with a bill has its content"
         order = queued_order_to_proto(replace(billed.order, items=billed.items_left))
-        is_for_buyer = spelling.key(delivery.recipient) in ("", spelling.key(delivery.customer.name))
-        # The slip of a gift shows no price.
-        if is_for_buyer and not (delivery.gift_wrapping or delivery.gift_message):
-            refunds_cents = bill.received_cents - bill.refundable_cents
-            paid = money(record, bill.received_cents)
-            paid += f", less refunds of {money(record, refunds_cents)}" if refunds_cents else ""
+        if not is_gift(delivery):
+            refunds_cents, currency = bill.received_cents - bill.refundable_cents, currency_of(order)
+            paid = display_amount(bill.received_cents, currency, locale)
+            paid += f", less refunds of {display_amount(refunds_cents, currency, locale)}" if refunds_cents else ""
     return Parcel(order, delivery, order_number(record.position), paid)
 
 

@@ -1,17 +1,21 @@
 """Renders the pick list and the packing slips as one HTML page."""
 
-import functools
 import re
 from collections.abc import Iterable, Mapping, Sequence
+from datetime import UTC, datetime
 from typing import Final, NamedTuple
+from zoneinfo import ZoneInfo
 
 import jinja2
+from babel import Locale
+from babel.dates import format_date
 from markupsafe import Markup
 from msgspec.structs import replace
 
 from bookstore.shop.customers import address_lines
-from bookstore.shop.orders import items_of, local_time
+from bookstore.shop.orders import items_of
 from utils.catalogue.details import BookDetails
+from utils.domain import spelling
 from utils.domain.delivery import Delivery
 from utils.domain.order import PricedItem
 from utils.domain.settings import ShopSettings
@@ -32,6 +36,12 @@ class Parcel(NamedTuple):
     paid: str = ""
 
 
+def is_gift(delivery: Delivery) -> bool:
+    """The slip of a gift shows nothing that is meant only for the buyer."""
+    is_for_buyer = spelling.key(delivery.recipient) in ("", spelling.key(delivery.customer.name))
+    return not is_for_buyer or delivery.gift_wrapping or bool(delivery.gift_message)
+
+
 def render_slips(
     packing_list: str, parcels: Sequence[Parcel | tuple[QueuedOrder, Delivery]], settings: ShopSettings | None = None
 ) -> str:
@@ -48,7 +58,13 @@ def render_sheets(
         book = books.get(item.title, BookDetails())
         return " · ".join(filter(None, (book.author, book.isbn and f"ISBN {book.isbn}")))
 
-    has_sender = settings is not None and (settings.name, settings.address) != (ShopSettings().name, "")
+    def day(at_ms: int) -> str:
+        local = datetime.fromtimestamp(at_ms / 1_000, UTC).astimezone(zone)
+        return format_date(local.date(), "long", locale)
+
+    settings = settings or ShopSettings()
+    zone, locale = ZoneInfo(settings.time_zone) if settings.time_zone else None, Locale.parse(settings.locale, sep="-")
+    has_sender = (settings.name, settings.address) != (ShopSettings().name, "")
     html = _TEMPLATES.get_template("packing_sheets.html").render(
         name=packing_list,
         pick_list=pick_list(parcel.order for parcel in parcels),
@@ -57,7 +73,8 @@ def render_sheets(
         address_lines=address_lines,
         items_of=items_of,
         byline=byline,
-        local_time=functools.partial(local_time, time_zone=settings.time_zone if settings else ""),
+        day=day,
+        is_gift=is_gift,
     )
     return Markup(html)  # noqa: S704 - the template has escaped every value
 

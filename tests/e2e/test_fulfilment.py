@@ -59,7 +59,8 @@ def test_an_order_is_packed_sent_and_its_customer_erased(
     printed = run(system, "pack", order_id)
     (path,) = re.findall(r"file://(\S+)", printed)
     page = Path(path)
-    assert all(text in page.read_text() for text in (order_id, "Grace Hopper", TITLE, "Ring twice.", "Wrap it"))
+    assert all(text in page.read_text() for text in ("Grace Hopper", TITLE, "Ring twice.", "Wrap it"))
+    assert order_id not in page.read_text(), "the id would show the gift's price"
     assert http.get(f"/v2/orders/{order_id}").json()["sentAt"]
     assert "nothing to pack" in run(system, "pack", order_id)
     run(system, "export", str(tmp_path / "orders.csv"), "--id", order_id)

@@ -11,12 +11,11 @@ from flask.typing import ResponseReturnValue
 
 from bookstore.back_office import forms
 from bookstore.back_office.context import shop
-from bookstore.back_office.display import count
+from bookstore.back_office.display import count, money
 from bookstore.shop import browsing, stock
 from bookstore.shop.book_lists.shop_book import ShopBook
 from bookstore.shop.errors import InvalidInputError, ShopError, UnavailableError
 from utils.domain.order import QUANTITY_MAX
-from utils.money_text import display_amount
 
 blueprint = Blueprint("counter", __name__, url_prefix="/counter")
 # The recent scans must fit into a cookie of 4 kB, also if every title is in a script that JSON escapes.
@@ -71,9 +70,10 @@ def scan() -> ResponseReturnValue:
             raise
         forms.show_error(error, error.argument or "code")
         return index()
-    name = f"{book.title} ({book.details.condition})" if book.details.condition else book.title
+    marks = ", ".join(filter(None, (book.details.format, book.details.condition)))
+    name = f"{book.title} ({marks})" if marks else book.title
     name = name if len(name) <= _NAME_LENGTH_MAX else name[: _NAME_LENGTH_MAX - 1] + "…"
-    price = display_amount(book.price_cents * copies, book.currency) if is_sale else ""
+    price = money(book.price_cents * copies, book.currency) if is_sale else ""
     scanned = _Scanned(token=forms.form_token(), book_id=book.book_id, name=name, price=price, difference=difference)
     session["scans"] = [scanned, *_recent()][:_RECENT_MAX]
     return _done(f"{'Sold' if is_sale else 'Received'} {count(copies, 'copy', 'copies')} of", book, mode)

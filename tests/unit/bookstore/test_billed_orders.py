@@ -239,7 +239,7 @@ def test_slips_show_the_sender_the_recipient_and_the_copies_left(queue: LocalQue
     assert "Grace\n1 Main St\nAustin, TX 78701\nUnited States" in gift
     assert "£" not in gift
     assert "From: Quay &lt;Books&gt; · 1 Quay St · Whitby" in slip
-    assert f"Your order {own} of 2030-03-18" in slip
+    assert f"Your order {own} of March 18, 2030" in slip
     assert "£27.90, less refunds of £5.00" in slip
     assert ("Emma" in slip, "1984" in slip) == (True, False)
     assert ("COLLECTION" in collected, "Main St" in collected) == (True, False)
