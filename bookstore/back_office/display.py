@@ -5,10 +5,14 @@ from typing import Final
 from urllib.parse import quote, urlencode
 from zoneinfo import ZoneInfo
 
+from babel import Locale
+from babel.dates import format_date
 from flask import Flask, current_app, request, url_for
 
 from bookstore.back_office import forms
 from bookstore.back_office.context import config, display_settings
+from bookstore.shop.browsing import is_one_off
+from utils.domain.delivery import is_tracking_url
 from utils.domain.money import format_cents
 from utils.money_text import display_amount
 
@@ -30,6 +34,7 @@ def install(app: Flask) -> None:
         app.add_template_filter(function)
     for helper in (forms.open_form, forms.close_form, forms.typed, forms.is_ticked, forms.field_error):
         app.add_template_global(helper)
+    app.jinja_env.tests.update(one_off=is_one_off, tracking_url=is_tracking_url)
     app.jinja_env.globals.update(menu=_menu, settings=display_settings, shop_url=shop_url, url_with=url_with)
 
 
@@ -45,8 +50,9 @@ def plain_amount(amount_cents: int, currency: str = "") -> str:
 
 
 def day(at_ms: int) -> str:
-    local = _local(at_ms)
-    return f"{local.day} {local:%b %Y}"
+    locale = display_settings().locale
+    # English without a region would otherwise get the American order.
+    return format_date(_local(at_ms).date(), "d MMM y" if locale == "en" else "medium", Locale.parse(locale, sep="-"))
 
 
 def moment(at_ms: int) -> str:

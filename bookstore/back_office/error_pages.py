@@ -34,7 +34,7 @@ def _http_error(error: HTTPException) -> ResponseReturnValue:
     status = error.code or 500
     if isinstance(error, CSRFError):
         # A new login replaces the CSRF token. A login form is never offered again, because it holds a password.
-        if g.get("has_menu") and forms.is_from_own_page() and not request.files:
+        if g.get("has_menu") and forms.is_from_own_page():
             return _page(status, "This form is from an earlier session, so it has not been saved yet.", is_own=True)
         return _page(status, "This form has expired, and nothing was changed. Go back, reload the page and try again.")
     if isinstance(error, RequestEntityTooLarge):
@@ -54,7 +54,10 @@ def _page(status: int, message: str, *, may_retry: bool = False, is_own: bool = 
     """If `may_retry`, the page can send the same form again, so that nothing has to be typed twice."""
     g.errors, g.is_error_page = [], True
     # A form is offered again only after the login, and only if it passed the CSRF check or `is_own` vouches for it.
-    is_offered = is_own or (may_retry and "form_key" in g and not request.files)
+    is_offered = is_own or (may_retry and "form_key" in g)
     fields = list(request.form.items(multi=True)) if is_offered else None
+    # A page cannot hold a chosen file, so it asks for the file again.
+    files = {name: file.filename for name, file in request.files.items() if file} if is_offered else {}
     title = _TITLES.get(status, "That did not work")
-    return render_template("error.html", title=title, message=message, may_retry=may_retry, fields=fields), status
+    page = render_template("error.html", title=title, message=message, may_retry=may_retry, fields=fields, files=files)
+    return page, status

@@ -23,7 +23,7 @@ from bookstore.cli.book_output import console, copies, describe_change, print_bo
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, write_export
 from bookstore.shop import catalogue, imports
 from bookstore.shop.book_lists.files import export_books
-from bookstore.shop.browsing import LOW_STOCK_COPIES
+from bookstore.shop.browsing import LOW_STOCK_COPIES, running_low
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError, UnavailableError
 
@@ -87,7 +87,7 @@ def _act(shop: Shop, arguments: argparse.Namespace) -> None:
         case "list":
             books = catalogue.list_books(shop, include_removed=True)
             books = [book for book in books if book.details.removed == arguments.removed]
-            found = [book for book in books if book.copies <= LOW_STOCK_COPIES or not arguments.low_stock]
+            found = running_low(books, books) if arguments.low_stock else books
             print_books(catalogue.search(found, arguments.words), len(books))
         case "export":
             books = catalogue.list_books(shop)

@@ -2,12 +2,14 @@
 
 import heapq
 import re
-from collections.abc import Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, Literal
 
 import msgspec
 
 from bookstore.shop import catalogue_cache, lookup
+from bookstore.shop.book_lists import names
 from bookstore.shop.book_lists.shop_book import ShopBook
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotFoundError
@@ -24,6 +26,8 @@ class BookPage(msgspec.Struct, frozen=True):
 
     books: Sequence[ShopBook]
     total: int
+    # For the key of each book without stock: how many copies its other editions and conditions have.
+    other_copies: Mapping[str, int] = {}
 
 
 class Scan(msgspec.Struct, frozen=True):
@@ -42,21 +46,56 @@ def find_books(
 ) -> BookPage:
     """Returns a page of the books that `lookup.search` finds, sorted by title."""
     with catalogue_cache.current(shop) as cache:
-        rows = list(cache.rows)
+        rows = everything = list(cache.rows)
     for word in lookup.search_words(words):
         rows = [row for row in rows if word in row[0]]
     is_removed = selection == "removed"
     books = [book for _, _, book in rows if book.details.removed == is_removed]
     if selection == "low":
-        books = [book for book in books if book.copies <= LOW_STOCK_COPIES]
-    return BookPage(books[start : start + count], len(books))
+        books = running_low(books, (book for _, _, book in everything))
+    shown = books[start : start + count]
+    return BookPage(shown, len(books), _other_copies(shown, (book for _, _, book in everything)))
 
 
 def low_stock(shop: Shop, *, copies_max: int = LOW_STOCK_COPIES, count: int = 10) -> BookPage:
-    """Returns the books on sale that have the fewest copies, including those that are sold out."""
+    """Returns the books on sale that are `running_low`, with the fewest copies first."""
     with catalogue_cache.current(shop) as cache:
-        books = [book for _, _, book in cache.rows if book.copies <= copies_max and not book.details.removed]
-    return BookPage(heapq.nsmallest(count, books, key=lambda book: book.copies), len(books))
+        on_sale = [book for _, _, book in cache.rows if not book.details.removed]
+    books = running_low(on_sale, on_sale, copies_max)
+    shown = heapq.nsmallest(count, books, key=lambda book: book.copies)
+    return BookPage(shown, len(books), _other_copies(shown, on_sale))
+
+
+def running_low(
+    books: Iterable[ShopBook], catalogue: Iterable[ShopBook], copies_max: int = LOW_STOCK_COPIES
+) -> list[ShopBook]:
+    """Returns the books with few copies or none, except a sold one-off whose title is still in stock."""
+    low = [book for book in books if book.copies <= copies_max]
+    others = _other_copies(filter(is_one_off, low), catalogue)
+    return [book for book in low if not others.get(book.key)]
+
+
+def is_one_off(book: ShopBook) -> bool:
+    """Returns whether the book has a condition other than new, so that the same item cannot be ordered again."""
+    return bool(book.details.condition and names.condition_key(book.details.condition))
+
+
+def _other_copies(books: Iterable[ShopBook], catalogue: Iterable[ShopBook]) -> dict[str, int]:
+    """For each of `books` that has no stock, counts the copies on sale with its ISBN, or its title and author."""
+    sold = [book for book in books if not book.copies]
+    titles, isbns = {book.title.casefold() for book in sold}, {book.details.isbn for book in sold} - {""}
+    copies: defaultdict[object, dict[str, int]] = defaultdict(dict)
+    for book in catalogue if sold else ():
+        if book.copies and not book.details.removed:
+            if book.title.casefold() in titles:
+                copies[_work(book)][book.key] = book.copies
+            if book.details.isbn in isbns:
+                copies[book.details.isbn][book.key] = book.copies
+    return {book.key: sum((copies[_work(book)] | copies[book.details.isbn]).values()) for book in sold}
+
+
+def _work(book: ShopBook) -> tuple[str, str]:
+    return book.title.casefold(), book.details.author.casefold()
 
 
 def book_with_id(shop: Shop, book_id: str) -> ShopBook:

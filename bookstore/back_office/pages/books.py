@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 import msgspec
-from flask import Blueprint, abort, flash, redirect, render_template, request, send_file, url_for
+from flask import Blueprint, abort, flash, g, redirect, render_template, request, send_file, url_for
 from flask.typing import ResponseReturnValue
 
 from bookstore.back_office import forms
@@ -27,6 +27,8 @@ LABELS: Final = {
 _SELECTIONS: Final[Mapping[str, browsing.Selection]] = {"low": "low", "removed": "removed"}
 # Another copy of a book is the same edition, but has its own values for these fields.
 _OF_ONE_COPY: Final = ("price", "copies", "sku", "condition", "location")
+# A request beyond this limit is not read, so its text is lost. An image that is merely too large must stay below it.
+_UPLOAD_BYTES_MAX: Final = 10 * cover_images.FILE_BYTES_MAX
 
 
 class _Seen(msgspec.Struct):
@@ -92,68 +94,21 @@ def show(book_id: str, seen: _Seen | None = None) -> str:
 
 
 @blueprint.post("/<book_id>")
+@forms.upload_limit(_UPLOAD_BYTES_MAX)
 def edit(book_id: str) -> ResponseReturnValue:
-    book, seen, saved = browsing.book_with_id(shop(), book_id), _seen(), ""
-    try:
-        changed: dict[str, Any] = {
-            name: text for name, text in _typed().items() if forms.text(name) != seen.fields[name]
-        }
-        copies = forms.whole_number("copies", 0, QUANTITY_MAX)
-        changed.pop("copies", None)
-        if changed:
-            # A price in an earlier currency is shown as empty, and any new price may replace it.
-            started_from = seen.fields | {"price": seen.fields["price"] or book.as_typed()["price"]}
-            book = catalogue.edit_book(shop(), book_id, seen=started_from, **changed).after
-            seen.fields |= changed
-            saved = f"Saved “{book.title}”: {', '.join(LABELS[name] for name in changed)}. "
-        saved += _save_stock(book_id, copies, seen)
-    except catalogue.StaleEditError as error:
-        for name in error.fields:
-            now = seen.fields[name] = error.book.as_typed()[name]
-            message = f"{LABELS[name]} was changed to “{now}” while you were editing. Save again to replace it"
-            forms.show_error(message, name)
-        return show(book_id, seen), 409
-    except ShopError as error:
-        if saved:
-            record(saved.strip(), _url(book))
-            flash(saved.strip())
-        _show_error(error)
-        return show(book_id, seen)
-    if not saved:
-        flash("There were no changes to save.", "notice")
-        return redirect(_url(book), 303)
-    return _done(saved.strip(), book)
+    """Serves every button of a book's page. The page is one form, so that no button discards the other parts."""
+    return _save(book_id, _seen(), status=forms.text("status"), needs_image="upload" in request.form)
 
 
 @blueprint.post("/<book_id>/<any(remove, restore):action>")
 def set_status(book_id: str, action: str) -> ResponseReturnValue:
-    book = browsing.book_with_id(shop(), book_id)
-    try:
-        if book.details.removed != (action == "remove"):
-            (catalogue.remove_book if action == "remove" else catalogue.restore_book)(shop(), book_id)
-    except ShopError as error:
-        forms.show_error(error)
-        return show(book_id)
-    return _done(f"Removed “{book.title}” from sale." if action == "remove" else f"Put “{book.title}” on sale.", book)
+    return _save(book_id, status=action)
 
 
 @blueprint.post("/<book_id>/cover")
-@forms.upload_limit(cover_images.FILE_BYTES_MAX + 10_000)
+@forms.upload_limit(_UPLOAD_BYTES_MAX)
 def set_cover(book_id: str) -> ResponseReturnValue:
-    book = browsing.book_with_id(shop(), book_id)
-    try:
-        if forms.text("cover_seen") != book.details.cover:
-            raise InvalidInputError("the cover has changed since you opened this page: check it, and try again")
-        if "clear" in request.form:
-            covers.clear_cover(shop(), book_id)
-            return _done(f"Removed the cover of “{book.title}”.", book)
-        if not (image := request.files.get("image")):
-            raise InvalidInputError("choose an image")
-        covers.set_cover(shop(), book_id, image.stream)
-    except ShopError as error:
-        forms.show_error(error, "image")
-        return show(book_id)
-    return _done(f"Uploaded a cover for “{book.title}”.", book)
+    return _save(book_id, needs_image=True)
 
 
 @blueprint.get("/covers/<digest>.webp")
@@ -166,12 +121,84 @@ def _typed() -> dict[str, str]:
     fields = {name: forms.text(name) for name in LABELS}
     if missing := [name for name in ("title", "price", "copies") if not fields[name]]:
         raise FieldsError(dict.fromkeys(missing, "this field is required"))
-    # The shop stores a description as one paragraph.
-    return fields | {"description": " ".join(filter(None, fields["description"].splitlines()))}
+    return fields
+
+
+def _save(
+    book_id: str, seen: _Seen | None = None, *, status: str = "", needs_image: bool = False
+) -> ResponseReturnValue:
+    """Saves one part after the other. After an error, the form keeps the parts that were not saved."""
+    book, saved = browsing.book_with_id(shop(), book_id), []
+    try:
+        # The cover comes first, because a browser cannot keep a chosen file in a form that comes back with an error.
+        saved.append(_save_cover(book, needs_image=needs_image))
+        if seen:
+            typed, copies = _typed(), forms.whole_number("copies", 0, QUANTITY_MAX)
+            saved.append(_save_details(book, typed, seen))
+            saved.append(_save_stock(book_id, copies, seen))
+        saved.append(_save_status(book_id, status))
+    except catalogue.StaleEditError as error:
+        assert seen is not None
+        for name in error.fields:
+            now = seen.fields[name] = error.book.as_typed()[name]
+            message = f"{LABELS[name]} was changed to “{now}” while you were editing. Save again to replace it"
+            forms.show_error(RefusedError(message), name)
+    except ShopError as error:
+        _show_error(error)
+    if message := " ".join(filter(None, saved)):
+        record(message, _url(book))
+        flash(message)
+    if "errors" in g:
+        return show(book_id, seen)
+    if not message:
+        flash("There were no changes to save.", "notice")
+    return redirect(_url(book), 303)
+
+
+def _save_cover(book: ShopBook, *, needs_image: bool) -> str:
+    """Like the other `_save` functions, returns a sentence about the change, or "" if there was none."""
+    image, clears = request.files.get("image"), "clear" in request.form
+    if not (image or clears or needs_image):
+        return ""
+    try:
+        if forms.text("cover_seen") != book.details.cover:
+            raise InvalidInputError("the cover has changed since you opened this page: check it, and try again")
+        if image:
+            covers.set_cover(shop(), book.book_id, image.stream)
+            return f"Uploaded a cover for “{book.title}”."
+        if not clears:
+            raise InvalidInputError("choose an image")
+        covers.clear_cover(shop(), book.book_id)
+    except ShopError as error:
+        text = forms.error_text(error)
+        if image and not isinstance(error, InvalidInputError):
+            text += " Choose the image again."
+        raise type(error)(text, argument="image") from error
+    return f"Removed the cover of “{book.title}”."
+
+
+def _save_details(book: ShopBook, typed: Mapping[str, str], seen: _Seen) -> str:
+    changed: dict[str, Any] = {name: text for name, text in typed.items() if text != seen.fields[name]}
+    changed.pop("copies", None)
+    if not changed:
+        return ""
+    # A price in an earlier currency is shown as empty, and any new price may replace it.
+    started_from = seen.fields | {"price": seen.fields["price"] or book.as_typed()["price"]}
+    book = catalogue.edit_book(shop(), book.book_id, seen=started_from, **changed).after
+    seen.fields |= changed
+    return f"Saved “{book.title}”: {', '.join(LABELS[name] for name in changed)}."
+
+
+def _save_status(book_id: str, status: str) -> str:
+    if status not in ("remove", "restore"):
+        return ""
+    book = browsing.book_with_id(shop(), book_id)
+    if book.details.removed != (status == "remove"):
+        (catalogue.remove_book if status == "remove" else catalogue.restore_book)(shop(), book_id)
+    return f"Removed “{book.title}” from sale." if status == "remove" else f"Put “{book.title}” on sale."
 
 
 def _save_stock(book_id: str, copies: int, seen: _Seen) -> str:
-    """Returns a sentence about the change, or "" if there was none."""
     try:
         book = stock.set_stock(shop(), book_id, copies, seen.baseline, request_id=forms.form_token())
     except RefusedError:
@@ -201,7 +228,3 @@ def _show_error(error: ShopError) -> None:
 
 def _url(book: ShopBook) -> str:
     return url_for(".show", book_id=book.book_id)
-
-
-def _done(message: str, book: ShopBook) -> ResponseReturnValue:
-    return forms.done(message, _url(book), link=_url(book))

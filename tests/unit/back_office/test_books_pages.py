@@ -26,6 +26,38 @@ def stored(office: LocalOffice) -> dict[str, str]:
     return catalogue.get_book(office.shop, "Kelp").as_typed()
 
 
+def store_covers(office: LocalOffice) -> dict[str, bytes]:
+    """Gives the shop a place for covers, and returns its images by digest."""
+    images: dict[str, bytes] = {}
+
+    async def put(request: Any, timeout: float) -> None:
+        images[request.digest] = request.image
+
+    async def get(request: Any, timeout: float) -> GetCoverResponse:
+        return GetCoverResponse(image=images[request.digest])
+
+    office.shop.covers = mock.Mock(PutCover=put, GetCover=get)
+    return images
+
+
+def png(colour: str = "black") -> tuple[io.BytesIO, str]:
+    Image.new("RGB", (20, 30), colour).save(file := io.BytesIO(), "PNG")
+    return io.BytesIO(file.getvalue()), "a.png"
+
+
+def test_a_sold_used_copy_is_not_shown_as_a_title_that_is_sold_out(office: LocalOffice) -> None:
+    rows = ("Momo,Ende,,,5,3", "Momo,Ende,Used - Good,,4,0", "Momo,Ende,,Hardback,9,0", "Eden,Lem,Used - Fair,,2,0")
+    for title, author, condition, book_format, price, copies in (row.split(",") for row in rows):
+        fields: Any = {"author": author, "condition": condition, "format": book_format, "sku": price}
+        catalogue.add_book(office.shop, title, price=price, copies=copies, **fields)
+    others = "This title has 3 other copies in stock."
+    assert f"Momo Ende · Used - Good · SKU 4 {others} €4.00 Sold " in office.get("/office/books", q="4").text
+    assert "Sold out" not in office.get("/office/books", q="4").text
+    low = office.get("/office/books", show="low").text
+    assert f"€2.00 Sold Momo Ende · Hardback · SKU 9 {others} €9.00 Sold out 2 books" in low
+    assert [book.price_cents for book in catalogue.low_stock(office.shop).books] == [200, 900]
+
+
 def test_the_list_is_searched_filtered_and_paged(office: LocalOffice, monkeypatch: pytest.MonkeyPatch) -> None:
     assert "Add your first books" in office.get("/office/books").text
     monkeypatch.setattr(books, "PAGE_BOOKS", 2)
@@ -39,7 +71,7 @@ def test_the_list_is_searched_filtered_and_paged(office: LocalOffice, monkeypatc
 def test_an_invalid_book_keeps_what_was_typed_and_markup_stays_text(office: LocalOffice) -> None:
     texts = dict.fromkeys(("title", "author", "sku", "format", "condition", "publisher", "location"), MARKUP)
     form = office.get("/office/books/new")
-    page = office.submit(form, "Add book", **texts, price="cheap", isbn="9780261102218", description="One.\r\n\r\nTwo.")
+    page = office.submit(form, "Add book", **texts, price="cheap", isbn="9780261102218", description="One. Two.")
     assert (page.status, page.value("title"), page.value("price")) == (422, MARKUP, "cheap")
     assert 'id="price-error"' in page.html
     assert 'id="isbn-error"' in page.html
@@ -94,20 +126,10 @@ def test_a_book_is_removed_and_put_back(office: LocalOffice) -> None:
 
 
 def test_a_cover_is_uploaded_shown_and_removed(office: LocalOffice) -> None:
-    images: dict[str, bytes] = {}
-
-    async def put(request: Any, timeout: float) -> None:
-        images[request.digest] = request.image
-
-    async def get(request: Any, timeout: float) -> GetCoverResponse:
-        return GetCoverResponse(image=images[request.digest])
-
-    office.shop.covers, png = mock.Mock(PutCover=put, GetCover=get), io.BytesIO()
-    Image.new("RGB", (20, 30)).save(png, "PNG")
-    stale = kelp(office)
+    images, stale = store_covers(office), kelp(office)
     page = office.submit(office.get(stale.path), "Upload cover", image=(io.BytesIO(b"<svg/>"), "a.svg"))
     assert "is not a JPEG, PNG" in page.text
-    page = office.submit(page, "Upload cover", image=(io.BytesIO(png.getvalue()), "a.png"))
+    page = office.submit(page, "Upload cover", image=png())
     (digest,) = images
     assert office.get(f"/office/books/covers/{digest}.webp").response.data == images[digest]
     assert "The cover has changed" in office.submit(stale, "Upload cover", image=(io.BytesIO(b"x"), "b.png")).text
