@@ -115,19 +115,14 @@ def mark_shipped(
     `tracking_url` is a tracking link or a tracking number, and replaces that of an order that is already shipped.
     Raises RefusedError if the order cannot be shipped.
     """
-    check_tracking(tracking_url)
+    if tracking_url and not is_tracking(tracking_url):
+        link = f"a web address that starts with https://, and has at most {TRACKING_URL_LENGTH_MAX:,} characters"
+        message = f"enter a tracking number, such as RR123456785GB, or a link. A link must be {link}"
+        raise InvalidInputError(message, argument="tracking_url")
     name = packing_list or new_packing_list()
     request = MarkSentRequest(order_id=order_id, operator=operator, packing_list=name, tracking_url=tracking_url)
     record: OrderRecord = shop.run(shop.fulfilment.MarkSent, request, timeout=FULFILMENT_TIMEOUT_S).record
     return record
-
-
-def check_tracking(text: str) -> None:
-    """Raises InvalidInputError unless the text is a tracking number, a tracking link, or empty."""
-    if text and not is_tracking(text):
-        link = f"a web address that starts with https://, and has at most {TRACKING_URL_LENGTH_MAX:,} characters"
-        message = f"enter a tracking number, such as RR123456785GB, or a link. A link must be {link}"
-        raise InvalidInputError(message, argument="tracking_url")
 
 
 def tracking_label(text: str) -> str:

@@ -232,8 +232,8 @@ def correct_and_ship(owner: Bookseller, number: str) -> None:
     owner.follow("Print packing slip")
     owner.sees(f"2 Castle Street {MARKUP}", *marked("Postal address", "Author", "Condition", "Shelf location").values())
     owner.look("slips")
-    owner.page.get_by_text("Add tracking links").click()
-    owner.page.get_by_label(f"Tracking link for {number}").fill(TRACKING)
+    owner.page.get_by_text("Add tracking numbers or links").click()
+    owner.page.get_by_label(f"Tracking for {number}").fill(TRACKING)
     owner.press("Mark 1 order as shipped", "Marked 1 order as shipped.")
 
 

@@ -90,14 +90,14 @@ def release(order: Order) -> str:
 def ship(order: Order) -> str:
     link = forms.text("tracking_url")
     if order.facts.is_sent and not link:
-        raise InvalidInputError("enter the tracking link", argument="tracking_url")
+        raise InvalidInputError("enter the tracking number or link", argument="tracking_url")
     packing.mark_shipped(shop(), order.id, operator=operator(), tracking_url=link)
-    return _shipped(order)
+    return _shipped(order, link)
 
 
-def _shipped(order: Order) -> str:
+def _shipped(order: Order, link: str) -> str:
     if order.facts.is_sent:
-        return f"Saved the tracking link of order {order.number}."
+        return f"Saved the {packing.tracking_label(link)} of order {order.number}."
     return f"Marked order {order.number} as shipped."
 
 
@@ -130,7 +130,7 @@ def ship_many() -> ResponseReturnValue:
             if isinstance(error, UnavailableError):
                 break
         else:
-            record(_shipped(order), order.url)
+            record(_shipped(order, link), order.url)
             shipped += 1
     if shipped:
         flash(f"Marked {count(shipped, 'order')} as shipped.")
@@ -141,10 +141,9 @@ def _check_changed(order: Order) -> None:
     """Of the orders that have changed since the printout, only a shipped one without a link accepts the form."""
     if not order.facts.is_sent:
         raise RefusedError(f"order {order.number} has changed, and was not marked as shipped. Check its slip")
-    if order.record.sent.tracking_url:
-        raise RefusedError(
-            f"order {order.number} was shipped with another tracking link. Send yours again to replace it"
-        )
+    if tracking := order.record.sent.tracking_url:
+        other = f"another {packing.tracking_label(tracking)}"
+        raise RefusedError(f"order {order.number} was shipped with {other}. Send yours again to replace it")
 
 
 @blueprint.get("/<order_id>/address")

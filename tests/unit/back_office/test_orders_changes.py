@@ -74,7 +74,7 @@ def test_an_order_is_shipped_with_a_link_and_can_be_unmarked(office: LocalOffice
     assert (page.status, page.value("tracking_url")) == (422, "javascript:alert(1)")
     page = office.submit(page, "Mark as shipped", tracking_url=LINK)
     assert "Track the parcel" in page.text
-    page = office.submit(page, "Save tracking link", tracking_url=LINK + "2")
+    page = office.submit(page, "Save tracking", tracking_url=LINK + "2")
     assert page.value("tracking_url") == LINK + "2"
     assert "Paid To pack" in office.submit(page, "Mark as not shipped").text
 
