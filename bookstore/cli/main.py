@@ -1,6 +1,7 @@
 """Runs a bookstore on this machine, and manages its books and orders."""
 
 import argparse
+import asyncio
 import importlib.metadata
 import io
 import os
@@ -23,13 +24,16 @@ from bookstore.cli import (
     secrets,
     settings,
     up,
+    warnings,
 )
 from bookstore.cli.nodes import is_remote
 from bookstore.cli.table import process_table
 from bookstore.launcher import environment, lifecycle, state
+from bookstore.launcher.certificates import call_as
 from bookstore.launcher.memory import memory_by_process
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.launcher.system import disk_is_full
+from utils.config import ConfigError
 
 
 def main() -> None:
@@ -115,3 +119,13 @@ def _status(data_directory: Path, _: argparse.Namespace) -> None:
             print(f"\n{process.problem}")
     if disk_is_full(data_directory):
         print(f"\nThe disk with {data_directory} is full: orders will resume when you free some space.")
+    if system.ready:
+        try:
+            call_as(system.tls_dir)
+        except ConfigError as error:
+            sys.exit(str(error))
+        found = asyncio.run(warnings.current_warnings(system, fresh=True))
+        if found is None:
+            print("\nCard payments, email and backups could not be checked, because a service is unavailable.")
+        for text in found or ():
+            print(f"\nWarning: {text}")

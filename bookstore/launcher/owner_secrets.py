@@ -79,9 +79,9 @@ def _stripe_key(value: str) -> str:
 
 
 def _smtp_url(value: str) -> str:
-    from orchestrator.mail.smtp_url import parse_smtp_url  # noqa: PLC0415 - as above
+    from orchestrator.mail.smtp_url import is_off, parse_smtp_url  # noqa: PLC0415 - as above
 
-    if value == "off":
+    if is_off(value):
         return "email is turned off"
     parse_smtp_url(value)
     return "a mail server"

@@ -62,10 +62,17 @@ class Compose:
     ) -> None:
         self.remove_everything()
 
-    def __call__(self, *arguments: str, timeout_s: float = 300, settings: Mapping[str, str] | None = None) -> str:
+    def __call__(
+        self,
+        *arguments: str,
+        timeout_s: float = 300,
+        settings: Mapping[str, str] | None = None,
+        standard_input: str | None = None,
+    ) -> str:
         outcome = subprocess.run(
             [*self._command, "--project-name", self.project, *arguments],
             cwd=ROOT,
+            input=standard_input,
             capture_output=True,
             text=True,
             timeout=timeout_s,

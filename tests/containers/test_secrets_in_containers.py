@@ -1,4 +1,4 @@
-"""Sends card data to the containerised bookstore, then searches all logs and volumes for it."""
+"""The containers keep the owner's secrets, and keep no card data in any log or volume."""
 
 import json
 import subprocess
@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.containers.compose import ORCHESTRATOR_URL, Compose
+from tests.containers.compose import ORCHESTRATOR_URL, Compose, docker
 from tests.containers.customers import DB_NODES, bookstore
 from tests.containers.machines import Containers
 from tests.secrets.marks import Mark, report, search
@@ -79,3 +79,25 @@ def test_no_card_is_left_in_any_container(compose: Compose) -> None:
         assert any(map(list, seen)), f"an approved order has left no trace in {expected}: was it searched?"
     found = [found for where, data in places for found in search(data, shop.marks, where)]
     assert not found, report(found)
+
+
+def test_a_secret_from_standard_input_survives_a_start_without_variables(compose: Compose) -> None:
+    def job(*arguments: str, given: str = "") -> str:
+        no_variables = {"SMTP_URL": "", "SMTP_URL_FILE": ""}
+        return compose(
+            "run", "--rm", "--no-deps", "-T", "secrets", *arguments, settings=no_variables, standard_input=given
+        )
+
+    def granted() -> str:
+        return docker("exec", compose.container("orchestrator"), "cat", "/run/secrets/smtp_url")
+
+    try:
+        assert "run `docker compose restart orchestrator`" in job("set", "SMTP_URL", given="off\r\n")
+        job()
+        assert granted() == "off"
+        assert "email is turned off (stored)" in job("list")
+    finally:
+        job("remove", "SMTP_URL")
+    assert granted() == ""
+    with pytest.raises(AssertionError, match="on the host: docker compose run --rm secrets set SMTP_URL"):
+        docker("exec", compose.container("back_office"), "bookstore", "secrets", "set", "SMTP_URL")

@@ -13,6 +13,7 @@ import pytest
 import tomlkit
 from playwright.sync_api import Browser, expect
 
+from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.testing.running import RunningSystem
 from tests.page.visit import defects_of, open_shop, order
 from tests.support.chromium import TIMEOUT_MS, hook, needs_chromium
@@ -78,8 +79,11 @@ def run(commands: str, system: RunningSystem, directory: Path) -> str:
 @pytest.fixture
 def system(tmp_path: Path, stripe: FakeStripe, mail: MailServer) -> Iterator[RunningSystem]:
     """The shop of the guide's first step, on free ports."""
-    variables = {"STRIPE_SECRET_KEY": stripe.key, "STRIPE_API_BASE": stripe.url}
-    with RunningSystem(tmp_path / "data", variables | mail.environment, is_empty=True) as system:
+    variables = {"STRIPE_API_BASE": stripe.url, **mail.environment}
+    for name, value in {"STRIPE_SECRET_KEY": stripe.key, "SMTP_URL": mail.url}.items():
+        OWNER_SECRETS[name].store(tmp_path / "data", value)
+        variables |= {name: "", f"{name}_FILE": ""}
+    with RunningSystem(tmp_path / "data", variables, is_empty=True) as system:
         yield system
 
 
