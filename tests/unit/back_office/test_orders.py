@@ -191,3 +191,16 @@ def test_a_reversed_range_of_days_is_not_exported(office: LocalOffice) -> None:
     file = office.queue.folder / "orders.csv"
     _, error = office.queue.run("export", file, "--from", "2030-02-01", "--to", "2030-01-31")
     assert ("must not be before the first day" in error, file.exists()) == (True, False)
+
+
+def test_a_search_for_a_name_says_how_far_it_looked_and_continues(
+    office: LocalOffice, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("order_queue.listing_servicer._LISTED_MAX", 2)
+    monkeypatch.setattr("bookstore.shop.orders._ADDRESSES_COMPARED_MAX", 2)
+    old, reached, new = (office.queue.order(delivery=delivery) for delivery in (GRACE, ADA, GRACE))
+    page = office.submit(office.get("/office/orders"), "Search", q="grace")
+    assert (listed(page), f"searched back to order {reached}." in page.text) == ([new], True)
+    page = office.get(re.findall(r'href="([^"]+)">Search older orders', page.html)[0].replace("&amp;", "&"))
+    assert (listed(page), "Search older" in page.text) == ([old], False)
+    assert listed(office.get("/office/orders", q=old)) == [old]
