@@ -135,7 +135,14 @@ class Comparison:
         if row.copies is None or row.copies == row.copies_exported:
             return book
         if row.copies != book.copies and not self._again:
-            if row.copies == book.details.counted:
+            if row.copies == book.details.counted and row.copies_exported == book.copies:
+                # The export shows the current stock, so it is taken to be newer than the sales. An older export looks
+                # the same if the stock has since returned to that value.
+                self.notes.append(
+                    f"Row {row.row}: the stock of “{book.title}” goes back to {row.copies}, as an earlier import "
+                    "stated it. If this export is older than that import, export again."
+                )
+            elif row.copies == book.details.counted:
                 self.counts_ignored += 1
                 self.notes.append(
                     f"Row {row.row}: the stock of “{book.title}” stays at {book.copies}, because it has changed since "

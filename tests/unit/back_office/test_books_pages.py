@@ -71,12 +71,12 @@ def test_the_list_is_searched_filtered_and_paged(office: LocalOffice, monkeypatc
 def test_an_invalid_book_keeps_what_was_typed_and_markup_stays_text(office: LocalOffice) -> None:
     texts = dict.fromkeys(("title", "author", "sku", "format", "condition", "publisher", "location"), MARKUP)
     form = office.get("/office/books/new")
-    page = office.submit(form, "Add book", **texts, price="cheap", isbn="9780261102218", description="One. Two.")
+    page = office.submit(form, "Add book", **texts, price="cheap", isbn="9780261102218", description="One.\r\n\r\nTwo.")
     assert (page.status, page.value("title"), page.value("price")) == (422, MARKUP, "cheap")
     assert 'id="price-error"' in page.html
     assert 'id="isbn-error"' in page.html
     page = office.submit(page, "Add book", price="12,50", isbn=HOBBIT)
-    assert (page.value("price"), page.value("description")) == ("12.50", "One. Two.")
+    assert (page.value("price"), page.value("description")) == ("12.50", "One.\n\nTwo.")
     assert office.activity() == [f"Added “{MARKUP}”, with 1 in stock."]
     for shown in (page, office.get("/office/books"), office.get("/office/counter", code="script")):
         assert MARKUP in shown.text

@@ -51,7 +51,7 @@ def test_a_cover_and_a_description_are_saved_together(office: LocalOffice, brows
             ("teal", page.get_by_role("button", name="Upload cover").click),
             ("navy", lambda: page.get_by_label("Title").press("Enter")),
         ):
-            page.get_by_label("Description").fill(text := f"A {colour} book.")
+            page.get_by_label("Description").fill(text := f"A {colour} book.\n\nIt has two paragraphs.")
             image = FilePayload(name="a.png", mimeType="image/png", buffer=png(colour)[0].getvalue())
             page.get_by_label("Cover image").set_input_files(image)
             with page.expect_navigation():
