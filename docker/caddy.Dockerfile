@@ -1,11 +1,29 @@
-# Caddy as Debian packages it, for docker/https.yaml. It needs the root certificates to reach the certificate authority.
+# Caddy for docker/https.yaml, from conda-forge. deploy/caddy.py pins its version.
+# This stage starts like services.Dockerfile, so that the two share their layers.
+FROM debian:trixie-slim AS package
+RUN apt-get update \
+    && apt-get install --yes --no-install-recommends ca-certificates python3 python3-venv \
+    && rm -rf /var/lib/apt/lists/*
+ENV SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt
+WORKDIR /app
+COPY pyproject.toml uv.lock docker/uv.txt ./
+RUN python3 -m venv /opt/uv && /opt/uv/bin/pip install --no-cache-dir --require-hashes --requirement uv.txt
+RUN /opt/uv/bin/uv sync --quiet --locked --no-cache --only-install-package py-rattler --python /usr/bin/python3
+COPY deploy/caddy.py ./
+RUN .venv/bin/python caddy.py /opt/caddy
+
+# Caddy needs the root certificates to reach the certificate authority, and its health check needs OpenSSL.
 FROM debian:trixie-slim
 RUN apt-get update \
-    && apt-get install --yes --no-install-recommends ca-certificates caddy \
+    && apt-get install --yes --no-install-recommends ca-certificates openssl \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --system --uid 10001 bookstore \
     && install --directory --owner=bookstore /data
-COPY Caddyfile /etc/caddy/Caddyfile
+COPY --from=package /opt/caddy/bin/caddy /usr/local/bin/
+# The licences, and the package's description, which `make sbom` reads.
+COPY --from=package /opt/caddy/info /usr/local/share/caddy
+COPY docker/check-served-certificate.sh /usr/local/bin/
+COPY docker/Caddyfile /etc/caddy/Caddyfile
 USER bookstore
 VOLUME /data
 ENV XDG_DATA_HOME=/data XDG_CONFIG_HOME=/tmp

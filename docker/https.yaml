@@ -9,8 +9,8 @@ services:
   caddy:
     image: bookstore-caddy
     build:
-      context: docker
-      dockerfile: caddy.Dockerfile
+      context: .
+      dockerfile: docker/caddy.Dockerfile
     init: true
     restart: unless-stopped
     stop_grace_period: 10s
@@ -37,7 +37,7 @@ services:
       timeout: 10s
       retries: 6
       start_period: 180s
-      test: ["CMD", "timeout", "--signal=KILL", "8", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/80"]
+      test: ["CMD", "timeout", "--signal=KILL", "8", "check-served-certificate.sh"]
 
   # An override cannot remove a port. The two ports are repeated so that Compose refuses to start while they are public
   # by default.
@@ -60,6 +60,7 @@ services:
       <<: *trusted
       BACK_OFFICE_URL: https://${SHOP_DOMAIN}
       SHOP_URL: https://${SHOP_DOMAIN}
+      TLS_PROXY: caddy:443
     networks: [proxy]
 
 networks:

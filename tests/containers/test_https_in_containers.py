@@ -13,6 +13,7 @@ from types import SimpleNamespace
 import pytest
 
 from bookstore.launcher.ports import reserve_ports
+from deploy.caddy import VERSION
 from tests.containers.compose import Compose, docker, is_ready
 from tests.containers.customers import DB_NODES, bookstore
 from tests.containers.owner import set_first_password
@@ -97,6 +98,18 @@ def test_caddy_is_contained_and_the_servers_behind_it_are_published_only_on_loop
     for container in behind:
         (bindings,) = container["HostConfig"]["PortBindings"].values()
         assert [binding["HostIp"] for binding in bindings] == ["127.0.0.1"]
+
+
+@pytest.mark.usefixtures("https_port")
+def test_the_health_check_and_the_back_office_see_the_certificate(compose: Compose) -> None:
+    caddy = container_of(compose, "caddy")
+    assert docker("exec", caddy, "caddy", "version").lstrip("v").startswith(VERSION)
+    assert "is valid until" in docker("exec", caddy, "check-served-certificate.sh")
+    script = (
+        "from os import environ; from bookstore.shop.public_certificate import problem;"
+        "print(repr(problem(environ['TLS_PROXY'], environ['BACK_OFFICE_URL'])))"
+    )
+    assert docker("exec", container_of(compose, "back_office"), "python", "-c", script).strip() == "''"
 
 
 def refusals(shell: list[str], server: str, visitors: list[str]) -> int:

@@ -18,14 +18,17 @@ import httpx
 import pytest
 import uvicorn
 import yaml
-from starlette.responses import PlainTextResponse
+from starlette.requests import Request
+from starlette.responses import PlainTextResponse, Response
 
 from bookstore.launcher.ports import is_in_use, reserve_ports
+from bookstore.shop import public_certificate
+from deploy.caddy import VERSION, FetchError, fetch
 from deploy.compose_file import ROOT
 from frontend.proxy import Proxy
 from frontend.server import PAGE, page_app
 from orchestrator.edge import Edge
-from tests.support.needs import needs
+from tests.support.needs import needs, skip_without
 from tests.support.platforms import needs_loopback_aliases
 from tests.support.waiting import eventually
 from tests.unit.orchestrator.test_edge import echo
@@ -34,13 +37,12 @@ from utils.identity.distribution import CertificateOwner, distribute
 from utils.identity.files import CERTIFICATE, KEY, TRUSTED
 from utils.web_page import security_headers
 
-pytestmark = [
-    needs("caddy", is_there=bool(shutil.which("caddy")), otherwise="Caddy is not installed"),
-    needs("pebble", is_there=bool(shutil.which("pebble-challtestsrv")), otherwise="Pebble is not installed"),
-]
+pytestmark = needs("pebble", is_there=bool(shutil.which("pebble-challtestsrv")), otherwise="Pebble is not installed")
 
 # Only Pebble's mock DNS server is asked for this name.
 DOMAIN = "shop.example.org"
+CADDYFILE = ROOT / "docker/Caddyfile"
+ACME_HEADERS = ("Content-Type", "Location", "Replay-Nonce")
 
 
 @dataclass(frozen=True)
@@ -82,9 +84,9 @@ def running(log: Path, port: int, *command: str | Path, **variables: object) -> 
 
 
 @contextmanager
-def serving(app: Any) -> Iterator[str]:
+def serving(app: Any, **options: Any) -> Iterator[str]:
     """Serves an ASGI application, and yields its address."""
-    config = uvicorn.Config(app, lifespan="off", ws="none", proxy_headers=False, log_config=None)
+    config = uvicorn.Config(app, lifespan="off", ws="none", proxy_headers=False, log_config=None, **options)
     server = uvicorn.Server(config)
     with socket.create_server(("127.0.0.1", 0)) as listener:
         thread = threading.Thread(target=server.run, args=([listener],))
@@ -96,10 +98,42 @@ def serving(app: Any) -> Iterator[str]:
             thread.join()
 
 
-@pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    home = tmp_path_factory.mktemp("https")
-    http, https, acme, management, dns, dns_management, unused = reserve_ports(7)
+@dataclass
+class Authority:
+    """Pebble behind a reverse proxy, which can simulate an outage of the authorizations."""
+
+    # The ports at which Pebble validates the domain.
+    http_port: int
+    https_port: int
+    pebble: str
+    # The file of the CA that signed the certificate of Pebble's own HTTPS.
+    trusted: Path
+    directory: str = ""
+    root: str = ""
+    is_down: bool = False
+
+    async def __call__(self, scope: dict[str, Any], receive: Any, send: Any) -> None:
+        # Caddy 2.6.2 survives a complete outage, but not a problem document after its order has been accepted.
+        if self.is_down and scope["path"].startswith("/authZ/"):
+            problem = json.dumps({"type": "urn:ietf:params:acme:error:serverInternal", "status": 503})
+            response = Response(problem, 503, media_type="application/problem+json")
+        else:
+            response = await self._forward(Request(scope, receive))
+        await response(scope, receive, send)
+
+    async def _forward(self, request: Request) -> Response:
+        trust = ssl.create_default_context(cafile=self.trusted)
+        async with httpx.AsyncClient(base_url=self.pebble, verify=trust, timeout=60, trust_env=False) as http:
+            # Pebble builds its URLs from the Host header, so they lead back to this proxy.
+            body, headers = await request.body(), request.headers.raw
+            reply = await http.request(request.method, request.url.path, content=body, headers=headers)
+        kept = {name: reply.headers[name] for name in ACME_HEADERS if name in reply.headers}
+        return Response(reply.content, reply.status_code, kept)
+
+
+@contextmanager
+def running_authority(home: Path, *, lifetime_s: int) -> Iterator[Authority]:
+    http, https, acme, management, dns, dns_management = reserve_ports(6)
     # Pebble's own HTTPS needs a certificate for localhost.
     authorities = Authorities(home / "authority", lifetime=timedelta(days=1), overlap=timedelta(hours=1))
     distribute(authorities, [CertificateOwner.parse("payment/pebble")], home)
@@ -107,9 +141,10 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     pebble = {
         "listenAddress": f"127.0.0.1:{acme}", "managementListenAddress": f"127.0.0.1:{management}",
         "certificate": str(tls / CERTIFICATE), "privateKey": str(tls / KEY), "httpPort": http, "tlsPort": https,
+        "certificateValidityPeriod": lifetime_s,
     }  # fmt: skip
     (home / "pebble.json").write_text(json.dumps({"pebble": pebble}))
-    page = page_app(8081, Proxy("127.0.0.1", unused, PAGE / "unavailable.html"))
+    authority = Authority(http, https, f"https://localhost:{acme}", tls / TRUSTED)
     with ExitStack() as stack:
         stack.enter_context(running(
             home / "dns.log", dns, "pebble-challtestsrv", f"-dns01=127.0.0.1:{dns}", "-defaultIPv6=",
@@ -119,19 +154,49 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
             home / "pebble.log", acme, "pebble", "-config", home / "pebble.json", "-dnsserver", f"127.0.0.1:{dns}",
             PEBBLE_VA_NOSLEEP=1, PEBBLE_WFE_NONCEREJECT=0,
         ))  # fmt: skip
-        stack.enter_context(running(
-            home / "caddy.log", https, "caddy", "run", "--config", ROOT / "docker/Caddyfile",
-            SHOP_DOMAIN=DOMAIN, ACME_CA=f"https://localhost:{acme}/dir", SSL_CERT_FILE=tls / TRUSTED,
-            BIND_HOST="127.0.0.1", HTTP_PORT=http, HTTPS_PORT=https,
-            ORCHESTRATOR=stack.enter_context(serving(api)),
-            BACK_OFFICE=stack.enter_context(serving(PlainTextResponse("back office"))),
-            FRONTEND=stack.enter_context(serving(page)),
-        ))  # fmt: skip
+        proxy = stack.enter_context(serving(authority, ssl_certfile=tls / CERTIFICATE, ssl_keyfile=tls / KEY))
+        authority.directory = f"https://{proxy.replace('127.0.0.1', 'localhost')}/dir"
         eventually(lambda: is_in_use(management), "Pebble serves its root certificate")
         of_pebble = ssl.create_default_context(cafile=tls / TRUSTED)
         root = httpx.get(f"https://localhost:{management}/roots/0", verify=of_pebble, timeout=60, trust_env=False)
-        site = Site(http, https, ssl.create_default_context(cadata=root.text), home / "caddy.log")
+        authority.root = root.text
+        yield authority
+
+
+@pytest.fixture(scope="module")
+def caddy() -> Path:
+    try:
+        return fetch(ROOT / f"build/caddy-{VERSION}")
+    except FetchError as error:
+        skip_without("caddy", str(error))
+
+
+@contextmanager
+def running_site(caddy: Path, caddyfile: Path, home: Path, authority: Authority, **upstreams: str) -> Iterator[Site]:
+    trust = ssl.create_default_context(cadata=authority.root)
+    site = Site(authority.http_port, authority.https_port, trust, home / "caddy.log")
+    with running(
+        site.log, site.https_port, caddy, "run", "--config", caddyfile,
+        SHOP_DOMAIN=DOMAIN, ACME_CA=authority.directory, SSL_CERT_FILE=authority.trusted,
+        BIND_HOST="127.0.0.1", HTTP_PORT=site.http_port, HTTPS_PORT=site.https_port, **upstreams,
+    ):  # fmt: skip
         eventually(site.has_certificate, site.log.read_text)
+        yield site
+
+
+@pytest.fixture(scope="module")
+def site(caddy: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    home = tmp_path_factory.mktemp("https")
+    (unused,) = reserve_ports(1)
+    with (
+        running_authority(home, lifetime_s=86_400) as authority,
+        serving(api) as orchestrator,
+        serving(PlainTextResponse("back office")) as back_office,
+        serving(page_app(8081, Proxy("127.0.0.1", unused, PAGE / "unavailable.html"))) as frontend,
+        running_site(
+            caddy, CADDYFILE, home, authority, ORCHESTRATOR=orchestrator, BACK_OFFICE=back_office, FRONTEND=frontend
+        ) as site,
+    ):
         yield site
 
 
@@ -186,3 +251,25 @@ def test_a_failed_request_is_logged_without_the_visitor_s_data(site: Site) -> No
     assert site.request("/v2/orders/lost", **{"Idempotency-Key": "private"}).status_code == 502
     eventually(lambda: '"status":502' in site.log.read_text(), "Caddy logs the failure")
     assert [word for word in ("orders/lost", "private", "remote_ip") if word in site.log.read_text()] == []
+
+
+@pytest.mark.slow
+def test_caddy_renews_its_certificate_after_an_outage_of_the_authority(caddy: Path, tmp_path: Path) -> None:
+    """This takes over a minute, because that is Caddy's first pause after a failure."""
+    # By default, Caddy looks at its certificates only every ten minutes.
+    caddyfile = tmp_path / "Caddyfile"
+    caddyfile.write_text(CADDYFILE.read_text().replace("\tadmin off\n", "\tadmin off\n\trenew_interval 1s\n"))
+    with (
+        running_authority(tmp_path, lifetime_s=30) as authority,
+        running_site(caddy, caddyfile, tmp_path, authority) as site,
+    ):
+
+        def on_today() -> str:
+            return public_certificate.problem(f"127.0.0.1:{site.https_port}", f"https://{DOMAIN}")
+
+        authority.is_down = True
+        eventually(lambda: "expired at" in on_today(), site.log.read_text, 60, pause_s_max=0.5)
+        assert not site.has_certificate()
+        authority.is_down = False
+        eventually(site.has_certificate, site.log.read_text, 120, pause_s_max=0.5)
+        eventually(lambda: on_today() == "", on_today)

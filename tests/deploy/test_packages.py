@@ -19,6 +19,7 @@ IN_IMAGES = {
     "bookstore-postgres": {"postgresql-17", "postgresql-17-pgvector"},
     "bookstore-frontend": {"nginx-light"},
     "bookstore-etcd": {"etcd-server"},
+    "bookstore-caddy": {"ca-certificates", "openssl"},
 }
 INSTALLERS = (*sorted((ROOT / "docker").glob("*.Dockerfile")), ROOT / "Makefile")
 
@@ -33,8 +34,8 @@ def test_nothing_is_installed_without_a_hash() -> None:
     lines = [line for path in INSTALLERS for line in path.read_text().splitlines()]
     by_pip = [line for line in lines if "pip install" in line]
     by_uv = [line for line in lines if re.search(r"uv\)?\"? sync", line, re.IGNORECASE)]
-    assert len(by_pip) == 2
-    assert len(by_uv) == 3
+    assert len(by_pip) == 3
+    assert len(by_uv) == 4
     assert all("--require-hashes" in line for line in by_pip)
     assert all("--locked" in line for line in by_uv)
 
@@ -63,6 +64,8 @@ def test_the_list_of_packages_has_what_images_contain_with_hashes() -> None:
             continue
         found = {name for name, images in installed.items() if image in images}
         assert {"libc6", *packages} <= found, image
+    if "packages of bookstore-caddy are not" not in made.stdout:
+        assert {**installed, **of_kind(listed, "conda")}["caddy"] == {"bookstore-caddy"}
 
 
 def of_kind(listed: dict[str, Any], kind: str) -> dict[str, set[str]]:
