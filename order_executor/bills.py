@@ -41,7 +41,6 @@ _PROVIDER_TIMEOUT_S: Final = 16.0
 _EVENTS_KEPT_MS: Final = 30 * 86_400_000
 # Each listing overlaps the previous one, because an event can be listed late and clocks differ.
 _EVENTS_OVERLAP_MS: Final = 5 * 60_000
-_EVENTS_RETRY_S_MAX: Final = 60.0
 
 
 class Bills:
@@ -170,7 +169,8 @@ class Bills:
             except ServiceError as error:
                 tries += 1
                 log.info("the provider's events could not be read", error=str(error), tries=tries)
-            await asyncio.sleep(backoff_s(tries, min(_EVENTS_RETRY_S_MAX, self._events_interval_s)))
+            # A key can stay refused for weeks, and Stripe rations reads.
+            await asyncio.sleep(backoff_s(tries, self._events_interval_s))
 
 
 def _alarm(what: str, order_id: str, error: ServiceError) -> None:

@@ -1,5 +1,7 @@
 """BillService: records what happens to bills, and hands out their steps to the executors' leader."""
 
+import asyncio
+import re
 import time
 from collections.abc import Iterable
 from typing import Any, Final
@@ -9,6 +11,7 @@ import msgspec
 from order_queue import commands, validation
 from order_queue.changes import with_event
 from order_queue.node_servicer import NodeServicer, RecordLost, poll_deadline
+from order_queue.read_pace import ReadPace
 from order_queue.schedule import Schedule
 from order_queue.wakeups import BILLS
 from utils.clocks.history import last_clock
@@ -26,18 +29,17 @@ from utils.rpc.mirror import fields_of, struct_from_proto
 log = get_logger()
 
 _LEASE_S: Final = 20.0
-# A refund can stay pending for days, so it is read this many times less often than a payment page.
-_PENDING_REFUND_FACTOR: Final = 20
+# Orders that get no payment page for the same reason alert the owner once in this time.
+_ALERT_PAUSE_S: Final = 3_600.0
 
 
 class BillServicer(NodeServicer, billing_pb2_grpc.BillServiceServicer):
     def __init__(self, *shared: Any, read_interval_s: float, **options: Any) -> None:
-        """`read_interval_s` is the pause between two reads of a payment page. NodeServicer has the other arguments."""
+        """`read_interval_s` is the pause between the first reads of a page. NodeServicer has the other arguments."""
         super().__init__(*shared, **options)
-        self._pauses_s = {
-            StepKind.READ: read_interval_s,
-            StepKind.READ_REFUND: read_interval_s * _PENDING_REFUND_FACTOR,
-        }
+        self._pace = ReadPace(read_interval_s)
+        # For each recent reason why no page was opened: the order that has alerted the owner, and when.
+        self._alerted: dict[str, tuple[str, float]] = {}
         self._schedule: Schedule[tuple[str, Step]] = Schedule(
             self._wakeups, BILLS, lease_s=_LEASE_S, backoff_s_max=read_interval_s
         )
@@ -45,7 +47,8 @@ class BillServicer(NodeServicer, billing_pb2_grpc.BillServiceServicer):
         self._scheduled_for = (0, 0)
 
     def check_soon(self, order_id: str) -> None:
-        self._schedule.hurry((order_id, Step(StepKind.READ)))
+        if (pause_s := self._pace.pause_after_look(order_id)) is not None:
+            self._schedule.pause((order_id, Step(StepKind.READ)), pause_s)
 
     async def ChangeBill(self, request: pb.ChangeBillRequest, context: Any) -> pb.ChangeBillResponse:
         deadline = poll_deadline(request.wait_ms, context)
@@ -91,16 +94,18 @@ class BillServicer(NodeServicer, billing_pb2_grpc.BillServiceServicer):
         if event is not None and not isinstance(event, bill_events.Report):
             raise InvalidArgument("an executor cannot report the request of an owner or a customer")
         self._leading_term()
+        if isinstance(event, bill_events.NotOpened) and event.reason:
+            event = bill_events.NotOpened(event.reason, self._is_repeat(order_id, event.reason))
         if event is not None:
             await self._apply_report(order_id, event, context)
         if request.HasField("step"):
             tried, needed = struct_from_proto(request.step, Step), self._machine.work.steps.get(order_id)
             if needed != tried:
                 self._schedule.finish((order_id, tried))
-            elif request.failed or tried.kind not in self._pauses_s:
-                self._schedule.back_off((order_id, tried))
+            elif tried.kind in (StepKind.READ, StepKind.READ_REFUND):
+                self._read_again(order_id, tried, has_failed=request.failed)
             else:
-                self._schedule.pause((order_id, tried), self._pauses_s[tried.kind])
+                self._schedule.back_off((order_id, tried))
         return pb.ReportBillResponse()
 
     async def MarkEventsRead(self, request: pb.MarkEventsReadRequest, context: Any) -> pb.MarkEventsReadResponse:
@@ -110,6 +115,23 @@ class BillServicer(NodeServicer, billing_pb2_grpc.BillServiceServicer):
         else:
             await self._confirm_leadership(context)
         return pb.MarkEventsReadResponse(read_to_ms=self._machine.events_read_to_ms)
+
+    def _read_again(self, order_id: str, step: Step, *, has_failed: bool) -> None:
+        record = self._machine.record(order_id)
+        assert record is not None, "an order with a step is not evicted"
+        assert record.bill is not None
+        pause_s = self._pace.pause_after_read(order_id, record.bill.due_at_ms, self._machine.work.steps)
+        # Failed reads of an old bill keep its long pauses, because they too count against Stripe's allowance.
+        if has_failed and pause_s <= self._pace.interval_s:
+            self._schedule.back_off((order_id, step))
+        else:
+            self._schedule.pause((order_id, step), pause_s)
+
+    def _is_repeat(self, order_id: str, reason: str) -> bool:
+        now = asyncio.get_running_loop().time()
+        self._alerted = {key: alert for key, alert in self._alerted.items() if alert[1] > now - _ALERT_PAUSE_S}
+        # A reason can quote the order's amount.
+        return self._alerted.setdefault(re.sub(r"[\d.,]", "", reason), (order_id, now))[0] != order_id
 
     def _task(self, order_id: str, step: Step) -> pb.BillTask:
         record = self._machine.record(order_id)

@@ -8,7 +8,7 @@ from typing import Any, Final
 import msgspec
 
 from utils.clocks.history import EventHistory
-from utils.domain.bill_events import BillEvent
+from utils.domain.bill_events import BillEvent, Disputed, NotOpened, RefundReported
 from utils.domain.mail import MailState
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import QUEUE_VERSION, QueuedOrder, Reason, UnpaidLimits
@@ -216,7 +216,7 @@ _VERSION_WITHOUT_BILLS: Final = 7
 _FIELDS_SINCE_BILLS: Final = ("currency", "tax_cents", "tax_percent", "notify", "terms")
 # Orders in this version have no fraud review or tracking link.
 _VERSION_WITHOUT_REVIEWS: Final = 8
-# In this version, no email is sent again and no contact is corrected.
+# In this version, no email is sent again, no contact is corrected, and no dispute is closed.
 _VERSION_WITHOUT_RESENDING: Final = 9
 
 
@@ -239,6 +239,8 @@ def _version_for(command: Command) -> int:
     archived = command.archived if isinstance(command, Change) else None
     if isinstance(command, CorrectContact | SendMailAgain) or (archived and any(m.resent_as for m in archived.mails)):
         return QUEUE_VERSION
+    if isinstance(command, ChangeBill) and _is_since_disputes(command.event):
+        return QUEUE_VERSION
     order = command.order if isinstance(command, Enqueue) else archived.order if archived else None
     marks = (command.sent if isinstance(command, MarkSent) else None, archived.sent if archived else None)
     if (
@@ -255,6 +257,15 @@ def _version_for(command: Command) -> int:
         return _VERSION_WITHOUT_REVIEWS
     needs_labels = any(item.label or item.sku or item.location for item in order.items)
     return _VERSION_WITHOUT_BILLS if needs_labels else _VERSION_WITHOUT_LABELS
+
+
+def _is_since_disputes(event: BillEvent) -> bool:
+    match event:
+        case NotOpened():
+            return event != NotOpened()
+        case RefundReported():
+            return event.obstacle is not msgspec.UNSET
+    return isinstance(event, Disputed)
 
 
 class Registered(msgspec.Struct, frozen=True):

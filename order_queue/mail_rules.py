@@ -65,5 +65,6 @@ def _about_bill(before: Bill, after: Bill, *, is_new: bool, is_hosted: bool) -> 
             yield Mail(MailKind.REFUNDED, refund_id=refund.refund_id)
     is_unexpectedly_owed = is_hosted and any(refund.state is RefundState.OWED for refund in changed)
     # The message about the new order mentions a fraud review.
-    if is_unexpectedly_owed or any(notice.key != REVIEW for notice in after.notices[len(before.notices) :]):
+    added = after.notices[len(before.notices) :]
+    if is_unexpectedly_owed or any(notice.key != REVIEW and not notice.released for notice in added):
         yield Mail(MailKind.ATTENTION)

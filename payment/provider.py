@@ -10,7 +10,7 @@ from utils.domain.bill_events import Expired, RefundReported, Report
 from utils.domain.order import QueuedOrder
 from utils.rpc.errors import Unavailable
 
-SET_KEY: Final = "Run `bookstore secrets set STRIPE_SECRET_KEY` with the secret key from Stripe, and restart the shop."
+SET_KEY: Final = "Run `bookstore secrets set STRIPE_SECRET_KEY` with the secret key from Stripe's dashboard."
 
 
 class Cause(enum.StrEnum):

@@ -60,6 +60,8 @@ async def run(config: StripeConfig, amount_cents: int, currency: str, say: Calla
     try:
         await provider.check(amount_cents, currency)
         say("ok: Stripe accepts the key")
+        await provider.check(amount_cents, currency, with_page=True)
+        say("ok: Stripe opens and expires the test page of the go-live check")
         abandoned, paid = (_Trial(provider, number, amount_cents, currency, say) for number in ("test-1", "test-2"))
         await abandoned.open()
         await abandoned.expire()

@@ -6,7 +6,8 @@ from utils.domain.money import decimals
 from utils.money_text import display_amount
 from utils.rpc.errors import FailedPrecondition
 
-UNITS_MAX: Final = 99_999_999
+# Cards allow twelve digits. Some networks allow fewer, and then decline the payment on the page.
+UNITS_MAX: Final = 999_999_999_999
 # Stripe counts every other currency in hundredths, even ISK and UGX, which have no decimals.
 _DECIMALS: Final = {
     **dict.fromkeys(("BIF", "CLP", "DJF", "GNF", "JPY", "KMF", "KRW", "MGA", "PYG", "RWF", "VND", "VUV"), 0),

@@ -8,8 +8,8 @@ from typing import Annotated, Any, Final, Generic, Literal, TypeVar
 import msgspec
 
 from payment.stripe_amounts import from_units
-from utils.domain.bill import RefundState
-from utils.domain.bill_events import Noticed, Received, RefundReported
+from utils.domain.bill import DisputeState, RefundState
+from utils.domain.bill_events import Disputed, Noticed, Obstacle, Received, RefundReported
 from utils.domain.order import ORDER_ID
 
 _T = TypeVar("_T")
@@ -23,6 +23,15 @@ _REFUND_STATES: Final = {
     "failed": RefundState.FAILED,
     "canceled": RefundState.FAILED,
 }
+# Any other status counts as open. A dispute can be prevented by returning the money.
+_DISPUTE_STATES: Final = {
+    "won": DisputeState.WON,
+    "warning_closed": DisputeState.WON,
+    "lost": DisputeState.LOST,
+    "prevented": DisputeState.LOST,
+}
+# These occur as a refund's `failure_reason`, and as the code of a refusal.
+DISPUTE_CODES: Final = ("charge_disputed", "charge_for_pending_refund_disputed", "refund_disputed_payment")
 
 
 class Page(msgspec.Struct, Generic[_T]):
@@ -81,17 +90,26 @@ class Refund(Tagged):
     currency: str
     payment_intent: str | None
     failure_reason: str | None = None
+    pending_reason: str | None = None
 
     @property
     def state(self) -> RefundState:
         return _REFUND_STATES[self.status]
+
+    @property
+    def obstacle(self) -> Obstacle | msgspec.UnsetType:
+        if self.state is RefundState.FAILED and self.failure_reason in DISPUTE_CODES:
+            return Obstacle.DISPUTE
+        if self.state is RefundState.PENDING and self.pending_reason == "insufficient_funds":
+            return Obstacle.FUNDS
+        return msgspec.UNSET
 
     def report(self, refund_id: str) -> RefundReported | Noticed:
         """`refund_id` is our id of the refund, or empty if the shop did not request it."""
         if not (amount_cents := from_units(self.amount, self.currency.upper())):
             return Noticed(self.id, f"Stripe reports a refund without a valid amount. Look for {self.id} in Stripe.")
         detail = f"Stripe reports {self.failure_reason or self.status}." if self.state is RefundState.FAILED else ""
-        return RefundReported(self.state, refund_id, self.id, amount_cents, detail)
+        return RefundReported(self.state, refund_id, self.id, amount_cents, detail, obstacle=self.obstacle)
 
     def event(self, refund_id: str) -> RefundReported | Noticed:
         """Like `report`, for a refund that was found in Stripe's events. Its payment need not be the bill's."""
@@ -104,9 +122,13 @@ class Refund(Tagged):
 class Dispute(msgspec.Struct):
     id: _Id
     payment_intent: str | None
+    status: str
+    amount: _Units
+    currency: str
 
-    def notice(self) -> Noticed:
-        return Noticed(self.id, f"The customer's bank disputes the payment. Respond to {self.id} in Stripe.")
+    def event(self) -> Disputed:
+        amount_cents = from_units(self.amount, self.currency.upper()) or 0
+        return Disputed(self.id, _DISPUTE_STATES.get(self.status, DisputeState.OPEN), amount_cents)
 
 
 class Event(msgspec.Struct):
@@ -131,4 +153,6 @@ EVENT_SUBJECTS: Final[dict[str, type[Session | Refund | Dispute]]] = {
     "refund.updated": Refund,
     "refund.failed": Refund,
     "charge.dispute.created": Dispute,
+    "charge.dispute.closed": Dispute,
+    "charge.dispute.funds_reinstated": Dispute,
 }

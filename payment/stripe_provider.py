@@ -5,6 +5,7 @@ from collections.abc import Awaitable
 from contextlib import suppress
 from typing import Final, TypeVar
 
+from msgspec.structs import replace
 from stripe import StripeObject
 from stripe.params import EventListParams, RefundCreateParams, RefundListParams
 
@@ -14,10 +15,10 @@ from payment.stripe_amounts import payable_units, to_units
 from payment.stripe_api import REQUEST_TIMEOUT_S, Refused, StoredFailure, StripeApi, UnknownId
 from payment.stripe_health import Forbidden
 from payment.stripe_ledger import ledger_page
-from payment.stripe_objects import EVENT_SUBJECTS, Dispute, Event, Page, PaymentIntent, Refund, Session
+from payment.stripe_objects import DISPUTE_CODES, EVENT_SUBJECTS, Dispute, Event, Page, PaymentIntent, Refund, Session
 from payment.stripe_pages import is_about_the_amount, open_page, pages_refused, try_page
 from utils.domain.bill import BillRefund, RefundState
-from utils.domain.bill_events import Expired, NotOpened, Opened, Report
+from utils.domain.bill_events import Expired, NotOpened, Obstacle, Opened, Report
 from utils.domain.money import CURRENCY_CODE
 from utils.observe.logging import get_logger
 from utils.rpc.errors import FailedPrecondition, Unavailable
@@ -64,9 +65,10 @@ class StripeProvider(Provider):
             raise
         except (Refused, FailedPrecondition) as error:
             log.error("alarm: Stripe refuses a payment page", order_id=billed.order.order_id, cause=error.message)  # noqa: TRY400
-            if isinstance(error, Refused) and not is_about_the_amount(error):
-                self._api.health.page_refusal, self._refused_currency = pages_refused(error), billed.order.currency
-            return NotOpened()
+            if not isinstance(error, Refused) or is_about_the_amount(error):
+                return NotOpened(f"Stripe does not take its amount: “{error.message}” Offer another way to pay.")
+            self._api.health.page_refusal, self._refused_currency = pages_refused(error), billed.order.currency
+            return NotOpened(self._api.health.page_refusal.message)
 
     async def create_page(self, billed: BilledOrder) -> Opened:
         """Raises Refused or FailedPrecondition if a retry cannot succeed."""
@@ -132,7 +134,7 @@ class StripeProvider(Provider):
 
     async def read_refund(self, billed: BilledOrder, refund: BillRefund) -> Report | None:
         found = await self._get(billed, self._refunds.retrieve_async(refund.provider_id), Refund)
-        return None if found.state is refund.state else found.report(refund.refund_id)
+        return None if found.state is refund.state and not found.obstacle else found.report(refund.refund_id)
 
     async def events(self, since_ms: int, after: str = "") -> EventPage:
         # If Stripe's clock is behind ours, its events look older than they are.
@@ -204,7 +206,7 @@ class StripeProvider(Provider):
                 order_ids[payment_id] = payment.our_id("order_id")
         if not order_ids[payment_id]:
             return None
-        return order_ids[payment_id], subject.event("") if isinstance(subject, Refund) else subject.notice()
+        return order_ids[payment_id], subject.event("") if isinstance(subject, Refund) else subject.event()
 
     async def _create_refund(self, billed: BilledOrder, refund: BillRefund, units: int, *, key: str) -> Report:
         metadata = {"order_id": billed.order.order_id, "refund_id": refund.refund_id}
@@ -213,8 +215,10 @@ class StripeProvider(Provider):
             created = await self._get(billed, self._refunds.create_async(parameters, {"idempotency_key": key}), Refund)
         except Refused as error:
             # The cause may be that a concurrent request has just made this very refund.
-            report = _report_of(refund, await self._refunds_of(billed))
-            return report or owed(refund, f"Stripe refused the refund: {error.message}")
+            if report := _report_of(refund, await self._refunds_of(billed)):
+                return report
+            refused = owed(refund, f"Stripe refused the refund: {error.message}")
+            return replace(refused, obstacle=Obstacle.DISPUTE) if error.metadata["code"] in DISPUTE_CODES else refused
         return created.report(refund.refund_id)
 
     async def _refunds_of(self, billed: BilledOrder) -> list[Refund]:

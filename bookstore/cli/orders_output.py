@@ -11,9 +11,10 @@ from bookstore.shop.customers import CustomerData, address_lines
 from bookstore.shop.errors import NotConfiguredError, ShopError
 from bookstore.shop.order_timeline import CLOSINGS
 from bookstore.shop.orders import local_time, money
+from bookstore.shop.packing import tracking_label
 from bookstore.shop.settings import read_settings
 from utils import addresses
-from utils.domain.bill import Bill, BillRefund, BillState, RefundState
+from utils.domain.bill import OWED, Bill, BillRefund, BillState, RefundState
 from utils.domain.money import CURRENCY_CODE, format_cents
 from utils.domain.order_number import order_number
 from utils.domain.settings import ShopSettings
@@ -96,7 +97,7 @@ def show_order(record: OrderRecord, time_zone: str = "") -> None:
         sent = record.sent
         say(f"  sent by {sent.operator} at {local_time(sent.sent_at_ms, time_zone)}: {sent.packing_list}")
         if sent.tracking_url:
-            say(f"  tracking link: {sent.tracking_url}")
+            say(f"  {tracking_label(sent.tracking_url)}: {sent.tracking_url}")
     if mails := orders.mails_of(record):
         print(f"  email: {', '.join(f'{mail.kind} ({mail.state})' for mail in mails)}")
 
@@ -137,17 +138,22 @@ def _show_bill(record: OrderRecord, bill: Bill, time_zone: str) -> None:
         facts.append(f"{money(record, bill.refunded_cents)} refunded")
     if bill.owed_cents:
         facts.append(f"{money(record, bill.owed_cents)} owed to the customer")
+    if bill.dispute:
+        facts.append(f"dispute {bill.dispute}")
     print(f"  bill: {'; '.join(facts)}")
     if provider_id := bill.payment_id or bill.session_id:
         print(f"  at the provider: {provider_id}")
     for refund in bill.refunds:
-        _show_refund(record, refund, time_zone)
+        _show_refund(record, bill, refund, time_zone)
     for notice in bill.notices:
-        say(f"  notice ({'released' if notice.released else 'holds the order'}): {notice.text}")
+        state = "released" if notice.released else "open" if bill.closing else "holds the order"
+        say(f"  notice ({state}): {notice.text}")
 
 
-def _show_refund(record: OrderRecord, refund: BillRefund, time_zone: str) -> None:
+def _show_refund(record: OrderRecord, bill: Bill, refund: BillRefund, time_zone: str) -> None:
     state = ", ".join(filter(None, (_REFUND_STATES[refund.state], refund.provider_id, refund.detail)))
+    if refund.state in OWED and bill.is_disputed:
+        state = "not made, and the payment is disputed"
     if refund.state is RefundState.REPAID and not refund.amount_cents:
         print("  refund: replaced by one in the provider's dashboard")
     else:

@@ -2,12 +2,13 @@
 
     python -m bookstore payments check --currency GBP
 
-Set STRIPE_SECRET_KEY to a sandbox key; a live key is refused. You pay once with a test card, and the command checks
-expiry, the payment, refunds and events. It needs no running shop, and changes none.
+It uses the shop's stored STRIPE_SECRET_KEY, or that variable, and refuses a live key. You pay once with a test card,
+and the command checks expiry, the payment, refunds and events. It needs no running shop, and changes none.
 """
 
 import argparse
 import asyncio
+import os
 import sys
 from pathlib import Path
 
@@ -16,6 +17,7 @@ from babel.numbers import is_currency
 
 from bookstore.cli import hints
 from bookstore.cli.nodes import Commands
+from bookstore.launcher.owner_secrets import STRIPE_SECRET_KEY
 from payment.config import StripeConfig
 from utils.config import ConfigError, from_environment
 from utils.rpc.errors import ServiceError
@@ -35,15 +37,19 @@ def add_parser(commands: Commands) -> None:
     check.add_argument("--amount", help="the amount to pay (default: 20, or 2000 in a currency without decimals)")
 
 
-def run(_: Path, arguments: argparse.Namespace) -> None:
+def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     try:
-        config = from_environment(StripeConfig)
+        config = from_environment(StripeConfig, STRIPE_SECRET_KEY.added_to(os.environ, data_directory))
     except ConfigError as error:
         sys.exit(str(error))
     if not config.key:
-        sys.exit("Set STRIPE_SECRET_KEY to the secret key of a Stripe sandbox, which starts with sk_test_.")
+        store = hints.command(data_directory, "secrets", "set", STRIPE_SECRET_KEY.name)
+        sys.exit(f"Run `{store}`, and paste the secret key of a Stripe sandbox, which starts with sk_test_.")
     if config.is_live:
-        sys.exit("STRIPE_SECRET_KEY is a live key, which moves real money. Use a sandbox key (sk_test_...).")
+        sys.exit(
+            "STRIPE_SECRET_KEY is a live key, which moves real money. "
+            "For this command only, set the variable STRIPE_SECRET_KEY to a sandbox key (sk_test_...)."
+        )
     from payment import sandbox_check  # noqa: PLC0415 - Stripe's SDK would slow down every other command
 
     try:

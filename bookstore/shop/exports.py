@@ -47,7 +47,7 @@ def summary(record: OrderRecord, time_zone: str = "") -> dict[str, str]:
     if bill is None:
         to_refund = paid - refunded if record.HasField("refund") else 0
     else:
-        to_refund = max(0, paid - bill.refundable_cents - refunded)
+        to_refund = 0 if bill.is_disputed else max(0, paid - bill.refundable_cents - refunded)
     return {
         "order": record.order_id,
         "placed": local_time(order.accepted_at_ms, time_zone),

@@ -8,10 +8,11 @@ from zoneinfo import ZoneInfo
 from order_queue.order_filter import needs_review
 from utils.domain.bill import REVIEW, Bill, BillState
 from utils.domain.lab_orders import is_lab_key, is_lab_order
-from utils.domain.mail import Mail, MailState
+from utils.domain.mail import Mail
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import PricedItem
 from utils.domain.order_number import order_number
+from utils.domain.outbox import undelivered
 from utils.money_text import display_amount
 from utils.pb.order_queue_pb2 import OrderRecord, QueuedOrder
 from utils.rpc.convert import (
@@ -77,17 +78,15 @@ def problems(record: OrderRecord, *, with_commands: bool = True) -> list[str]:
     """Describes what the owner has to deal with. `order_queue.order_filter.needs_attention` must agree."""
     bill = bill_of(record) or Bill()
     notices = [one for one in bill.open_notices if one.key != REVIEW or needs_review(order_record_from_proto(record))]
-    found = [f"held: {notice.text}" for notice in notices]
+    found = [notice.text if bill.closing else f"held: {notice.text}" for notice in notices]
     if bill.owed_cents:
         found.append(f"a refund of {money(record, bill.owed_cents)} is owed")
     if bill.state is BillState.DUE and bill.received_cents:
         found.append(f"{money(record, bill.received_cents)} was received instead of {money(record, bill.amount_cents)}")
     if leftovers := unshipped_leftovers(record, with_commands=with_commands):
         found.append(leftovers)
-    undeliverable = [mail.kind for mail in mails_of(record) if mail.state is MailState.UNDELIVERABLE]
-    # Nobody can dismiss a failed email, so it stops being a problem when the order is settled.
-    if undeliverable and order_record_from_proto(record).needs_personal_data:
-        found.append(f"email was undeliverable: {', '.join(undeliverable)}")
+    if failed := undelivered(order_record_from_proto(record)):
+        found.append(f"email was undeliverable: {', '.join(mail.kind for mail in failed)}")
     return found
 
 
@@ -96,6 +95,8 @@ def unshipped_leftovers(record: OrderRecord, *, with_commands: bool = True) -> s
     if not record.bill.is_paid or (order := order_record_from_proto(record)).is_sent or order.is_sold:
         return ""
     assert order.bill is not None
+    if order.bill.is_disputed:
+        return ""
     command = f"`orders refund {order_number(record.position)}`" if with_commands else "a refund of the whole order"
     if cents := order.bill.refundable_cents:
         return f"nothing is left to ship, but {money(record, cents)} is not refunded: {command} refunds it"

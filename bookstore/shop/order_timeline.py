@@ -105,20 +105,26 @@ def _bill_events(record: OrderRecord, bill: Bill) -> Iterator[Event]:
     # A cancellation has no time, but it refunds the money that came before it. Later money is refunded as it arrives.
     is_money_first = any(refund.requested_at_ms > bill.received_at_ms for refund in bill.refunds)
     yield from reversed(steps) if is_money_first else steps
-    yield from (_refund_event(record, refund) for refund in bill.refunds)
+    yield from (_refund_event(record, bill, refund) for refund in bill.refunds)
     for notice in bill.notices:
         if notice.key != REVIEW:
-            yield _event("The order was put on hold.", 0, "", notice.text, "The hold was released." * notice.released)
+            if bill.closing:
+                yield _event("The order got a notice.", 0, "", notice.text)
+            else:
+                released = "The hold was released." * notice.released
+                yield _event("The order was put on hold.", 0, "", notice.text, released)
 
 
-def _refund_event(record: OrderRecord, refund: BillRefund) -> Event:
+def _refund_event(record: OrderRecord, bill: Bill, refund: BillRefund) -> Event:
     text = _REFUNDS[refund.state].format(money(record, refund.amount_cents))
     if refund.state is RefundState.REPAID and not refund.amount_cents:
         text = "A refund was replaced by one in Stripe's dashboard."
+    elif refund.state in OWED and bill.is_disputed:
+        text = f"A refund of {money(record, refund.amount_cents)} was not made. The payment is disputed."
     stock = "restocked" if refund.restocked else "being restocked" if refund.restock else "not restocked"
     items = [item for item in items_of(record.order) if item.title in refund.copies]
     books = [f"{refund.copies[item.title]} × {item.display_title}: {stock}" for item in items]
-    why_owed = refund.detail if refund.state in OWED else ""
+    why_owed = refund.detail if refund.state in OWED and not bill.is_disputed else ""
     return _event(text, refund.requested_at_ms, refund.operator, refund.reason, *books, why_owed)
 
 

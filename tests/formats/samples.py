@@ -18,7 +18,7 @@ from utils.catalogue.details import BookDetails
 from utils.clocks.history import ORDER_EXECUTOR, ORDER_QUEUE, PAYMENT, HistoryEvent, pack, pack_clock
 from utils.clocks.vector_clock import VectorClock
 from utils.domain import bill_events
-from utils.domain.bill import RefundState
+from utils.domain.bill import DisputeState, RefundState
 from utils.domain.mail import MailState
 from utils.domain.order import (
     BillTerms,
@@ -76,6 +76,7 @@ _BILLED = QueuedOrder(
     terms=BillTerms(1_767_227_700_000, "fedcba98", "Lantern Books", "https://books.example/?order=f"),
 )
 _REFUND_ID = bill_events.refund_id_of(_BILLED.order_id, "damaged")
+_WHOLE_ID = bill_events.refund_id_of(_BILLED.order_id, bill_events.WHOLE)
 _BILL_EVENTS: Final[tuple[bill_events.BillEvent, ...]] = (
     bill_events.Opened("cs_1", "https://pay.example/cs_1", 1_767_227_800_000),
     bill_events.NotOpened(),
@@ -151,6 +152,17 @@ QUEUE_COMMANDS: Final[dict[str, queue.Command]] = {
         _SUSPECT.order_id, hashlib.sha256(b"\x01corrected").digest(), b"\x01contact", _BOUNDS, customer_hash="76543210"
     ),
     "SendMailAgain": queue.SendMailAgain(_BILLED.order_id, 0, _BOUNDS),
+    **{
+        f"ChangeBill: {name}": queue.ChangeBill(_BILLED.order_id, event, 1_767_226_200_000)
+        for name, event in {
+            "not opened, with a reason": bill_events.NotOpened("The account is not activated.", is_repeat=True),
+            "another refund": bill_events.Refund(operator="ada"),
+            "waits for funds": bill_events.RefundReported(
+                RefundState.PENDING, _WHOLE_ID, "re_2", 1_000, obstacle=bill_events.Obstacle.FUNDS
+            ),
+            "disputed": bill_events.Disputed("dp_1", DisputeState.WON, 1_800),
+        }.items()
+    },
 }
 
 _ATTEMPTS = tuple(Attempt(order_id, 3, 1) for order_id in (_FIRST, _SECOND, _THIRD))

@@ -32,6 +32,7 @@ RETURNED_ONCE = "copies return at most once"
 NOT_WHILE_PAYABLE = "copies never return while the page can be paid"
 REFUNDS_COVERED = "refunds never exceed the payment"
 LEDGERS_AGREE = "the bill agrees with the money"
+NOT_REPAID_TWICE = "nothing is owed while a reported dispute is open or lost"
 NO_DEAD_END = "every bill settles"
 
 _STRIPE, _TRANSFER = PaymentMethod.STRIPE, PaymentMethod.PREPAYMENT
@@ -42,6 +43,7 @@ SHORT_BILLS = (
     BillScenario("bill-partial", _STRIPE, _ALL_REQUESTS, refund_outcomes=(SUCCEEDED, PENDING, REFUSED)),
     BillScenario("bill-failing", _STRIPE, ("cancel", "whole"), refund_outcomes=(*_ANY_OUTCOME, UNCERTAIN)),
     BillScenario("bill-dashboard", _STRIPE, ("cancel", "whole"), 1, (TOTAL,), (SUCCEEDED, FAILED), (2, TOTAL)),
+    BillScenario("bill-dispute", _STRIPE, ("cancel", "whole"), refund_outcomes=(PENDING, REFUSED), has_dispute=True),
     BillScenario("bill-transfer", _TRANSFER, _ALL_REQUESTS, payments=(TOTAL, TOO_LITTLE, TOO_MUCH)),
 )
 # These run only on request.
@@ -100,6 +102,8 @@ def _unsafe(world: BillWorld, before: State, state: State) -> Fault | None:
         return Fault(RETURNED_ONCE, f"{state.copies_returned} of {COPIES} copies have returned")
     if state.restocks and any(state.pages[page] == OPEN for page in state.shown):
         return Fault(NOT_WHILE_PAYABLE, "the customer has the link of an open page")
+    if bill.owed_cents and state.is_disputed and state.is_dispute_reported:
+        return Fault(NOT_REPAID_TWICE, f"{bill.owed_cents} is owed, and the dispute is {state.dispute[-1]}")
     # The provider can still make a refund that it has called uncertain. The bill must then count both.
     excused = sum(refund.amount for refund in state.refunds if refund.refund_id in state.refunded_twice)
     if state.money_out - excused > state.money_in:
@@ -128,7 +132,9 @@ def _unsettled(world: BillWorld, state: State) -> Fault | None:
     bill = world.bills[state.bill]
     if bill.state not in (BillState.PAID, BillState.LAPSED, BillState.REFUNDED) or world.rules.next_step(bill):
         return Fault(NO_DEAD_END, f"the bill stays {bill.state}")
-    if bill.closing and state.money_out < state.money_in:
+    if bill.unreturned_cents and not state.is_disputed:
+        return Fault(NO_MONEY_KEPT, f"a refund of {bill.unreturned_cents} is forgotten")
+    if bill.closing and state.money_out < state.money_in and not state.is_disputed:
         return Fault(NO_MONEY_KEPT, f"the shop keeps {state.money_in - state.money_out}")
     to_return = COPIES if bill.closing else sum(sum(it.copies.values()) for it in bill.refunds if it.restock)
     if state.copies_returned != to_return:

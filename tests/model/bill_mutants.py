@@ -3,12 +3,13 @@
 from collections.abc import Callable
 from typing import NamedTuple
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from tests.model import bill_explorer as guarantees
 from tests.model.bill_world import BillRules
 from utils.domain import bill_events as events
-from utils.domain.bill import Bill, Closing, RefundState
+from utils.domain.bill import Bill, Closing, DisputeState, RefundState
 from utils.domain.bill_steps import Step, StepKind, next_step
 from utils.domain.order import QueuedOrder
 from utils.domain.order_record import OrderRecord
@@ -76,6 +77,14 @@ def ignores_the_dashboard(bill: Bill, event: events.RefundReported, real: Callab
     return real(bill) if event.refund_id else bill
 
 
+def waits_for_the_disputes_event(bill: Bill, event: events.RefundReported, real: Callable) -> Bill:
+    return real(bill, replace(event, obstacle=UNSET))
+
+
+def ignores_a_win(bill: Bill, event: events.Disputed, real: Callable) -> Bill:
+    return bill if event.state is DisputeState.WON else real(bill)
+
+
 def restocks_before_closing(bill: Bill) -> Step | None:
     return Step(StepKind.RESTOCK) if bill.closing and not bill.restocked else next_step(bill)
 
@@ -105,6 +114,8 @@ BILL_MUTANTS = {
         (events.RefundReported, ignores_a_late_failure, "failing", guarantees.NO_MONEY_KEPT),
         (events.RefundReported, trusts_the_latest_report, "failing", guarantees.REFUNDS_COVERED),
         (events.RefundReported, ignores_the_dashboard, "dashboard", guarantees.LEDGERS_AGREE),
+        (events.RefundReported, waits_for_the_disputes_event, "dispute", guarantees.NOT_REPAID_TWICE),
+        (events.Disputed, ignores_a_win, "dispute", guarantees.NO_MONEY_KEPT),
     )
 } | {
     mistake.__name__: BillMutant(f"bill-{scenario}", guarantee, BillRules(**{part: mistake}))

@@ -11,7 +11,7 @@ from typing import NamedTuple
 import msgspec
 
 from utils.domain import bill_events as events, bill_steps
-from utils.domain.bill import OWED, Bill, BillState, RefundState
+from utils.domain.bill import OWED, Bill, BillState, DisputeState, RefundState
 from utils.domain.bill_steps import Step, StepKind
 from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
 from utils.domain.order_record import OrderRecord, OrderState
@@ -23,6 +23,8 @@ OPEN, PAID, EXPIRED = "open", "paid", "expired"
 PENDING, SUCCEEDED, FAILED = RefundState.PENDING, RefundState.SUCCEEDED, RefundState.FAILED
 # The provider has refused the refund, or has responded with an error and may still make it.
 REFUSED, UNCERTAIN = "refused", "uncertain"
+# The provider has refused the refund, or has failed it, because of a dispute.
+BLOCKED, STOPPED = "blocked", "stopped"
 
 REQUESTS = {
     "withdraw": ("the customer withdraws", events.Withdraw()),
@@ -55,6 +57,8 @@ class BillScenario:
     refund_outcomes: tuple[str, ...] = (SUCCEEDED,)
     # The amounts of which the owner can refund one in the provider's dashboard.
     dashboard_refunds: tuple[int, ...] = ()
+    # Whether the bank can dispute the payment.
+    has_dispute: bool = False
 
 
 class Task(NamedTuple):
@@ -78,6 +82,9 @@ class ProviderRefund(NamedTuple):
         return self.history[-1] in (PENDING, SUCCEEDED)
 
     def report(self, state: str) -> events.RefundReported:
+        if state in (BLOCKED, STOPPED):
+            plain = self.report(REFUSED if state == BLOCKED else FAILED)
+            return msgspec.structs.replace(plain, obstacle=events.Obstacle.DISPUTE)
         if state in (REFUSED, UNCERTAIN):
             return events.RefundReported(RefundState.OWED, self.refund_id, "", self.amount)
         return events.RefundReported(RefundState(state), self.refund_id, f"re_{self.refund_id}", self.amount)
@@ -98,6 +105,13 @@ class BillWorldState(NamedTuple):
     # The refunds that the provider made, against its word, after the owner had repaid them.
     refunded_twice: frozenset[str] = frozenset()
     shipped: int = 0
+    # The states that the dispute has had, and whether any report that reveals it has reached the queue.
+    dispute: tuple[DisputeState, ...] = ()
+    is_dispute_reported: bool = False
+
+    @property
+    def is_disputed(self) -> bool:
+        return bool(self.dispute) and self.dispute[-1] is not DisputeState.WON
 
     @property
     def money_out(self) -> int:
@@ -148,9 +162,12 @@ class BillWorld:
             yield ("an executor performs {} and reports {}", task, report), self._apply(after, report)
         # The executors also list the provider's events, but only the cases that no step can find may depend on that.
         for refund in sorted(state.refunds):
-            if refund.history[-1] == FAILED or refund.history[0] == UNCERTAIN or not refund.refund_id:
+            if refund.history[-1] in (FAILED, STOPPED) or refund.history[0] == UNCERTAIN or not refund.refund_id:
                 report = refund.report(refund.history[-1])
                 yield ("the provider's events have {}", report), self._apply(state, report)
+        if state.dispute:
+            report = events.Disputed("du_1", state.dispute[-1])
+            yield ("the provider's events have {}", report), self._apply(state, report)
         yield from self._provider(state, is_fair=True)
         yield from self._owners_duties(state)
         bill = self.bills[state.bill]
@@ -172,7 +189,8 @@ class BillWorld:
         if not state.shipped and self.rules.is_to_be_sent(record := self.record(state)):
             copies = sum(item.quantity for item in record.items_left)
             yield ("the owner ships {} copies", copies), state._replace(shipped=copies)
-        if bill.open_notices:
+        # Each release doubles the states of a dispute's notices, and a unit test shows that it changes no debt.
+        if bill.open_notices and not scenario.has_dispute:
             release = events.Release(tuple(notice.key for notice in bill.open_notices))
             yield ("the owner releases the order",), self._apply(state, release)
         if scenario.dashboard_refunds and not state.repaid_by_hand and _refund(state, "") is None:
@@ -205,8 +223,13 @@ class BillWorld:
         for page, status in enumerate(state.pages):
             if status == OPEN:
                 yield ("page {} expires", page), _with_page(state, page, EXPIRED)
+        if self.scenario.has_dispute and state.money_in and not state.dispute and not is_fair:
+            yield ("the bank disputes the payment",), state._replace(dispute=(DisputeState.OPEN,))
+        if len(state.dispute) == 1:
+            for decision in (DisputeState.WON, DisputeState.LOST):
+                yield ("the dispute is {}", decision), state._replace(dispute=(*state.dispute, decision))
         for refund in sorted(state.refunds):
-            outcomes = [SUCCEEDED] if refund.history[-1] == PENDING else []
+            outcomes = [STOPPED if state.is_disputed else SUCCEEDED] if refund.history[-1] == PENDING else []
             if not is_fair and refund.is_live and FAILED in self.scenario.refund_outcomes:
                 outcomes.append(FAILED)
             if not is_fair and refund.history[-1] == UNCERTAIN and _covers(state, refund.amount):
@@ -244,7 +267,8 @@ class BillWorld:
                 yield state, known.report(known.history[-1])
             case StepKind.REFUND:
                 is_possible = self.is_hosted and _covers(state, task.count)
-                for outcome in self.scenario.refund_outcomes if is_possible else (REFUSED,):
+                outcomes = self.scenario.refund_outcomes if is_possible else (REFUSED,)
+                for outcome in (BLOCKED,) if state.is_disputed else outcomes:
                     refund = ProviderRefund(task.subject, task.count, (outcome,))
                     yield _with_refund(state, refund), refund.report(outcome)
 
@@ -262,11 +286,15 @@ class BillWorld:
             yield from map(refund.report, refund.history)
         for restock in sorted(state.restocks):
             yield events.Restocked(restock.subject)
+        for dispute_state in state.dispute:
+            yield events.Disputed("du_1", dispute_state)
 
     def _apply(self, state: State, event: events.BillEvent | None, key: str = "") -> State:
         """`key` stands in for an event that has no hash."""
         if event is None:
             return state
+        if state.dispute and (isinstance(event, events.Disputed) or getattr(event, "obstacle", None)):
+            state = state._replace(is_dispute_reported=True)
         if (index := self._applied.get((state.bill, key or event))) is None:
             try:
                 index = self._index(self.rules.apply(self.order, self.bills[state.bill], event, 0))

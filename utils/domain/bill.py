@@ -7,6 +7,7 @@ A bill stores facts, and its state is derived from them. bill_events.py has the 
 """
 
 import enum
+import re
 from typing import Final
 
 import msgspec
@@ -85,6 +86,21 @@ class Notice(msgspec.Struct, frozen=True, omit_defaults=True):
     released: bool = False
 
 
+class DisputeState(enum.StrEnum):
+    """A dispute only moves down this list, so reports may be repeated, delayed or reordered."""
+
+    OPEN = "open"
+    LOST = "lost"
+    # The shop keeps the payment. A bank can return it even after a loss.
+    WON = "won"
+
+
+# A dispute's notices are its only record. The key is Stripe's id of the dispute and, once it is closed, its outcome.
+_DISPUTE_KEY: Final = re.compile(r"(d[up]_.*?)(?: (lost|won))?")
+# The id of a dispute that is known only because it has stopped a refund. The first reported dispute takes its place.
+UNREPORTED_DISPUTE: Final = "du_unreported"
+
+
 class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
     amount_cents: int = 0
     # The customer is told to pay by this time. The clock alone never closes a bill.
@@ -127,6 +143,11 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def owed_cents(self) -> int:
         """The money that the owner must return by hand. A refund in the provider's dashboard can settle it, too."""
+        return 0 if self.is_disputed else self.unreturned_cents
+
+    @property
+    def unreturned_cents(self) -> int:
+        """The money of the refunds that the provider has not made. It is owed, unless the payment is disputed."""
         owed = sum(refund.amount_cents for refund in self.refunds if refund.state in OWED)
         others = sum(refund.amount_cents for refund in self.refunds if refund.state not in OWED)
         return max(0, min(owed, self.received_cents - others))
@@ -135,6 +156,26 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
     def refundable_cents(self) -> int:
         """The money that no refund has claimed yet."""
         return max(0, self.received_cents - sum(refund.amount_cents for refund in self.refunds))
+
+    @property
+    def disputes(self) -> dict[str, DisputeState]:
+        """The state of each dispute, by its id."""
+        keys = filter(None, (_DISPUTE_KEY.fullmatch(notice.key) for notice in self.notices))
+        found = [(key[1], DisputeState(key[2] or DisputeState.OPEN)) for key in keys]
+        states = {dispute_id: state for state in DisputeState for dispute_id, its in found if its is state}
+        if len(states) > 1:
+            states.pop(UNREPORTED_DISPUTE, None)
+        return states
+
+    @property
+    def dispute(self) -> DisputeState | None:
+        """The state of the payment's disputes together: open if any is open, or else lost if any is lost."""
+        return min(self.disputes.values(), key=list(DisputeState).index, default=None)
+
+    @property
+    def is_disputed(self) -> bool:
+        """Whether the customer's bank has taken money back, or still may. Nobody must return money meanwhile."""
+        return bool(self.notices) and self.dispute in (DisputeState.OPEN, DisputeState.LOST)
 
     @property
     def is_sandbox(self) -> bool:

@@ -4,13 +4,24 @@ Events come from executors that may have crashed or lost the leadership, so any 
 repeated event changes nothing. Each tag is part of the on-disk format, and names a field in utils/pb/bill.proto.
 """
 
+import enum
 import hashlib
 from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
-from utils.domain.bill import OWED, REVIEW, Bill, BillRefund, Closing, Notice, RefundState
+from utils.domain.bill import (
+    OWED,
+    REVIEW,
+    UNREPORTED_DISPUTE,
+    Bill,
+    BillRefund,
+    Closing,
+    DisputeState,
+    Notice,
+    RefundState,
+)
 from utils.domain.money import format_cents
 from utils.domain.order import PaymentMethod, QueuedOrder
 
@@ -19,7 +30,13 @@ REFUNDS_MAX: Final = 50
 NOTICES_MAX: Final = 50
 # The key of a request to refund everything that is left.
 WHOLE: Final = "whole"
+_NO_PAGE: Final = "no page"
 _PROGRESS: Final = list(RefundState)
+_DISPUTE_TEXTS: Final = {
+    DisputeState.OPEN: "The customer's bank disputes {}. Respond in Stripe's dashboard. Return no money meanwhile.",
+    DisputeState.LOST: "You lost the dispute about {}, so the bank has repaid the customer. Do not refund it.",
+    DisputeState.WON: "The dispute about {} was closed in your favour, so the payment stands.",
+}
 _REVIEW_NOTICE: Final = Notice(REVIEW, "This order has a high risk of fraud. Review it before you ship it.")
 
 
@@ -35,8 +52,13 @@ class Opened(msgspec.Struct, frozen=True, tag="opened"):
     due_at_ms: int = 0
 
 
-class NotOpened(msgspec.Struct, frozen=True, tag="not_opened"):
+class NotOpened(msgspec.Struct, frozen=True, tag="not_opened", omit_defaults=True):
     """The provider refuses to create a payment page, or has not created one by the deadline."""
+
+    # The cause and the remedy, for the owner only.
+    reason: str = ""
+    # Set by the queue's leader if another order has just alerted the owner for the same reason.
+    is_repeat: bool = False
 
 
 class Received(msgspec.Struct, frozen=True, tag="received"):
@@ -53,6 +75,13 @@ class Expired(msgspec.Struct, frozen=True, tag="expired"):
     session_id: str = ""
 
 
+class Obstacle(enum.StrEnum):
+    # The refund was refused or has failed, because the payment is disputed.
+    DISPUTE = "dispute"
+    # The refund is pending, because the balance at the provider is too low.
+    FUNDS = "funds"
+
+
 class RefundReported(msgspec.Struct, frozen=True, tag="refund_reported"):
     """`refund_id` is empty for a refund that somebody made in the provider's dashboard."""
 
@@ -63,6 +92,15 @@ class RefundReported(msgspec.Struct, frozen=True, tag="refund_reported"):
     detail: str = ""
     # The refunded payment, if the report comes from the provider's events. The queue checks it, and never stores it.
     payment_id: str | msgspec.UnsetType = msgspec.UNSET
+    obstacle: Obstacle | msgspec.UnsetType = msgspec.UNSET
+
+
+class Disputed(msgspec.Struct, frozen=True, tag="disputed"):
+    """The customer's bank disputes all or part of the payment, or has decided such a dispute."""
+
+    dispute_id: str
+    state: DisputeState
+    amount_cents: int = 0
 
 
 class Restocked(msgspec.Struct, frozen=True, tag="restocked"):
@@ -110,7 +148,7 @@ class Release(msgspec.Struct, frozen=True, tag="release"):
     keys: tuple[str, ...] = ()
 
 
-Report = Opened | NotOpened | Received | Expired | RefundReported | Restocked | Noticed
+Report = Opened | NotOpened | Received | Expired | RefundReported | Disputed | Restocked | Noticed
 OwnerRequest = Received | Cancel | Refund | Repaid | Release
 BillEvent = Report | OwnerRequest | Withdraw
 
@@ -157,9 +195,7 @@ def apply(order: QueuedOrder, bill: Bill, event: BillEvent, at_ms: int) -> Bill:
                 return bill
             return replace(bill, collecting=True, session_id=session_id, url=url, due_at_ms=due_at_ms)
         case NotOpened():
-            if bill.collecting or bill.session_id or bill.is_paid:
-                return bill
-            return replace(bill, closing=bill.closing or Closing.NOT_OPENED)
+            return _not_opened(bill, event)
         case Received():
             return _refund_if_closed(order, _received(order, bill, event, at_ms), at_ms)
         case Expired(session_id):
@@ -182,6 +218,8 @@ def apply(order: QueuedOrder, bill: Bill, event: BillEvent, at_ms: int) -> Bill:
             return _refund(order, bill, event, at_ms)
         case RefundReported():
             return _refund_reported(order, bill, event, at_ms)
+        case Disputed():
+            return _disputed(order, bill, event)
         case Restocked(""):
             return replace(bill, restocked=True) if bill.closing else bill
         case Restocked(refund_id):
@@ -192,8 +230,17 @@ def apply(order: QueuedOrder, bill: Bill, event: BillEvent, at_ms: int) -> Bill:
         case Noticed(key, text):
             return _noticed(bill, key, text)
         case Release(keys):
-            return replace(bill, notices=tuple(replace(n, released=True) if n.key in keys else n for n in bill.notices))
+            return _released(bill, *keys)
     raise AssertionError(event)
+
+
+def _not_opened(bill: Bill, event: NotOpened) -> Bill:
+    if bill.collecting or bill.session_id or bill.is_paid:
+        return bill
+    if event.reason and not bill.closing:
+        bill = _noticed(bill, _NO_PAGE, f"The customer could not pay, so the order was cancelled. {event.reason}")
+        bill = _released(bill, _NO_PAGE) if event.is_repeat else bill
+    return replace(bill, closing=bill.closing or Closing.NOT_OPENED)
 
 
 def _received(order: QueuedOrder, bill: Bill, event: Received, at_ms: int) -> Bill:
@@ -300,13 +347,42 @@ def _refund_reported(order: QueuedOrder, bill: Bill, report: RefundReported, at_
             bill = _with_unrequested(order, bill, report, refund_id, at_ms)
         known = _refund_with(bill, refund_id)
         assert known is not None
+    bill = _with_obstacle(order, bill, known, report)
     if _PROGRESS.index(report.state) <= _PROGRESS.index(known.state):
         return bill
     bill = _with(bill, replace(known, state=report.state, provider_id=report.provider_id, detail=report.detail))
-    if report.state is RefundState.FAILED:
+    if report.state is not RefundState.PENDING:
+        bill = _released(bill, f"{known.refund_id} waits")
+    if report.state is RefundState.FAILED and not (report.obstacle is Obstacle.DISPUTE and bill.is_disputed):
         text = f"The refund of {_amount(order, known.amount_cents)} failed: {report.detail}"
         return _noticed(bill, f"{known.refund_id} failed", text)
     return bill
+
+
+def _with_obstacle(order: QueuedOrder, bill: Bill, refund: BillRefund, report: RefundReported) -> Bill:
+    if report.obstacle is Obstacle.DISPUTE and not bill.disputes:
+        # The dispute's own event can come an hour later, and the refund must not be owed until then.
+        return _disputed(order, bill, Disputed(UNREPORTED_DISPUTE, DisputeState.OPEN))
+    if report.obstacle is Obstacle.FUNDS and _PROGRESS.index(refund.state) <= _PROGRESS.index(RefundState.PENDING):
+        text = (
+            f"The refund of {_amount(order, refund.amount_cents)} waits, because your balance at Stripe is too low."
+            " Add funds in Stripe's dashboard, and Stripe sends it. Do not return the money in another way."
+        )
+        return _noticed(bill, f"{refund.refund_id} waits", text)
+    return bill
+
+
+def _disputed(order: QueuedOrder, bill: Bill, event: Disputed) -> Bill:
+    # The prefix marks the notice as a dispute's, and Stripe may change the form of its ids.
+    dispute_id = event.dispute_id if event.dispute_id.startswith(("du_", "dp_")) else f"du_{event.dispute_id}"
+    state, states = event.state, list(DisputeState)
+    if dispute_id in bill.disputes and states.index(state) <= states.index(bill.disputes[dispute_id]):
+        return bill
+    text = _DISPUTE_TEXTS[state].format(_amount(order, event.amount_cents) if event.amount_cents else "the payment")
+    notice = Notice(dispute_id if state is DisputeState.OPEN else f"{dispute_id} {state}", text)
+    bill = _released(bill, UNREPORTED_DISPUTE, dispute_id, f"{dispute_id} {DisputeState.LOST}")
+    # These notices decide what is owed, so NOTICES_MAX never drops one. A payment has few disputes.
+    return replace(bill, notices=(*bill.notices, notice))
 
 
 def _is_another(known: BillRefund, report: RefundReported) -> bool:
@@ -342,9 +418,10 @@ def _with(bill: Bill, changed: BillRefund) -> Bill:
 
 
 def _repaid(bill: Bill, refund_ids: tuple[str, ...]) -> Bill:
+    """The money has left the shop, so this counts even if a dispute has begun meanwhile."""
     for refund in bill.refunds:
-        if refund.refund_id in refund_ids and refund.state in OWED and bill.owed_cents:
-            amount_cents = min(refund.amount_cents, bill.owed_cents)
+        if refund.refund_id in refund_ids and refund.state in OWED and bill.unreturned_cents:
+            amount_cents = min(refund.amount_cents, bill.unreturned_cents)
             bill = _with(bill, replace(refund, state=RefundState.REPAID, amount_cents=amount_cents))
     return bill
 
@@ -353,6 +430,10 @@ def _noticed(bill: Bill, key: str, text: str) -> Bill:
     if len(bill.notices) >= NOTICES_MAX or any(notice.key == key for notice in bill.notices):
         return bill
     return replace(bill, notices=(*bill.notices, Notice(key, text)))
+
+
+def _released(bill: Bill, *keys: str) -> Bill:
+    return replace(bill, notices=tuple(replace(n, released=True) if n.key in keys else n for n in bill.notices))
 
 
 def _amount(order: QueuedOrder, amount_cents: int) -> str:

@@ -291,6 +291,26 @@ class BillEvent(_message.Message):
         def WhichOneof(self, oneof_group: _Never) -> None: ...
 
     @_typing.final
+    class NotOpened(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        REASON_FIELD_NUMBER: _builtins.int
+        IS_REPEAT_FIELD_NUMBER: _builtins.int
+        reason: _builtins.str
+        is_repeat: _builtins.bool
+        def __init__(
+            self,
+            *,
+            reason: _builtins.str = ...,
+            is_repeat: _builtins.bool = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["is_repeat", b"is_repeat", "reason", b"reason"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    @_typing.final
     class Received(_message.Message):
         DESCRIPTOR: _descriptor.Descriptor
 
@@ -340,12 +360,14 @@ class BillEvent(_message.Message):
         AMOUNT_CENTS_FIELD_NUMBER: _builtins.int
         DETAIL_FIELD_NUMBER: _builtins.int
         PAYMENT_ID_FIELD_NUMBER: _builtins.int
+        OBSTACLE_FIELD_NUMBER: _builtins.int
         state: _builtins.str
         refund_id: _builtins.str
         provider_id: _builtins.str
         amount_cents: _builtins.int
         detail: _builtins.str
         payment_id: _builtins.str
+        obstacle: _builtins.str
         def __init__(
             self,
             *,
@@ -355,10 +377,34 @@ class BillEvent(_message.Message):
             amount_cents: _builtins.int = ...,
             detail: _builtins.str = ...,
             payment_id: _builtins.str = ...,
+            obstacle: _builtins.str = ...,
         ) -> None: ...
         _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
         def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-        _ClearFieldArgType: _TypeAlias = _typing.Literal["amount_cents", b"amount_cents", "detail", b"detail", "payment_id", b"payment_id", "provider_id", b"provider_id", "refund_id", b"refund_id", "state", b"state"]  # noqa: Y015
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["amount_cents", b"amount_cents", "detail", b"detail", "obstacle", b"obstacle", "payment_id", b"payment_id", "provider_id", b"provider_id", "refund_id", b"refund_id", "state", b"state"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    @_typing.final
+    class Disputed(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        DISPUTE_ID_FIELD_NUMBER: _builtins.int
+        STATE_FIELD_NUMBER: _builtins.int
+        AMOUNT_CENTS_FIELD_NUMBER: _builtins.int
+        dispute_id: _builtins.str
+        state: _builtins.str
+        amount_cents: _builtins.int
+        def __init__(
+            self,
+            *,
+            dispute_id: _builtins.str = ...,
+            state: _builtins.str = ...,
+            amount_cents: _builtins.int = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["amount_cents", b"amount_cents", "dispute_id", b"dispute_id", "state", b"state"]  # noqa: Y015
         def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
         def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -502,10 +548,11 @@ class BillEvent(_message.Message):
     REFUND_FIELD_NUMBER: _builtins.int
     REPAID_FIELD_NUMBER: _builtins.int
     RELEASE_FIELD_NUMBER: _builtins.int
+    DISPUTED_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def opened(self) -> Global___BillEvent.Opened: ...
     @_builtins.property
-    def not_opened(self) -> Global___BillEvent.Empty: ...
+    def not_opened(self) -> Global___BillEvent.NotOpened: ...
     @_builtins.property
     def received(self) -> Global___BillEvent.Received: ...
     @_builtins.property
@@ -526,11 +573,13 @@ class BillEvent(_message.Message):
     def repaid(self) -> Global___BillEvent.Repaid: ...
     @_builtins.property
     def release(self) -> Global___BillEvent.Release: ...
+    @_builtins.property
+    def disputed(self) -> Global___BillEvent.Disputed: ...
     def __init__(
         self,
         *,
         opened: Global___BillEvent.Opened | None = ...,
-        not_opened: Global___BillEvent.Empty | None = ...,
+        not_opened: Global___BillEvent.NotOpened | None = ...,
         received: Global___BillEvent.Received | None = ...,
         expired: Global___BillEvent.Expired | None = ...,
         refund_reported: Global___BillEvent.RefundReported | None = ...,
@@ -541,12 +590,13 @@ class BillEvent(_message.Message):
         refund: Global___BillEvent.Refund | None = ...,
         repaid: Global___BillEvent.Repaid | None = ...,
         release: Global___BillEvent.Release | None = ...,
+        disputed: Global___BillEvent.Disputed | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["cancel", b"cancel", "event", b"event", "expired", b"expired", "not_opened", b"not_opened", "noticed", b"noticed", "opened", b"opened", "received", b"received", "refund", b"refund", "refund_reported", b"refund_reported", "release", b"release", "repaid", b"repaid", "restocked", b"restocked", "withdraw", b"withdraw"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["cancel", b"cancel", "disputed", b"disputed", "event", b"event", "expired", b"expired", "not_opened", b"not_opened", "noticed", b"noticed", "opened", b"opened", "received", b"received", "refund", b"refund", "refund_reported", b"refund_reported", "release", b"release", "repaid", b"repaid", "restocked", b"restocked", "withdraw", b"withdraw"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cancel", b"cancel", "event", b"event", "expired", b"expired", "not_opened", b"not_opened", "noticed", b"noticed", "opened", b"opened", "received", b"received", "refund", b"refund", "refund_reported", b"refund_reported", "release", b"release", "repaid", b"repaid", "restocked", b"restocked", "withdraw", b"withdraw"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cancel", b"cancel", "disputed", b"disputed", "event", b"event", "expired", b"expired", "not_opened", b"not_opened", "noticed", b"noticed", "opened", b"opened", "received", b"received", "refund", b"refund", "refund_reported", b"refund_reported", "release", b"release", "repaid", b"repaid", "restocked", b"restocked", "withdraw", b"withdraw"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    _WhichOneofReturnType_event: _TypeAlias = _typing.Literal["opened", "not_opened", "received", "expired", "refund_reported", "restocked", "noticed", "withdraw", "cancel", "refund", "repaid", "release"]  # noqa: Y015
+    _WhichOneofReturnType_event: _TypeAlias = _typing.Literal["opened", "not_opened", "received", "expired", "refund_reported", "restocked", "noticed", "withdraw", "cancel", "refund", "repaid", "release", "disputed"]  # noqa: Y015
     _WhichOneofArgType_event: _TypeAlias = _typing.Literal["event", b"event"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType_event) -> _WhichOneofReturnType_event | None: ...
 

@@ -26,6 +26,9 @@ function describe(order, state, amount) {
   const refunded = bill.refundedCents > 0 && `We have refunded ${amount(bill.refundedCents)}.`;
   const received = `You paid ${amount(bill.paidCents)}.`;
   const cancelled = bill.cause && "Your order is cancelled.";
+  if (bill.disputed) {
+    return ["Your payment is disputed", cancelled, received, refunded, `Your bank decides what happens to the money. ${contactUs()}`];
+  }
   switch (bill.state) {
     case "due":
       return due(order, bill, amount);

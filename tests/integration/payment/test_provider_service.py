@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from bookstore.launcher.owner_secrets import STRIPE_SECRET_KEY
 from payment import provider_servicer, sandbox_check
 from payment.config import StripeConfig
 from payment.provider import ManualProvider
@@ -101,27 +102,29 @@ async def test_two_phase_commit_goes_on_while_stripe_hangs_and_the_sdk_writes_no
     assert list(home.iterdir()) == []
 
 
-def check_command(stripe: FakeStripe, *arguments: str) -> subprocess.Popen[str]:
-    command = [sys.executable, "-m", "bookstore", "payments", "check", *arguments]
-    environment = os.environ | stripe.environment
+def check_command(stripe: FakeStripe, shop: Path, *arguments: str) -> subprocess.Popen[str]:
+    """Runs the check with a key that only `shop` has stored."""
+    STRIPE_SECRET_KEY.store(shop, stripe.key)
+    command = [sys.executable, "-m", "bookstore", "--data-dir", str(shop), "payments", "check", *arguments]
+    environment = os.environ | stripe.environment | {"STRIPE_SECRET_KEY": "", "STRIPE_SECRET_KEY_FILE": ""}
     return subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
 
-def test_the_check_takes_the_owner_through_pay_expire_and_refund() -> None:
+def test_the_check_takes_the_owner_through_pay_expire_and_refund(tmp_path: Path) -> None:
     lines = []
-    with FakeStripe() as stripe, check_command(stripe, "--currency", "isk") as check:
+    with FakeStripe() as stripe, check_command(stripe, tmp_path, "--currency", "isk") as check:
         for line in check.stdout:
             lines.append(line.strip())
             if lines[-1].startswith(stripe.url):
                 stripe.pay(lines[-1])
     assert (check.returncode, lines[-1]) == (0, "All checks passed."), lines
     assert "ok: a refund of the whole rest returns ISK1,999" in lines
-    assert [session["status"] for session in stripe.sessions()] == ["expired", "complete"]
+    assert [session["status"] for session in stripe.sessions()] == ["expired", "expired", "complete"]
     assert [(entry.payments, entry.refunds) for entry in stripe.ledger().values()] == [([200_000], [100, 199_900])]
 
 
-def test_the_check_refuses_a_live_key_without_using_it() -> None:
-    with FakeStripe(is_live=True) as stripe, check_command(stripe) as check:
+def test_the_check_refuses_a_live_key_without_using_it(tmp_path: Path) -> None:
+    with FakeStripe(is_live=True) as stripe, check_command(stripe, tmp_path) as check:
         assert "STRIPE_SECRET_KEY is a live key" in check.stdout.read()
     assert (check.returncode, stripe.calls) == (1, [])
 

@@ -141,7 +141,7 @@ async def test_a_check_with_a_page_quotes_stripes_refusal(provider, stripe) -> N
 
 async def test_a_refused_page_stays_the_problem_until_a_probe_opens_one(provider, stripe, clock) -> None:
     stripe.page_refusal = NOT_ACTIVATED
-    assert isinstance(await provider.open(new_order()), NotOpened)
+    assert NOT_ACTIVATED in (await provider.open(new_order())).reason
     for clock.now_s in range(0, 120, 10):
         await provider.events(0)
         cause, message = await problem(provider)

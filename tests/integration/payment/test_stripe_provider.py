@@ -16,8 +16,18 @@ from payment.config import StripeConfig
 from payment.provider import BilledOrder
 from payment.stripe_provider import StripeProvider
 from tests.support.fake_stripe import FakeStripe, Fault
-from utils.domain.bill import BillRefund, RefundState
-from utils.domain.bill_events import Expired, Noticed, NotOpened, Received, RefundReported, Report, apply, new_bill
+from utils.domain.bill import BillRefund, DisputeState, RefundState
+from utils.domain.bill_events import (
+    Disputed,
+    Expired,
+    NotOpened,
+    Received,
+    Refund,
+    RefundReported,
+    Report,
+    apply,
+    new_bill,
+)
 from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, QueuedOrder
 from utils.rpc.errors import Unavailable
 
@@ -91,6 +101,8 @@ async def test_the_page_names_the_shop_and_the_order_and_takes_only_cards(provid
         ("UGX", 9_000, 900_000),
         ("KWD", 5_120, 5_120),
         ("MGA", 900_000, 9_000),
+        ("IDR", 100_000_000, 100_000_000),
+        ("IDR", 10**12 - 1, 10**12 - 1),
     ],
 )
 async def test_payments_and_refunds_use_stripes_units(provider, stripe, currency, amount_cents, units) -> None:
@@ -120,7 +132,7 @@ async def test_the_expiry_is_valid_with_any_setting_and_clock(provider, stripe, 
 @pytest.mark.parametrize(("amount_cents", "currency"), [(10, "GBP"), (100, "CZK"), (1_000, "QQQ")])
 async def test_a_page_that_stripe_can_never_create_is_given_up(provider, amount_cents, currency) -> None:
     with capture_logs() as lines:
-        assert await provider.open(new_order(amount_cents, currency)) == NotOpened()
+        assert isinstance(await provider.open(new_order(amount_cents, currency)), NotOpened)
     assert alarms(lines)
 
 
@@ -278,10 +290,60 @@ async def test_after_a_stored_500_only_a_refund_of_all_the_rest_gets_a_new_key(p
 
 async def test_a_refund_that_stripe_refuses_is_owed_with_the_cause(provider, stripe) -> None:
     billed = await paid(provider, stripe)
-    stripe.dispute(billed.bill.url)
+    stripe.refund_in_dashboard(billed.bill.url)
     report = await provider.refund(billed, WHOLE)
     assert (report.state, report.amount_cents) == (RefundState.OWED, 1_250)
-    assert "has been charged back" in report.detail
+    assert "has already been refunded" in report.detail
+
+
+async def with_events(provider: StripeProvider, billed: BilledOrder) -> BilledOrder:
+    for _, event in (await provider.events(0)).entries:
+        billed = after(billed, event)
+    return billed
+
+
+async def refunding(provider: StripeProvider, billed: BilledOrder) -> BilledOrder:
+    billed = after(billed, Refund())
+    return after(billed, await provider.refund(billed, billed.bill.refunds[0]))
+
+
+@pytest.mark.parametrize("code", ["charge_disputed", "charge_for_pending_refund_disputed"])
+@pytest.mark.parametrize(("fails_later", "outcome", "owed_cents"), [(False, "won", 1_250), (True, "lost", 0)])
+async def test_a_refund_that_a_dispute_stops_is_owed_only_after_a_win(
+    provider, stripe, *, code, fails_later, outcome, owed_cents
+) -> None:
+    billed = await paid(provider, stripe)
+    stripe.dispute_code, stripe.refund_status = code, "pending"
+    if fails_later:
+        billed = await refunding(provider, billed)
+    dispute = stripe.dispute(billed.bill.url)
+    if fails_later:
+        stripe.fail_refund(billed.bill.refunds[0].provider_id, code)
+        billed = after(billed, await provider.read_refund(billed, billed.bill.refunds[0]))
+    else:
+        billed = await refunding(provider, billed)
+    assert (billed.bill.owed_cents, (await with_events(provider, billed)).bill.owed_cents) == (0, 0)
+    stripe.close_dispute(dispute, outcome)
+    bill = (await with_events(provider, billed)).bill
+    assert (bill.dispute, bill.owed_cents, len(bill.open_notices)) == (outcome, owed_cents, 1)
+
+
+async def test_a_closed_inquiry_counts_as_won(provider, stripe) -> None:
+    billed = await paid(provider, stripe)
+    stripe.close_dispute(stripe.dispute(billed.bill.url, 500, is_inquiry=True), "warning_closed")
+    assert [notice.text for notice in (await with_events(provider, billed)).bill.open_notices] == [
+        "The dispute about 5.00 GBP was closed in your favour, so the payment stands."
+    ]
+
+
+@pytest.mark.parametrize(("reason", "alerts"), [("insufficient_funds", 1), ("processing", 0)])
+async def test_a_refund_that_waits_for_funds_is_a_notice_until_it_is_made(provider, stripe, reason, alerts) -> None:
+    stripe.refund_status, stripe.pending_reason = "pending", reason
+    billed = await refunding(provider, await paid(provider, stripe))
+    assert ["Add funds in Stripe's dashboard" in notice.text for notice in billed.bill.open_notices] == [True] * alerts
+    stripe.settle_refund(billed.bill.refunds[0].provider_id)
+    bill = (await with_events(provider, billed)).bill
+    assert (bill.refunded_cents, bill.open_notices) == (1_250, ())
 
 
 async def test_a_refund_that_stripe_refuses_because_it_has_just_been_made_is_not_owed(provider, stripe) -> None:
@@ -322,7 +384,7 @@ async def test_events_name_their_order_and_come_oldest_first(provider, stripe) -
         Received(1_250, billed.bill.session_id, billed.bill.payment_id),
         replace(ours, payment_id=billed.bill.payment_id),
         RefundReported(RefundState.SUCCEEDED, "", by_hand, 100, payment_id=billed.bill.payment_id),
-        Noticed(dispute, f"The customer's bank disputes the payment. Respond to {dispute} in Stripe."),
+        Disputed(dispute, DisputeState.OPEN, 1_250),
     ]
     assert len(stripe.calls_to("payment_intents.retrieve")) == 1
 
@@ -361,8 +423,8 @@ async def test_foreign_and_strange_events_are_skipped(provider, stripe) -> None:
         None,
         [],
         {"id": 7},
-        {"id": "du_1", "payment_intent": None},
-        {"id": "du_2", "payment_intent": "pi_0"},
+        {"id": "du_1", "payment_intent": None, "status": "lost", "amount": 1, "currency": "usd"},
+        {"id": "du_2", "payment_intent": "pi_0", "status": "lost", "amount": 1, "currency": "usd"},
     ):
         stripe._emit("charge.dispute.created", strange)
     billed = await paid(provider, stripe)

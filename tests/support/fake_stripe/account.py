@@ -77,8 +77,11 @@ def _atomic(method: Callable[Concatenate[Any, P], T]) -> Callable[Concatenate[An
 class Account:
     def __init__(self, url: str, *, is_live: bool = False) -> None:
         self.url, self.is_live = url, is_live
-        # The status of new refunds. "pending" plays a low balance.
+        # The status of new refunds. "pending", with the reason "insufficient_funds", plays a low balance.
         self.refund_status = "succeeded"
+        self.pending_reason = "processing"
+        # How a refund of a disputed charge is refused.
+        self.dispute_code = "charge_disputed"
         # Managed Payments is on by default for some new accounts: "always", only in "live" mode, or "never".
         self.managed_payments = "never"
         # If set, every Checkout Session is refused with this message, as for an account that is not activated.
@@ -142,16 +145,16 @@ class Account:
     def settle_refund(self, refund_id: str) -> None:
         refund = self._get("refund", refund_id)
         assert refund["status"] in ("pending", "requires_action"), f"the refund is {refund['status']}"
-        refund["status"] = "succeeded"
+        refund.update(status="succeeded", pending_reason=None)
         self._emit("refund.updated", refund)
         self._emit("charge.refund.updated", refund)
 
     @_atomic
-    def fail_refund(self, refund_id: str) -> None:
+    def fail_refund(self, refund_id: str, reason: str = "expired_or_canceled_card") -> None:
         """Fails a pending refund, or one that had succeeded."""
         refund = self._get("refund", refund_id)
         assert refund["status"] not in _UNDONE, f"the refund is {refund['status']}"
-        refund.update(status="failed", failure_reason="expired_or_canceled_card")
+        refund.update(status="failed", failure_reason=reason, pending_reason=None)
         charge = self._get("charge", refund["charge"])
         charge.update(amount_refunded=charge["amount_refunded"] - refund["amount"], refunded=False)
         for kind in ("refund.updated", "charge.refund.updated", "refund.failed"):
@@ -164,25 +167,36 @@ class Account:
         return self.create_refund(request if amount is None else {**request, "amount": amount})["id"]
 
     @_atomic
-    def dispute(self, page: str) -> str:
-        """Returns the dispute's id. The charge cannot be refunded afterwards."""
+    def dispute(self, page: str, amount: int | None = None, *, is_inquiry: bool = False) -> str:
+        """Returns the dispute's id. The charge cannot be refunded until it is won, unless this is only an inquiry."""
         charge = self._get("charge", self._intent(self._find(page))["latest_charge"])
         charge["disputed"] = True
         dispute = self._new(
             "dispute",
-            **{name: charge[name] for name in ("amount", "currency", "payment_intent")},
+            **{name: charge[name] for name in ("currency", "payment_intent")},
+            amount=amount or charge["amount"],
             charge=charge["id"],
             balance_transactions=[],
             enhanced_eligibility_types=[],
             evidence={},
             evidence_details={},
-            is_charge_refundable=False,
+            is_charge_refundable=is_inquiry,
             metadata={},
             reason="fraudulent",
-            status="needs_response",
+            status="warning_needs_response" if is_inquiry else "needs_response",
         )
         self._emit("charge.dispute.created", dispute)
         return dispute["id"]
+
+    @_atomic
+    def close_dispute(self, dispute_id: str, status: str) -> None:
+        """`status` is "won", "lost" or, for an inquiry, "warning_closed"."""
+        dispute = self._get("dispute", dispute_id)
+        assert status in (("warning_closed",) if dispute["status"].startswith("warning") else ("won", "lost")), status
+        dispute.update(status=status, is_charge_refundable=status != "lost")
+        self._emit("charge.dispute.closed", dispute)
+        if status == "won":
+            self._emit("charge.dispute.funds_reinstated", dispute)
 
     @_atomic
     def tamper(self, page: str, **fields: Any) -> None:
@@ -299,6 +313,7 @@ class Account:
             currency=charge["currency"],
             metadata=request.get("metadata") or {},
             payment_intent=charge["payment_intent"],
+            pending_reason=self.pending_reason if self.refund_status == "pending" else None,
             reason=request.get("reason"),
             status=self.refund_status,
         )
@@ -358,8 +373,10 @@ class Account:
         if not charge_id:
             raise Refusal("This PaymentIntent does not have a successful charge to refund.", is_stored=True)
         charge = self._get("charge", charge_id)
-        if charge["disputed"]:
-            raise Refusal(f"Charge {charge_id} has been charged back.", code="charge_disputed", is_stored=True)
+        if any(
+            it["charge"] == charge_id and not it["is_charge_refundable"] for it in self._objects["dispute"].values()
+        ):
+            raise Refusal(f"Charge {charge_id} has been charged back.", code=self.dispute_code, is_stored=True)
         if charge["refunded"]:
             raise Refusal(
                 f"Charge {charge_id} has already been refunded.", code="charge_already_refunded", is_stored=True

@@ -17,7 +17,7 @@ _MINIMUM = {
     "aed": 200, "bgn": 100, "czk": 1500, "dkk": 250, "gbp": 30, "hkd": 400, "huf": 17500, "mxn": 1000, "myr": 200,
     "nok": 300, "pln": 200, "ron": 200, "sek": 300, "thb": 1000,
 }  # fmt: skip
-_MINIMUM_OTHERWISE, _MAXIMUM = 50, 99_999_999
+_MINIMUM_OTHERWISE, _MAXIMUM = 50, 999_999_999_999
 
 
 def check_charge(amount: int, currency: str, name: str) -> None:

@@ -1,20 +1,26 @@
 """The rules of a bill, one at a time. tests/model explores their interleavings."""
 
+import itertools
+
 import pytest
 from msgspec.structs import replace
 
 from tests.unit.order_queue import words
-from utils.domain.bill import Bill, BillState, Closing, RefundState
+from utils.domain.bill import Bill, BillState, Closing, DisputeState, RefundState
 from utils.domain.bill_events import (
     BillEvent,
     BillRefusedError,
     Cancel,
+    Disputed,
     Expired,
+    Noticed,
     NotOpened,
+    Obstacle,
     Opened,
     Received,
     Refund,
     RefundReported,
+    Release,
     Repaid,
     Restocked,
     Withdraw,
@@ -166,3 +172,27 @@ def test_one_refund_in_the_dashboard_can_repay_several() -> None:
     refused = (reported(RefundState.OWED, ONE, ""), reported(RefundState.OWED, other, ""))
     bill = after(OPENED, PAID, *owed, *refused, reported(RefundState.SUCCEEDED, "", "re_9"))
     assert (bill.state, bill.refunded_cents) == (BillState.PAID, 1_250)
+
+
+@pytest.mark.parametrize(("outcome", "owed_cents"), [(DisputeState.WON, 1_250), (DisputeState.LOST, 0)])
+def test_a_partial_dispute_ends_alike_in_any_order_of_its_reports(outcome: DisputeState, owed_cents: int) -> None:
+    stopped = replace(reported(RefundState.FAILED), obstacle=Obstacle.DISPUTE)
+    reports = (stopped, Disputed("du_1", DisputeState.OPEN, 500), Disputed("du_1", outcome, 500))
+    for ordered in itertools.permutations(reports):
+        bill = after(OPENED, PAID, ONE_COPY, *ordered)
+        assert (bill.dispute, bill.owed_cents) == (outcome, owed_cents)
+        assert [notice.key for notice in bill.open_notices if "dispute" in notice.text] == [f"du_1 {outcome}"]
+
+
+def test_nothing_is_owed_until_every_dispute_is_won() -> None:
+    owed = (OPENED, PAID, ONE_COPY, reported(RefundState.FAILED))
+    both = (Disputed("du_1", DisputeState.WON), Disputed("other", DisputeState.LOST))
+    assert after(*owed, *both).owed_cents == 0
+    assert after(*owed, *both, Disputed("other", DisputeState.WON)).owed_cents == 1_250
+
+
+def test_the_dispute_notice_of_an_earlier_version_counts_even_after_its_release() -> None:
+    stored = (OPENED, PAID, ONE_COPY, reported(RefundState.OWED), Noticed("dp_1", "Disputed."), Release(("dp_1",)))
+    assert after(*stored).owed_cents == 0
+    assert after(*stored, Disputed("dp_1", DisputeState.WON)).owed_cents == 1_250
+    assert after(*stored, Repaid((ONE,))).refunded_cents == 1_250, "a logged repayment has lost its effect"

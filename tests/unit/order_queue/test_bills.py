@@ -113,17 +113,19 @@ async def test_a_new_step_does_not_wait_behind_slow_ones() -> None:
     assert [await queue.next_step() for _ in range(2)] == [(0, "open"), (0, "read")]
 
 
-async def test_a_returning_customer_hurries_the_next_read_less_and_less() -> None:
-    queue = Queue(words.billed(1))
-    queue.happen(OPENED)
-    await queue.next_step()
-    pauses = []
-    for _ in range(100):
-        await queue.report("read")
-        for _ in range(3):
-            await queue.servicer.GetOrder(order_queue_pb2.GetOrderRequest(order_id=FIRST, check_bill=True), LONG)
-        pauses.append((await queue.next_step())[0])
-    assert (pauses[:3], pauses[-1]) == ([0.5, 1, 1.5], 30)
+async def test_a_burst_of_refused_pages_alerts_the_owner_once_an_hour_for_each_reason() -> None:
+    queue, alerts = Queue(), []
+    for number, reason in enumerate(("Under 0.50.", "Under 0.60.", "Not activated.", "Not activated.", "Under 1."), 1):
+        await asyncio.sleep(1_000)
+        queue.approve(order := words.billed(number))
+        event = event_to_proto(events.NotOpened(reason))
+        for _ in range(2):
+            await queue.bills.ReportBill(pb.ReportBillRequest(order_id=order.order_id, event=event), LONG)
+        record = queue.machine.record(order.order_id)
+        assert record.bill.notices[0].text.endswith(reason)
+        alerts.append((len(record.bill.open_notices), [mail.kind for mail in record.mails]))
+    alert, none = (1, [MailKind.ATTENTION]), (0, [])
+    assert alerts == [alert, none, alert, none, alert]
 
 
 async def test_a_customer_waits_for_the_page_and_only_the_leader_reads_a_bill() -> None:

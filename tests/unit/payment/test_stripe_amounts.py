@@ -19,8 +19,8 @@ def test_an_amount_that_the_other_side_cannot_express_is_never_rounded() -> None
     [
         (29, "GBP", "A card payment must be at least £0.30, and the total is £0.29."),
         (49, "JPY", "A card payment must be at least ¥50, and the total is ¥49."),
-        (10**8, "EUR", "A card payment must be at most €999,999.99, and the total is €1,000,000.00."),
-        (10**6, "ISK", "A card payment must be at most ISK999,999, and the total is ISK1,000,000."),
+        (10**12, "EUR", "A card payment must be at most €9,999,999,999.99, and the total is €10,000,000,000.00."),
+        (10**10, "ISK", "A card payment must be at most ISK9,999,999,999, and the total is ISK10,000,000,000."),
         (5_124, "KWD", "A card payment cannot have a third decimal in KWD, and the total is KWD5.124."),
     ],
 )
@@ -31,7 +31,7 @@ def test_the_customer_learns_why_stripe_does_not_take_an_amount(amount_cents: in
 
 
 def test_the_limits_themselves_are_payable() -> None:
-    assert [payable_units(amount_cents, "GBP") for amount_cents in (30, 99_999_999)] == [30, 99_999_999]
+    assert [payable_units(amount_cents, "GBP") for amount_cents in (30, 10**12 - 1)] == [30, 10**12 - 1]
 
 
 @pytest.mark.parametrize(

@@ -60,7 +60,7 @@ def paid_intent(fake, api):
         (request(12.5), "not of type int"),
         (request(29), "at least 0.30 GBP"),
         (request(49, "jpy"), "at least 50 JPY"),
-        (request(100_000_000), "at most"),
+        (request(10**12), "at most"),
         (request(1250, "isk"), "divisible by 100"),
         (request(1255, "kwd"), "divisible by 10"),
         (request(1250, "abc"), "Invalid currency"),

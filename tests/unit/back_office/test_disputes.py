@@ -1,0 +1,32 @@
+"""What the owner reads about a dispute, on pages and in commands."""
+
+import csv
+
+from tests.unit.back_office.local_office import LocalOffice
+from tests.unit.back_office.test_orders_changes import opened
+from utils.domain import bill_events as events
+from utils.domain.bill import DisputeState, RefundState
+
+
+def everything_about(office: LocalOffice, number: str) -> tuple[str, str]:
+    """Returns the texts of the order's page and of two commands, and the export's amount to refund."""
+    queue = office.queue
+    queue.output("export", file := queue.folder / "orders.csv")
+    (row,) = csv.DictReader(file.read_text("utf-8-sig").splitlines())
+    file.unlink()
+    texts = (opened(office, number).text, queue.output("show", number), queue.output("list", "--attention"))
+    return " ".join(texts), row["amount to refund"]
+
+
+def test_a_refund_is_not_owed_during_a_dispute_and_is_owed_again_after_a_win(office: LocalOffice) -> None:
+    number = office.queue.paid_order()
+    office.queue.stripe_refunds = RefundState.OWED
+    office.queue.run("refund", number, "--reason", "Lost in the post.")
+    for state, words in ((DisputeState.OPEN, "bank disputes 27.90 GBP"), (DisputeState.LOST, "You lost the dispute")):
+        office.queue.happens(number, events.Disputed("du_1", state, 2_790))
+        text, to_refund = everything_about(office, number)
+        assert (words in text, "Do not return the money" in text, to_refund) == (True, True, "0.00")
+        assert not {"owe", "owed"} & set(text.replace(".", " ").split())
+    office.queue.happens(number, events.Disputed("du_1", DisputeState.WON, 2_790))
+    text, to_refund = everything_about(office, number)
+    assert ("closed in your favour" in text, "You owe the customer £27.90" in text, to_refund) == (True, True, "27.90")
