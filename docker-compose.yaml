@@ -182,6 +182,8 @@ x-operator: &operator
     ORDER_ID_KEY_FILE: /run/secrets/order_id_key
     DATABASE_URL_FILE: /run/secrets/database_url
     BACKUP_ENCRYPT_TO: ${BACKUP_ENCRYPT_TO:-}
+    # The Today page names the folder as it is on the host.
+    BACKUP_DIR_ON_HOST: ${BACKUP_DIR:-./backups}
   volumes:
     - ${BACKUP_DIR:-./backups}:/backups
     - operator_secrets:/run/secrets:ro
@@ -471,11 +473,16 @@ services:
     restart: "no"
     command: --help
 
-  # Backups on a schedule.
+  # Backups on a schedule, while the shop is live. It has no health check: the Today page reports its failures.
   backups:
     <<: *operator
+    command: backup shop.backup --every ${BACKUP_EVERY:-6h} --keep ${BACKUP_KEEP:-28} --when live
+
+  # `--profile backups` backs up a demonstration shop too.
+  demonstration_backups:
+    <<: *operator
     profiles: [backups]
-    command: backup shop.backup --every ${BACKUP_EVERY:-6h} --keep ${BACKUP_KEEP:-28}
+    command: backup shop.backup --every ${BACKUP_EVERY:-6h} --keep ${BACKUP_KEEP:-28} --when demonstration
 
   # Fills the empty volumes from a backup: `docker compose run --rm restore FILE`.
   restore:

@@ -13,12 +13,12 @@ ROOT: Final = Path(__file__).resolve().parent.parent
 def read_compose(*, on_etcd: bool = False) -> dict[str, Any]:
     """Returns the parsed compose file. `${NAME}` is not expanded.
 
-    Services that have a profile are omitted, and so are the back office and the lab's recording, which only
-    Compose has. With `on_etcd`, docker/etcd.yaml is merged in, as Compose would merge it.
+    Services that have a profile are omitted, and so are the back office, the backups and the lab's recording, which
+    Swarm lacks. With `on_etcd`, docker/etcd.yaml is merged in, as Compose would merge it.
     """
     compose: dict[str, Any] = yaml.safe_load((ROOT / "docker-compose.yaml").read_text())
     services = {name: service for name, service in compose["services"].items() if "profiles" not in service}
-    del services["back_office"]
+    del services["back_office"], services["backups"]
     for service in services.values():
         service.get("environment", {}).pop("RECORDING_FILE", None)
         if compose["x-recording"] in service.get("volumes", ()):

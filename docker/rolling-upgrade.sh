@@ -95,7 +95,7 @@ leader_last() {
 
 # Skip the containers for setup, commands, monitoring, testing and load generation.
 read_lines parts < <(for id in $(running); do label "$id" service; done \
-    | grep -vxE "secrets|certificates|chaos|load|lab|grafana|operator|restore|backups" | sort -u)
+    | grep -vxE "secrets|certificates|chaos|load|lab|grafana|operator|restore|(demonstration_)?backups" | sort -u)
 [ ${#parts[@]} -gt 0 ] || { echo "No bookstore is running in this Compose project." >&2; exit 1; }
 for name; do
     [[ " ${parts[*]} " = *" $name "* ]] || { echo "No part of the bookstore that runs is \"$name\"." >&2; exit 1; }

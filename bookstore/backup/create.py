@@ -6,13 +6,13 @@ import functools
 import glob
 import sqlite3
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import IO, Any, Final
 
-from bookstore.backup import archive, tables
+from bookstore.backup import archive, report, tables
 from bookstore.backup.cut import download, find_leader, take_cut
 from bookstore.shop import health
 from bookstore.shop.connection import Shop
@@ -51,15 +51,19 @@ class Backup:
     not_recorded: str = ""
 
 
-def back_up(source: Source, path: Path, recipients: Sequence[Any] = (), *, is_dated: bool = False) -> Backup:
+def back_up(
+    source: Source, path: Path, recipients: Sequence[Any] = (), *, is_dated: bool = False, shop: Shop | None = None
+) -> Backup:
     """Replaces the file atomically. Raises ShopError or OSError, and the file is then unchanged.
 
     With `is_dated`, or if the existing file may have orders that PostgreSQL has lost, the time is added to the file's
-    name. `recipients` are the public keys to encrypt for.
+    name. `recipients` are the public keys to encrypt for. `shop` is a connection to the queue that stays open.
     """
+    if shop is None:
+        with Shop(queue_nodes=source.addresses[ORDER_QUEUE]) as own:
+            return back_up(source, path, recipients, is_dated=is_dated, shop=own)
     partial = path.with_name(f"{path.name}.partial")
-    # The shop closes first, which stops any task that still writes to the file.
-    with contextlib.ExitStack() as stack, Shop(queue_nodes=source.addresses[ORDER_QUEUE]) as shop:
+    with contextlib.ExitStack() as stack:
         # This call waits for a leader by itself, so it is not repeated.
         status = health.check_archive(shop)
         if is_dated or (status.missing and path.is_file()):
@@ -72,7 +76,7 @@ def back_up(source: Source, path: Path, recipients: Sequence[Any] = (), *, is_da
                 # must not replace a file that has the others.
                 if is_loss_new := attempt > 1 and health.check_archive(shop).missing > status.missing:
                     raise UnavailableError("PostgreSQL lost orders during the backup: run the command again")
-                shop.run(_write, source, file, recipients)
+                _run_to_its_end(shop, functools.partial(_write, source, file, recipients))
                 break
             except ShopError as error:
                 if attempt == ATTEMPTS or is_loss_new or error.code in ("permission_denied", "unimplemented"):
@@ -82,7 +86,7 @@ def back_up(source: Source, path: Path, recipients: Sequence[Any] = (), *, is_da
             time.sleep(RETRY_AFTER_S)
         stack.close()
         try:
-            health.record_backup(shop, status.recorded_up_to)
+            report.record_backup(shop, status.recorded_up_to, path.absolute())
         except ShopError as error:
             return Backup(path, status.missing, str(error))
     return Backup(path, status.missing)
@@ -100,6 +104,26 @@ def remove_old(path: Path, keep: int, newest: Path) -> list[Path]:
     for file in old:
         file.unlink()
     return old
+
+
+def _run_to_its_end(shop: Shop, call: Callable[[], Awaitable[None]]) -> None:
+    """Like `shop.run`, but Ctrl-C also stops the call, which would otherwise keep writing to a closed file."""
+    tasks: list[Any] = []
+
+    async def run() -> None:
+        tasks.append(asyncio.current_task())
+        await call()
+
+    async def cancel() -> None:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+    try:
+        shop.run(run)
+    except KeyboardInterrupt:
+        shop.run(cancel)
+        raise
 
 
 async def _write(source: Source, file: IO[bytes], recipients: Sequence[Any]) -> None:

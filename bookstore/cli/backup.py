@@ -4,37 +4,36 @@
     python -m bookstore backup /mnt/backup/shop.backup --every 6h --keep 28 --encrypt-to age1...
     python -m bookstore --data-dir NEW restore /mnt/backup/shop.backup
 
+A live shop already makes such backups every 6 hours, into BACKUP_DIR.
 A backup includes the key to your customers' addresses. Encrypt it, or store it where nobody else can read it.
 """
 
 import argparse
 import contextlib
+import functools
 import os
 import re
 import signal
 import sys
-import time
+import threading
 from collections.abc import Iterator
 from dataclasses import dataclass
-from datetime import timedelta
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
-from bookstore.backup import create, keys, restore
+from bookstore.backup import create, keys, report, restore
+from bookstore.backup.schedule import MODES, Job, Schedule
 from bookstore.backup.target import Target
 from bookstore.cli import hints
 from bookstore.cli.nodes import Commands, addressed_nodes, error_text, is_remote
-from bookstore.launcher import postgres
+from bookstore.launcher import backups, postgres
 from bookstore.launcher.state import read_state
 from bookstore.launcher.system import POSTGRES
-from bookstore.shop.errors import ShopError
+from bookstore.shop.connection import Shop
+from bookstore.shop.errors import InvalidInputError, ShopError, UnavailableError
 from utils.config import ConfigError, from_environment, variable
+from utils.identity.permissions import ORDER_QUEUE
 from utils.topology import CLUSTER_NODES, CLUSTER_NODES_MAX, NODE_PREFIXES, PARTICIPANTS
-
-_UNITS_S: Final = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
-# After a failure, a schedule waits this long. The wait doubles with each further failure.
-_RETRY_S: Final = 15
-_RETRY_S_MAX: Final = 300
 
 
 @dataclass(frozen=True)
@@ -59,6 +58,7 @@ def add_parser(commands: Commands) -> None:
     parser.add_argument("file", type=Path)
     parser.add_argument("--encrypt-to", metavar="KEY", help="public keys from `backup-key`, separated by commas")
     parser.add_argument("--every", type=_interval_s, metavar="TIME", help="repeat until stopped: 30m, 6h or 1d")
+    parser.add_argument("--when", choices=MODES, help="with --every: make backups only while the shop is in this mode")
     parser.add_argument(
         "--keep", type=_count, metavar="N", help="add the time to the name, and keep the N newest files"
     )
@@ -77,9 +77,10 @@ def add_parser(commands: Commands) -> None:
 
 
 def _interval_s(text: str) -> int:
-    if not (match := re.fullmatch(r"([1-9][0-9]{0,3})([smhd])", text)):
-        raise argparse.ArgumentTypeError(f"{text!r} is not a time such as 30m, 6h or 1d")
-    return int(match[1]) * _UNITS_S[match[2]]
+    try:
+        return backups.interval_s(text)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
 
 
 def _count(text: str) -> int:
@@ -109,45 +110,84 @@ def _make_key(_: Path, arguments: argparse.Namespace) -> None:
 def _back_up(data_directory: Path, arguments: argparse.Namespace) -> None:
     # Both signals unwind the stack, which removes the partial file.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    with _exit_on_error("No backup was written"):
-        recipients = keys.parse_recipients(arguments.encrypt_to or from_environment(_Settings).encrypt_to)
-    if not arguments.file.name or not arguments.file.parent.is_dir():
+    if not arguments.file.name:
         sys.exit(f"No backup was written: {arguments.file} is not a file in an existing directory")
-    if not arguments.every:
-        _back_up_once(data_directory, arguments, recipients)
+    if arguments.every is None and arguments.when:
+        sys.exit("No backup was written: --when needs --every")
+    if arguments.every is None:
+        _back_up_once(data_directory, arguments)
         return
+    # With --when, nobody watches the command, so its mistakes are reported on the Today page.
+    if not arguments.when:
+        with _exit_on_error("No backup was written"):
+            _recipients(arguments)
+        _require_folder(arguments.file)
     with contextlib.suppress(KeyboardInterrupt):
-        # A schedule that is restarted again and again must not replace all older backups with new ones.
-        earlier = create.dated_backups(arguments.file) if arguments.keep else []
-        age_s = time.time() - earlier[-1].stat().st_mtime if earlier else arguments.every
-        wait_s = min(arguments.every, arguments.every - age_s)
-        failures = 0
-        while True:
-            if wait_s >= 1:
-                print(f"The next backup is in {timedelta(seconds=round(wait_s))}.", flush=True)
-                time.sleep(wait_s)
-            try:
-                _back_up_once(data_directory, arguments, recipients)
-                wait_s, failures = arguments.every, 0
-            except SystemExit as failure:
-                wait_s = min(arguments.every, _RETRY_S * 2**failures, _RETRY_S_MAX)
-                failures += 1
-                print(f"{failure} (failure {failures} in a row)", file=sys.stderr, flush=True)
+        if not arguments.every:
+            print("Scheduled backups are off.", flush=True)
+            # A container that exits is restarted.
+            threading.Event().wait()
+        path = arguments.file.absolute()
+        find_source = functools.partial(_source_of_schedule, data_directory, arguments)
+        job = Job(path, bool(arguments.keep), find_source, functools.partial(_write, path, arguments))
+        Schedule(job, arguments.every, arguments.when or "always").run()
 
 
-def _back_up_once(data_directory: Path, arguments: argparse.Namespace, recipients: list[Any]) -> None:
+def _back_up_once(data_directory: Path, arguments: argparse.Namespace) -> None:
+    # --keep is for the owner's own schedule, whose failures belong on the Today page too. A typing error does not.
+    is_scheduled = bool(arguments.keep)
     with _exit_on_error("No backup was written"):
-        database_url = _database_url(data_directory)
-        names = (*NODE_PREFIXES, *PARTICIPANTS)
-        addresses = {name: addressed_nodes(data_directory, arguments, name) for name in names}
-        if is_remote():
-            sample_books = from_environment(_RemoteSettings).sample_books
-        else:
-            sample_books = (data_directory / "sample_books").read_text()
-        source = create.Source(data_directory, addresses, database_url, sample_books)
-        backup = create.back_up(source, arguments.file, recipients, is_dated=bool(arguments.keep))
+        if not is_scheduled:
+            _recipients(arguments)
+            _require_folder(arguments.file)
+        path, source = arguments.file.absolute(), _source(data_directory, arguments)
+        with Shop(queue_nodes=source.addresses[ORDER_QUEUE]) as shop:
+            try:
+                _write(path, arguments, source, shop, may_remove_old=True)
+            except (ShopError, OSError) as error:
+                if is_scheduled:
+                    with contextlib.suppress(ShopError):
+                        report.set_problem(shop, report.problem_of(error, path))
+                raise
+
+
+def _require_folder(file: Path) -> None:
+    if not file.parent.is_dir():
+        sys.exit(f"No backup was written: {file} is not a file in an existing directory")
+
+
+def _recipients(arguments: argparse.Namespace) -> list[Any]:
+    return keys.parse_recipients(arguments.encrypt_to or from_environment(_Settings).encrypt_to)
+
+
+def _source(data_directory: Path, arguments: argparse.Namespace) -> create.Source:
+    """Exits if the shop does not run."""
+    database_url = _database_url(data_directory)
+    addresses = {name: addressed_nodes(data_directory, arguments, name) for name in (*NODE_PREFIXES, *PARTICIPANTS)}
+    if is_remote():
+        sample_books = from_environment(_RemoteSettings).sample_books
+    else:
+        sample_books = (data_directory / "sample_books").read_text()
+    return create.Source(data_directory, addresses, database_url, sample_books)
+
+
+def _source_of_schedule(data_directory: Path, arguments: argparse.Namespace) -> create.Source:
+    try:
+        return _source(data_directory, arguments)
+    except (SystemExit, ConfigError) as failure:
+        raise UnavailableError(str(failure)) from None
+
+
+def _write(path: Path, arguments: argparse.Namespace, source: create.Source, shop: Shop, may_remove_old: bool) -> Path:
+    """Writes a backup to the absolute `path`, and prints what it did. Raises ShopError or OSError."""
+    try:
+        recipients = _recipients(arguments)
+    except ConfigError as error:
+        raise InvalidInputError(str(error), argument="encrypt_to") from error
+    backup = create.back_up(source, path, recipients, is_dated=bool(arguments.keep), shop=shop)
     size = f"{max(0.1, backup.path.stat().st_size / 1e6):,.1f} MB"
-    print(f"Wrote {backup.path} ({size}, {'encrypted' if recipients else 'not encrypted'}).", flush=True)
+    written = arguments.file.with_name(backup.path.name)
+    print(f"Wrote {written} ({size}, {'encrypted' if recipients else 'not encrypted'}).", flush=True)
     if backup.not_recorded:
         print(f"The shop does not know of this backup: {backup.not_recorded}", file=sys.stderr)
     if backup.missing_orders:
@@ -157,16 +197,17 @@ def _back_up_once(data_directory: Path, arguments: argparse.Namespace, recipient
             f"`audit --accept-lost-orders {backup.missing_orders}` if none has.",
             file=sys.stderr,
         )
-    elif arguments.keep:
+    elif arguments.keep and may_remove_old:
         try:
             with _exit_on_error("An old backup was not removed"):
-                for old in create.remove_old(arguments.file, arguments.keep, backup.path):
-                    print(f"Removed {old}.", flush=True)
+                for old in create.remove_old(path, arguments.keep, backup.path):
+                    print(f"Removed {arguments.file.with_name(old.name)}.", flush=True)
         except SystemExit as failure:
             if not arguments.every:
                 raise
             # The backup was written, and early retries would fill the disk.
             print(failure, file=sys.stderr, flush=True)
+    return backup.path
 
 
 def _restore(data_directory: Path, arguments: argparse.Namespace) -> None:

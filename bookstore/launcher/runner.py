@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator
 import msgspec
 
 from bookstore.launcher import postgres, state
+from bookstore.launcher.backups import LocalBackups
 from bookstore.launcher.certificates import call_as, issue_if_enabled, without
 from bookstore.launcher.exit_reason import FormatCommand
 from bookstore.launcher.health import Prober
@@ -32,6 +33,8 @@ class Runner:
         self._page = f"http://localhost:{plan.ports[PAGE]}"
         self._changed = asyncio.Event()
         self._lab_link = ""
+        self._backups = LocalBackups(self.data_directory)
+        self._needs_backups = self._has_backups = False
         self._renewing: asyncio.Task[None] | None = None
         database_url = postgres.database_url(self.data_directory, plan.ports[POSTGRES])
         specs = [postgres_spec, *processes(self.data_directory, plan.ports, database_url, plan.own_settings)]
@@ -58,7 +61,9 @@ class Runner:
         (self.data_directory / state.STATE_FILE).unlink(missing_ok=True)
 
     def set_lab_link(self, link: str) -> None:
+        """The lab gives up its link when the shop is live, which is also when the scheduled backups start."""
         self._lab_link = link
+        self._needs_backups = not link and self._backups.is_on
         self._changed.set()
 
     async def states(self, lab_link: str) -> AsyncIterator[state.SystemState]:
@@ -83,6 +88,9 @@ class Runner:
             )
             try:
                 state.write_state(self.data_directory, system)
+                if is_ready and self._needs_backups and not self._has_backups:
+                    self.supervisor.start_job(self._backups.prepare())
+                    self._has_backups = True
             except OSError:
                 # The disk may be full, so retry later.
                 loop.call_later(WRITE_RETRY_S, self._changed.set)

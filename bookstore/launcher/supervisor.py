@@ -87,6 +87,7 @@ class Supervisor:
         format_command: FormatCommand = plain_command,
     ) -> None:
         self.processes = {spec.name: Supervised(spec, on_signal=self._probe_now) for spec in specs}
+        self._jobs: list[Supervised] = []
         self._log_directory = log_directory
         self._prober = prober
         self._on_change = on_change
@@ -106,11 +107,18 @@ class Supervisor:
             self._tasks.append(asyncio.create_task(self._keep_probing(process)))
         self._tasks.append(asyncio.create_task(self._keep_rotating_logs()))
 
+    def start_job(self, spec: ProcessSpec) -> None:
+        """Keeps one more process running. It serves nothing, so it has no health check and is not in `processes`."""
+        self._jobs.append(job := Supervised(spec))
+        self._tasks.append(asyncio.create_task(self._keep_running(job)))
+
     async def stop(self) -> None:
         """Stops the processes in reverse order, and kills those that do not exit in time."""
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
+        # A job stops first, while the services can still end its work.
+        await asyncio.gather(*map(_terminate, self._jobs))
         # PostgreSQL is first in the list and stops last, because the others may write to it during shutdown.
         first, *others = self.processes.values()
         await asyncio.gather(*(_terminate(process) for process in reversed(others)))
@@ -177,7 +185,7 @@ class Supervisor:
             await asyncio.sleep(LOG_INTERVAL_S)
 
     def _rotate_logs(self) -> None:
-        for process in self.processes.values():
+        for process in (*self.processes.values(), *self._jobs):
             # If the disk is full, rotation is retried in the next round.
             with contextlib.suppress(OSError):
                 _rotate(self.log_of(process))

@@ -47,6 +47,9 @@ class Compose:
         self.figures: list[str] = []
         # The directory with the operator's TLS files, used as TLS_DIR.
         self.operator: Path | None = None
+        # Unless a test names its own BACKUP_DIR, the backups stay out of the repository.
+        self._backups = tempfile.TemporaryDirectory(prefix="bookstore-backups-")
+        self._settings = {"BACKUP_DIR": self._backups.name}
 
     def __enter__(self) -> Self:
         try:
@@ -77,7 +80,7 @@ class Compose:
             text=True,
             timeout=timeout_s,
             check=False,
-            env={**os.environ, **SETTINGS, **(settings or {})},
+            env={**self._settings, **os.environ, **SETTINGS, **(settings or {})},
         )
         assert outcome.returncode == 0, (
             f"compose {' '.join(arguments)}:\n{outcome.stdout[-3000:]}\n{outcome.stderr[-3000:]}"
@@ -112,7 +115,7 @@ class Compose:
         return subprocess.run(
             ["docker/rolling-upgrade.sh", *services],
             cwd=ROOT,
-            env={**os.environ, **SETTINGS, **of_project, **(settings or {})},
+            env={**self._settings, **os.environ, **SETTINGS, **of_project, **(settings or {})},
             capture_output=True,
             text=True,
             timeout=UPGRADE_TIMEOUT_S,
@@ -130,6 +133,7 @@ class Compose:
         if volumes := docker("volume", "ls", "--quiet", *of_project).split():
             docker("volume", "rm", *volumes)
         use_credentials(CLEAR_TEXT)
+        self._backups.cleanup()
         if self.operator is not None:
             del os.environ["TLS_DIR"]
             shutil.rmtree(self.operator)

@@ -16,6 +16,8 @@ MAKE_SECRETS = ("secrets", "certificates")
 AUTHORITY = "authority"
 # The chaos container exists only for tests.
 CHAOS = "chaos"
+# The scheduled backups switch to the owner of the host's folder, and may read every key.
+BACKUPS = "backups"
 # These services record events for the lab, on a volume that they share. No web server is among them.
 RECORDING = {*NODE_PREFIXES, *VERIFICATION_SERVICES, PAYMENT}
 
@@ -70,8 +72,8 @@ RULES: dict[str, Callable[[dict[str, Any]], bool]] = {
 def containers(compose: Compose) -> dict[str, dict[str, Any]]:
     """The `docker inspect` output of each long-running production container, by service."""
     running = compose.inspect()
-    assert len(running) == 21
-    for name in (*MAKE_SECRETS, CHAOS):
+    assert len(running) == 22
+    for name in (*MAKE_SECRETS, CHAOS, BACKUPS):
         del running[name]
     return running
 
@@ -79,6 +81,19 @@ def containers(compose: Compose) -> dict[str, dict[str, Any]]:
 @pytest.mark.parametrize("rule", RULES)
 def test_every_container_follows_the_rule(containers: dict[str, dict[str, Any]], rule: str) -> None:
     assert [name for name, container in containers.items() if not RULES[rule](container)] == []
+
+
+def test_the_backups_break_only_the_rules_that_the_hosts_folder_needs(compose: Compose) -> None:
+    container = compose.inspect()[BACKUPS]
+    assert container["Config"].get("Healthcheck") is None
+    assert [rule for rule, holds in RULES.items() if "health check" not in rule and not holds(container)] == [
+        "only its own data and the lab's recording are written",
+        "no capability is left",
+        "it is not root",
+    ]
+    assert _writable(container) == {"/backups"}
+    added = {name.removeprefix("CAP_") for name in container["HostConfig"]["CapAdd"]}
+    assert added == {"DAC_OVERRIDE", "SETGID", "SETUID"}
 
 
 def test_only_the_page_and_the_orchestrator_are_published_beyond_loopback(

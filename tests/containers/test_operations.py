@@ -81,8 +81,8 @@ def test_a_rolling_upgrade_fails_no_order(compose: Compose) -> None:
     docker("exec", after["authority"], "python", "-m", "utils.identity", "show", "/granted/lab")
     assert compose.inspect()["authority"]["RestartCount"] == 0
     # The upgrade recreates every container except the chaos container, a test helper that keeps the size-limited
-    # volumes mounted.
-    assert {service for service in before if before[service] == after[service]} == {"chaos"}
+    # volumes mounted, and the scheduled backups.
+    assert {service for service in before if before[service] == after[service]} == {"chaos", "backups"}
 
 
 def test_an_upgrade_of_an_unknown_service_changes_nothing(compose: Compose) -> None:

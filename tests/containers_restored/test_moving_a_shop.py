@@ -1,6 +1,8 @@
 """Moves a shop from local processes into containers, and runs it there with the commands of docs/containers.md."""
 
+import functools
 import os
+import shutil
 import stat
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -9,6 +11,8 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import expect
 
+from bookstore.shop import health
+from bookstore.shop.connection import Shop
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body, set_stock
 from tests.containers.compose import READY_TIMEOUT_S, Compose, docker_is_there
@@ -18,12 +22,14 @@ from tests.e2e.shop_http import shop_http
 from tests.support.chromium import launched_chromium, needs_chromium, new_page
 from tests.support.needs import skip_without
 from tests.support.waiting import eventually
+from utils.pb.billing_pb2 import SetLiveRequest
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
 
 # The backups' folder belongs to a user who is neither root nor the services' user.
 OWNER = os.getuid() or 1234
 ORDER = order_body(("Emma", 2))
+ORDER_QUEUE = ("127.0.0.1:16071", "127.0.0.1:16072", "127.0.0.1:16073")
 
 
 class RestoredCompose(Compose):
@@ -94,9 +100,32 @@ def test_a_backup_is_taken_while_customers_order_and_belongs_to_the_owner(moved:
     assert "Mismatches: 0." in moved.compose.operator_says("audit")
 
 
-def test_the_schedule_writes_a_dated_backup(moved: Moved) -> None:
-    moved.compose("up", "--detach", "--no-deps", "backups")
+def test_a_demonstration_shop_is_backed_up_only_with_the_profile(moved: Moved) -> None:
+    assert moved.compose.inspect()["backups"]["State"]["Running"]
+    assert not list(moved.backups.glob("shop-*.backup"))
+    profile = ("--profile", "backups")
+    moved.compose(*profile, "up", "--detach", "--no-deps", "demonstration_backups")
     try:
         eventually(lambda: list(moved.backups.glob("shop-*.backup")), "the first backup is written", READY_TIMEOUT_S)
     finally:
-        moved.compose("rm", "--stop", "--force", "backups")
+        moved.compose(*profile, "rm", "--stop", "--force", "demonstration_backups")
+
+
+def test_a_live_shop_is_backed_up_by_default_and_knows_the_hosts_folder_and_its_loss(moved: Moved) -> None:
+    """This test comes last, because it makes the shop live and replaces the folder."""
+
+    for file in moved.backups.glob("shop-*.backup"):
+        file.unlink()
+    with Shop(queue_nodes=ORDER_QUEUE) as shop:
+        status = functools.partial(health.check_archive, shop)
+        before_ms = status().last_backup_ms
+        shop.run(shop.bills.SetLive, SetLiveRequest(live=True), timeout=60)
+        eventually(lambda: status().last_backup_ms > before_ms, "the first backup is written", READY_TIMEOUT_S)
+        assert [status().backup_location] == [str(file) for file in moved.backups.glob("shop-*.backup")]
+        shutil.rmtree(moved.backups)
+        problem = eventually(lambda: status().backup_problem, "the loss is reported", READY_TIMEOUT_S)
+        assert f"The backup folder {moved.backups} is missing" in problem
+        moved.backups.mkdir()
+        moved.compose("restart", "backups")
+        eventually(lambda: not status().backup_problem, "the alert is cleared", READY_TIMEOUT_S)
+        assert Path(status().backup_location).exists()

@@ -1,44 +1,218 @@
-"""`bookstore backup --every`, as the Deployment `backups` runs it, through an outage of hours."""
+"""`bookstore backup --every`, as `up`, Compose and Kubernetes run it, in virtual time and with real files."""
 
 import argparse
+import errno
+import os
+import shutil
+from collections.abc import Callable, Iterator
+from datetime import UTC, datetime
 from pathlib import Path
+from typing import IO, Any
 from unittest import mock
 
 import pytest
 
-from bookstore.backup import create
+from bookstore.backup import create, report, schedule
 from bookstore.cli import backup
+from bookstore.shop import connection
 from bookstore.shop.errors import UnavailableError
+from utils.pb.archive_pb2 import CheckArchiveResponse, RecordBackupRequest, SetBackupProblemRequest
 
 
-def waits_of_schedule(directory: Path, failures: int, successes: int) -> list[float]:
-    (written := directory / "written").touch()
-    outcomes = [
-        *[UnavailableError("no leader")] * failures,
-        *[create.Backup(written, 0)] * successes,
-        KeyboardInterrupt,
-    ]
-    arguments = argparse.Namespace(file=directory / "shop.backup", every=21_600, keep=2, encrypt_to="")
-    (directory / "sample_books").write_text("on")
+class World:
+    """A clock, and a shop whose queue keeps the status in memory."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder, self.now_s, self.status = folder, 0.0, CheckArchiveResponse(is_live=True)
+        self.error: Exception | None = None
+        self.is_down = False
+        self.attempts_s: list[float] = []
+        self.connections = 0
+        self._events: dict[float, Callable[[], object]] = {}
+        self._until_s = 0.0
+
+    def run(self, options: str, for_s: float, events: dict[float, Callable[[], object]] | None = None) -> None:
+        """Runs the command. Each event happens at its time."""
+        self._until_s, self._events = self.now_s + for_s, events or {}
+        backup.add_parser((parser := argparse.ArgumentParser()).add_subparsers())
+        arguments = parser.parse_args(["backup", str(self.folder / "shop.backup"), *options.split()])
+        arguments.run(self.folder, arguments)
+
+    def time(self) -> float:
+        return self.now_s
+
+    def now(self, _: object) -> datetime:
+        return datetime.fromtimestamp(self.now_s, UTC)
+
+    def sleep(self, wait_s: float) -> None:
+        self.now_s += wait_s
+        for at_s in [at_s for at_s in self._events if at_s <= self.now_s]:
+            self._events.pop(at_s)()
+        if self.now_s > self._until_s:
+            raise KeyboardInterrupt
+
+    def connect(self, _: object) -> "World":
+        self.connections += 1
+        return self
+
+    async def write(self, _: object, file: IO[bytes], __: object) -> None:
+        self.attempts_s.append(self.now_s)
+        if self.error:
+            raise self.error
+        os.utime(file.fileno(), (self.now_s, self.now_s))
+
+    async def CheckArchive(self, _: object, timeout: float) -> CheckArchiveResponse:
+        if self.is_down:
+            raise UnavailableError("no leader")
+        return CheckArchiveResponse.FromString(self.status.SerializeToString())
+
+    async def RecordBackup(self, request: RecordBackupRequest, timeout: float) -> None:
+        self.status.last_backup_ms, self.status.backup_location, self.status.backup_problem = 1, request.location, ""
+
+    async def SetBackupProblem(self, request: SetBackupProblemRequest, timeout: float) -> None:
+        self.status.backup_problem = request.problem
+
+    def files(self) -> list[str]:
+        return sorted(file.name for file in self.folder.iterdir())
+
+
+@pytest.fixture
+def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
+    (folder := tmp_path / "backups").mkdir()
+    made = World(folder)
+    for name in ("BACKUP_ENCRYPT_TO", "BACKUP_DIR_ON_HOST", "KUBERNETES_SERVICE_HOST"):
+        monkeypatch.delenv(name, raising=False)
+    source = create.Source(folder, {"order_queue": ["127.0.0.1:1"]}, "", "on")
     with (
-        mock.patch.multiple(backup, signal=mock.Mock(), addressed_nodes=mock.Mock(), _database_url=mock.Mock()),
-        mock.patch.object(create, "back_up", side_effect=outcomes),
-        mock.patch.object(backup, "time") as clock,
+        mock.patch.multiple(backup, signal=mock.Mock(), _source=lambda *_: source),
+        mock.patch.multiple(create, _write=made.write, datetime=made, ATTEMPTS=1),
+        mock.patch.multiple(schedule, time=made),
+        mock.patch.object(connection.archive_pb2_grpc, "ArchiveServiceStub", made.connect),
     ):
-        backup._back_up(directory, arguments)
-    return [call.args[0] for call in clock.sleep.call_args_list]
+        yield made
+
+
+def test_a_schedule_keeps_the_newest_files_over_one_connection_and_a_restart_adds_none(world: World) -> None:
+    world.run("--every 1m --keep 2", 190)
+    assert (world.attempts_s, world.connections) == ([0, 60, 120, 180], 1)
+    assert world.files() == ["shop-19700101T000200Z.backup", "shop-19700101T000300Z.backup"]
+    assert world.status.backup_location == str(world.folder / "shop-19700101T000300Z.backup")
+    world.run("--every 1m --keep 2", 50)
+    assert world.attempts_s[4:] == [240]
 
 
 def test_a_schedule_retries_soon_for_as_long_as_an_outage_lasts_and_says_so(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    world: World, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert waits_of_schedule(tmp_path, 200, 1) == [15, 30, 60, 120, 240, *[300] * 195, 21_600]
-    assert "No backup was written: no leader (failure 200 in a row)" in capsys.readouterr().err
+    world.error = UnavailableError("no leader")
+    with mock.patch.object(schedule, "CHECK_INTERVAL_S", 600):
+        world.run("--every 6h --keep 2", 60_000, {59_000: lambda: setattr(world, "error", None)})
+    waits_s = [later - earlier for earlier, later in zip(world.attempts_s, world.attempts_s[1:], strict=False)]
+    assert waits_s == [15, 30, 60, 120, 240, *[300] * 196]
+    said = capsys.readouterr().err
+    assert "The last backup failed: no leader." in said
+    assert "(failure 200 in a row)" in said
+    assert (len(world.files()), world.status.backup_problem) == (1, "")
+
+
+def test_a_backup_that_is_due_while_the_shop_is_down_is_made_when_it_recovers(
+    world: World, capsys: pytest.CaptureFixture[str]
+) -> None:
+    world.is_down = True
+    world.run("--every 6h --keep 2", 600, {500: lambda: setattr(world, "is_down", False)})
+    assert world.attempts_s == [500]
+    assert capsys.readouterr().err == "The backups cannot reach the shop, and keep trying: no leader\n"
 
 
 def test_an_old_backup_that_cannot_be_removed_causes_no_extra_backups(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    world: World, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with mock.patch.object(create, "remove_old", side_effect=PermissionError("it is read-only")):
-        assert waits_of_schedule(tmp_path, 0, 2) == [21_600, 21_600]
+        world.run("--every 5m --keep 2", 600)
+    assert world.attempts_s == [0, 300, 600]
     assert "An old backup was not removed: it is read-only" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(("when", "attempts_s"), [("live", [100]), ("demonstration", [0])])
+def test_a_schedule_backs_up_only_a_shop_in_its_mode(world: World, when: str, attempts_s: list[int]) -> None:
+    world.status.is_live = False
+    world.run(f"--every 2m --keep 2 --when {when}", 200, {100: lambda: setattr(world.status, "is_live", True)})
+    assert world.attempts_s == attempts_s
+
+
+@pytest.mark.parametrize(("has_its_files", "attempts_s"), [(True, [0]), (False, [0, 200])])
+def test_a_folder_that_vanishes_is_reported_within_seconds_until_it_returns(
+    world: World, has_its_files: bool, attempts_s: list[int]
+) -> None:
+    moved, shown = world.folder.with_name("moved"), []
+
+    def look() -> None:
+        shown.append(world.status.backup_problem)
+
+    events: dict[float, Callable[[], object]] = {
+        100: lambda: world.folder.rename(moved),
+        110: look,
+        # A backup by hand clears the alert, but the schedule still fails.
+        150: lambda: setattr(world.status, "backup_problem", ""),
+        160: look,
+        200: lambda: moved.rename(world.folder) if has_its_files else world.folder.mkdir(),
+        210: look,
+    }
+    world.run("--every 6h --keep 2", 300, events)
+    missing = (
+        f"The backup folder {world.folder} is missing, so no backup can be written. "
+        "Connect its disk or create it, or restart the shop with another BACKUP_DIR."
+    )
+    assert (shown, world.attempts_s) == ([missing, missing, ""], attempts_s)
+
+
+def test_a_missing_folder_is_not_created_and_its_alert_ends_after_a_restart(world: World) -> None:
+    world.run("--every 6h --keep 2 --when live", 10)
+    shutil.move(world.folder, moved := world.folder.with_name("moved"))
+    world.run("--every 6h --keep 2 --when live", 10)
+    assert "is missing" in world.status.backup_problem
+    assert not world.folder.exists()
+    moved.rename(world.folder)
+    world.run("--every 6h --keep 2 --when live", 10)
+    assert world.status.backup_problem == ""
+
+
+def test_a_shop_that_has_forgotten_its_backups_gets_one_that_removes_no_other(world: World) -> None:
+    world.run("--every 6h --keep 1", 10)
+    world.status.last_backup_ms = 0
+    world.run("--every 6h --keep 1", 10)
+    assert len(world.files()) == 2
+
+
+@pytest.mark.parametrize(
+    ("error", "options", "words"),
+    [
+        (OSError(errno.ENOSPC, "No space"), "", "is full, so no backup can be written. Free some space"),
+        (OSError(errno.EROFS, "Read-only"), "", "is not writable, so no backup can be written. Give the shop"),
+        (OSError(errno.EIO, "Input/output error"), "", "cannot be used: Input/output error. Check its disk"),
+        (OSError(errno.ENOENT, "No such file", "/shop/key"), "", "A backup cannot read /shop/key: No such file."),
+        (None, "--encrypt-to AGE-SECRET-KEY-1", "62 characters. Correct BACKUP_ENCRYPT_TO"),
+    ],
+)
+def test_the_shop_is_told_the_cause_and_the_remedy(world: World, error: Any, options: str, words: str) -> None:
+    world.error = error
+    world.run(f"--every 6h --keep 2 --when live {options}", 0)
+    assert words in world.status.backup_problem
+    assert (world.files(), world.status.last_backup_ms) == ([], 0)
+
+
+@pytest.mark.parametrize(("options", "is_reported"), [("", False), ("--keep 2", True)])
+def test_a_failure_of_cron_is_reported_but_a_typing_error_is_not(world: World, options: str, is_reported: bool) -> None:
+    world.folder.rmdir()
+    with pytest.raises(SystemExit, match="No backup was written"):
+        world.run(options, 0)
+    assert ("is missing" in world.status.backup_problem) == is_reported
+
+
+def test_in_compose_the_owner_reads_the_folder_of_the_host(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("BACKUP_DIR_ON_HOST", "./copies/")
+    path = Path("/backups/shop.backup")
+    assert report.location(path) == "./copies/shop.backup"
+    problem = report.problem_of(FileNotFoundError(errno.ENOENT, "No such file", "/backups/tmp1"), path)
+    assert problem.startswith("The backup folder ./copies is missing")
+    assert "`docker compose restart backups`" in problem

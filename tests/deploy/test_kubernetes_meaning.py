@@ -122,7 +122,7 @@ def test_the_command_finds_the_shop_and_its_keys_without_options(
     directory: Path, workload: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (pod,) = (pod for pod in pods(directory) if pod.workload == workload)
-    own = {"TLS_DIR", "MUTUAL_TLS", "RECORDING_FILE", "HEALTH_PORT"}
+    own = {"TLS_DIR", "MUTUAL_TLS", "RECORDING_FILE", "HEALTH_PORT", "BACKUP_DIR_ON_HOST"}
     expected = {name: value for name, value in compose_environment(pod).items() if "OTEL" not in name}
     assert {name for name in expected if pod.environment.get(name) != expected[name]} <= own
     monkeypatch.setenv("XDG_DATA_HOME", pod.environment["XDG_DATA_HOME"])
@@ -132,9 +132,9 @@ def test_the_command_finds_the_shop_and_its_keys_without_options(
     assert pod.container["workingDir"] in mounts
 
 
-def test_backups_have_the_same_schedule_as_in_compose() -> None:
+def test_backups_have_the_same_schedule_as_in_compose_but_in_any_mode() -> None:
     (pod,) = (pod for pod in pods(BASE) if pod.workload == "backups")
-    assert pod.command == ["bookstore", *with_defaults(in_compose(pod)["command"]).split()]
+    assert [*pod.command, "--when", "live"] == ["bookstore", *with_defaults(in_compose(pod)["command"]).split()]
 
 
 @everywhere

@@ -20,8 +20,8 @@ from typing import Any
 import httpx
 import pytest
 
-from bookstore.backup import create
-from bookstore.shop import orders, refunds
+from bookstore.backup import create, restore
+from bookstore.shop import health, orders, refunds
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import UnavailableError
 from bookstore.testing.running import RunningSystem
@@ -197,6 +197,8 @@ def test_a_restored_live_shop_learns_of_later_refunds_and_lists_later_payments(t
         with RunningSystem(tmp_path / "shop", settings) as system, client(system) as http, library(system) as shop:
             live = LiveShop(system, http, shop)
             live.configure()
+            scheduled = Path(eventually(lambda: health.check_archive(shop).backup_location, "a backup is made", 120))
+            assert (scheduled.parent, restore.verify(scheduled).sample_books) == (tmp_path / "shop-backups", "on")
             title = live.new_book(copies=5)
             refunded, (paid_later, url) = paid_order(live, stripe, title), live.order(title)
             run(system.data_directory, "backup", path)

@@ -72,7 +72,7 @@ class CheckArchiveResponse(_message.Message):
     """When the last backup finished, in Unix milliseconds, or 0 if none is recorded."""
     is_live: _builtins.bool
     backup_location: _builtins.str
-    """The absolute path of the last backup's file, as the owner would find it. Empty if that is not recorded."""
+    """The last backup's file, as the owner would find it: in Compose, below BACKUP_DIR. Empty if that is not recorded."""
     backup_problem: _builtins.str
     """Why the scheduled backups fail and how to fix that, in full sentences. Empty after a successful backup."""
     @_builtins.property

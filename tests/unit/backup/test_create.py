@@ -1,13 +1,18 @@
 """Which file a backup writes, and when it gives up."""
 
+import asyncio
+import signal
+import threading
 from collections.abc import Iterator
 from pathlib import Path
+from typing import IO
 from unittest import mock
 
 import pytest
 
-from bookstore.backup import create
+from bookstore.backup import create, report
 from bookstore.shop import health
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError, UnavailableError
 from utils.pb.archive_pb2 import CheckArchiveResponse
 from utils.rpc.errors import FailedPrecondition
@@ -18,7 +23,7 @@ SOURCE = create.Source(Path(), {"order_queue": []}, "", "on")
 @pytest.fixture
 def status() -> Iterator[CheckArchiveResponse]:
     response = CheckArchiveResponse()
-    with mock.patch.object(health, "check_archive", return_value=response), mock.patch.object(health, "record_backup"):
+    with mock.patch.object(health, "check_archive", return_value=response), mock.patch.object(report, "record_backup"):
         yield response
 
 
@@ -56,3 +61,23 @@ def test_a_short_rebuild_is_waited_for_and_a_long_one_is_named(tmp_path: Path, m
     assert list(tmp_path.iterdir()) == []
     with mock.patch.object(create, "_write", side_effect=[refusal, None]):
         assert create.back_up(SOURCE, path).path.exists()
+
+
+@pytest.mark.usefixtures("status")
+def test_ctrl_c_stops_the_writing_before_the_file_is_closed_although_the_connection_stays(tmp_path: Path) -> None:
+    was_closed = []
+
+    async def write(_: object, file: IO[bytes], __: object) -> None:
+        try:
+            signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGUSR1)
+            await asyncio.Event().wait()
+        finally:
+            was_closed.append(file.closed)
+
+    previous = signal.signal(signal.SIGUSR1, signal.default_int_handler)
+    try:
+        with Shop() as shop, mock.patch.object(create, "_write", write), pytest.raises(KeyboardInterrupt):
+            create.back_up(SOURCE, tmp_path / "shop.backup", shop=shop)
+    finally:
+        signal.signal(signal.SIGUSR1, previous)
+    assert (was_closed, list(tmp_path.iterdir())) == ([False], [])

@@ -1,0 +1,68 @@
+"""Tells the shop where its last backup is, or why backups fail. The owner reads both on the Today page."""
+
+import errno
+import os
+import socket
+from pathlib import Path
+from typing import Final
+
+from bookstore.shop.connection import Shop
+from bookstore.shop.errors import ShopError
+from utils.pb.archive_pb2 import RecordBackupRequest, SetBackupProblemRequest
+
+# In Compose, this variable has the host's name for the working directory.
+_ON_HOST: Final = "BACKUP_DIR_ON_HOST"
+# The queue may have to write all its orders again.
+_TIMEOUT_S: Final = 60.0
+
+
+def record_backup(shop: Shop, recorded_up_to: int, path: Path) -> None:
+    """`recorded_up_to` is from a `check_archive` that returned before the backup began. Raises ShopError."""
+    request = RecordBackupRequest(recorded_up_to=recorded_up_to, location=_as_utf8(location(path)))
+    shop.run(shop.archive.RecordBackup, request, timeout=_TIMEOUT_S)
+
+
+def set_problem(shop: Shop, problem: str) -> None:
+    """An empty `problem` clears the alert. Raises ShopError."""
+    shop.run(shop.archive.SetBackupProblem, SetBackupProblemRequest(problem=problem), timeout=_TIMEOUT_S)
+
+
+def location(path: Path) -> str:
+    """Returns where the owner finds an absolute path of this process, which may run in a container."""
+    if "KUBERNETES_SERVICE_HOST" in os.environ:
+        # `kubectl cp` takes this form.
+        return f"{socket.gethostname()}:{path}"
+    if (on_host := os.environ.get(_ON_HOST)) and path.is_relative_to("/backups"):
+        return "/".join((on_host.rstrip("/"), *path.relative_to("/backups").parts))
+    return str(path)
+
+
+def problem_of(error: ShopError | OSError, path: Path) -> str:
+    """Returns the cause and the remedy of a failed backup to the absolute `path`, in full sentences."""
+    return _as_utf8(_explain(error, path))
+
+
+def _explain(error: ShopError | OSError, path: Path) -> str:
+    if isinstance(error, ShopError):
+        if error.argument == "encrypt_to":
+            return f"Backups cannot be encrypted: {error}. Correct BACKUP_ENCRYPT_TO, and restart the shop."
+        return f"The last backup failed: {str(error).rstrip('.')}. Check that all of the shop's services run."
+    if error.filename and Path(error.filename) != path.parent and Path(error.filename).parent != path.parent:
+        return f"A backup cannot read {error.filename}: {error.strerror}. Restore the file or its permissions."
+    folder = f"The backup folder {location(path.parent)}"
+    other = "" if "KUBERNETES_SERVICE_HOST" in os.environ else ", or restart the shop with another BACKUP_DIR"
+    # A container keeps the deleted folder, also after a new one has taken its name.
+    remount = " and run `docker compose restart backups`" if _ON_HOST in os.environ else ""
+    match error.errno:
+        case errno.ENOENT | errno.ENOTDIR:
+            return f"{folder} is missing, so no backup can be written. Connect its disk or create it{remount}{other}."
+        case errno.EACCES | errno.EPERM | errno.EROFS:
+            return f"{folder} is not writable, so no backup can be written. Give the shop write access to it{other}."
+        case errno.ENOSPC | errno.EDQUOT:
+            return f"{folder} is full, so no backup can be written. Free some space on its disk{other}."
+    return f"{folder} cannot be used: {error.strerror or error}. Check its disk{other}."
+
+
+def _as_utf8(text: str) -> str:
+    """A file's name may have bytes that a protobuf string cannot hold."""
+    return text.encode(errors="replace").decode()

@@ -1,0 +1,75 @@
+"""The settings of a local shop's scheduled backups, and the process that makes them."""
+
+import contextlib
+import os
+import re
+import secrets
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from bookstore.launcher.environment import inherited_by, with_own
+from bookstore.launcher.system import ProcessSpec
+from utils.config import ConfigError, from_environment, variable
+from utils.durable_files import write_durably
+
+NAME: Final = "backups"
+OFF: Final = "off"
+KEEP_MAX: Final = 999_999
+_UNITS_S: Final = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
+
+
+@dataclass(frozen=True)
+class _Settings:
+    directory: str = variable("BACKUP_DIR", default="")
+    every: str = variable("BACKUP_EVERY", default="")
+    keep: int = variable("BACKUP_KEEP", default=28, minimum=1, maximum=KEEP_MAX)
+
+
+def interval_s(text: str) -> int:
+    """Returns 0 for "off". Raises ValueError."""
+    if text.lower() == OFF:
+        return 0
+    if not (match := re.fullmatch(r"([1-9][0-9]{0,3})([smhd])", text)):
+        raise ValueError(f"{text!r} is not a time such as 30m, 6h or 1d, nor {OFF}")
+    return int(match[1]) * _UNITS_S[match[2]]
+
+
+def default_folder(data_directory: Path) -> Path:
+    """The folder is beside the data directory, so that `reset` does not delete it."""
+    return data_directory.parent / f"{data_directory.name}-backups"
+
+
+class LocalBackups:
+    def __init__(self, data_directory: Path) -> None:
+        """Reads the settings, and creates nothing. Raises ConfigError."""
+        settings = from_environment(_Settings)
+        self._data_directory = data_directory
+        self._every, self._keep = settings.every or "6h", settings.keep
+        try:
+            self.is_on = interval_s(self._every) > 0
+        except ValueError as error:
+            raise ConfigError(f"BACKUP_EVERY: {error}") from None
+        self._is_default = not settings.directory
+        named = Path(os.path.expanduser(settings.directory)).resolve()  # noqa: PTH111  Path's raises for a ~name.
+        self._folder = default_folder(data_directory) if self._is_default else named
+        if self.is_on and self._folder.is_relative_to(data_directory):
+            raise ConfigError(f"BACKUP_DIR must be outside {data_directory}, which `reset` deletes")
+
+    def prepare(self) -> ProcessSpec:
+        """Creates the default folder and the shop's file name, and returns the process. Raises OSError."""
+        # A folder that the owner named may be on a disk that is not mounted. The process reports a missing folder.
+        if self._is_default:
+            with contextlib.suppress(OSError):
+                self._folder.mkdir(mode=0o700)
+        # Each data directory has its own file name, so no shop removes the backups of another or of an earlier one.
+        name = self._data_directory / "backup_name"
+        if not name.exists():
+            write_durably(name, f"shop-{secrets.token_hex(4)}.backup")
+        program = (sys.executable, "-m", "bookstore", "--data-dir", str(self._data_directory))
+        schedule = ("--every", self._every, "--keep", str(self._keep), "--when", "live")
+        command = (*program, "backup", str(self._folder / name.read_text().strip()), *schedule)
+        own = {"REMOTE_SHOP": "off", "OPENBLAS_NUM_THREADS": "1", "GRPC_VERBOSITY": "ERROR"}
+        # The process has no port, and nothing probes it.
+        return ProcessSpec(NAME, command, with_own(inherited_by(NAME, os.environ), own), port=0, probe="grpc")

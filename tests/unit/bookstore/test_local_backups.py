@@ -1,0 +1,68 @@
+"""Where `bookstore up` puts a live shop's backups, and when it starts their process."""
+
+import contextlib
+from pathlib import Path
+from unittest import mock
+
+import pytest
+
+from bookstore.launcher import lifecycle, state
+from bookstore.launcher.backups import LocalBackups
+from tests.unit.bookstore.test_up import unstarted
+from utils.config import ConfigError
+
+
+@pytest.fixture
+def shop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    for name in ("BACKUP_DIR", "BACKUP_EVERY", "BACKUP_KEEP"):
+        monkeypatch.delenv(name, raising=False)
+    (tmp_path / "shop").mkdir()
+    return tmp_path / "shop"
+
+
+def file_of(shop: Path) -> Path:
+    command = LocalBackups(shop).prepare().command
+    return Path(command[command.index("backup") + 1])
+
+
+def test_a_reset_keeps_the_backups_and_the_next_shop_does_not_take_them_for_its_own(shop: Path) -> None:
+    (file := file_of(shop)).touch()
+    assert (file_of(shop), file.parent.name, file.parent.stat().st_mode & 0o777) == (file, "shop-backups", 0o700)
+    (shop / state.LOCK_FILE).touch()
+    assert lifecycle.delete_data(shop)
+    shop.mkdir()
+    assert file.exists()
+    assert file_of(shop) != file
+
+
+def test_a_folder_that_the_owner_named_is_not_created(shop: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("BACKUP_DIR", str(shop.with_name("disk")))
+    assert file_of(shop).parent == shop.with_name("disk")
+    assert list(shop.parent.iterdir()) == [shop]
+
+
+@pytest.mark.parametrize(
+    ("name", "value"), [("BACKUP_EVERY", "daily"), ("BACKUP_KEEP", "0"), ("BACKUP_DIR", "{shop}/copies")]
+)
+def test_a_wrong_setting_stops_the_start(shop: Path, monkeypatch: pytest.MonkeyPatch, name: str, value: str) -> None:
+    monkeypatch.setenv(name, value.format(shop=shop))
+    with pytest.raises(ConfigError, match=name):
+        unstarted(shop)
+
+
+@pytest.mark.parametrize(("every", "started"), [("", [0, 1, 1]), ("off", [0, 0, 0])])
+async def test_the_process_starts_once_when_the_shop_goes_live(
+    shop: Path, monkeypatch: pytest.MonkeyPatch, every: str, started: list[int]
+) -> None:
+    monkeypatch.setenv("BACKUP_EVERY", every)
+    runner, counts = unstarted(shop), []
+    for process in runner.supervisor.processes.values():
+        process.healthy = True
+    with mock.patch.object(runner.supervisor, "start_job") as start_job:
+        async with contextlib.aclosing(runner.states("the lab's link")) as states:
+            for link in ("the lab's link", "", ""):
+                runner.set_lab_link(link)
+                await anext(states)
+                counts.append(start_job.call_count)
+    assert counts == started
+    assert shop.with_name("shop-backups").exists() == any(started)
