@@ -195,9 +195,10 @@ x-operator: &operator
 
 services:
   # A one-off job that creates the secrets on first start and copies to each service the ones it needs.
+  # `docker compose run --rm secrets set NAME` stores one of the owner's secrets.
   secrets:
     <<: *service
-    command: docker/make-secrets.sh
+    entrypoint: docker/make-secrets.sh
     user: root
     # Needed to read the files of the owner's secrets, which belong to a user of the host.
     cap_add: [DAC_OVERRIDE]

@@ -17,6 +17,7 @@ from typing import Final
 import psycopg
 
 from bookstore.launcher import postgres, state
+from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.launcher.postgres_programs import PostgresError
 from bookstore.launcher.system import POSTGRES, free_ports
 from bookstore.shop.errors import RefusedError, UnavailableError
@@ -87,13 +88,20 @@ class Target:
         return [self.directory / node for cluster in NODE_PREFIXES for node in self.nodes(cluster)]
 
     def _check_unused(self, volumes: list[Path]) -> None:
-        if not self.is_unfinished() and (found := _contents(volumes if self.database_url else [self.directory])):
+        found = _contents(volumes) if self.database_url else self._without_owner_secrets(_contents([self.directory]))
+        if found and not self.is_unfinished():
             raise RefusedError(f"{found[0]} exists, and a restore never overwrites anything: use an empty directory")
 
     def _written_locally(self, volumes: list[Path]) -> list[Path]:
         """Leaves out any other file, which someone may have put here after a killed restore."""
         others = (self.directory / name for name in (POSTGRES, "secrets", "sample_books", "cluster_nodes"))
-        return [path for path in (*others, *volumes) if path.exists()]
+        return self._without_owner_secrets([path for path in (*others, *volumes) if path.exists()])
+
+    def _without_owner_secrets(self, paths: list[Path]) -> list[Path]:
+        """No backup has the owner's secrets, so the owner may store them before a restore, which leaves them alone."""
+        stored = {secret.path(self.directory) for secret in OWNER_SECRETS.values()}
+        folder = self.directory / "secrets"
+        return [path for path in (*paths, *_contents([folder])) if path != folder and path not in stored]
 
 
 def _contents(folders: Iterable[Path]) -> list[Path]:

@@ -11,9 +11,10 @@ import psycopg
 import pytest
 
 from bookstore.back_office.store import Store
-from bookstore.backup import create, restore, tables
+from bookstore.backup import archive, create, restore, tables
 from bookstore.backup.target import Target
 from bookstore.launcher import postgres
+from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.launcher.postgres_programs import PostgresError
 from bookstore.launcher.system import PAYMENT, POSTGRES
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
@@ -30,6 +31,8 @@ from utils.topology import NODE_PREFIXES
 
 # Every test is in the shared bookstore's group, so that the module's fixtures are made once.
 pytestmark = [pytest.mark.system, pytest.mark.usefixtures("system")]
+
+STORED_SECRETS = {"STRIPE_SECRET_KEY": "sk_live_hunter2", "SMTP_URL": "smtp://shop:hunter2@mail.example.org"}
 
 
 def source_of(system: RunningSystem, data_directory: Path | None = None) -> create.Source:
@@ -62,6 +65,8 @@ def backed_up(system: RunningSystem, tmp_path_factory: pytest.TempPathFactory) -
     """Returns an archive, and the id of an order in it."""
     folder = tmp_path_factory.mktemp("backup")
     shutil.copytree(system.data_directory / "secrets", folder / "secrets")
+    for name, value in STORED_SECRETS.items():
+        OWNER_SECRETS[name].store(folder, value)
     Store(folder / "back_office").new_link()
     source = source_of(system, folder)
     set_stock(system, {"Emma": 5})
@@ -180,6 +185,13 @@ def test_a_restore_that_was_killed_after_postgresql_s_commit_is_repeated_only_ov
     with pytest.raises(RefusedError, match="PostgreSQL has the orders"):
         repeat()
     assert rows(volumes.database_url, "SELECT DISTINCT changed_index FROM order_records") == [(1,)]
+
+
+def test_a_backup_has_none_of_the_secrets_that_the_owner_has_stored(backed_up: tuple[Path, str]) -> None:
+    with archive.reading(backed_up[0], ()) as (_, parts):
+        contents = {name: b"".join(pieces) for name, pieces in parts}
+    assert {name for name in contents if name.startswith("secrets")} == {"secrets/order_id_key", "secrets/fraud_key"}
+    assert [name for name, content in contents.items() if b"hunter2" in content] == []
 
 
 def test_a_failed_local_restore_removes_only_its_own_files(backed_up: tuple[Path, str], tmp_path: Path) -> None:
