@@ -14,6 +14,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from bookstore.launcher.backups import default_folder
 from tests.chaos.live import run as live
 from tests.chaos.machines import Machines
 from tests.chaos.processes import Processes
@@ -83,6 +84,7 @@ def main() -> int:
             verdict = run(plan, machines, directory, say)
     if verdict.passed and not arguments.keep:
         shutil.rmtree(directory)
+        shutil.rmtree(default_folder(directory), ignore_errors=True)
     else:
         print(f"logs, history and evidence are in {directory}")
     print(verdict.summary())
