@@ -1,11 +1,13 @@
 """Measures whether a list of orders is slower in a large shop than in a small one.
 
-python -m benchmarks.order_lists [--orders N] [--repeats N]
+python -m benchmarks.order_lists [--orders N] [--repeats N] [--scan]
 
 Each shop is one node of the queue with its own PostgreSQL. Both take 100 orders a day, so the large shop is older.
 Values that are rare match the same few orders in both, and these are the oldest. The benchmark times `find_orders` for
 a page of 50, alternating between the shops, and prints the medians and their ratio. It exits with 1 if a ratio is above
 2. Run it on an otherwise idle machine.
+
+With --scan, it searches all orders of the large shop for a name instead, and prints the CPU time of all processes.
 """
 
 import argparse
@@ -22,6 +24,7 @@ from collections.abc import Iterator
 from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
 
+import psutil
 import psycopg
 from msgspec.structs import replace
 from psycopg.sql import SQL, Identifier
@@ -30,11 +33,21 @@ from benchmarks.processes import running, running_postgres, wait_until
 from bookstore.launcher.system import HOST, free_ports
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
-from bookstore.shop.orders import OrderFilter, find_orders
+from bookstore.shop.orders import OrderFilter, find_orders, list_orders
 from order_queue.record_store import RecordStore
 from utils.domain.bill import REVIEW, Bill, Closing, Notice
+from utils.domain.delivery import Delivery
 from utils.domain.mail import Mail, MailKind
-from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
+from utils.domain.order import (
+    Address,
+    BillTerms,
+    Customer,
+    PaymentInstrument,
+    PaymentMethod,
+    PricedItem,
+    QueuedOrder,
+    Reason,
+)
 from utils.domain.order_record import OrderRecord, OrderState, Sent
 
 SMALL, LARGE, RATIO_MAX = 2_000, 200_000, 2.0
@@ -59,12 +72,23 @@ _CHANGED = {
     "ended_index": SQL("number"),
     "customer_hash": SQL("md5('customer' || number / 3)"),
     "accepted_at": SQL("accepted_at + (number - position) * %(interval)s"),
+    "delivery": SQL("CASE delivery WHEN '' THEN delivery ELSE (SELECT sealed FROM addresses WHERE id = number) END"),
 }
+
+
+def id_of(number: int) -> str:
+    return hashlib.md5(str(number).encode(), usedforsecurity=False).hexdigest()
+
+
+def sealed_address(number: int) -> bytes:
+    name = "Ada Lovelace" if number <= RARE else " ".join(random.Random(number).sample(WORDS, 2)).title()
+    address = Address(f"{number} High Street", "Oxford", "", "OX1 4AH", "GB")
+    return CUSTOMERS.sealed(Delivery(Customer(name, f"{number // 3}@example.com"), address, "Standard"), id_of(number))
 
 
 def sample(number: int) -> OrderRecord:
     """Most orders are paid and shipped. One in 20 has lapsed, and one in 20 was rejected."""
-    order_id, chance = hashlib.md5(str(number).encode(), usedforsecurity=False).hexdigest(), random.Random(number)
+    order_id, chance = id_of(number), random.Random(number)
     title = "The Bestseller" if number % 10 == 0 else f"The {' '.join(chance.sample(WORDS, 3))}"
     order = QueuedOrder(
         order_id,
@@ -78,7 +102,7 @@ def sample(number: int) -> OrderRecord:
     )
     paid = Bill(1_250, received_cents=1_250, is_paid=True)
     # An event history and an address make a row as wide as a real one.
-    history, address = tuple(chance.randbytes(40) for _ in range(25)), chance.randbytes(150)
+    history, address = tuple(chance.randbytes(40) for _ in range(25)), sealed_address(number)
     record = OrderRecord(order_id, OrderState.APPROVED, number, bytes(32), order=order, ended_index=number, bill=paid)
     record = replace(record, story=history, delivery=address)
     if number <= RARE:
@@ -123,6 +147,7 @@ def filters(orders: int) -> dict[str, OrderFilter]:
         "customer": OrderFilter(contact="ada@example.com"),
         "absent customer": OrderFilter(contact="nobody@example.com"),
         "absent phone": OrderFilter(contact="+44 20 7946 0000"),
+        "absent name": OrderFilter(customer="Grace Hopper"),
         "shipped title": OrderFilter(sent=True, title_part="bestseller"),
         "unpaid, all days": OrderFilter(state="unpaid", first_day=FIRST_DAY),
     }
@@ -136,6 +161,10 @@ async def fill(url: str, orders: int) -> None:
     values = {"first": SMALL + 1, "last": orders, "rare": RARE, "small": SMALL}
     async with await psycopg.AsyncConnection.connect(url, autocommit=True) as connection:
         await connection.execute("ANALYZE order_records")
+        await connection.execute("CREATE TEMPORARY TABLE addresses (id int PRIMARY KEY, sealed bytea)")
+        async with connection.cursor().copy("COPY addresses FROM STDIN") as copy:
+            for number in range(SMALL + 1, orders + 1):
+                await copy.write_row((number, sealed_address(number)))
         table = await connection.execute("SELECT * FROM order_records LIMIT 0")
         columns = SQL(", ").join(_CHANGED.get(one.name, Identifier(one.name)) for one in table.description or ())
         interval = timedelta(milliseconds=ORDER_INTERVAL_MS)
@@ -173,11 +202,31 @@ def timed(shop: Shop, wanted: OrderFilter) -> tuple[float, int]:
     return (time.perf_counter() - start) * 1_000, len(page.orders)
 
 
+def cpu_s() -> float:
+    """Returns the CPU time of this process, the queue and PostgreSQL."""
+    own = psutil.Process()
+    return sum(sum(process.cpu_times()[:4]) for process in (own, *own.children(recursive=True)))
+
+
+def scan(orders: int) -> None:
+    with shop_with(orders) as shop:
+        # The first call waits for the queue to start.
+        find_orders(shop, OrderFilter())
+        start_s = cpu_s()
+        found = list_orders(shop, OrderFilter(customer="lovelace"))
+        used_s = cpu_s() - start_s
+    print(f"Found {len(found)} of {orders:,} orders in {used_s:.1f} s of CPU time: {orders / used_s:,.0f} a second.")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--orders", type=int, default=LARGE, help="the size of the large shop")
     parser.add_argument("--repeats", type=int, default=21)
+    parser.add_argument("--scan", action="store_true", help="measure a search of all orders for a name")
     arguments = parser.parse_args()
+    if arguments.scan:
+        scan(arguments.orders)
+        return
     ratios = []
     with shop_with(SMALL) as small, shop_with(arguments.orders) as large:
         print(f"{'filter':18}{'orders shown':>14}{SMALL:>12,}{arguments.orders:>12,}{'ratio':>8}")
