@@ -2,6 +2,7 @@
 
 import asyncio
 import csv
+import hashlib
 import random
 from collections.abc import Iterator
 from datetime import date, timedelta
@@ -328,3 +329,16 @@ def test_sums_follow_the_days_of_the_shop_and_equal_those_of_the_export(history:
 def test_an_impossible_search_is_refused(history: History, wanted: OrderFilter) -> None:
     with pytest.raises(InvalidInputError, match="a search can have at most"):
         orders.find_orders(history.shop, wanted)
+
+
+def test_postgres_gets_a_corrected_contact_and_the_copy_of_a_message(history: History) -> None:
+    history.record()
+    bounced, harness = history.ids["bounced"], history.queue.harness
+    record = harness.machine.record(bounced)
+    digest, new_hash = hashlib.sha256(record.delivery).digest(), CustomerData(KEY).hash_of("new@example.com")
+    harness.commit(commands.CorrectContact(bounced, digest, b"sealed", words.BOUNDS, customer_hash=new_hash))
+    harness.commit(*(commands.SendMailAgain(bounced, number, words.BOUNDS) for number in range(len(record.mails))))
+    history.record()
+    assert history.pages(OrderFilter(contact="new@example.com"), 9) == ["bounced"]
+    assert history.pages(OrderFilter(attention=True), 9) == ["held underpaid"]
+    assert history.shop.run(history.store.read, bounced).mails == harness.machine.record(bounced).mails
