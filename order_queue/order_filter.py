@@ -85,7 +85,7 @@ def needs_attention(record: OrderRecord) -> bool:
         return False
     is_underpaid = bill.state is BillState.DUE and bill.received_cents > 0
     is_never_shipped = bill.is_paid and not record.is_sent and not record.is_sold
-    has_leftovers = is_never_shipped and bool(bill.refundable_cents or record.items_left)
+    has_leftovers = is_never_shipped and not bill.is_disputed and bool(bill.refundable_cents or record.items_left)
     has_notice = needs_review(record) or any(notice.key != REVIEW for notice in bill.open_notices)
     return bool(has_notice or bill.owed_cents or is_underpaid or has_leftovers)
 

@@ -141,6 +141,8 @@ def _report(record: OrderRecord, bill: Bill, requested: Sequence[BillRefund], wa
         print(f"Order {order_number(record.position)} is cancelled, and its copies are back in stock.{money_note}")
     if RefundState.REQUESTED in states or any(refund.awaits_restock for refund in requested):
         sys.exit(_not_complete("refund", wait_s))
+    if bill.is_disputed and states.intersection(OWED):
+        sys.exit("No money was refunded, because the payment is disputed. Do not return it in another way.")
     if bill.owed_cents and states.intersection(OWED):
         advice = _how_to_repay(record, bill.owed_cents)
         if orders.method_of(record.order) == PaymentMethod.STRIPE:

@@ -11,7 +11,7 @@ from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.orders import OrderFilter, OrderOutcome, bill_of, get_order, list_orders
 from bookstore.shop.packing import delete_slips
 from utils.domain import spelling
-from utils.domain.bill import BillState
+from utils.domain.bill import BillState, DisputeState
 from utils.pb.fulfilment_pb2 import ErasePersonalDataRequest
 from utils.pb.order_queue_pb2 import OrderRecord
 
@@ -82,4 +82,6 @@ def _explained(record: OrderRecord, error: RefusedError) -> RefusedError:
     if (bill := bill_of(record)) is not None and bill.state in _OPEN_BILLS:
         state, advice = _OPEN_BILLS[bill.state]
         cause = f"order {record.order_id} {state}"
+    elif bill is not None and bill.unreturned_cents and bill.dispute is DisputeState.OPEN:
+        cause, advice = f"order {record.order_id} has a disputed payment", "Wait until the dispute is closed"
     return RefusedError(f"{cause}: nothing was erased. {advice}", code=error.code)

@@ -9,7 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from utils.clocks.history import EventHistory, PackedClock
-from utils.domain.bill import REVIEW, Bill, BillState
+from utils.domain.bill import REVIEW, Bill, BillState, DisputeState
 from utils.domain.mail import Mail
 from utils.domain.order import PricedItem, QueuedOrder, Reason
 
@@ -147,6 +147,9 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     def needs_personal_data(self) -> bool:
         """Whether the shop may still have to ship this order, or to contact the customer about money."""
         if self.bill is not None and self.bill.state not in (BillState.PAID, BillState.LAPSED, BillState.REFUNDED):
+            return True
+        # A dispute that is still open can be won, and the refund is then owed.
+        if self.bill is not None and self.bill.unreturned_cents and self.bill.dispute is not DisputeState.LOST:
             return True
         return self.state is OrderState.PENDING or (self.is_sold and not self.is_sent and self.delivery != b"")
 

@@ -117,6 +117,8 @@ class Order:
     def _payment_badge(self) -> tuple[str, str]:
         if orders.is_overdue(self.record):
             return "Overdue", "bad"
+        if self.bill is not None and self.bill.is_disputed:
+            return f"Dispute {self.bill.dispute}", "bad"
         if self.bill is not None:
             is_part = self.bill.state is BillState.PAID and self.bill.refunded_cents
             return ("Partly refunded", "") if is_part else _BILL_BADGES[self.bill.state]

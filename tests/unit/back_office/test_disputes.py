@@ -30,3 +30,14 @@ def test_a_refund_is_not_owed_during_a_dispute_and_is_owed_again_after_a_win(off
     office.queue.happens(number, events.Disputed("du_1", DisputeState.WON, 2_790))
     text, to_refund = everything_about(office, number)
     assert ("closed in your favour" in text, "You owe the customer £27.90" in text, to_refund) == (True, True, "27.90")
+
+
+def test_a_refund_of_a_disputed_payment_is_explained_and_keeps_the_data_until_a_loss(office: LocalOffice) -> None:
+    queue, number = office.queue, office.queue.paid_order()
+    queue.stripe_refunds = RefundState.OWED
+    queue.happens(number, events.Disputed("du_1", DisputeState.OPEN))
+    assert "Dispute open" in opened(office, number).text
+    assert "because the payment is disputed" in queue.run("refund", number, "--reason", "Stolen card.")[1]
+    assert queue.record(number).needs_personal_data
+    queue.happens(number, events.Disputed("du_1", DisputeState.LOST))
+    assert not queue.record(number).needs_personal_data
