@@ -58,4 +58,9 @@ def test_a_cover_and_a_description_are_saved_together(office: LocalOffice, brows
                 send()
             expect(page.get_by_role("status")).to_have_text("Uploaded a cover for “Kelp”. Saved “Kelp”: Description.")
             expect(page.get_by_label("Description")).to_have_value(text)
+        page.get_by_label("Description").press_sequentially("!")
+        with page.expect_event("dialog") as asked:
+            page.once("dialog", lambda dialog: dialog.dismiss())
+            page.get_by_role("link", name="Add another copy").click(no_wait_after=True)
+        assert (asked.value.type, page.url.endswith(path)) == ("beforeunload", True)
     assert len(images) == 2

@@ -79,6 +79,11 @@ def test_unknown_attributes_are_left_out_and_the_cover_is_generated() -> None:
     assert 'class="attributes"' not in page
 
 
+def test_a_description_is_shown_in_paragraphs() -> None:
+    page = client(msgspec.structs.replace(FULL, description="One.\n\nTwo.")).get("/book/own-1").text
+    assert re.findall(r'<p dir="auto">(.*?)</p>', page.partition("About this book")[2]) == ["One.", "Two."]
+
+
 def test_the_bookseller_s_text_stays_text() -> None:
     text = "</script><marquee a='\"'>{{ 7 * 7 }} & <!--"
     fields = ("title", "author", "description", "format", "condition", "publisher", "language")
