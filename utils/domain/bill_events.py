@@ -238,7 +238,7 @@ def _not_opened(bill: Bill, event: NotOpened) -> Bill:
     if bill.collecting or bill.session_id or bill.is_paid:
         return bill
     if event.reason and not bill.closing:
-        bill = _noticed(bill, _NO_PAGE, f"The customer could not pay, so the order was cancelled. {event.reason}")
+        bill = _noticed(bill, _NO_PAGE, f"The customer could not pay. {event.reason}")
         bill = _released(bill, _NO_PAGE) if event.is_repeat else bill
     return replace(bill, closing=bill.closing or Closing.NOT_OPENED)
 
