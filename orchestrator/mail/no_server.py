@@ -14,7 +14,7 @@ from utils.rpc.errors import ServiceError
 log = get_logger()
 
 NO_SERVER: Final = (
-    "Email is not being sent, because SMTP_URL is not set. Run `bookstore secrets set SMTP_URL`, and restart the shop. "
+    "Email is not being sent, because SMTP_URL is not set. Run `bookstore secrets set SMTP_URL`. "
     "Messages wait for up to seven days. If the shop should send no email, set SMTP_URL to off."
 )
 _SETTINGS_INTERVAL_S: Final = 0.25

@@ -23,7 +23,7 @@ _QUIT_TIMEOUT_S: Final = 1.0
 _MECHANISMS: Final = ("plain", "login", "cram-md5")
 _UNKNOWN_MECHANISM: Final = 504
 
-_SET_URL: Final = "run `bookstore secrets set SMTP_URL`, and restart the shop."
+_SET_URL: Final = "run `bookstore secrets set SMTP_URL`."
 _IF_IT_LASTS: Final = f"The shop keeps trying. If the server's name or port is wrong, {_SET_URL}"
 _ASK_PROVIDER: Final = f"Ask your mail provider whether the account may send. To use another account, {_SET_URL}"
 
@@ -172,7 +172,7 @@ def _explained(error: BaseException) -> tuple[str, str]:
             return cause, "The shop tries again every five minutes. If this lasts, ask your mail provider."
         case aiosmtplib.SMTPAuthenticationError():
             cause = f"the mail server refused the user name or password in SMTP_URL ({_reply(error)})"
-            return cause, f"To correct them, {_SET_URL}"
+            return cause, f"The shop tries again every five minutes. To correct them, {_SET_URL}"
         case aiosmtplib.SMTPSenderRefused():
             cause = f"the mail server refused the shop's address as the sender, or wants a login ({_reply(error)})"
             return cause, f"Check that your account may send from the address in the settings. To change it, {_SET_URL}"

@@ -133,7 +133,8 @@ async def test_a_wrong_password_is_reported_after_one_login_and_a_corrected_one_
                 await sell(queue, 1, "ann@example.org")
                 assert (await status_of(queue)).problem == (
                     "Email is not being sent, because the mail server refused the user name or password in SMTP_URL "
-                    "(535 5.7.8). To correct them, run `bookstore secrets set SMTP_URL`, and restart the shop."
+                    "(535 5.7.8). The shop tries again every five minutes. "
+                    "To correct them, run `bookstore secrets set SMTP_URL`."
                 )
             assert server.login_attempts == 1
             async with mailing(queue, server.url):
