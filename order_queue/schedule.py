@@ -16,8 +16,6 @@ from order_queue.wakeups import Wakeups
 _Job = TypeVar("_Job", bound=Hashable)
 
 _FIRST_BACKOFF_S: Final = 0.5
-# Each time a job is hurried, the next hurry must wait this much longer. A client that polls forever then costs little.
-_HURRY_STEP_S: Final = 0.5
 # An entry that has been due for this long belongs to a job that no longer exists.
 _STALE_S: Final = 600.0
 
@@ -25,10 +23,7 @@ _STALE_S: Final = 600.0
 @dataclass
 class _Entry:
     due_at: float = 0.0
-    # When the last attempt ended, or None while the job is leased or if the attempt failed.
-    idle_since: float | None = None
     failures: int = 0
-    hurries: int = 0
 
 
 class Schedule(Generic[_Job]):
@@ -51,31 +46,20 @@ class Schedule(Generic[_Job]):
             first = heapq.nsmallest(count, jobs(), key=self._due_at)
             if (taken := [job for job in first if self._due_at(job) <= now]) or now >= deadline:
                 for job in taken:
-                    entry = self._entries.setdefault(job, _Entry())
-                    entry.due_at, entry.idle_since = now + self._lease_s, None
+                    self._entries.setdefault(job, _Entry()).due_at = now + self._lease_s
                 return taken
             wake_at = min([deadline, *(entry.due_at for entry in self._entries.values() if entry.due_at > now)])
             await self._wakeups.wait(self._topic, wake_at - now)
 
     def pause(self, job: _Job, pause_s: float) -> None:
         """Schedules a job that must be repeated, although nothing went wrong."""
-        entry, now = self._entries.setdefault(job, _Entry()), _now()
-        entry.due_at, entry.idle_since, entry.failures = now + pause_s, now, 0
+        self._entries[job] = _Entry(_now() + pause_s)
         self._wakeups.wake(self._topic)
 
     def back_off(self, job: _Job) -> None:
         entry = self._entries.setdefault(job, _Entry())
         entry.due_at = _now() + min(self._backoff_s_max, _FIRST_BACKOFF_S * 2 ** min(entry.failures, 20))
-        entry.idle_since, entry.failures = None, entry.failures + 1
-        self._wakeups.wake(self._topic)
-
-    def hurry(self, job: _Job) -> None:
-        """Shortens the job's pause, if it has one."""
-        entry = self._entries.get(job)
-        if entry is None or entry.idle_since is None:
-            return
-        entry.hurries += 1
-        entry.due_at, entry.idle_since = min(entry.due_at, entry.idle_since + entry.hurries * _HURRY_STEP_S), None
+        entry.failures += 1
         self._wakeups.wake(self._topic)
 
     def finish(self, job: _Job) -> None:

@@ -169,15 +169,6 @@ def test_the_owner_gets_a_link_to_the_order_instead_of_a_command(kind: MailKind)
     expect(mail_about(record, kind), "bookstore orders", never=("back office",))
 
 
-def test_a_notice_about_a_lapsed_order_speaks_of_neither_packing_nor_a_debt() -> None:
-    record = record_of(STRIPE, events.NotOpened(), events.Noticed("page", "Stripe refused the payment page."))
-    expect(
-        mail_about(record, MailKind.ATTENTION),
-        "This order was cancelled before it was paid. Stripe refused the payment page.",
-        never=("packed", "owe"),
-    )
-
-
 @pytest.mark.parametrize(("state", "is_repeat"), [(MailState.SENT, True), (MailState.UNDELIVERABLE, False)])
 def test_a_message_that_is_sent_again_has_the_terms_and_admits_a_repeat(state: MailState, is_repeat: bool) -> None:
     earlier = (Mail(MailKind.INSTRUCTIONS, MailState.SENT), Mail(MailKind.RECEIPT, state, resent_as=2))
@@ -312,3 +303,18 @@ def test_only_the_owner_hears_of_a_fraud_review() -> None:
     assert mail.subject == "New order 001-041 needs a fraud review"
     expect(mail, "will not be packed until you release it", "the name looks random")
     assert mail_about(flagged, MailKind.RECEIPT).text == mail_about(usual, MailKind.RECEIPT).text
+
+
+def test_only_the_owner_reads_why_stripe_refused_a_page() -> None:
+    record = record_of(STRIPE, events.NotOpened("The account is not activated."), events.Restocked())
+    expect(mail_about(record, MailKind.ATTENTION), "could not pay", "The account is not activated.", never=("packed",))
+    expect(mail_about(record, MailKind.LAPSED), "This was our fault", never=("activated",))
+
+
+def test_no_email_promises_or_demands_the_money_of_a_disputed_payment() -> None:
+    late = (OPENED, events.Cancel(), PAID[1], events.Restocked())
+    refund_id = record_of(STRIPE, *late).bill.refunds[0].refund_id
+    refused = events.RefundReported(RefundState.OWED, refund_id, obstacle=events.Obstacle.DISPUTE)
+    record = record_of(STRIPE, *late, refused)
+    expect(mail_about(record, MailKind.LAPSED), "your bank decides", never=(" owe ",))
+    expect(mail_about(record, MailKind.ATTENTION), "Return no money", never=(" owe ",))
