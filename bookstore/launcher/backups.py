@@ -1,6 +1,8 @@
 """The settings of a local shop's scheduled backups, and the process that makes them."""
 
 import contextlib
+import hashlib
+import json
 import os
 import re
 import secrets
@@ -9,6 +11,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+import msgspec
+
 from bookstore.launcher.environment import inherited_by, with_own
 from bookstore.launcher.system import ProcessSpec
 from utils.config import ConfigError, from_environment, variable
@@ -16,7 +20,8 @@ from utils.durable_files import write_durably
 
 NAME: Final = "backups"
 OFF: Final = "off"
-KEEP_MAX: Final = 999_999
+# This file of the data directory has the variables of the last start, by name.
+_REMEMBERED: Final = "backup_settings.json"
 _UNITS_S: Final = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
 
 
@@ -24,7 +29,8 @@ _UNITS_S: Final = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
 class _Settings:
     directory: str = variable("BACKUP_DIR", default="")
     every: str = variable("BACKUP_EVERY", default="")
-    keep: int = variable("BACKUP_KEEP", default=28, minimum=1, maximum=KEEP_MAX)
+    keep: int = variable("BACKUP_KEEP", default=28, minimum=1, maximum=999_999)
+    encrypt_to: str = variable("BACKUP_ENCRYPT_TO", default="")
 
 
 def interval_s(text: str) -> int:
@@ -41,12 +47,23 @@ def default_folder(data_directory: Path) -> Path:
     return data_directory.parent / f"{data_directory.name}-backups"
 
 
+def _read_remembered(file: Path) -> dict[str, str]:
+    try:
+        return msgspec.convert(json.loads(file.read_bytes()), dict[str, str]) if file.exists() else {}
+    except (ValueError, msgspec.ValidationError):
+        raise ConfigError(f"{file} is damaged: delete it, and set the BACKUP_ variables again") from None
+
+
 class LocalBackups:
     def __init__(self, data_directory: Path) -> None:
-        """Reads the settings, and creates nothing. Raises ConfigError."""
-        settings = from_environment(_Settings)
+        """Reads the variables and remembers them, because a start in a new terminal must not drop the encryption.
+
+        Raises ConfigError.
+        """
+        remembered = _read_remembered(data_directory / _REMEMBERED)
+        settings = from_environment(_Settings, {**remembered, **os.environ})
         self._data_directory = data_directory
-        self._every, self._keep = settings.every or "6h", settings.keep
+        self._every, self._keep, self._encrypt_to = settings.every or "6h", settings.keep, settings.encrypt_to
         try:
             self.is_on = interval_s(self._every) > 0
         except ValueError as error:
@@ -56,6 +73,17 @@ class LocalBackups:
         self._folder = default_folder(data_directory) if self._is_default else named
         if self.is_on and self._folder.is_relative_to(data_directory):
             raise ConfigError(f"BACKUP_DIR must be outside {data_directory}, which `reset` deletes")
+        # A secret key is an easy mistake, and must not be stored beside the data that it protects.
+        if "AGE-SECRET-KEY" in settings.encrypt_to.upper():
+            raise ConfigError("BACKUP_ENCRYPT_TO has a secret key: use the public key, which starts with age1")
+        variables = {
+            "BACKUP_DIR": "" if self._is_default else str(named),
+            "BACKUP_EVERY": settings.every,
+            "BACKUP_KEEP": str(settings.keep),
+            "BACKUP_ENCRYPT_TO": settings.encrypt_to,
+        }
+        if variables != remembered and (remembered or settings != _Settings()):
+            write_durably(data_directory / _REMEMBERED, json.dumps(variables))
 
     def prepare(self) -> ProcessSpec:
         """Creates the default folder and the shop's file name, and returns the process. Raises OSError."""
@@ -63,13 +91,18 @@ class LocalBackups:
         if self._is_default:
             with contextlib.suppress(OSError):
                 self._folder.mkdir(mode=0o700)
-        # Each data directory has its own file name, so no shop removes the backups of another or of an earlier one.
-        name = self._data_directory / "backup_name"
-        if not name.exists():
-            write_durably(name, f"shop-{secrets.token_hex(4)}.backup")
+        # No shop may remove the backups of another, of a copy of its directory, or of the shop before a reset.
+        if not (shop_id := self._data_directory / "backup_id").exists():
+            write_durably(shop_id, secrets.token_hex(16))
+        name = hashlib.sha256(shop_id.read_bytes() + bytes(self._data_directory)).hexdigest()[:8]
         program = (sys.executable, "-m", "bookstore", "--data-dir", str(self._data_directory))
         schedule = ("--every", self._every, "--keep", str(self._keep), "--when", "live")
-        command = (*program, "backup", str(self._folder / name.read_text().strip()), *schedule)
-        own = {"REMOTE_SHOP": "off", "OPENBLAS_NUM_THREADS": "1", "GRPC_VERBOSITY": "ERROR"}
+        command = (*program, "backup", str(self._folder / f"shop-{name}.backup"), *schedule)
+        own = {
+            "BACKUP_ENCRYPT_TO": self._encrypt_to,
+            "REMOTE_SHOP": "off",
+            "OPENBLAS_NUM_THREADS": "1",
+            "GRPC_VERBOSITY": "ERROR",
+        }
         # The process has no port, and nothing probes it.
         return ProcessSpec(NAME, command, with_own(inherited_by(NAME, os.environ), own), port=0, probe="grpc")

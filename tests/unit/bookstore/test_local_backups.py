@@ -1,6 +1,7 @@
 """Where `bookstore up` puts a live shop's backups, and when it starts their process."""
 
 import contextlib
+import shutil
 from pathlib import Path
 from unittest import mock
 
@@ -14,7 +15,7 @@ from utils.config import ConfigError
 
 @pytest.fixture
 def shop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    for name in ("BACKUP_DIR", "BACKUP_EVERY", "BACKUP_KEEP"):
+    for name in ("BACKUP_DIR", "BACKUP_EVERY", "BACKUP_KEEP", "BACKUP_ENCRYPT_TO"):
         monkeypatch.delenv(name, raising=False)
     (tmp_path / "shop").mkdir()
     return tmp_path / "shop"
@@ -41,13 +42,33 @@ def test_a_folder_that_the_owner_named_is_not_created(shop: Path, monkeypatch: p
     assert list(shop.parent.iterdir()) == [shop]
 
 
+def test_a_start_without_the_variables_keeps_the_folder_and_the_encryption(shop: Path) -> None:
+    with mock.patch.dict("os.environ", BACKUP_DIR="disk", BACKUP_KEEP="3", BACKUP_ENCRYPT_TO="age1x"):
+        first = LocalBackups(shop).prepare()
+    assert first.environment["BACKUP_ENCRYPT_TO"] == "age1x"
+    with contextlib.chdir(shop):
+        later = LocalBackups(shop).prepare()
+    assert (later.command, later.environment["BACKUP_ENCRYPT_TO"]) == (first.command, "age1x")
+    assert file_of(shutil.copytree(shop, shop.with_name("copy"))) != file_of(shop)
+    with mock.patch.dict("os.environ", BACKUP_DIR=""):
+        LocalBackups(shop)
+    assert file_of(shop).parent == shop.with_name("shop-backups")
+
+
 @pytest.mark.parametrize(
-    ("name", "value"), [("BACKUP_EVERY", "daily"), ("BACKUP_KEEP", "0"), ("BACKUP_DIR", "{shop}/copies")]
+    ("name", "value"),
+    [
+        ("BACKUP_EVERY", "daily"),
+        ("BACKUP_KEEP", "0"),
+        ("BACKUP_DIR", "{shop}/copies"),
+        ("BACKUP_ENCRYPT_TO", "AGE-SECRET-KEY-1"),
+    ],
 )
 def test_a_wrong_setting_stops_the_start(shop: Path, monkeypatch: pytest.MonkeyPatch, name: str, value: str) -> None:
     monkeypatch.setenv(name, value.format(shop=shop))
     with pytest.raises(ConfigError, match=name):
         unstarted(shop)
+    assert not (shop / "backup_settings.json").exists()
 
 
 @pytest.mark.parametrize(("every", "started"), [("", [0, 1, 1]), ("off", [0, 0, 0])])
