@@ -76,10 +76,9 @@ def _candidates(
 ) -> dict[str, list[tuple[Meaning, Column]]]:
     """Groups the unassigned columns by the role that each column could have."""
     candidates: dict[str, list[tuple[Meaning, Column]]] = {}
-    ignored = layout.translated(layout.ignored)
     for index, name in enumerate(headings):
         column = Column(index, name)
-        if column not in taken and not is_listed(name, ignored) and (meaning := meaning_of_column(column, body)):
+        if column not in taken and not layout.ignores(name) and (meaning := meaning_of_column(column, body)):
             candidates.setdefault(meaning.role, []).append((meaning, column))
     return candidates
 

@@ -8,6 +8,7 @@ from bookstore.shop.book_lists.cells import FileTable, Row
 from bookstore.shop.book_lists.columns import Column, Header, find_heading, layout_columns, suggestion
 from bookstore.shop.book_lists.headings import meaning_of
 from bookstore.shop.book_lists.layouts import field_of, find_layout
+from bookstore.shop.book_lists.texts import repair_mojibake
 from bookstore.shop.errors import InvalidInputError
 from utils.domain import spelling
 
@@ -61,7 +62,7 @@ def _likeness(row: Sequence[str]) -> tuple[int, int]:
 
 
 def _headings(row: Row) -> list[str]:
-    return [" ".join(spelling.line(str(cell)[:_HEADING_LENGTH_MAX]).split()) for cell in row]
+    return [" ".join(spelling.line(repair_mojibake(str(cell)[:_HEADING_LENGTH_MAX])).split()) for cell in row]
 
 
 def _fields(headings: Sequence[str], chosen: Mapping[str, str]) -> set[str]:

@@ -53,6 +53,9 @@ class Layout(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         """Returns a list of headers in which each header is followed by its translations."""
         return ", ".join(f"{name}, {self.translations.get(name, '')}" for name in listed(names))
 
+    def ignores(self, heading: str) -> bool:
+        return any(has_name(heading, name) for name in listed(self.translated(self.ignored)))
+
     @property
     def is_foreign(self) -> bool:
         """Whether the file is an export from another shop system."""

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from bookstore.shop.book_lists import texts
 from bookstore.shop.book_lists.cells import Row
-from bookstore.shop.book_lists.columns import Column, Header, values_of
+from bookstore.shop.book_lists.columns import Column, Header, layout_columns, values_of
 from bookstore.shop.book_lists.headings import Fit, has_phrase, meaning_of, words_of
 from bookstore.shop.book_lists.layouts import DATA, field_of, status_of
 from bookstore.shop.errors import InvalidInputError
@@ -28,12 +28,15 @@ def with_unused_statuses(header: Header, body: Sequence[Row], chosen: Mapping[st
         return header
     if "status" not in chosen:
         names = " and ".join(f"“{value}” in the column “{column.name}”" for column, value in found.items())
+        known = [each.name for role in ("status", "withdrawn") for each in header.columns.get(role, ())]
         raise InvalidInputError(
-            f'{names} may mean that a book is not for sale: choose status="{next(iter(found)).name}" if so, or '
-            'status="" to ignore every status',
+            f'{names} may mean that a book is not for sale: choose status="{next(iter(found)).name}" if so, or else '
+            f'status="{next(iter(known), "")}"',
             argument="column",
         )
-    if not chosen["status"] or _clear_role(chosen["status"]):
+    name = chosen["status"]
+    meaning = meaning_of(name)
+    if not name or (meaning and meaning.fit < Fit.UNCLEAR) or "status" in layout_columns(header.layout, [name]):
         return replace(header, overruled=list(found))
     columns = dict(header.columns)
     for column in found:
@@ -59,7 +62,11 @@ def _clear_role(heading: str) -> str:
 def _withdrawing_value(column: Column, body: Sequence[Row], header: Header) -> str:
     """Returns a value that would withdraw a book if the column is a status, or ""."""
     words, role = words_of(column.name), status_role(column.name)
-    if role == "remarks" or has_phrase(words, DATA.qualifiers["status"].unrelated):
+    if (
+        role == "remarks"
+        or header.layout.ignores(column.name)
+        or has_phrase(words, DATA.qualifiers["status"].unrelated)
+    ):
         return ""
     values = values_of(column, body) - {column.name}
     statuses = {value: status_of(value) for value in sorted(values)} if len(values) <= _VALUES_MAX else {}

@@ -212,6 +212,13 @@ def test_an_unknown_column_that_may_withdraw_a_book_is_a_question(heading: str, 
     assert f"The column “{heading}” may say that a book is not for sale, but it is ignored." in ignored.notes
 
 
+def test_a_doubtful_status_can_be_declined_without_losing_the_known_one() -> None:
+    lines = ("Title,Published,Jacket", "A,1,removed", "B,0,")
+    with pytest.raises(InvalidInputError, match='status="Jacket" if so, or else status="Published"'):
+        read(*lines)
+    assert values(read(*lines, columns={"status": "Published"}), "for_sale") == [(True,), (False,)]
+
+
 def test_confirming_one_doubtful_status_keeps_the_others() -> None:
     lines = ("Title,Archived,Stage,Shown", "A,no,live,visible", "B,yes,live,", "C,no,draft,", "D,no,live,hidden")
     assert values(read(*lines, columns={"status": "Stage"}), "for_sale") == [(True,), (False,), (False,), (False,)]
