@@ -94,8 +94,9 @@ def compose_environment(pod: Pod) -> dict[str, str]:
 DIFFERENCES = {
     # All pods of a StatefulSet share one configuration.
     "db-node": {"role"},
-    # A load balancer can make all customers appear to come from one address.
-    "orchestrator": {"http_threads_per_address"},
+    # A load balancer can make all customers appear to come from one address. Like the back office's own URL, the
+    # one in the owner's email comes from the overlay.
+    "orchestrator": {"http_threads_per_address", "back_office_url"},
     "payment": {"node_id"},
     "back-office": {"state", "url", "shop_url"},
 }
