@@ -54,7 +54,7 @@ INTEGRATION_TESTS := \
 	tests/integration tests/formats \
 	$(addprefix tests/page/test_,ordering.py course_template.py absence.py first_order.py a_day_in_the_shop.py) \
 	$(addprefix tests/e2e/test_,backup.py bills.py checkout.py covers.py fulfilment.py macos.py refunds.py own_books.py event_history.py) \
-	$(addprefix tests/deploy/test_,backup_schedule.py health_checks.py https.py laptops.py stack.py) \
+	$(addprefix tests/deploy/test_,backup_schedule.py caddy.py health_checks.py https.py laptops.py served_certificate.py stack.py) \
 	$(addprefix tests/deploy/test_kubernetes_,availability.py callers.py ingress.py meaning.py renewal.py staging.py) \
 	tests/machines tests/model tests/orders tests/secrets tests/simulation
 
@@ -80,7 +80,7 @@ format: setup ## Formats the code
 	@$(VENV)/bin/ruff format .
 	@$(VENV)/bin/ruff check --fix .
 
-sbom: setup ## Lists the locked Python packages and the images' Debian packages in build/sbom.json (CycloneDX)
+sbom: setup ## Lists the locked Python packages and the images' Debian and conda packages in build/sbom.json (CycloneDX)
 	@mkdir -p build
 	@"$(UV)" export --quiet --locked --format cyclonedx1.5 --no-default-groups --group torch --no-emit-package py-rattler --output-file build/sbom.json >/dev/null
 	@$(PYTHON) -m deploy.sbom build/sbom.json
