@@ -103,6 +103,8 @@ def _bill_response(bill: Bill, order: QueuedOrder, reference: str, settings: Sho
         "refundedCents": bill.refunded_cents,
         "reference": reference,
     }
+    if bill.is_disputed:
+        body["disputed"] = True
     if bill.closing:
         body["cause"] = bill.closing
     if bill.state is BillState.DUE and bill.collecting:

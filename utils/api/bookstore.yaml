@@ -1135,6 +1135,9 @@ components:
           description: The money that has arrived. A wrong amount leaves the bill due.
           $ref: "#/components/schemas/Cents"
         refundedCents: {$ref: "#/components/schemas/Cents"}
+        disputed:
+          description: Present while the customer's bank disputes the payment, or has taken it back. Promise no refund then.
+          const: true
         url:
           description: |
             Stripe's payment page, present only while the bill can be paid there. Afterwards Stripe sends the customer

@@ -256,6 +256,7 @@ def test_every_bill_state_has_true_words_on_any_device(browser: Browser, url: st
         (billed("refunding", paidCents=1490), "Your refund is in progress"),
         (billed("refunded", paidCents=1490, refundedCents=1490), "We have refunded £14.90."),
         (billed("refundOwed", paidCents=1490), "We owe you a refund"),
+        (billed("refunding", paidCents=1490, disputed=True), "You paid £14.90.Your bank decides what happens"),
         ({**PAID, "currency": "IQD", "currencyDecimals": 3}, "IQD 1.490 paid."),
     ]
     page = opened(browser, url)

@@ -374,6 +374,14 @@ def test_a_customer_can_give_up_an_unpaid_stripe_order(shop: LiveShop, path: str
         assert (bill["state"], bill["cause"], "url" in bill) == ("lapsed", "withdrawn", False)
 
 
+def test_the_customer_learns_of_a_dispute_but_never_reads_a_notice(shop: LiveShop) -> None:
+    order_id = shop.order().get_json()["orderId"]
+    assert "disputed" not in shop.state(order_id)["bill"]
+    shop.queue.change_bill(order_id, bill_events.Noticed("du_1", "Respond in the dashboard."))
+    state = shop.state(order_id)
+    assert (state["bill"]["disputed"], "dashboard" in str(state)) == (True, False)
+
+
 def test_a_cancellation_that_cannot_be_made_says_so(shop: LiveShop) -> None:
     assert error(shop.cancel("0" * 32)) == (404, "order_not_found")
     assert error(shop.cancel(shop.order("prepayment").get_json()["orderId"])) == (409, "not_cancellable")
