@@ -42,7 +42,7 @@ async def card_problems(
             except DeadlineExceeded:
                 return "Stripe or the payment service is responding too slowly, so card orders may fail."
             except ServiceError as error:
-                return error.message
+                return f"Card payments are unavailable. {error.message}"
         return ""
 
     return list(dict.fromkeys(filter(None, await asyncio.gather(*map(ask, payment_nodes)))))

@@ -16,7 +16,7 @@ _SECRET_VALUE: Final = re.compile(
 )
 _SECRET_KEY: Final = re.compile(r"secret|password|token|smtp|(\b|_|api)key$", re.IGNORECASE)
 _NO_SECRETS: Final = (
-    "secrets do not belong in this file: set STRIPE_SECRET_KEY and SMTP_URL in the environment of the shop"
+    "secrets do not belong in this file: store STRIPE_SECRET_KEY and SMTP_URL with `bookstore secrets set NAME`"
 )
 
 
