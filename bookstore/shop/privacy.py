@@ -66,9 +66,9 @@ def erase_order(shop: Shop, order_id: str) -> OrderRecord:
 
 
 def _require_one_customer(customers: CustomerData, records: list[OrderRecord], contact: str) -> None:
-    deliveries = [delivery for record in records if (delivery := customers.delivery(record))]
-    if "@" in contact or all(spelling.key(each.customer.contact) == spelling.key(contact) for each in deliveries):
+    if "@" in contact:
         return
+    deliveries = [delivery for record in records if (delivery := customers.delivery(record))]
     codes = sorted({f"+{phone.country_code}" for each in deliveries if (phone := phone_of(each))})
     if len(codes) > 1 and not spelling.code(contact).lstrip("(").startswith(("+", "00")):
         raise InvalidInputError(

@@ -84,8 +84,9 @@ def test_erase_finds_a_national_number_and_fails_when_nothing_is_left(queue: Loc
     assert "expected if you have erased this customer before" in queue.run("erase", "020 7946 0000")[1]
 
 
-def test_erase_refuses_a_national_number_that_two_countries_have(queue: LocalQueue) -> None:
-    estonian, danish = shipped(queue, with_phone("+372 5123 4567", "EE")), shipped(queue, with_phone("51234567", "DK"))
+@pytest.mark.parametrize("typed", ["+372 5123 4567", "5123 4567"])
+def test_erase_refuses_a_national_number_that_two_countries_have(queue: LocalQueue, typed: str) -> None:
+    estonian, danish = shipped(queue, with_phone(typed, "EE")), shipped(queue, with_phone("51234567", "DK"))
     assert "country code: +372 or +45" in queue.run("erase", "5123 4567")[1]
     queue.output("erase", "+45 5123 4567")
     assert [bool(queue.record(number).delivery) for number in (estonian, danish)] == [True, False]
