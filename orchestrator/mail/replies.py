@@ -34,7 +34,12 @@ _SHOP: Final = _any_of(
     r"\b(sending|daily|hourly|message) (\w+ )?(limit|quota|rate|paused|suspended)|per (hour|day)|not allowed to send",
 )
 _BUSY_RECIPIENT: Final = _any_of(r"^[45]\.2\.2 ", r"gr[ae]y-?list|mailbox (is )?full|over quota|receiving mail")
-_DOUBT: Final = _any_of(r"\blater\b|temporar|suspend|spam|block|blacklist|limit|quota|policy")
+# The class 5.7 is about security and policy, so a "mailbox" or "user" in such a reply may be the shop's.
+_DOUBT: Final = _any_of(
+    r"^[45]\.7\.",
+    r"\b(helo|password)\b|for sending",
+    r"\blater\b|temporar|suspend|spam|block|blacklist|limit|quota|policy",
+)
 # 5.1.0 can mean either address.
 _RECIPIENT_STATUS: Final = _any_of(r"^[45]\.(1\.([1-6]|10)|6\.7) ")
 _RECIPIENT: Final = _any_of(

@@ -41,6 +41,9 @@ REPLIES = {
         ("Mailgun", "421 Domain moor.example is not allowed to send: Sandbox subdomains are for test purposes only."),
     ],
     Blame.UNKNOWN: [
+        ("invented", "550 5.7.1 Your mailbox has been disabled"),
+        ("invented", "550 Invalid user or password"),
+        ("Postfix", "554 5.7.1 <shop.example>: Helo command rejected: Domain not found"),
         ("GMX", "550 Requested action not taken: mailbox unavailable\nFailure sending mail. Try again later"),
         ("IONOS", "554 Transaction failed\nReject due to policy restrictions."),
         ("Coremail", "550 User suspended"),
