@@ -92,6 +92,7 @@ def _act(shop: Shop, arguments: argparse.Namespace) -> None:
         case "export":
             books = catalogue.list_books(shop)
             write_export(arguments.file, export_books(books, arguments.file.suffix))
+            imports.record_export(shop)
             console.print(f"Exported {len(books):,} books to {arguments.file}")
         case "show":
             print_book(catalogue.get_book(shop, arguments.book, include_removed=True))

@@ -30,6 +30,9 @@ from utils.pb.introspection_pb2 import GetCountersRequest
 
 # The 1 in this prefix is the format version of the stored `_Progress`.
 _PROGRESS_PREFIX: Final = "import:1:"
+# This key is 1 from the import of one of the shop's own exports until the next export. An edited export can look
+# exactly like a fresh one after its copies were sold, so the file alone cannot show that it is old.
+_EXPORT_IS_OLD_KEY: Final = f"{_PROGRESS_PREFIX}export-is-old"
 _POLL_INTERVAL_S: Final = 1.0
 # The suggestions service detects newly imported books within this time.
 _DETECTION_DELAY_S: Final = 5.0
@@ -55,6 +58,7 @@ class _Plan(msgspec.Struct, frozen=True):
     progress_version: int
     identities_version: int
     settings_version: int
+    is_own_export: bool
 
 
 class ImportPreview(msgspec.Struct, frozen=True):
@@ -129,6 +133,7 @@ def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: 
             f"the list was read in {rows.currency}, but the shop's currency is {inventory.currency}: "
             "read the list again in that currency"
         )
+    is_own_export = any(row.copies_exported is not None for row in listed)
     compared = Comparison(
         listed,
         inventory.books,
@@ -138,6 +143,7 @@ def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: 
         rows_done=progress.rows_done,
         layout=rows.layout,
         currency=inventory.currency,
+        export_is_old=is_own_export and _export_is_old(shop),
     )
     catalogue.check_limit(inventory.books, compared.changes)
     problems = sorted((*rows.problems, *compared.problems), key=lambda problem: problem.row)
@@ -162,6 +168,7 @@ def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: 
         version,
         inventory.identities_version,
         inventory.settings_version,
+        is_own_export,
     )
     needs_again = is_repeat and _changes_stock(compared, restore=restore)
     return ImportPreview(compared.changes, compared.unchanged, problems, notes, warnings, needs_again, plan)
@@ -190,6 +197,8 @@ def apply_import(
 
     advice = "Nothing is lost: repeat the command to resume"
     try:
+        if plan.is_own_export:
+            storage.transact(shop, [Operation(_EXPORT_IS_OLD_KEY, 1)], ())
         if plan.progress.again and plan.progress.rows_done < plan.rows:
             # Mark the import as started before writing the first batch, so that the user can resume it without `again`.
             # Passing `again` a second time is unsafe: if the import had in fact completed, it would be applied twice.
@@ -219,6 +228,12 @@ def check_import(preview: ImportPreview, *, skip_problems: bool = False) -> None
         raise RefusedError("nothing was imported, because some rows have problems", argument="skip_problems")
 
 
+def record_export(shop: Shop) -> None:
+    """Call this when the owner gets an export of the books, so that a count that is typed into it is trusted."""
+    if _export_is_old(shop):
+        storage.transact(shop, [Operation(_EXPORT_IS_OLD_KEY, 0)], ())
+
+
 def wait_until_indexed(shop: Shop, on_progress: Callable[[int, int], None] = lambda _done, _total: None) -> None:
     """Blocks until semantic search has indexed every book, and reports (done, total) while it waits."""
     detected_by, total = time.monotonic() + _DETECTION_DELAY_S, 0
@@ -230,6 +245,11 @@ def wait_until_indexed(shop: Shop, on_progress: Callable[[int, int], None] = lam
         total = max(total, left)
         on_progress(total - left, total)
         time.sleep(_POLL_INTERVAL_S)
+
+
+def _export_is_old(shop: Shop) -> bool:
+    entry = storage.read_entry(shop, _EXPORT_IS_OLD_KEY)
+    return bool(entry and entry.value)
 
 
 def _changes_stock(compared: Comparison, *, restore: bool) -> bool:

@@ -10,7 +10,7 @@ from flask.typing import ResponseReturnValue
 
 from bookstore.back_office import forms
 from bookstore.back_office.context import record, settings, shop
-from bookstore.shop import browsing, catalogue, cover_images, covers, stock
+from bookstore.shop import browsing, catalogue, cover_images, covers, imports, stock
 from bookstore.shop.book_lists.files import export_books
 from bookstore.shop.book_lists.problems import FieldsError
 from bookstore.shop.book_lists.shop_book import ShopBook
@@ -58,6 +58,7 @@ def index() -> str:
 @blueprint.get("/export.<any(csv, xlsx):suffix>")
 def export(suffix: str) -> ResponseReturnValue:
     content = export_books(catalogue.list_books(shop()), f".{suffix}")
+    imports.record_export(shop())
     return send_file(io.BytesIO(content), as_attachment=True, download_name=f"books.{suffix}")
 
 

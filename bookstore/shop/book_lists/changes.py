@@ -21,6 +21,7 @@ class Comparison:
     A new book never gets a key from `other_keys`. With `again`, a stock count is applied even if it looks outdated.
     With `restore`, a removed book that matches a row goes back on sale. `rows_done` is the number of rows that an
     interrupted import has already written. `layout` names the kind of file in messages. `currency` is the shop's.
+    `export_is_old` means that an export of the shop was imported, and that no export has been made since.
     """
 
     def __init__(
@@ -34,8 +35,9 @@ class Comparison:
         rows_done: int = 0,
         layout: str = "",
         currency: str = CURRENCY_CODE,
+        export_is_old: bool = False,
     ) -> None:
-        self._currency = currency
+        self._currency, self._export_is_old = currency, export_is_old
         self._index = BookIndex(shop, rows)
         self._other_keys, self._again, self._restore, self._layout = other_keys, again, restore, layout
         self._rows_by_key: dict[str, int] = {}
@@ -135,7 +137,7 @@ class Comparison:
         if row.copies is None or row.copies == row.copies_exported:
             return book
         if row.copies != book.copies and not self._again:
-            if row.copies == book.details.counted and row.copies_exported == book.copies:
+            if row.copies == book.details.counted and row.copies_exported == book.copies and not self._export_is_old:
                 # The export shows the current stock, so it is taken to be newer than the sales. An older export looks
                 # the same if the stock has since returned to that value.
                 self.notes.append(

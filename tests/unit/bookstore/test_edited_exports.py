@@ -11,6 +11,7 @@ from tests.unit.bookstore.local_database import LocalDatabase, import_text, prev
 
 
 def export(shop: Shop, suffix: str = ".csv") -> bytes:
+    imports.record_export(shop)
     return export_books(catalogue.list_books(shop), suffix)
 
 
@@ -24,8 +25,14 @@ def test_a_fresh_export_can_restore_the_count_of_an_earlier_import(shop: Shop, d
     # The same file cannot undo a later sale.
     database.sell("Fiasco")
     assert preview(shop, edited).needs_again
-    database.sell("Fiasco")
+    # Nor can that file with a new price, although the stock is again what it was at the export.
     import_text(shop, edited.replace(",12.5,", ",9,"))
+    assert catalogue.get_book(shop, "Fiasco").copies == 4
+    import_text(shop, export(shop).decode("utf-8-sig").replace(",9,4,", ",8,5,"))
+    assert catalogue.get_book(shop, "Fiasco").copies == 5
+    database.sell("Fiasco")
+    database.sell("Fiasco")
+    import_text(shop, edited.replace(",12.5,", ",7,"))
     assert catalogue.get_book(shop, "Fiasco").copies == 3
 
 
