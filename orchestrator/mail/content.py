@@ -21,8 +21,10 @@ from utils.domain.money import format_cents
 from utils.domain.order import Confidential
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
-from utils.domain.outbox import is_true as is_true  # noqa: PLC0414 - it was released under this module's name
-from utils.domain.outbox import refund_of
+from utils.domain.outbox import (
+    is_true as is_true,  # noqa: PLC0414 - it was released under this module's name
+    refund_of,
+)
 from utils.domain.settings import ShopSettings
 from utils.money_text import display_amount
 
