@@ -6,9 +6,10 @@ import socket
 from pathlib import Path
 from typing import Final
 
+from bookstore.shop import health
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
-from utils.pb.archive_pb2 import RecordBackupRequest, SetBackupProblemRequest
+from utils.pb.archive_pb2 import SetBackupProblemRequest
 
 # In Compose, this variable has the host's name for the working directory.
 _ON_HOST: Final = "BACKUP_DIR_ON_HOST"
@@ -18,8 +19,7 @@ _TIMEOUT_S: Final = 60.0
 
 def record_backup(shop: Shop, recorded_up_to: int, path: Path) -> None:
     """`recorded_up_to` is from a `check_archive` that returned before the backup began. Raises ShopError."""
-    request = RecordBackupRequest(recorded_up_to=recorded_up_to, location=_as_utf8(location(path)))
-    shop.run(shop.archive.RecordBackup, request, timeout=_TIMEOUT_S)
+    health.record_backup(shop, recorded_up_to, _as_utf8(location(path)))
 
 
 def set_problem(shop: Shop, problem: str) -> None:

@@ -84,9 +84,10 @@ def check_archive(shop: Shop, *, thorough: bool = False, order_ids: Sequence[str
     return status
 
 
-def record_backup(shop: Shop, recorded_up_to: int) -> None:
+def record_backup(shop: Shop, recorded_up_to: int, location: str = "") -> None:
     """Records a finished backup. `recorded_up_to` is from a `check_archive` that returned before the backup began."""
-    shop.run(shop.archive.RecordBackup, RecordBackupRequest(recorded_up_to=recorded_up_to), timeout=_ARCHIVE_TIMEOUT_S)
+    request = RecordBackupRequest(recorded_up_to=recorded_up_to, location=location)
+    shop.run(shop.archive.RecordBackup, request, timeout=_ARCHIVE_TIMEOUT_S)
 
 
 def accept_loss(shop: Shop, orders: int) -> None:
