@@ -7,6 +7,7 @@ shows that it is done. Steps are idempotent and late events are harmless, so a d
 |---|---|
 | The payment service, the provider or a participant is slow or down. | The queue repeats the step, with a backoff. |
 | The queue is slow or down. | The report is retried. The provider still has the money, or the refund. |
+| The queue's leader is too old to know disputes. | The mark stays, so the events are listed again. |
 | This leader crashes. | The next leader gets every step again, and reads events from the queue's mark on. |
 """
 
@@ -41,6 +42,8 @@ _PROVIDER_TIMEOUT_S: Final = 16.0
 _EVENTS_KEPT_MS: Final = 30 * 86_400_000
 # Each listing overlaps the previous one, because an event can be listed late and clocks differ.
 _EVENTS_OVERLAP_MS: Final = 5 * 60_000
+
+_Answer = pb.ReportBillResponse | ServiceError
 
 
 class Bills:
@@ -92,7 +95,7 @@ class Bills:
             _alarm("alarm: a bill's step failed with a non-transient error", record.order_id, error)
         if event is not None:
             report.event.CopyFrom(event_to_proto(event))
-        if (refusal := await self._report(report)) is not None:
+        if isinstance(refusal := await self._report(report), ServiceError):
             _alarm("alarm: the queue refused a bill's event", record.order_id, refusal)
 
     async def _restock(self, record: OrderRecord, refund_id: str, clock: bytes) -> Restocked:
@@ -112,15 +115,15 @@ class Bills:
                 await self._participants[name].compensate(whole)
         return Restocked(refund_id)
 
-    async def _report(self, report: pb.ReportBillRequest) -> ServiceError | None:
-        """Retries until the queue responds. Returns the queue's refusal, or None."""
+    async def _report(self, report: pb.ReportBillRequest) -> _Answer:
+        """Retries until the queue responds. Returns the queue's response or its refusal."""
 
-        async def send() -> ServiceError | None:
+        async def send() -> _Answer:
             try:
-                await self._queue.ReportBill(report, timeout=OPERATION_TIMEOUT_S)
+                response: pb.ReportBillResponse = await self._queue.ReportBill(report, timeout=OPERATION_TIMEOUT_S)
             except (NotFound, FailedPrecondition, InvalidArgument) as refusal:
                 return refusal
-            return None
+            return response
 
         return await until_answered("report on a bill", send, order_id=report.order_id)
 
@@ -141,24 +144,28 @@ class Bills:
         return response.read_to_ms
 
     async def _report_events(self, since_ms: int) -> bool:
-        """Returns whether there was any event."""
-        request, found = pb.ListProviderEventsRequest(since_ms=since_ms), False
+        """Returns whether there was any event, and the queue has understood them all."""
+        request, found, is_ignored = pb.ListProviderEventsRequest(since_ms=since_ms), False, False
         early: list[pb.ReportBillRequest] = []
         while True:
             page = await self._page_of_events(request)
             for entry in page.entries:
                 report, found = pb.ReportBillRequest(order_id=entry.order_id, event=entry.event), True
                 # An unknown order is normal here, because other shops may use the same account.
-                if isinstance(await self._report(report), FailedPrecondition):
+                if isinstance(answer := await self._report(report), FailedPrecondition):
                     early.append(report)
+                is_ignored |= _is_ignored(report, answer)
             if not page.next:
                 break
             request.after = page.next
         # The newest page comes first, so a refund can come before its payment.
         for report in early:
-            if (refusal := await self._report(report)) is not None:
-                _alarm("alarm: the queue refused an event of the provider", report.order_id, refusal)
-        return found
+            if isinstance(answer := await self._report(report), ServiceError):
+                _alarm("alarm: the queue refused an event of the provider", report.order_id, answer)
+            is_ignored |= _is_ignored(report, answer)
+        if is_ignored:
+            log.warning("the queue's leader is too old for an event of the provider, which will be read again")
+        return found and not is_ignored
 
     async def _page_of_events(self, request: pb.ListProviderEventsRequest) -> pb.ListProviderEventsResponse:
         """Retries this page alone. Starting over after each failure might never reach the oldest events."""
@@ -171,6 +178,11 @@ class Bills:
                 log.info("the provider's events could not be read", error=str(error), tries=tries)
             # A key can stay refused for weeks, and Stripe rations reads.
             await asyncio.sleep(backoff_s(tries, self._events_interval_s))
+
+
+def _is_ignored(report: pb.ReportBillRequest, answer: _Answer) -> bool:
+    needs_disputes = report.event.HasField("disputed") or bool(report.event.refund_reported.obstacle)
+    return needs_disputes and not isinstance(answer, ServiceError) and not answer.knows_disputes
 
 
 def _alarm(what: str, order_id: str, error: ServiceError) -> None:

@@ -106,7 +106,7 @@ class BillServicer(NodeServicer, billing_pb2_grpc.BillServiceServicer):
                 self._read_again(order_id, tried, has_failed=request.failed)
             else:
                 self._schedule.back_off((order_id, tried))
-        return pb.ReportBillResponse()
+        return pb.ReportBillResponse(knows_disputes=True)
 
     async def MarkEventsRead(self, request: pb.MarkEventsReadRequest, context: Any) -> pb.MarkEventsReadResponse:
         """A deposed leader may move the mark back, which only makes the next leader read some events again."""

@@ -276,12 +276,17 @@ Global___ReportBillRequest: _TypeAlias = ReportBillRequest  # noqa: Y015
 class ReportBillResponse(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
+    KNOWS_DISPUTES_FIELD_NUMBER: _builtins.int
+    knows_disputes: _builtins.bool
+    """False from a leader that is not upgraded yet. It responds with OK, but ignores `disputed` and a refund's `obstacle`."""
     def __init__(
         self,
+        *,
+        knows_disputes: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["knows_disputes", b"knows_disputes"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -16,7 +16,7 @@ from tests.unit.order_queue import words
 from tests.unit.order_queue.test_bills import FIRST, LONG, OPENED, PAID, Queue
 from utils.clocks.history import DATABASE, PAYMENT
 from utils.domain import bill_events as events
-from utils.domain.bill import BillState, Closing, RefundState
+from utils.domain.bill import BillState, Closing, DisputeState, RefundState
 from utils.domain.order import PaymentMethod
 from utils.pb import billing_pb2 as pb
 from utils.rpc.errors import Unavailable
@@ -180,3 +180,23 @@ async def test_an_event_about_an_evicted_order_is_skipped_only_if_postgresql_has
     async with executing(queue, listing((words.order_id(2), dispute), (FIRST, dispute))):
         pass
     assert len(queue.record.bill.notices) == notices
+
+
+@pytest.mark.parametrize(
+    "event",
+    [
+        events.Disputed("du_1", DisputeState.OPEN),
+        events.RefundReported(RefundState.FAILED, "", "re_1", 500, obstacle=events.Obstacle.DISPUTE),
+    ],
+)
+async def test_a_dispute_is_listed_again_until_an_upgraded_leader_has_it(event: events.BillEvent) -> None:
+    queue, provider = Queue(words.billed(1)), listing((FIRST, event))
+    queue.happen(OPENED, PAID)
+    with mock.patch.object(queue.bills, "ReportBill", mock.AsyncMock(return_value=pb.ReportBillResponse())):
+        async with executing(queue, provider):
+            pass
+    for _ in range(2):
+        async with executing(queue, provider):
+            pass
+    assert [round((since_ms - provider.listed[0][0]) / 86_400_000) for since_ms, _ in provider.listed] == [0, 0, 30]
+    assert queue.record.bill.is_disputed
