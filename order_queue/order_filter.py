@@ -87,7 +87,7 @@ def needs_attention(record: OrderRecord) -> bool:
     is_never_shipped = bill.is_paid and not record.is_sent and not record.is_sold
     has_leftovers = is_never_shipped and not bill.is_disputed and bool(bill.refundable_cents or record.items_left)
     has_notice = needs_review(record) or any(notice.key != REVIEW for notice in bill.open_notices)
-    return bool(has_notice or bill.owed_cents or is_underpaid or has_leftovers)
+    return bool(has_notice or bill.owed_cents or bill.suspended_cents or is_underpaid or has_leftovers)
 
 
 def needs_review(record: OrderRecord) -> bool:

@@ -167,13 +167,13 @@ def _refunded(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     record = orders.get_order(shop, given.order_id)
     before, number = bills.require_bill(record), order_number(record.position)
     bill = before
-    if before.owed_cents:
+    if before.unreturned_cents:
         owed = [refund.refund_id for refund in before.refunds if refund.state in OWED]
         bill = bills.require_bill(bills.confirm_refunds(shop, given.order_id, owed, operator=operator))
-        print(f"Order {number}: recorded that you returned {money(record, before.owed_cents)}.")
+        print(f"Order {number}: recorded that you returned {money(record, before.unreturned_cents)}.")
     if bill.state is BillState.REFUND_OWED or any(refund.state is RefundState.REQUESTED for refund in bill.refunds):
         sys.exit(f"Order {number} has a refund that is not confirmed yet: see `orders show {number}`, and try again.")
-    if not before.owed_cents:
+    if not before.unreturned_cents:
         print(f"Order {number} has no owed refund. Refunded so far: {money(record, bill.refunded_cents)}.")
 
 

@@ -81,6 +81,9 @@ def problems(record: OrderRecord, *, with_commands: bool = True) -> list[str]:
     found = [notice.text if bill.closing else f"held: {notice.text}" for notice in notices]
     if bill.owed_cents:
         found.append(f"a refund of {money(record, bill.owed_cents)} is owed")
+    if bill.suspended_cents:
+        amount = money(record, bill.suspended_cents)
+        found.append(f"a refund of {amount} waits for a dispute: look at its outcome in Stripe's dashboard")
     if bill.state is BillState.DUE and bill.received_cents:
         found.append(f"{money(record, bill.received_cents)} was received instead of {money(record, bill.amount_cents)}")
     if leftovers := unshipped_leftovers(record, with_commands=with_commands):

@@ -97,7 +97,8 @@ class DisputeState(enum.StrEnum):
 
 # A dispute's notices are its only record. The key is Stripe's id of the dispute and, once it is closed, its outcome.
 _DISPUTE_KEY: Final = re.compile(r"(d[up]_.*?)(?: (lost|won))?")
-# The id of a dispute that is known only because it has stopped a refund. The first reported dispute takes its place.
+# The id of a dispute that is known only because it has stopped a refund starts with this. The next reported
+# dispute takes its place.
 UNREPORTED_DISPUTE: Final = "du_unreported"
 
 
@@ -120,6 +121,8 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
     restocked: bool = False
     refunds: tuple[BillRefund, ...] = ()
     notices: tuple[Notice, ...] = ()
+    # How many refunds the bill had when a dispute was last won. That dispute cannot have stopped a later refund.
+    refunds_before_win: int = 0
 
     @property
     def state(self) -> BillState:
@@ -146,6 +149,11 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
         return 0 if self.is_disputed else self.unreturned_cents
 
     @property
+    def suspended_cents(self) -> int:
+        """The money that is owed if the open dispute is won. The shop may have missed the dispute's closing event."""
+        return self.unreturned_cents if self.notices and self.dispute is DisputeState.OPEN else 0
+
+    @property
     def unreturned_cents(self) -> int:
         """The money of the refunds that the provider has not made. It is owed, unless the payment is disputed."""
         owed = sum(refund.amount_cents for refund in self.refunds if refund.state in OWED)
@@ -160,11 +168,11 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def disputes(self) -> dict[str, DisputeState]:
         """The state of each dispute, by its id."""
-        keys = filter(None, (_DISPUTE_KEY.fullmatch(notice.key) for notice in self.notices))
-        found = [(key[1], DisputeState(key[2] or DisputeState.OPEN)) for key in keys]
-        states = {dispute_id: state for state in DisputeState for dispute_id, its in found if its is state}
-        if len(states) > 1:
-            states.pop(UNREPORTED_DISPUTE, None)
+        states: dict[str, DisputeState] = {}
+        for key in filter(None, (_DISPUTE_KEY.fullmatch(notice.key) for notice in self.notices)):
+            states = {known: state for known, state in states.items() if not known.startswith(UNREPORTED_DISPUTE)}
+            state = DisputeState(key[2] or DisputeState.OPEN)
+            states[key[1]] = max(state, states.get(key[1], state), key=list(DisputeState).index)
         return states
 
     @property

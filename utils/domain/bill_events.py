@@ -360,9 +360,10 @@ def _refund_reported(order: QueuedOrder, bill: Bill, report: RefundReported, at_
 
 
 def _with_obstacle(order: QueuedOrder, bill: Bill, refund: BillRefund, report: RefundReported) -> Bill:
-    if report.obstacle is Obstacle.DISPUTE and not bill.disputes:
+    if report.obstacle is Obstacle.DISPUTE and _reveals_dispute(bill, refund, report):
         # The dispute's own event can come an hour later, and the refund must not be owed until then.
-        return _disputed(order, bill, Disputed(UNREPORTED_DISPUTE, DisputeState.OPEN))
+        dispute_id = f"{UNREPORTED_DISPUTE}_{refund.refund_id}" if bill.disputes else UNREPORTED_DISPUTE
+        return _disputed(order, bill, Disputed(dispute_id, DisputeState.OPEN))
     if report.obstacle is Obstacle.FUNDS and _PROGRESS.index(refund.state) <= _PROGRESS.index(RefundState.PENDING):
         text = (
             f"The refund of {_amount(order, refund.amount_cents)} waits, because your balance at Stripe is too low."
@@ -372,17 +373,40 @@ def _with_obstacle(order: QueuedOrder, bill: Bill, refund: BillRefund, report: R
     return bill
 
 
+def _reveals_dispute(bill: Bill, refund: BillRefund, report: RefundReported) -> bool:
+    """Whether no known dispute can have stopped the refund. A report can arrive after its dispute was won."""
+    if bill.dispute is not DisputeState.WON:
+        return bill.dispute is None
+    is_refusal = report.state is RefundState.OWED and refund.state is RefundState.REQUESTED
+    return is_refusal and refund in bill.refunds[bill.refunds_before_win :]
+
+
 def _disputed(order: QueuedOrder, bill: Bill, event: Disputed) -> Bill:
     # The prefix marks the notice as a dispute's, and Stripe may change the form of its ids.
     dispute_id = event.dispute_id if event.dispute_id.startswith(("du_", "dp_")) else f"du_{event.dispute_id}"
     state, states = event.state, list(DisputeState)
     if dispute_id in bill.disputes and states.index(state) <= states.index(bill.disputes[dispute_id]):
         return bill
-    text = _DISPUTE_TEXTS[state].format(_amount(order, event.amount_cents) if event.amount_cents else "the payment")
-    notice = Notice(dispute_id if state is DisputeState.OPEN else f"{dispute_id} {state}", text)
-    bill = _released(bill, UNREPORTED_DISPUTE, dispute_id, f"{dispute_id} {DisputeState.LOST}")
+    key = dispute_id if state is DisputeState.OPEN else f"{dispute_id} {state}"
+    notice = Notice(key, _dispute_text(order, bill, event))
+    unreported = (known for known in bill.disputes if known.startswith(UNREPORTED_DISPUTE))
+    bill = _released(bill, *unreported, dispute_id, f"{dispute_id} {DisputeState.LOST}")
+    if state is DisputeState.WON:
+        bill = replace(bill, refunds_before_win=len(bill.refunds))
     # These notices decide what is owed, so NOTICES_MAX never drops one. A payment has few disputes.
     return replace(bill, notices=(*bill.notices, notice))
+
+
+def _dispute_text(order: QueuedOrder, bill: Bill, event: Disputed) -> str:
+    amount = _amount(order, event.amount_cents) if event.amount_cents else "the payment"
+    if event.state is not DisputeState.LOST or not 0 < event.amount_cents < bill.received_cents:
+        return _DISPUTE_TEXTS[event.state].format(amount)
+    text = f"You lost the dispute about {amount}, so the bank has repaid that part. Do not refund that part."
+    if (rest_cents := bill.unreturned_cents - event.amount_cents) > 0:
+        rest = f"It leaves {_amount(order, rest_cents)} of a refund that Stripe has not made."
+        return f"{text} {rest} Check the payment in Stripe's dashboard, and refund the rest there."
+    rest = _amount(order, bill.received_cents - event.amount_cents)
+    return f"{text} It does not cover the other {rest} of the payment. Make any refund of that in Stripe's dashboard."
 
 
 def _is_another(known: BillRefund, report: RefundReported) -> bool:

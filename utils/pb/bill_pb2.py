@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x13utils/pb/bill.proto\x12\x0c\x62ookstore.v1\"Q\n\x0cUnpaidLimits\x12\x13\n\x0bper_contact\x18\x01 \x01(\r\x12\x1a\n\x12per_client_address\x18\x02 \x01(\r\x12\x10\n\x08in_total\x18\x03 \x01(\r\"Z\n\tBillTerms\x12\x11\n\tdue_at_ms\x18\x01 \x01(\x04\x12\x13\n\x0b\x63lient_hash\x18\x02 \x01(\t\x12\x11\n\tshop_name\x18\x03 \x01(\t\x12\x12\n\nreturn_url\x18\x04 \x01(\t\"\xad\x02\n\nBillRefund\x12\x11\n\trefund_id\x18\x01 \x01(\t\x12\x14\n\x0c\x61mount_cents\x18\x02 \x01(\x04\x12\r\n\x05state\x18\x03 \x01(\t\x12\x34\n\x06\x63opies\x18\x04 \x03(\x0b\x32$.bookstore.v1.BillRefund.CopiesEntry\x12\x0f\n\x07restock\x18\x05 \x01(\x08\x12\x11\n\trestocked\x18\x06 \x01(\x08\x12\x13\n\x0bprovider_id\x18\x07 \x01(\t\x12\x10\n\x08operator\x18\x08 \x01(\t\x12\x0e\n\x06reason\x18\t \x01(\t\x12\x0e\n\x06\x64\x65tail\x18\n \x01(\t\x12\x17\n\x0frequested_at_ms\x18\x0b \x01(\x04\x1a-\n\x0b\x43opiesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\r:\x02\x38\x01\"5\n\x06Notice\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\x0c\n\x04text\x18\x02 \x01(\t\x12\x10\n\x08released\x18\x03 \x01(\x08\"\xaf\x02\n\x04\x42ill\x12\x14\n\x0c\x61mount_cents\x18\x01 \x01(\x04\x12\x11\n\tdue_at_ms\x18\x02 \x01(\x04\x12\x12\n\ncollecting\x18\x03 \x01(\x08\x12\x12\n\nsession_id\x18\x04 \x01(\t\x12\x0b\n\x03url\x18\x05 \x01(\t\x12\x12\n\npayment_id\x18\x06 \x01(\t\x12\x16\n\x0ereceived_cents\x18\x07 \x01(\x04\x12\x16\n\x0ereceived_at_ms\x18\x08 \x01(\x04\x12\x0f\n\x07is_paid\x18\t \x01(\x08\x12\x0f\n\x07\x63losing\x18\n \x01(\t\x12\x11\n\trestocked\x18\x0b \x01(\x08\x12)\n\x07refunds\x18\x0c \x03(\x0b\x32\x18.bookstore.v1.BillRefund\x12%\n\x07notices\x18\r \x03(\x0b\x32\x14.bookstore.v1.Notice\"+\n\x08\x42illStep\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x11\n\trefund_id\x18\x02 \x01(\t\"\xe4\x0b\n\tBillEvent\x12\x30\n\x06opened\x18\x01 \x01(\x0b\x32\x1e.bookstore.v1.BillEvent.OpenedH\x00\x12\x37\n\nnot_opened\x18\x02 \x01(\x0b\x32!.bookstore.v1.BillEvent.NotOpenedH\x00\x12\x34\n\x08received\x18\x03 \x01(\x0b\x32 .bookstore.v1.BillEvent.ReceivedH\x00\x12\x32\n\x07\x65xpired\x18\x04 \x01(\x0b\x32\x1f.bookstore.v1.BillEvent.ExpiredH\x00\x12\x41\n\x0frefund_reported\x18\x05 \x01(\x0b\x32&.bookstore.v1.BillEvent.RefundReportedH\x00\x12\x36\n\trestocked\x18\x06 \x01(\x0b\x32!.bookstore.v1.BillEvent.RestockedH\x00\x12\x32\n\x07noticed\x18\x07 \x01(\x0b\x32\x1f.bookstore.v1.BillEvent.NoticedH\x00\x12\x31\n\x08withdraw\x18\x08 \x01(\x0b\x32\x1d.bookstore.v1.BillEvent.EmptyH\x00\x12/\n\x06\x63\x61ncel\x18\t \x01(\x0b\x32\x1d.bookstore.v1.BillEvent.EmptyH\x00\x12\x30\n\x06refund\x18\n \x01(\x0b\x32\x1e.bookstore.v1.BillEvent.RefundH\x00\x12\x30\n\x06repaid\x18\x0b \x01(\x0b\x32\x1e.bookstore.v1.BillEvent.RepaidH\x00\x12\x32\n\x07release\x18\x0c \x01(\x0b\x32\x1f.bookstore.v1.BillEvent.ReleaseH\x00\x12\x34\n\x08\x64isputed\x18\r \x01(\x0b\x32 .bookstore.v1.BillEvent.DisputedH\x00\x1a\x07\n\x05\x45mpty\x1a<\n\x06Opened\x12\x12\n\nsession_id\x18\x01 \x01(\t\x12\x0b\n\x03url\x18\x02 \x01(\t\x12\x11\n\tdue_at_ms\x18\x03 \x01(\x04\x1a.\n\tNotOpened\x12\x0e\n\x06reason\x18\x01 \x01(\t\x12\x11\n\tis_repeat\x18\x02 \x01(\x08\x1aH\n\x08Received\x12\x14\n\x0c\x61mount_cents\x18\x01 \x01(\x04\x12\x12\n\nsession_id\x18\x02 \x01(\t\x12\x12\n\npayment_id\x18\x03 \x01(\t\x1a\x1d\n\x07\x45xpired\x12\x12\n\nsession_id\x18\x01 \x01(\t\x1a\x93\x01\n\x0eRefundReported\x12\r\n\x05state\x18\x01 \x01(\t\x12\x11\n\trefund_id\x18\x02 \x01(\t\x12\x13\n\x0bprovider_id\x18\x03 \x01(\t\x12\x14\n\x0c\x61mount_cents\x18\x04 \x01(\x04\x12\x0e\n\x06\x64\x65tail\x18\x05 \x01(\t\x12\x12\n\npayment_id\x18\x06 \x01(\t\x12\x10\n\x08obstacle\x18\x07 \x01(\t\x1a\x43\n\x08\x44isputed\x12\x12\n\ndispute_id\x18\x01 \x01(\t\x12\r\n\x05state\x18\x02 \x01(\t\x12\x14\n\x0c\x61mount_cents\x18\x03 \x01(\x04\x1a\x1e\n\tRestocked\x12\x11\n\trefund_id\x18\x01 \x01(\t\x1a$\n\x07Noticed\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\x0c\n\x04text\x18\x02 \x01(\t\x1a\xdf\x01\n\x06Refund\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\x10\n\x08operator\x18\x02 \x01(\t\x12\x0e\n\x06reason\x18\x03 \x01(\t\x12\x0f\n\x07restock\x18\x04 \x01(\x08\x12:\n\x06\x63opies\x18\x05 \x03(\x0b\x32*.bookstore.v1.BillEvent.Refund.CopiesEntry\x12\x19\n\x0c\x61mount_cents\x18\x06 \x01(\x04H\x00\x88\x01\x01\x1a-\n\x0b\x43opiesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\r:\x02\x38\x01\x42\x0f\n\r_amount_cents\x1a\x1c\n\x06Repaid\x12\x12\n\nrefund_ids\x18\x01 \x03(\t\x1a\x17\n\x07Release\x12\x0c\n\x04keys\x18\x01 \x03(\tB\x07\n\x05\x65ventb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x13utils/pb/bill.proto\x12\x0c\x62ookstore.v1\"Q\n\x0cUnpaidLimits\x12\x13\n\x0bper_contact\x18\x01 \x01(\r\x12\x1a\n\x12per_client_address\x18\x02 \x01(\r\x12\x10\n\x08in_total\x18\x03 \x01(\r\"Z\n\tBillTerms\x12\x11\n\tdue_at_ms\x18\x01 \x01(\x04\x12\x13\n\x0b\x63lient_hash\x18\x02 \x01(\t\x12\x11\n\tshop_name\x18\x03 \x01(\t\x12\x12\n\nreturn_url\x18\x04 \x01(\t\"\xad\x02\n\nBillRefund\x12\x11\n\trefund_id\x18\x01 \x01(\t\x12\x14\n\x0c\x61mount_cents\x18\x02 \x01(\x04\x12\r\n\x05state\x18\x03 \x01(\t\x12\x34\n\x06\x63opies\x18\x04 \x03(\x0b\x32$.bookstore.v1.BillRefund.CopiesEntry\x12\x0f\n\x07restock\x18\x05 \x01(\x08\x12\x11\n\trestocked\x18\x06 \x01(\x08\x12\x13\n\x0bprovider_id\x18\x07 \x01(\t\x12\x10\n\x08operator\x18\x08 \x01(\t\x12\x0e\n\x06reason\x18\t \x01(\t\x12\x0e\n\x06\x64\x65tail\x18\n \x01(\t\x12\x17\n\x0frequested_at_ms\x18\x0b \x01(\x04\x1a-\n\x0b\x43opiesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\r:\x02\x38\x01\"5\n\x06Notice\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\x0c\n\x04text\x18\x02 \x01(\t\x12\x10\n\x08released\x18\x03 \x01(\x08\"\xcb\x02\n\x04\x42ill\x12\x14\n\x0c\x61mount_cents\x18\x01 \x01(\x04\x12\x11\n\tdue_at_ms\x18\x02 \x01(\x04\x12\x12\n\ncollecting\x18\x03 \x01(\x08\x12\x12\n\nsession_id\x18\x04 \x01(\t\x12\x0b\n\x03url\x18\x05 \x01(\t\x12\x12\n\npayment_id\x18\x06 \x01(\t\x12\x16\n\x0ereceived_cents\x18\x07 \x01(\x04\x12\x16\n\x0ereceived_at_ms\x18\x08 \x01(\x04\x12\x0f\n\x07is_paid\x18\t \x01(\x08\x12\x0f\n\x07\x63losing\x18\n \x01(\t\x12\x11\n\trestocked\x18\x0b \x01(\x08\x12)\n\x07refunds\x18\x0c \x03(\x0b\x32\x18.bookstore.v1.BillRefund\x12%\n\x07notices\x18\r \x03(\x0b\x32\x14.bookstore.v1.Notice\x12\x1a\n\x12refunds_before_win\x18\x0e \x01(\r\"+\n\x08\x42illStep\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\x11\n\trefund_id\x18\x02 \x01(\t\"\xe4\x0b\n\tBillEvent\x12\x30\n\x06opened\x18\x01 \x01(\x0b\x32\x1e.bookstore.v1.BillEvent.OpenedH\x00\x12\x37\n\nnot_opened\x18\x02 \x01(\x0b\x32!.bookstore.v1.BillEvent.NotOpenedH\x00\x12\x34\n\x08received\x18\x03 \x01(\x0b\x32 .bookstore.v1.BillEvent.ReceivedH\x00\x12\x32\n\x07\x65xpired\x18\x04 \x01(\x0b\x32\x1f.bookstore.v1.BillEvent.ExpiredH\x00\x12\x41\n\x0frefund_reported\x18\x05 \x01(\x0b\x32&.bookstore.v1.BillEvent.RefundReportedH\x00\x12\x36\n\trestocked\x18\x06 \x01(\x0b\x32!.bookstore.v1.BillEvent.RestockedH\x00\x12\x32\n\x07noticed\x18\x07 \x01(\x0b\x32\x1f.bookstore.v1.BillEvent.NoticedH\x00\x12\x31\n\x08withdraw\x18\x08 \x01(\x0b\x32\x1d.bookstore.v1.BillEvent.EmptyH\x00\x12/\n\x06\x63\x61ncel\x18\t \x01(\x0b\x32\x1d.bookstore.v1.BillEvent.EmptyH\x00\x12\x30\n\x06refund\x18\n \x01(\x0b\x32\x1e.bookstore.v1.BillEvent.RefundH\x00\x12\x30\n\x06repaid\x18\x0b \x01(\x0b\x32\x1e.bookstore.v1.BillEvent.RepaidH\x00\x12\x32\n\x07release\x18\x0c \x01(\x0b\x32\x1f.bookstore.v1.BillEvent.ReleaseH\x00\x12\x34\n\x08\x64isputed\x18\r \x01(\x0b\x32 .bookstore.v1.BillEvent.DisputedH\x00\x1a\x07\n\x05\x45mpty\x1a<\n\x06Opened\x12\x12\n\nsession_id\x18\x01 \x01(\t\x12\x0b\n\x03url\x18\x02 \x01(\t\x12\x11\n\tdue_at_ms\x18\x03 \x01(\x04\x1a.\n\tNotOpened\x12\x0e\n\x06reason\x18\x01 \x01(\t\x12\x11\n\tis_repeat\x18\x02 \x01(\x08\x1aH\n\x08Received\x12\x14\n\x0c\x61mount_cents\x18\x01 \x01(\x04\x12\x12\n\nsession_id\x18\x02 \x01(\t\x12\x12\n\npayment_id\x18\x03 \x01(\t\x1a\x1d\n\x07\x45xpired\x12\x12\n\nsession_id\x18\x01 \x01(\t\x1a\x93\x01\n\x0eRefundReported\x12\r\n\x05state\x18\x01 \x01(\t\x12\x11\n\trefund_id\x18\x02 \x01(\t\x12\x13\n\x0bprovider_id\x18\x03 \x01(\t\x12\x14\n\x0c\x61mount_cents\x18\x04 \x01(\x04\x12\x0e\n\x06\x64\x65tail\x18\x05 \x01(\t\x12\x12\n\npayment_id\x18\x06 \x01(\t\x12\x10\n\x08obstacle\x18\x07 \x01(\t\x1a\x43\n\x08\x44isputed\x12\x12\n\ndispute_id\x18\x01 \x01(\t\x12\r\n\x05state\x18\x02 \x01(\t\x12\x14\n\x0c\x61mount_cents\x18\x03 \x01(\x04\x1a\x1e\n\tRestocked\x12\x11\n\trefund_id\x18\x01 \x01(\t\x1a$\n\x07Noticed\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\x0c\n\x04text\x18\x02 \x01(\t\x1a\xdf\x01\n\x06Refund\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\x10\n\x08operator\x18\x02 \x01(\t\x12\x0e\n\x06reason\x18\x03 \x01(\t\x12\x0f\n\x07restock\x18\x04 \x01(\x08\x12:\n\x06\x63opies\x18\x05 \x03(\x0b\x32*.bookstore.v1.BillEvent.Refund.CopiesEntry\x12\x19\n\x0c\x61mount_cents\x18\x06 \x01(\x04H\x00\x88\x01\x01\x1a-\n\x0b\x43opiesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\r:\x02\x38\x01\x42\x0f\n\r_amount_cents\x1a\x1c\n\x06Repaid\x12\x12\n\nrefund_ids\x18\x01 \x03(\t\x1a\x17\n\x07Release\x12\x0c\n\x04keys\x18\x01 \x03(\tB\x07\n\x05\x65ventb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -46,35 +46,35 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_NOTICE']._serialized_start=516
   _globals['_NOTICE']._serialized_end=569
   _globals['_BILL']._serialized_start=572
-  _globals['_BILL']._serialized_end=875
-  _globals['_BILLSTEP']._serialized_start=877
-  _globals['_BILLSTEP']._serialized_end=920
-  _globals['_BILLEVENT']._serialized_start=923
-  _globals['_BILLEVENT']._serialized_end=2431
-  _globals['_BILLEVENT_EMPTY']._serialized_start=1630
-  _globals['_BILLEVENT_EMPTY']._serialized_end=1637
-  _globals['_BILLEVENT_OPENED']._serialized_start=1639
-  _globals['_BILLEVENT_OPENED']._serialized_end=1699
-  _globals['_BILLEVENT_NOTOPENED']._serialized_start=1701
-  _globals['_BILLEVENT_NOTOPENED']._serialized_end=1747
-  _globals['_BILLEVENT_RECEIVED']._serialized_start=1749
-  _globals['_BILLEVENT_RECEIVED']._serialized_end=1821
-  _globals['_BILLEVENT_EXPIRED']._serialized_start=1823
-  _globals['_BILLEVENT_EXPIRED']._serialized_end=1852
-  _globals['_BILLEVENT_REFUNDREPORTED']._serialized_start=1855
-  _globals['_BILLEVENT_REFUNDREPORTED']._serialized_end=2002
-  _globals['_BILLEVENT_DISPUTED']._serialized_start=2004
-  _globals['_BILLEVENT_DISPUTED']._serialized_end=2071
-  _globals['_BILLEVENT_RESTOCKED']._serialized_start=2073
-  _globals['_BILLEVENT_RESTOCKED']._serialized_end=2103
-  _globals['_BILLEVENT_NOTICED']._serialized_start=2105
-  _globals['_BILLEVENT_NOTICED']._serialized_end=2141
-  _globals['_BILLEVENT_REFUND']._serialized_start=2144
-  _globals['_BILLEVENT_REFUND']._serialized_end=2367
+  _globals['_BILL']._serialized_end=903
+  _globals['_BILLSTEP']._serialized_start=905
+  _globals['_BILLSTEP']._serialized_end=948
+  _globals['_BILLEVENT']._serialized_start=951
+  _globals['_BILLEVENT']._serialized_end=2459
+  _globals['_BILLEVENT_EMPTY']._serialized_start=1658
+  _globals['_BILLEVENT_EMPTY']._serialized_end=1665
+  _globals['_BILLEVENT_OPENED']._serialized_start=1667
+  _globals['_BILLEVENT_OPENED']._serialized_end=1727
+  _globals['_BILLEVENT_NOTOPENED']._serialized_start=1729
+  _globals['_BILLEVENT_NOTOPENED']._serialized_end=1775
+  _globals['_BILLEVENT_RECEIVED']._serialized_start=1777
+  _globals['_BILLEVENT_RECEIVED']._serialized_end=1849
+  _globals['_BILLEVENT_EXPIRED']._serialized_start=1851
+  _globals['_BILLEVENT_EXPIRED']._serialized_end=1880
+  _globals['_BILLEVENT_REFUNDREPORTED']._serialized_start=1883
+  _globals['_BILLEVENT_REFUNDREPORTED']._serialized_end=2030
+  _globals['_BILLEVENT_DISPUTED']._serialized_start=2032
+  _globals['_BILLEVENT_DISPUTED']._serialized_end=2099
+  _globals['_BILLEVENT_RESTOCKED']._serialized_start=2101
+  _globals['_BILLEVENT_RESTOCKED']._serialized_end=2131
+  _globals['_BILLEVENT_NOTICED']._serialized_start=2133
+  _globals['_BILLEVENT_NOTICED']._serialized_end=2169
+  _globals['_BILLEVENT_REFUND']._serialized_start=2172
+  _globals['_BILLEVENT_REFUND']._serialized_end=2395
   _globals['_BILLEVENT_REFUND_COPIESENTRY']._serialized_start=469
   _globals['_BILLEVENT_REFUND_COPIESENTRY']._serialized_end=514
-  _globals['_BILLEVENT_REPAID']._serialized_start=2369
-  _globals['_BILLEVENT_REPAID']._serialized_end=2397
-  _globals['_BILLEVENT_RELEASE']._serialized_start=2399
-  _globals['_BILLEVENT_RELEASE']._serialized_end=2422
+  _globals['_BILLEVENT_REPAID']._serialized_start=2397
+  _globals['_BILLEVENT_REPAID']._serialized_end=2425
+  _globals['_BILLEVENT_RELEASE']._serialized_start=2427
+  _globals['_BILLEVENT_RELEASE']._serialized_end=2450
 # @@protoc_insertion_point(module_scope)

@@ -188,6 +188,7 @@ class Bill(_message.Message):
     RESTOCKED_FIELD_NUMBER: _builtins.int
     REFUNDS_FIELD_NUMBER: _builtins.int
     NOTICES_FIELD_NUMBER: _builtins.int
+    REFUNDS_BEFORE_WIN_FIELD_NUMBER: _builtins.int
     amount_cents: _builtins.int
     due_at_ms: _builtins.int
     collecting: _builtins.bool
@@ -199,6 +200,8 @@ class Bill(_message.Message):
     is_paid: _builtins.bool
     closing: _builtins.str
     restocked: _builtins.bool
+    refunds_before_win: _builtins.int
+    """How many refunds the bill had when a dispute was last won."""
     @_builtins.property
     def refunds(self) -> _containers.RepeatedCompositeFieldContainer[Global___BillRefund]: ...
     @_builtins.property
@@ -219,10 +222,11 @@ class Bill(_message.Message):
         restocked: _builtins.bool = ...,
         refunds: _abc.Iterable[Global___BillRefund] | None = ...,
         notices: _abc.Iterable[Global___Notice] | None = ...,
+        refunds_before_win: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["amount_cents", b"amount_cents", "closing", b"closing", "collecting", b"collecting", "due_at_ms", b"due_at_ms", "is_paid", b"is_paid", "notices", b"notices", "payment_id", b"payment_id", "received_at_ms", b"received_at_ms", "received_cents", b"received_cents", "refunds", b"refunds", "restocked", b"restocked", "session_id", b"session_id", "url", b"url"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["amount_cents", b"amount_cents", "closing", b"closing", "collecting", b"collecting", "due_at_ms", b"due_at_ms", "is_paid", b"is_paid", "notices", b"notices", "payment_id", b"payment_id", "received_at_ms", b"received_at_ms", "received_cents", b"received_cents", "refunds", b"refunds", "refunds_before_win", b"refunds_before_win", "restocked", b"restocked", "session_id", b"session_id", "url", b"url"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -2,6 +2,8 @@
 
 import csv
 
+import pytest
+
 from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.back_office.test_orders_changes import opened
 from utils.domain import bill_events as events
@@ -40,4 +42,35 @@ def test_a_refund_of_a_disputed_payment_is_explained_and_keeps_the_data_until_a_
     assert "because the payment is disputed" in queue.run("refund", number, "--reason", "Stolen card.")[1]
     assert queue.record(number).needs_personal_data
     queue.happens(number, events.Disputed("du_1", DisputeState.LOST))
+    assert not queue.record(number).needs_personal_data
+
+
+@pytest.mark.parametrize("is_on_page", [True, False])
+def test_a_repayment_that_is_recorded_during_a_dispute_is_not_owed_after_a_win(
+    office: LocalOffice, is_on_page: bool
+) -> None:
+    queue, number = office.queue, office.queue.paid_order()
+    queue.stripe_refunds = RefundState.OWED
+    queue.run("refund", number, "--reason", "Lost in the post.")
+    queue.happens(number, events.Disputed("du_1", DisputeState.OPEN))
+    if is_on_page:
+        page = office.submit(opened(office, number), "The customer already has this money")
+        assert "Confirmed that £27.90 was refunded by hand" in page.text
+    else:
+        assert "recorded that you returned £27.90" in queue.output("refunded", number)
+    queue.happens(number, events.Disputed("du_1", DisputeState.WON))
+    text, to_refund = everything_about(office, number)
+    assert ("You owe" in text, to_refund) == (False, "0.00")
+
+
+def test_a_refund_behind_a_dispute_that_never_closes_needs_attention_until_it_is_repaid(office: LocalOffice) -> None:
+    queue, number = office.queue, office.queue.paid_order()
+    queue.stripe_refunds = RefundState.OWED
+    queue.happens(number, events.Noticed("du_1", "An earlier version stored this notice."))
+    queue.run("refund", number, "--reason", "Lost in the post.")
+    queue.output("release", number)
+    advice = "a refund of £27.90 waits for a dispute: look at its outcome in Stripe's dashboard"
+    assert advice in queue.output("list", "--attention")
+    queue.output("refunded", number)
+    assert number not in queue.output("list", "--attention")
     assert not queue.record(number).needs_personal_data

@@ -184,6 +184,24 @@ def test_a_partial_dispute_ends_alike_in_any_order_of_its_reports(outcome: Dispu
         assert [notice.key for notice in bill.open_notices if "dispute" in notice.text] == [f"du_1 {outcome}"]
 
 
+def test_a_refusal_after_a_win_reveals_a_second_dispute_only_if_the_refund_is_newer() -> None:
+    refused = replace(reported(RefundState.OWED), obstacle=Obstacle.DISPUTE)
+    first, second = Disputed("du_1", DisputeState.WON), Disputed("du_2", DisputeState.WON)
+    assert after(OPENED, PAID, ONE_COPY, first, refused).owed_cents == 1_250
+    stopped = (OPENED, PAID, first, ONE_COPY, refused, first)
+    assert (after(*stopped).dispute, after(*stopped).owed_cents) == (DisputeState.OPEN, 0)
+    bill = after(*stopped, second, refused)
+    assert (bill.owed_cents, [notice.key for notice in bill.open_notices]) == (1_250, ["du_1 won", "du_2 won"])
+
+
+def test_the_notice_of_a_lost_partial_dispute_names_the_rest() -> None:
+    lost = Disputed("du_1", DisputeState.LOST, 100)
+    (notice,) = after(OPENED, PAID, ONE_COPY, reported(RefundState.OWED), lost).open_notices
+    assert "It leaves 11.50 " in notice.text
+    (notice,) = after(OPENED, PAID, lost).open_notices
+    assert "It does not cover the other 28.99 " in notice.text
+
+
 def test_nothing_is_owed_until_every_dispute_is_won() -> None:
     owed = (OPENED, PAID, ONE_COPY, reported(RefundState.FAILED))
     both = (Disputed("du_1", DisputeState.WON), Disputed("other", DisputeState.LOST))
