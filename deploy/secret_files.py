@@ -37,7 +37,7 @@ class SecretFiles:
     def make(self, members: Iterable[CertificateOwner]) -> None:
         """Creates any missing secrets. Also issues or renews certificates for `members` and for the operator.
 
-        Stores the owner's secrets from the variables that are set, and keeps the others. Exits if one is invalid.
+        Stores the owner's secrets from the variables that are set, and keeps the others. Warns if one is invalid.
         """
         self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         secrets = self._directory / "secrets"

@@ -54,7 +54,8 @@ take() {
     fi
     # Python takes seconds to start, so skip it if the value is stored already.
     stored=$secrets/$(echo "$1" | tr '[:upper:]' '[:lower:]')
-    [ "$value" = "$(cat "$stored" 2>/dev/null)" ] || printf %s "$value" | owner_secrets set "$1" >/dev/null
+    [ "$value" = "$(cat "$stored" 2>/dev/null)" ] || printf %s "$value" | owner_secrets set "$1" >/dev/null ||
+        echo "Warning: the variable $1 is ignored, and any stored value stays. Correct or remove the variable." >&2
 }
 take GOOGLE_API_KEY "${GOOGLE_API_KEY_FILE:-/run/google_api_key}" "${GOOGLE_API_KEY:-}"
 take STRIPE_SECRET_KEY "${STRIPE_SECRET_KEY_FILE:-/run/stripe_secret_key}" "${STRIPE_SECRET_KEY:-}"

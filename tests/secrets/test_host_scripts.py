@@ -77,16 +77,20 @@ def test_the_job_sets_a_secret_from_standard_input_and_removes_it(tmp_path: Path
 
 
 @pytest.mark.parametrize(
-    ("arguments", "variable", "why"),
-    [((), "pk_live_2", "is a publishable key"), (("remove", "STRIPE_SECRET_KEY"), "sk_live_1", "would undo it")],
+    ("arguments", "variable", "exit_status", "why"),
+    [
+        ((), "pk_live_2", 0, "the variable STRIPE_SECRET_KEY is ignored"),
+        (("set", "STRIPE_SECRET_KEY"), "", 1, "is a publishable key"),
+        (("remove", "STRIPE_SECRET_KEY"), "sk_live_1", 1, "would undo it"),
+    ],
 )
-def test_the_job_refuses_a_bad_variable_and_a_change_that_a_variable_would_undo(
-    tmp_path: Path, arguments: tuple[str, ...], variable: str, why: str
+def test_the_job_ignores_a_bad_variable_and_refuses_a_bad_value_and_a_change_that_a_variable_would_undo(
+    tmp_path: Path, arguments: tuple[str, ...], variable: str, exit_status: int, why: str
 ) -> None:
     STRIPE_SECRET_KEY.store(tmp_path, "sk_live_1")
     secrets_job(tmp_path)
-    status, output, key = secrets_job(tmp_path, *arguments, STRIPE_SECRET_KEY=variable)
-    assert (status, key, STRIPE_SECRET_KEY.path(tmp_path).read_text()) == (1, "sk_live_1", "sk_live_1")
+    status, output, key = secrets_job(tmp_path, *arguments, given="pk_live_2", STRIPE_SECRET_KEY=variable)
+    assert (status, key, STRIPE_SECRET_KEY.path(tmp_path).read_text()) == (exit_status, "sk_live_1", "sk_live_1")
     assert why in output
 
 
