@@ -131,17 +131,24 @@ class Supervisor:
         while True:
             await supervised.may_run.wait()
             started_at = loop.time()
-            with self.log_of(supervised).open("ab") as log:
-                began_at = log.tell()
-                process = await asyncio.create_subprocess_exec(
-                    *supervised.spec.command,
-                    env=environment_now(supervised.spec),
-                    stdin=asyncio.subprocess.DEVNULL,
-                    stdout=log,
-                    stderr=log,
-                    start_new_session=True,
-                    preexec_fn=die_with_parent,
-                )
+            try:
+                with self.log_of(supervised).open("ab") as log:
+                    began_at = log.tell()
+                    process = await asyncio.create_subprocess_exec(
+                        *supervised.spec.command,
+                        env=environment_now(supervised.spec),
+                        stdin=asyncio.subprocess.DEVNULL,
+                        stdout=log,
+                        stderr=log,
+                        start_new_session=True,
+                        preexec_fn=die_with_parent,
+                    )
+            except OSError as error:
+                # The disk may be full, or the machine out of processes.
+                supervised.problem = f"{supervised.name} cannot start: {error}"
+                self._on_change()
+                await asyncio.sleep(RESTART_DELAY_S_MAX)
+                continue
             supervised.process, supervised.pid = process, process.pid
             with killed_if_orphaned(process.pid):
                 self._on_change()

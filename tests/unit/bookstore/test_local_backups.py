@@ -1,13 +1,15 @@
 """Where `bookstore up` puts a live shop's backups, and when it starts their process."""
 
+import asyncio
 import contextlib
+import errno
 import shutil
 from pathlib import Path
 from unittest import mock
 
 import pytest
 
-from bookstore.launcher import lifecycle, state
+from bookstore.launcher import lifecycle, state, supervisor
 from bookstore.launcher.backups import LocalBackups
 from tests.unit.bookstore.test_up import unstarted
 from utils.config import ConfigError
@@ -87,3 +89,23 @@ async def test_the_process_starts_once_when_the_shop_goes_live(
                 counts.append(start_job.call_count)
     assert counts == started
     assert shop.with_name("shop-backups").exists() == any(started)
+
+
+async def test_a_process_that_could_not_be_started_is_tried_again(shop: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    retried, errors = asyncio.Event(), [OSError(errno.EAGAIN, "Resource temporarily unavailable")]
+
+    async def start(*_: object, **__: object) -> None:
+        if errors:
+            raise errors.pop()
+        retried.set()
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(asyncio, "create_subprocess_exec", start)
+    monkeypatch.setattr(supervisor, "RESTART_DELAY_S_MAX", 0)
+    spec = LocalBackups(shop).prepare()
+    supervising = supervisor.Supervisor([spec], shop, mock.Mock(), on_change=lambda: None)
+    supervising.start_job(spec)
+    try:
+        await asyncio.wait_for(retried.wait(), 10)
+    finally:
+        await supervising.stop()
