@@ -477,13 +477,14 @@ services:
   # Backups on a schedule, while the shop is live. It has no health check: the Today page reports its failures.
   backups:
     <<: *operator
-    command: backup shop.backup --every ${BACKUP_EVERY:-6h} --keep ${BACKUP_KEEP:-28} --when live
+    # A schedule removes old files of its name, and the owner's own schedule may use shop.backup.
+    command: backup live.backup --every ${BACKUP_EVERY:-6h} --keep ${BACKUP_KEEP:-28} --when live
 
-  # `--profile backups` backs up a demonstration shop too.
+  # `--profile backups` adds this schedule, which backs up a demonstration shop too.
   demonstration_backups:
     <<: *operator
     profiles: [backups]
-    command: backup shop.backup --every ${BACKUP_EVERY:-6h} --keep ${BACKUP_KEEP:-28} --when demonstration
+    command: backup shop.backup --every ${BACKUP_EVERY:-6h} --keep ${BACKUP_KEEP:-28} --when always
 
   # Fills the empty volumes from a backup: `docker compose run --rm restore FILE`.
   restore:

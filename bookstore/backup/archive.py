@@ -140,6 +140,12 @@ def writing(file: IO[bytes], manifest: Manifest, recipients: Sequence[Any]) -> I
         writer.finish()
 
 
+def is_encrypted(path: Path) -> bool:
+    """Raises OSError."""
+    with path.open("rb") as file:
+        return file.read(len(_AGE_PREFIX)) == _AGE_PREFIX
+
+
 @contextlib.contextmanager
 def reading(path: Path, identities: Sequence[Any]) -> Iterator[tuple[Manifest, Iterator[tuple[str, Iterator[bytes]]]]]:
     """Yields the manifest, and the name and the pieces of each other part. `identities` are age secret keys.

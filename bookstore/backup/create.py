@@ -97,10 +97,19 @@ def dated_backups(path: Path) -> list[Path]:
     return sorted(path.parent.glob(f"{glob.escape(path.stem)}-{_STAMP_PATTERN}{glob.escape(path.suffix)}"))
 
 
-def remove_old(path: Path, keep: int, newest: Path) -> list[Path]:
-    """Removes dated backups until `keep` are left, and returns them. `newest` stays even if the clock was set back."""
+def is_newest_encrypted(path: Path, *, is_dated: bool) -> bool:
+    """Returns whether the last file that `back_up` wrote for `path` is encrypted. Raises OSError."""
+    newest = dated_backups(path)[-1:] if is_dated else [path]
+    return any(file.is_file() and archive.is_encrypted(file) for file in newest)
+
+
+def remove_old(path: Path, keep: int, newest: Path, at_most: int | None = None) -> list[Path]:
+    """Removes dated backups until `keep` are left or `at_most` are removed, oldest first, and returns them.
+
+    `newest` stays even if the clock was set back.
+    """
     others = [other for other in dated_backups(path) if other != newest]
-    old = others[: max(0, len(others) + 1 - keep)]
+    old = others[: max(0, len(others) + 1 - keep)][:at_most]
     for file in old:
         file.unlink()
     return old

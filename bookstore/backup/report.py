@@ -8,13 +8,17 @@ from typing import Final
 
 from bookstore.shop import health
 from bookstore.shop.connection import Shop
-from bookstore.shop.errors import ShopError
+from bookstore.shop.errors import RefusedError, ShopError
 from utils.pb.archive_pb2 import SetBackupProblemRequest
 
 # In Compose, this variable has the host's name for the working directory.
 _ON_HOST: Final = "BACKUP_DIR_ON_HOST"
 # The queue may have to write all its orders again.
 _TIMEOUT_S: Final = 60.0
+
+
+class KeyForgottenError(RefusedError):
+    """A schedule that used to encrypt its backups has no public key."""
 
 
 def record_backup(shop: Shop, recorded_up_to: int, path: Path) -> None:
@@ -43,6 +47,12 @@ def problem_of(error: ShopError | OSError, path: Path) -> str:
 
 
 def _explain(error: ShopError | OSError, path: Path) -> str:
+    if isinstance(error, KeyForgottenError):
+        restart = "in .env and run `docker compose up --detach`" if _ON_HOST in os.environ else "and restart the shop"
+        return (
+            f"Backups have stopped, because {error}. Set BACKUP_ENCRYPT_TO {restart}. "
+            f"To stop encrypting instead, move the encrypted backups out of {location(path.parent)}."
+        )
     if isinstance(error, ShopError):
         if error.argument == "encrypt_to":
             return f"Backups cannot be encrypted: {error}. Correct BACKUP_ENCRYPT_TO, and restart the shop."

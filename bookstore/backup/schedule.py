@@ -25,6 +25,8 @@ CHECK_INTERVAL_S: Final = 10
 # After a failure, a schedule waits this long. The wait doubles with each further failure.
 RETRY_S: Final = 15
 RETRY_S_MAX: Final = 300
+# One backup removes no more old files than this, so that a forgotten BACKUP_KEEP does not delete a year at once.
+REMOVED_MAX: Final = 2
 # The values of CheckArchiveResponse.is_live for which a schedule makes backups.
 MODES: Final = {"always": (True, False), "live": (True,), "demonstration": (False,)}
 

@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import Any
 
 from bookstore.backup import create, keys, report, restore
-from bookstore.backup.schedule import MODES, Job, Schedule
+from bookstore.backup.schedule import MODES, REMOVED_MAX, Job, Schedule
 from bookstore.backup.target import Target
 from bookstore.cli import hints
 from bookstore.cli.nodes import Commands, addressed_nodes, error_text, is_remote
@@ -120,7 +120,7 @@ def _back_up(data_directory: Path, arguments: argparse.Namespace) -> None:
     # With --when, nobody watches the command, so its mistakes are reported on the Today page.
     if not arguments.when:
         with _exit_on_error("No backup was written"):
-            _recipients(arguments)
+            _recipients(data_directory, arguments)
         _require_folder(arguments.file)
     with contextlib.suppress(KeyboardInterrupt):
         if not arguments.every:
@@ -138,7 +138,7 @@ def _back_up_once(data_directory: Path, arguments: argparse.Namespace) -> None:
     is_scheduled = bool(arguments.keep)
     with _exit_on_error("No backup was written"):
         if not is_scheduled:
-            _recipients(arguments)
+            _recipients(data_directory, arguments)
             _require_folder(arguments.file)
         path, source = arguments.file.absolute(), _source(data_directory, arguments)
         with Shop(queue_nodes=source.addresses[ORDER_QUEUE]) as shop:
@@ -156,8 +156,11 @@ def _require_folder(file: Path) -> None:
         sys.exit(f"No backup was written: {file} is not a file in an existing directory")
 
 
-def _recipients(arguments: argparse.Namespace) -> list[Any]:
-    return keys.parse_recipients(arguments.encrypt_to or from_environment(_Settings).encrypt_to)
+def _recipients(data_directory: Path, arguments: argparse.Namespace) -> list[Any]:
+    if arguments.encrypt_to:
+        return keys.parse_recipients(arguments.encrypt_to)
+    remembered = {} if is_remote() else backups.read_remembered(data_directory)
+    return keys.parse_recipients(from_environment(_Settings, {**remembered, **os.environ}).encrypt_to)
 
 
 def _source(data_directory: Path, arguments: argparse.Namespace) -> create.Source:
@@ -181,9 +184,12 @@ def _source_of_schedule(data_directory: Path, arguments: argparse.Namespace) -> 
 def _write(path: Path, arguments: argparse.Namespace, source: create.Source, shop: Shop, may_remove_old: bool) -> Path:
     """Writes a backup to the absolute `path`, and prints what it did. Raises ShopError or OSError."""
     try:
-        recipients = _recipients(arguments)
+        recipients = _recipients(source.data_directory, arguments)
     except ConfigError as error:
         raise InvalidInputError(str(error), argument="encrypt_to") from error
+    # Compose forgets a variable that was set only in another terminal.
+    if arguments.every and not recipients and create.is_newest_encrypted(path, is_dated=bool(arguments.keep)):
+        raise report.KeyForgottenError("the last one is encrypted and no public key is set now")
     backup = create.back_up(source, path, recipients, is_dated=bool(arguments.keep), shop=shop)
     size = f"{max(0.1, backup.path.stat().st_size / 1e6):,.1f} MB"
     written = arguments.file.with_name(backup.path.name)
@@ -200,7 +206,9 @@ def _write(path: Path, arguments: argparse.Namespace, source: create.Source, sho
     elif arguments.keep and may_remove_old:
         try:
             with _exit_on_error("An old backup was not removed"):
-                for old in create.remove_old(path, arguments.keep, backup.path):
+                for old in create.remove_old(
+                    path, arguments.keep, backup.path, REMOVED_MAX if arguments.every else None
+                ):
                     print(f"Removed {arguments.file.with_name(old.name)}.", flush=True)
         except SystemExit as failure:
             if not arguments.every:

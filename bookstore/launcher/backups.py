@@ -47,7 +47,9 @@ def default_folder(data_directory: Path) -> Path:
     return data_directory.parent / f"{data_directory.name}-backups"
 
 
-def _read_remembered(file: Path) -> dict[str, str]:
+def read_remembered(data_directory: Path) -> dict[str, str]:
+    """Returns the BACKUP_ variables of the shop's last start. Raises ConfigError or OSError."""
+    file = data_directory / _REMEMBERED
     try:
         return msgspec.convert(json.loads(file.read_bytes()), dict[str, str]) if file.exists() else {}
     except (ValueError, msgspec.ValidationError):
@@ -60,7 +62,7 @@ class LocalBackups:
 
         Raises ConfigError.
         """
-        remembered = _read_remembered(data_directory / _REMEMBERED)
+        remembered = read_remembered(data_directory)
         settings = from_environment(_Settings, {**remembered, **os.environ})
         self._data_directory = data_directory
         self._every, self._keep, self._encrypt_to = settings.every or "6h", settings.keep, settings.encrypt_to

@@ -102,7 +102,7 @@ def test_a_backup_is_taken_while_customers_order_and_belongs_to_the_owner(moved:
 
 def test_a_demonstration_shop_is_backed_up_only_with_the_profile(moved: Moved) -> None:
     assert moved.compose.inspect()["backups"]["State"]["Running"]
-    assert not list(moved.backups.glob("shop-*.backup"))
+    assert not list(moved.backups.glob("*-*.backup"))
     profile = ("--profile", "backups")
     moved.compose(*profile, "up", "--detach", "--no-deps", "demonstration_backups")
     try:
@@ -113,15 +113,12 @@ def test_a_demonstration_shop_is_backed_up_only_with_the_profile(moved: Moved) -
 
 def test_a_live_shop_is_backed_up_by_default_and_knows_the_hosts_folder_and_its_loss(moved: Moved) -> None:
     """This test comes last, because it makes the shop live and replaces the folder."""
-
-    for file in moved.backups.glob("shop-*.backup"):
-        file.unlink()
     with Shop(queue_nodes=ORDER_QUEUE) as shop:
         status = functools.partial(health.check_archive, shop)
         before_ms = status().last_backup_ms
         shop.run(shop.bills.SetLive, SetLiveRequest(live=True), timeout=60)
         eventually(lambda: status().last_backup_ms > before_ms, "the first backup is written", READY_TIMEOUT_S)
-        assert [status().backup_location] == [str(file) for file in moved.backups.glob("shop-*.backup")]
+        assert [status().backup_location] == [str(file) for file in moved.backups.glob("live-*.backup")]
         shutil.rmtree(moved.backups)
         problem = eventually(lambda: status().backup_problem, "the loss is reported", READY_TIMEOUT_S)
         assert f"The backup folder {moved.backups} is missing" in problem

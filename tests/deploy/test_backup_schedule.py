@@ -2,6 +2,7 @@
 
 import argparse
 import errno
+import json
 import os
 import shutil
 from collections.abc import Callable, Iterator
@@ -11,11 +12,13 @@ from typing import IO, Any
 from unittest import mock
 
 import pytest
+import yaml
 
-from bookstore.backup import create, report, schedule
+from bookstore.backup import create, keys, report, schedule
 from bookstore.cli import backup
 from bookstore.shop import connection
 from bookstore.shop.errors import UnavailableError
+from deploy.compose_file import ROOT
 from utils.pb.archive_pb2 import CheckArchiveResponse, RecordBackupRequest, SetBackupProblemRequest
 
 
@@ -55,10 +58,12 @@ class World:
         self.connections += 1
         return self
 
-    async def write(self, _: object, file: IO[bytes], __: object) -> None:
+    async def write(self, _: object, file: IO[bytes], recipients: object) -> None:
         self.attempts_s.append(self.now_s)
         if self.error:
             raise self.error
+        file.write(b"age-encryption.org/v1" if recipients else b"plain")
+        file.flush()
         os.utime(file.fileno(), (self.now_s, self.now_s))
 
     async def CheckArchive(self, _: object, timeout: float) -> CheckArchiveResponse:
@@ -216,3 +221,45 @@ def test_in_compose_the_owner_reads_the_folder_of_the_host(world: World, monkeyp
     problem = report.problem_of(FileNotFoundError(errno.ENOENT, "No such file", "/backups/tmp1"), path)
     assert problem.startswith("The backup folder ./copies is missing")
     assert "`docker compose restart backups`" in problem
+
+
+def test_the_default_schedule_of_compose_removes_no_file_of_the_profile_or_of_cron(world: World) -> None:
+    services = yaml.safe_load((ROOT / "docker-compose.yaml").read_text())["services"]
+    default, profile = (services[name]["command"].split() for name in ("backups", "demonstration_backups"))
+    world.run("--keep 365", 0)
+    assert len(create.dated_backups(world.folder / profile[1])) == 1
+    assert create.dated_backups(world.folder / default[1]) == []
+    assert profile[-2:] == ["--when", "always"]
+
+
+@pytest.mark.parametrize("keep", ["--keep 1", ""])
+def test_a_schedule_that_has_lost_its_key_writes_nothing_until_the_encrypted_files_are_moved(
+    world: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, keep: str
+) -> None:
+    monkeypatch.setenv("BACKUP_DIR_ON_HOST", "./backups")
+    world.run(f"--every 1m {keep} --encrypt-to {keys.create_key(tmp_path / 'key')}", 0)
+    (encrypted,) = world.files()
+    world.run(f"--every 1m {keep}", 200)
+    assert (world.attempts_s, world.files()) == ([0], [encrypted])
+    assert "Set BACKUP_ENCRYPT_TO in .env and run `docker compose up --detach`." in world.status.backup_problem
+    (world.folder / encrypted).rename(tmp_path / encrypted)
+    world.run(f"--every 1m {keep}", 0)
+    assert (len(world.files()), world.status.backup_problem) == (1, "")
+
+
+def test_a_schedule_with_a_lower_number_removes_only_the_two_oldest_files_at_a_time(world: World) -> None:
+    world.run("--every 1m --keep 365", 300)
+    before = world.files()
+    world.run("--every 1m --keep 1", 50)
+    assert (len(before), world.files()[:-1]) == (6, before[2:])
+
+
+@pytest.mark.parametrize(("variables", "words"), [({}, "MB, encrypted"), ({"BACKUP_ENCRYPT_TO": ""}, "not encrypted")])
+def test_a_backup_by_hand_uses_the_key_that_the_shop_remembers_unless_the_variable_is_set(
+    world: World, tmp_path: Path, capsys: pytest.CaptureFixture[str], variables: dict[str, str], words: str
+) -> None:
+    remembered = {"BACKUP_ENCRYPT_TO": keys.create_key(tmp_path / "key")}
+    (world.folder / "backup_settings.json").write_text(json.dumps(remembered))
+    with mock.patch.dict("os.environ", variables):
+        world.run("", 0)
+    assert words in capsys.readouterr().out
