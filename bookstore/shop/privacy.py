@@ -83,5 +83,6 @@ def _explained(record: OrderRecord, error: RefusedError) -> RefusedError:
         state, advice = _OPEN_BILLS[bill.state]
         cause = f"order {record.order_id} {state}"
     elif bill is not None and bill.unreturned_cents and bill.dispute is DisputeState.OPEN:
-        cause, advice = f"order {record.order_id} has a disputed payment", "Wait until the dispute is closed"
+        cause = f"order {record.order_id} has a disputed payment"
+        advice = "Wait until the dispute is closed, or run `orders refunded` if the customer already has the money"
     return RefusedError(f"{cause}: nothing was erased. {advice}", code=error.code)
