@@ -65,16 +65,24 @@ def test_a_short_rebuild_is_waited_for_and_a_long_one_is_named(tmp_path: Path, m
 
 @pytest.mark.usefixtures("status")
 def test_ctrl_c_stops_the_writing_before_the_file_is_closed_although_the_connection_stays(tmp_path: Path) -> None:
-    was_closed = []
+    was_closed, interrupted = [], []
+
+    def interrupt_once(*_: object) -> None:
+        if not interrupted:
+            interrupted.append(True)
+            raise KeyboardInterrupt
 
     async def write(_: object, file: IO[bytes], __: object) -> None:
         try:
-            signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGUSR1)
+            # A signal that arrives just before the main thread blocks on a lock does not wake it, so it is repeated.
+            while not interrupted:
+                signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGUSR1)
+                await asyncio.sleep(0.01)
             await asyncio.Event().wait()
         finally:
             was_closed.append(file.closed)
 
-    previous = signal.signal(signal.SIGUSR1, signal.default_int_handler)
+    previous = signal.signal(signal.SIGUSR1, interrupt_once)
     try:
         with Shop() as shop, mock.patch.object(create, "_write", write), pytest.raises(KeyboardInterrupt):
             create.back_up(SOURCE, tmp_path / "shop.backup", shop=shop)
