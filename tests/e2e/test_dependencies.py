@@ -155,7 +155,7 @@ def test_today_names_the_cause_and_the_remedy_of_each_missing_dependency(
     stripe.page_refusal = "Your account cannot currently make live charges."
     assert owner.order("stripe")[0].json()["bill"].get("url") is None
     owner.sees("Card payments are unavailable.", stripe.page_refusal, "Stripe's dashboard")
-    eventually(lambda: any(stripe.page_refusal in each.text for each in mail.received(to=OWNER)), "the owner's email")
+    assert stripe.page_refusal in " ".join(mail.wait_for(to=OWNER, subject="attention").text.split())
     eventually(lambda: owner.unavailable_methods() == ["stripe"], "the storefront offers only the transfer")
     stripe.heal()
     eventually(lambda: "Card payments are unavailable." not in owner.today(), owner.today, TIMEOUT_S, pause_s_max=0.5)
