@@ -142,12 +142,11 @@ def test_today_names_the_cause_and_the_remedy_of_each_missing_dependency(
     mail.wait_for(to=customer, timeout_s=TIMEOUT_S)
     owner.sees_no_problem()
 
-    logins = mail.login_attempts
     owner.run("secrets", "set", "SMTP_URL", typed=mail.url.replace("first-password", "old-password"))
     _, customer = owner.order("prepayment")
     owner.sees("refused the user name or password", "bookstore secrets set SMTP_URL")
     assert "old-password" not in owner.today()
-    assert mail.login_attempts == logins + 1
+    assert mail.failed_logins == 1
     owner.run("secrets", "set", "SMTP_URL", typed=mail.url)
     mail.wait_for(to=customer)
     owner.sees_no_problem()

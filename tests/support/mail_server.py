@@ -94,7 +94,7 @@ class MailServer:
         self.refusals: dict[str, str] = {}
         # How often each fault has happened.
         self.faults: Counter[MailFault] = Counter()
-        self.login_attempts = 0
+        self.login_attempts = self.failed_logins = 0
         self._next_faults: list[MailFault] = []
         self.fail_randomly(0)
         self._server: asyncio.Server | None = None
@@ -187,7 +187,9 @@ class MailServer:
 
     def _authenticate(self, _smtp: SMTP, _session: Session, _envelope: Envelope, _how: str, given: LoginPassword):
         self.login_attempts += 1
-        return AuthResult(success=(given.login.decode(), given.password.decode()) == self._login, handled=False)
+        is_right = (given.login.decode(), given.password.decode()) == self._login
+        self.failed_logins += not is_right
+        return AuthResult(success=is_right, handled=False)
 
     def _certify(self) -> ssl.SSLContext:
         authorities = Authorities(self.ca_file.parent)
