@@ -7,6 +7,7 @@ import psycopg
 
 from tests.integration.order_queue.queue_cluster import WAIT_MS, queue_processes
 from tests.support.postgres import PostgresServer
+from tests.support.waiting import eventually_async
 from tests.unit.order_queue.harness import approved
 from tests.unit.order_queue.words import number_of
 from utils.pb import order_queue_pb2 as pb
@@ -43,7 +44,8 @@ async def test_a_leader_crash_loses_no_accepted_order(tmp_path: Path, postgres: 
             await queue.start(node_id)
 
         # All queue nodes have now restarted. The executor still holds 25 of the 50 orders that it dequeued.
-        rest = await queue.client.poll(*first[25:])
+        # A new leader that still replays its log responds with no orders, so poll again, as an executor does.
+        rest = await eventually_async(lambda: queue.client.poll(*first[25:]), "the new leader hands out orders")
         assert first + rest == sorted(quantities, key=lambda number: (-quantities[number], positions[number]))
         assert {(await queue.client.get(number)).state for number in first[:25]} == {pb.OrderRecord.STATE_APPROVED}
         stats = await queue.client.stats()
