@@ -33,8 +33,8 @@ from benchmarks.processes import running, running_postgres, wait_until
 from bookstore.launcher.system import HOST, free_ports
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
-from bookstore.shop.orders import OrderFilter, find_orders, list_orders
-from order_queue.record_store import RecordStore
+from bookstore.shop.sales.orders import OrderFilter, find_orders, list_orders
+from order_queue.records.record_store import RecordStore
 from utils.domain.bill import REVIEW, Bill, Closing, Notice
 from utils.domain.delivery import Delivery
 from utils.domain.mail import Mail, MailKind

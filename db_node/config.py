@@ -3,8 +3,8 @@
 import dataclasses
 from dataclasses import dataclass
 
+from utils.cluster.engines import ENGINES, RAFT
 from utils.config import ConfigError, variable
-from utils.engines import ENGINES, RAFT
 from utils.etcd.config import EtcdConfig
 
 # The node with DB_ROLE=primary has a shorter election timeout than the replicas, so it becomes a candidate first. The

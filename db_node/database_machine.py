@@ -12,7 +12,7 @@ from db_node.keyspace import Keyspace, Operation, Quantities, Refusal, RefusalRe
 from db_node.remembered_requests import LastRequest, RememberedRequests, RequestId
 from utils.clocks.history import DATABASE, EventHistory, PackedClock, append_event, unpack_clock
 from utils.domain.order_ids import OrderIds
-from utils.formats import Format
+from utils.storage.formats import Format
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import Command as DecisionCommand
 from utils.two_phase_commit.fenced_log import NO_EPOCH, Epoch, FencedLog

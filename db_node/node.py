@@ -12,11 +12,11 @@ from db_node.decision_servicer import DecisionLogServicer
 from db_node.freshness import Freshness
 from db_node.replicated_participant import ReplicatedParticipant
 from db_node.servicer import DatabaseServicer
-from utils.backup_service import BackupServicer, capture_machine
 from utils.catalogue import CatalogueBook
 from utils.clocks.history import DATABASE
+from utils.cluster.backup_service import BackupServicer, capture_machine
+from utils.cluster.engines import claim, consensus_node
 from utils.db_client.keys import price_key, stock_key
-from utils.engines import claim, consensus_node
 from utils.observe.logging import get_logger
 from utils.pb.database_pb2_grpc import add_DatabaseServiceServicer_to_server
 from utils.pb.decision_log_pb2_grpc import add_DecisionLogServiceServicer_to_server

@@ -14,11 +14,11 @@ from typing import Final
 
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from deploy.compose_file import ROOT
-from utils.durable_files import write_file
 from utils.identity.authority import Authorities
 from utils.identity.distribution import CertificateOwner, distribute
 from utils.identity.files import CERTIFICATE, KEY, TRUSTED
 from utils.identity.permissions import OPERATOR
+from utils.storage.durable_files import write_file
 
 # With this lifetime, an operator needs to renew the certificates of Swarm only once a month.
 _CERTIFICATE_LIFETIME: Final = timedelta(days=90)

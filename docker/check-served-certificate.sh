@@ -1,7 +1,7 @@
 #!/bin/bash
 # Caddy's health check. Fails if the certificate that Caddy serves for SHOP_DOMAIN is missing, has expired, or has less
 # than a quarter of its lifetime left. Caddy renews at a third, so the renewal is then overdue.
-# bookstore/shop/public_certificate.py applies the same rule for the back office.
+# bookstore/shop/checks/public_certificate.py applies the same rule for the back office.
 set -eu
 fail() {
     echo "$1 Caddy's log shows the cause."

@@ -15,8 +15,8 @@ from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 
 from frontend.proxy import Proxy
+from utils.api.web_page import HOST, PageHeaders
 from utils.rpc.transport import listen
-from utils.web_page import HOST, PageHeaders
 
 PAGE: Final = Path(__file__).with_name("page")
 # Connections beyond this limit wait for a free slot.

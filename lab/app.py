@@ -19,8 +19,8 @@ from lab.board import Board
 from lab.customers import Customers
 from lab.experiments import Experiments
 from lab.faults.injector import Fault, Faults, check
+from utils.api.web_page import PageHeaders
 from utils.rpc.errors import ServiceError
-from utils.web_page import PageHeaders
 
 PAGE: Final = Path(__file__).with_name("page")
 _BODY_BYTES_MAX: Final = 1_000

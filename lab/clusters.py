@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from lab.board import Board
 from lab.timeline import Timeline
-from utils.node_status import ask_status
+from utils.cluster.node_status import ask_status
 from utils.observe.recording import NodeState
 from utils.pb import order_queue_pb2, order_queue_pb2_grpc, raft_pb2, raft_pb2_grpc
 from utils.rpc.channel import Channel

@@ -11,10 +11,10 @@ import msgspec
 
 from lab.timeline import Timeline
 from lab.timing import now_ms
+from utils.api.sample_order import order_body
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import LAB_EDITION, price_key, stock_key
 from utils.domain.lab_orders import LAB_PRICE_CENTS
-from utils.sample_order import order_body
 
 # The name under which the timeline has the customers' events.
 CUSTOMERS: Final = "customers"

@@ -16,10 +16,10 @@ from lab.board import Board
 from lab.faults.injector import Faults
 from lab.live_shop import CLOSED, serve_unless_live
 from lab.process import ProcessView
+from utils.cluster.topology import ORCHESTRATOR, PARTICIPANTS, VERIFICATION_SERVICES
 from utils.config import from_environment, variable
 from utils.observe.logging import configure_logging
 from utils.rpc.service import run_service
-from utils.topology import ORCHESTRATOR, PARTICIPANTS, VERIFICATION_SERVICES
 
 _PROBE_INTERVAL_S: Final = 2.0
 # The lab has no access to the container engine, so it cannot stop other containers.

@@ -13,9 +13,9 @@ from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, Final
 
 from utils.db_client.client import DatabaseClient
-from utils.formats import FormatTooNewError
 from utils.rpc.errors import ServiceError
 from utils.settings import stored
+from utils.storage.formats import FormatTooNewError
 
 POLL_INTERVAL_S: Final = 1.0
 _TIMEOUT_S: Final = 3.0

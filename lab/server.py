@@ -14,8 +14,8 @@ from lab.board import Board
 from lab.faults.injector import Faults
 from lab.live_shop import serve_unless_live
 from lab.process import Process, ProcessView
+from utils.cluster.topology import HOST, ORCHESTRATOR, PAYMENT, cluster_of
 from utils.observe.logging import get_logger
-from utils.topology import HOST, ORCHESTRATOR, PAYMENT, cluster_of
 
 log = get_logger()
 

@@ -12,8 +12,8 @@ from granian.server.embed import Server
 from orchestrator.composition import compose
 from orchestrator.config import OrchestratorConfig
 from orchestrator.deadline import ShutdownDeadline
-from orchestrator.edge import Edge
-from orchestrator.origins import accept_host_aliases
+from orchestrator.web.edge import Edge
+from orchestrator.web.origins import accept_host_aliases
 from utils import portability
 from utils.config import from_environment
 from utils.observe.logging import configure_logging, get_logger

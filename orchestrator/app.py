@@ -9,11 +9,11 @@ from flask import Blueprint, Flask, Response, g, request
 from flask_cors import CORS
 from werkzeug.exceptions import HTTPException
 
-from orchestrator.edge import PROBLEM
 from orchestrator.model.problems import Problem
-from orchestrator.origins import OWN_ORIGIN, accept_own_origin, origin_patterns
 from orchestrator.responses import error_response, json_response, problem_response
 from orchestrator.routes import Routes
+from orchestrator.web.edge import PROBLEM
+from orchestrator.web.origins import OWN_ORIGIN, accept_own_origin, origin_patterns
 from utils.observe import metrics, tracing
 from utils.observe.logging import get_logger
 

@@ -16,7 +16,7 @@ import msgspec
 from orchestrator.clients.provider import ProviderClient
 from orchestrator.identity import Identities
 from orchestrator.model.problems import ComponentUnavailable, RequestInvalid, TooManyUnpaid
-from orchestrator.origins import Origins
+from orchestrator.web.origins import Origins
 from utils.domain.order import BillTerms, PaymentMethod, QueuedOrder, Reason, UnpaidLimits
 from utils.domain.settings import ShopSettings
 from utils.observe.logging import get_logger

@@ -27,7 +27,8 @@ from orchestrator.model.problems import (
     TotalRaised,
 )
 from orchestrator.model.schemas import CheckoutRequest, PricedCheckout, parse_checkout
-from orchestrator.order_lookup import (
+from orchestrator.pricing import Books, check_currency, price_items
+from orchestrator.status.order_lookup import (
     CALL_TIMEOUT_S,
     POLL_S,
     TRANSIENT,
@@ -35,7 +36,6 @@ from orchestrator.order_lookup import (
     OrderLookup,
     Sleep,
 )
-from orchestrator.pricing import Books, check_currency, price_items
 from orchestrator.verification import Verdict
 from utils.clocks.history import EventHistory
 from utils.domain.lab_orders import is_lab_order
@@ -46,7 +46,7 @@ from utils.domain.settings import ShopSettings
 from utils.observe.logging import get_logger
 from utils.rpc.errors import NotFound, ResourceExhausted, ServiceError
 from utils.rpc.transport import backoff_s
-from utils.sealing import Sealer
+from utils.storage.sealing import Sealer
 
 log = get_logger()
 

@@ -6,9 +6,10 @@ from flask import Flask
 
 from orchestrator.app import create_app
 from orchestrator.billing import Billing
-from orchestrator.book_finder import BookFinder
-from orchestrator.catalogue_cache import CatalogueCache
-from orchestrator.catalogue_follower import CatalogueFollower
+from orchestrator.catalogue.book_finder import BookFinder
+from orchestrator.catalogue.catalogue_cache import CatalogueCache
+from orchestrator.catalogue.catalogue_follower import CatalogueFollower
+from orchestrator.catalogue.discovery import Discovery
 from orchestrator.checkout import Checkout, CheckoutLimits
 from orchestrator.clients.book_guide import BookGuideClient
 from orchestrator.clients.covers import CoverClient
@@ -19,21 +20,20 @@ from orchestrator.clients.probes import ReadinessProber
 from orchestrator.clients.provider import ProviderClient
 from orchestrator.clients.verification import Service, VerificationClient
 from orchestrator.config import OrchestratorConfig
-from orchestrator.covers import Covers
 from orchestrator.deadline import ShutdownDeadline
-from orchestrator.discovery import Discovery
 from orchestrator.identity import Identities
 from orchestrator.mail import start_mailer
 from orchestrator.mail.smtp_url import is_off
-from orchestrator.origins import Origins
-from orchestrator.pages import Pages
 from orchestrator.routes import Routes
+from orchestrator.storefront.covers import Covers
+from orchestrator.storefront.pages import Pages
 from orchestrator.verification import Verification
+from orchestrator.web.origins import Origins
 from utils.catalogue import sample_books
 from utils.clocks.history import DATABASE, ORDER_EXECUTOR, ORDER_QUEUE
+from utils.cluster.topology import split_addresses
 from utils.rpc.blocking import BlockingRuntime
-from utils.sealing import Sealer
-from utils.topology import split_addresses
+from utils.storage.sealing import Sealer
 
 
 def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Flask, ExitStack]:

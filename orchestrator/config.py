@@ -1,11 +1,11 @@
 import re
 from dataclasses import dataclass
 
-from orchestrator.proxies import TrustedProxies
+from orchestrator.web.proxies import TrustedProxies
+from utils.api.web_page import HOST
+from utils.cluster.topology import split_addresses
 from utils.config import ConfigError, variable
 from utils.rpc.replicas import DNS_PREFIX
-from utils.topology import split_addresses
-from utils.web_page import HOST
 
 # ORDER_ID_KEY must be hard to guess, because anyone who knows it can compute order ids and fingerprints.
 ORDER_ID_KEY_LENGTH_MIN = 16

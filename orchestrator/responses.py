@@ -8,13 +8,13 @@ import msgspec
 from flask import Response
 
 from orchestrator.model.problems import BookAmbiguous, Problem, TotalRaised
-from utils.countries import country_code
 from utils.domain.bill import Bill, BillState
 from utils.domain.money import decimals
 from utils.domain.order import Book, PaymentMethod, QueuedOrder, Reason
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState, Refund
 from utils.domain.settings import DEMONSTRATION, ShopSettings
+from utils.i18n.countries import country_code
 from utils.observe import tracing
 
 # The `status` field of a response for each order state.

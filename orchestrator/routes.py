@@ -8,13 +8,12 @@ from typing import Any, Final
 from flask import Blueprint, Response, g, request
 
 from orchestrator.billing import Billing, Client
-from orchestrator.book_finder import BookFinder
-from orchestrator.catalogue_cache import CatalogueCache
+from orchestrator.catalogue.book_finder import BookFinder
+from orchestrator.catalogue.catalogue_cache import CatalogueCache
+from orchestrator.catalogue.discovery import Discovery
+from orchestrator.catalogue.part import part_of
 from orchestrator.checkout import Checkout, Ticket
 from orchestrator.clients.history import HistoryClient
-from orchestrator.discovery import Discovery
-from orchestrator.history import clock_response, shiviz_response, trace_response
-from orchestrator.json_body import decode_object
 from orchestrator.model.history import OrderHistory
 from orchestrator.model.problems import (
     ComponentUnavailable,
@@ -27,8 +26,6 @@ from orchestrator.model.problems import (
     UnsupportedMediaType,
 )
 from orchestrator.model.readiness import Component
-from orchestrator.origins import ALIAS
-from orchestrator.part import part_of
 from orchestrator.quotes import quote
 from orchestrator.responses import (
     STATUSES,
@@ -41,6 +38,9 @@ from orchestrator.responses import (
     shop_response,
     shows_internals,
 )
+from orchestrator.status.history import clock_response, shiviz_response, trace_response
+from orchestrator.web.json_body import decode_object
+from orchestrator.web.origins import ALIAS
 from utils.domain.order import ORDER_ID
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.observe import tracing

@@ -3,7 +3,7 @@
 import io
 
 from order_executor.ports import Election
-from utils.backup_service import Capture
+from utils.cluster.backup_service import Capture
 from utils.two_phase_commit.decision_log import PublishFinished
 
 

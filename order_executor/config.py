@@ -4,10 +4,10 @@ from dataclasses import dataclass
 
 from order_executor.rotation import rotate_after
 from utils.clocks.history import DATABASE, PAYMENT
+from utils.cluster.engines import ETCD, RAFT
+from utils.cluster.topology import split_addresses
 from utils.config import ConfigError, variable
-from utils.engines import ETCD, RAFT
 from utils.etcd.config import EtcdConfig
-from utils.topology import split_addresses
 
 # Bully measures all its timeouts in whole ping intervals, so it pings more often than Raft sends heartbeats.
 _BULLY_PING_INTERVAL_MS = 75

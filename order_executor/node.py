@@ -17,9 +17,9 @@ from order_executor.queue_client import OrderQueueClient
 from order_executor.retry_policy import OPERATION_TIMEOUT_S
 from order_executor.rotation import rotate_after
 from order_executor.servicer import ExecutorServicer
-from utils.backup_service import BackupServicer
 from utils.clocks.history import DATABASE, PAYMENT
-from utils.engines import claim, consensus_node
+from utils.cluster.backup_service import BackupServicer
+from utils.cluster.engines import claim, consensus_node
 from utils.observe import metrics
 from utils.pb.archive_pb2_grpc import ArchiveServiceStub
 from utils.pb.billing_pb2_grpc import BillServiceStub, ProviderServiceStub

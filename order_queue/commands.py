@@ -13,7 +13,7 @@ from utils.domain.mail import MailState
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import QUEUE_VERSION, QueuedOrder, Reason, UnpaidLimits
 from utils.domain.order_record import OrderRecord, OrderResult, Sent
-from utils.formats import Format
+from utils.storage.formats import Format
 
 
 class Bounds(msgspec.Struct, frozen=True):

@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass
 
+from utils.cluster.engines import ENGINES, RAFT
 from utils.config import variable
-from utils.engines import ENGINES, RAFT
 from utils.etcd.config import EtcdConfig
 
 

@@ -3,7 +3,7 @@
 import time
 
 from order_queue.queue_machine import QueueMachine
-from order_queue.totals import CountingMachine, Outcome, outcome_of
+from order_queue.records.totals import CountingMachine, Outcome, outcome_of
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.observe import metrics
 from utils.observe.metrics import Figure

@@ -6,26 +6,26 @@ from pathlib import Path
 from typing import Any
 
 from order_queue import measures
-from order_queue.archive_keeper import ArchiveKeeper
-from order_queue.archive_servicer import ArchiveServicer
-from order_queue.archive_store import ArchiveStore
-from order_queue.backup_servicer import QueueBackupServicer
-from order_queue.bill_servicer import BillServicer
+from order_queue.backup.archive_servicer import ArchiveServicer
+from order_queue.backup.backup_servicer import QueueBackupServicer
+from order_queue.bills.bill_servicer import BillServicer
+from order_queue.bills.refund_servicer import RefundServicer
 from order_queue.claims import Claims
 from order_queue.commands import Bounds
 from order_queue.config import QueueConfig
-from order_queue.eraser import Eraser
-from order_queue.fulfilment_servicer import FulfilmentServicer
+from order_queue.fulfilment.eraser import Eraser
+from order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
 from order_queue.history_servicer import HistoryServicer
-from order_queue.outbox_servicer import OutboxServicer
+from order_queue.mail.outbox_servicer import OutboxServicer
 from order_queue.queue_machine import QueueMachine
-from order_queue.record_store import RecordStore
-from order_queue.recorder import OrderRecorder
-from order_queue.refund_servicer import RefundServicer
+from order_queue.records.archive_keeper import ArchiveKeeper
+from order_queue.records.archive_store import ArchiveStore
+from order_queue.records.record_store import RecordStore
+from order_queue.records.recorder import OrderRecorder
+from order_queue.records.totals import CountingMachine
 from order_queue.servicer import OrderQueueServicer
-from order_queue.totals import CountingMachine
 from order_queue.wakeups import Wakeups, WakingMachine
-from utils.engines import claim, consensus_node
+from utils.cluster.engines import claim, consensus_node
 from utils.observe import metrics
 from utils.observe.logging import get_logger
 from utils.pb.archive_pb2_grpc import add_ArchiveServiceServicer_to_server

@@ -8,20 +8,20 @@ from typing import Any
 import psycopg
 
 from order_queue import commands
-from order_queue.archive_keeper import ArchiveKeeper
 from order_queue.claims import Claims
 from order_queue.queue_machine import QueueMachine
-from order_queue.record_store import RecordStore
+from order_queue.records.archive_keeper import ArchiveKeeper
+from order_queue.records.record_store import RecordStore
 from order_queue.wakeups import Wakeups, completion_of
 from utils.domain.bill_steps import StepKind
 from utils.domain.order_record import OrderRecord
 from utils.observe.logging import get_logger
-from utils.postgres import Outage
 from utils.raft.consensus import Consensus
 from utils.raft.errors import NotLeaderError
 from utils.raft.io.service_errors import raft_errors
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import ResourceExhausted, Unavailable
+from utils.storage.postgres import Outage
 
 log = get_logger()
 

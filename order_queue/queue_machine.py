@@ -23,10 +23,10 @@ import msgspec
 from msgspec.structs import replace
 
 from order_queue import commands
-from order_queue.changes import changed, without_personal_data as without_personal_data  # noqa: PLC0414
-from order_queue.evicted_changes import EvictedChanges
-from order_queue.mail_rules import with_mails
-from order_queue.open_work import OpenWork
+from order_queue.completed.changes import changed, without_personal_data as without_personal_data  # noqa: PLC0414
+from order_queue.completed.evicted_changes import EvictedChanges
+from order_queue.completed.mail_rules import with_mails
+from order_queue.completed.open_work import OpenWork
 from order_queue.order_heap import OrderHeap
 from utils.clocks.history import ORDER_QUEUE, append_event, last_clock, unpack_clock
 from utils.clocks.vector_clock import VectorClock
@@ -34,7 +34,7 @@ from utils.domain.bill_events import BillRefusedError, new_bill
 from utils.domain.order import QUEUE_VERSION
 from utils.domain.order_ids import OrderIds
 from utils.domain.order_record import OrderRecord, OrderResult, OrderState
-from utils.formats import Format
+from utils.storage.formats import Format
 
 
 class _QueueState(msgspec.Struct, frozen=True):

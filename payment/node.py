@@ -8,9 +8,9 @@ from payment.config import PaymentNodeConfig
 from payment.payment_machine import PaymentMachine
 from payment.replicated_payments import ReplicatedPayments
 from payment.servicer import PaymentServicer
-from utils.backup_service import BackupServicer
 from utils.clocks.history import PAYMENT
-from utils.engines import RAFT, consensus_node
+from utils.cluster.backup_service import BackupServicer
+from utils.cluster.engines import RAFT, consensus_node
 from utils.pb.payment_pb2_grpc import add_PaymentServiceServicer_to_server
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceStub
 from utils.rpc.server import RpcServer

@@ -14,8 +14,8 @@ from payment.commits import Commits, restore
 from payment.payments import Charge, Payments, open_journal
 from payment.simulated_gateway import SimulatedGateway
 from utils.clocks.history import PAYMENT, PackedClock
-from utils.formats import Format
 from utils.rpc.errors import FailedPrecondition
+from utils.storage.formats import Format
 from utils.two_phase_commit.io.journal import IN_MEMORY, StoredRecords
 from utils.two_phase_commit.messages import Acknowledgement, Attempt, Compensated, Compensation, Decision, Vote
 from utils.two_phase_commit.participant import ParticipantCore, Record

@@ -22,13 +22,13 @@ from typing import Any, Final
 from payment.commits import Commit, Commits, restore
 from payment.payments import Charge, Payments
 from payment.simulated_gateway import SimulatedGateway
-from utils.durable_files import sync_directory
 from utils.observe.logging import get_logger
 from utils.pb import two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.convert import instrument_from_proto
 from utils.rpc.errors import ServiceError
 from utils.rpc.transport import backoff_s
+from utils.storage.durable_files import sync_directory
 from utils.two_phase_commit.convert import attempt_from_proto
 from utils.two_phase_commit.io.journal import REBUILDING_FILE, JournalledParticipant
 from utils.two_phase_commit.messages import Attempt

@@ -21,7 +21,7 @@ from payment.payment_machine import (
 from payment.payments import JOURNAL_FILE, Charge, Payments
 from payment.rebuild import CommitReader
 from payment.simulated_gateway import SimulatedGateway
-from utils.backup_service import Capture
+from utils.cluster.backup_service import Capture
 from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus
 from utils.rpc.errors import FailedPrecondition, ServiceError

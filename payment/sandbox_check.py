@@ -16,7 +16,7 @@ from utils.domain.bill import BillRefund, BillState, RefundState
 from utils.domain.bill_events import BillEvent, Received, Refund, RefundReported, Report
 from utils.domain.money import decimals
 from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
-from utils.money_text import display_amount, parse_amount
+from utils.i18n.money_text import display_amount, parse_amount
 
 POLL_S: Final = 2.0
 # How long Stripe may take for anything but the payment, which can wait until its page expires.

@@ -3,7 +3,7 @@
 from typing import Final
 
 from utils.domain.money import decimals
-from utils.money_text import display_amount
+from utils.i18n.money_text import display_amount
 from utils.rpc.errors import FailedPrecondition
 
 # Cards allow twelve digits. Some networks allow fewer, and then decline the payment on the page.

@@ -12,10 +12,10 @@ from suggestions.encoder import MODEL
 from suggestions.postgres import Postgres, StoreUnavailableError
 from utils.catalogue import CatalogueBook
 from utils.domain.spelling import without_accents
-from utils.schema import migrate
+from utils.storage.schema import migrate
 
 COMPONENT: Final = "books"
-# The schema migrations, which utils.schema applies.
+# The schema migrations, which utils.storage.schema applies.
 STEPS: Final = tuple(Path(__file__).with_name(name).read_bytes() for name in ("schema.sql", "schema_2.sql"))
 CHECK_TIMEOUT_S: Final = 2.0
 WRITE_TIMEOUT_S: Final = 60.0

@@ -5,10 +5,10 @@ from typing import Any, Final
 from psycopg.rows import TupleRow
 
 from suggestions.postgres import Connection, Postgres, StoreUnavailableError
-from utils.schema import migrate
+from utils.storage.schema import migrate
 
 COMPONENT: Final = "covers"
-# The schema migrations, which utils.schema applies.
+# The schema migrations, which utils.storage.schema applies.
 STEPS: Final = (
     b"""\
 CREATE TABLE IF NOT EXISTS covers (

@@ -20,8 +20,8 @@ from suggestions.lost_covers import LostCovers
 from suggestions.postgres import StoreUnavailableError
 from utils.catalogue import CatalogueBook
 from utils.observe.logging import get_logger
-from utils.postgres import Outage
 from utils.rpc.errors import ServiceError
+from utils.storage.postgres import Outage
 
 log = get_logger()
 

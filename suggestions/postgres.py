@@ -12,7 +12,7 @@ import psycopg
 from psycopg.rows import TupleRow
 
 from utils.observe import metrics
-from utils.postgres import SILENCE_S, Connection as Connection, connect  # noqa: PLC0414
+from utils.storage.postgres import SILENCE_S, Connection as Connection, connect  # noqa: PLC0414
 
 # When this many queries are in progress or waiting for a connection, further ones fail immediately.
 QUERIES_MAX: Final = 100

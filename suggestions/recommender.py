@@ -20,7 +20,7 @@ from suggestions.ranking import arranged
 from utils.domain.order import Book
 from utils.generative_ai.errors import GenerativeAiError
 from utils.observe.logging import get_logger
-from utils.postgres import Outage
+from utils.storage.postgres import Outage
 
 log = get_logger()
 

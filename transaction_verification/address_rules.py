@@ -6,8 +6,8 @@ from functools import cache
 
 from i18naddress import load_validation_data
 
-from utils.countries import country_code
 from utils.domain.spelling import key
+from utils.i18n.countries import country_code
 
 # Google's data requires a city for Monaco and the Vatican, but customers there need not enter one.
 _CITY_STATES = frozenset({"MC", "VA"})

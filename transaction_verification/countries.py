@@ -1,7 +1,7 @@
-"""Keeps the released names of `utils.countries`."""
+"""Keeps the released names of `utils.i18n.countries`."""
 
-from utils import countries
-from utils.countries import may_be_country
+from utils.i18n import countries
+from utils.i18n.countries import may_be_country
 
 __all__ = ["country_code", "may_be_country"]
 

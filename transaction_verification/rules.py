@@ -7,8 +7,8 @@ from typing import Literal
 import phonenumbers
 
 from transaction_verification.address_rules import address_rules
-from utils.countries import may_be_country
 from utils.domain.order import Address, Customer, OrderItem, Reason
+from utils.i18n.countries import may_be_country
 
 # Only the format of an email address or phone number is checked. Proving that the contact exists would require sending
 # a message.

@@ -1,26 +1,56 @@
-"""Redirects the old import paths and `python -m` entry points of modules that have moved since a release."""
+"""Keeps the released import paths and `python -m` entry points of modules and names that have moved."""
 
 import importlib.abc
+import pkgutil
 import sys
-from importlib.machinery import ModuleSpec
+from collections.abc import Sequence
+from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
+from types import ModuleType
 from typing import Final
 
-_LAUNCHER: Final = "certificates environment health memory ports postgres postgres_programs state supervisor system"
-_CLI: Final = "books cluster database hints nodes orders table up"
+
+def _into(package: str, modules: str) -> dict[str, str]:
+    """Describes modules that have moved into `package` from its parent."""
+    return {f"{package.rpartition('.')[0]}.{name}": f"{package}.{name}" for name in modules.split()}
+
+
 _BOOK_LISTS: Final = "changes code_pages encodings files headers numbers problems rows tables"
 MOVED: Final = {
-    **{f"bookstore.{name}": f"bookstore.launcher.{name}" for name in _LAUNCHER.split()},
-    **{f"bookstore.{name}": f"bookstore.cli.{name}" for name in _CLI.split()},
+    **_into("bookstore.launcher", "certificates environment health memory ports postgres postgres_programs state"),
+    **_into("bookstore.launcher", "supervisor system"),
+    **_into("bookstore.cli", "books cluster database hints nodes orders table up"),
+    **_into("bookstore.testing", "running shop_client"),
+    **_into("order_queue.completed", "changes evicted_changes mail_rules open_work"),
+    **_into("order_queue.records", "record_schema record_store record_search order_filter recorder"),
+    **_into("order_queue.records", "archive_keeper archive_store totals"),
+    **_into("order_queue.backup", "archive_servicer backup_servicer"),
+    **_into("order_queue.fulfilment", "listing_servicer fulfilment_servicer eraser"),
+    **_into("order_queue.bills", "bill_servicer read_pace refund_servicer"),
+    **_into("order_queue.mail", "outbox_servicer mail_expiry mail_status"),
+    **_into("orchestrator.web", "edge lanes proxies wsgi origins json_body"),
+    **_into("orchestrator.storefront", "pages book_markup covers generated_cover"),
+    **_into("orchestrator.catalogue", "book_finder catalogue_cache catalogue_follower discovery part"),
+    **_into("orchestrator.status", "order_lookup single_flight history shiviz"),
+    **_into("bookstore.shop.books", "catalogue browsing catalogue_cache lookup stock imports"),
+    **_into("bookstore.shop.books", "covers cover_files cover_images"),
+    **_into("bookstore.shop.sales", "orders order_facts order_search order_history order_timeline"),
+    **_into("bookstore.shop.sales", "bills refunds emails reports exports"),
+    **_into("bookstore.shop.fulfilment", "packing parcels slips delivery privacy"),
+    **_into("bookstore.shop.checks", "audit audit_sources health providers public_certificate settings_checklist"),
+    **_into("utils.storage", "durable_files formats postgres schema sealing"),
+    **_into("utils.i18n", "addresses countries money_text"),
+    **_into("utils.cluster", "backup_service engines node_status topology"),
+    **_into("utils.api", "sample_order web_page"),
     "bookstore.book_lists": "bookstore.shop.book_lists",
     **{f"bookstore.book_lists.{name}": f"bookstore.shop.book_lists.{name}" for name in _BOOK_LISTS.split()},
     "bookstore.faults": "lab.faults.injector",
     "bookstore.packet_loss": "lab.faults.packet_loss",
     "bookstore.inner_faults": "lab.faults.in_process",
     "bookstore.protobuf": "utils.pb.generate",
-    "bookstore.running": "bookstore.testing.running",
-    "bookstore.shop_client": "bookstore.testing.shop_client",
     "utils.pb.convert": "utils.rpc.convert",
 }
+# Names that have left a module that still exists, as "module:name". The old module may be given by either of its paths.
+MOVED_NAMES: Final[dict[str, str]] = {}
 
 # Importing an old path returns the module at the new path, so both paths share the same classes and state.
 _ALIAS: Final = """
@@ -30,11 +60,33 @@ if __name__ == "__main__":
 else:
     sys.modules[__name__] = importlib.import_module({0!r})
 """
+_NAMES_BY_MODULE: Final[dict[str, dict[str, str]]] = {}
+for _old, _new in MOVED_NAMES.items():
+    _module, _, _name = _old.partition(":")
+    _NAMES_BY_MODULE.setdefault(MOVED.get(_module, _module), {})[_name] = _new
+
+
+class _WithMovedNames(SourceFileLoader):
+    """Gives a module a `__getattr__` (PEP 562), so that a moved name is imported only if somebody asks for it."""
+
+    def exec_module(self, module: ModuleType) -> None:
+        def moved(name: str) -> object:
+            if new := _NAMES_BY_MODULE[self.name].get(name):
+                return pkgutil.resolve_name(new)
+            raise AttributeError(f"module {self.name!r} has no attribute {name!r}", name=name, obj=module)
+
+        vars(module)["__getattr__"] = moved
+        super().exec_module(module)
 
 
 class _Aliases(importlib.abc.InspectLoader):
-    def find_spec(self, fullname: str, path: object = None, target: object = None) -> ModuleSpec | None:
-        return ModuleSpec(fullname, self) if fullname in MOVED else None
+    def find_spec(self, fullname: str, path: Sequence[str] | None = None, target: object = None) -> ModuleSpec | None:
+        if fullname in MOVED:
+            return ModuleSpec(fullname, self)
+        if fullname in _NAMES_BY_MODULE and (spec := PathFinder.find_spec(fullname, path)) and spec.origin:
+            spec.loader = _WithMovedNames(fullname, spec.origin)
+            return spec
+        return None
 
     def get_source(self, fullname: str) -> str:
         return _ALIAS.format(MOVED[fullname])

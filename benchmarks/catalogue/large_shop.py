@@ -17,7 +17,7 @@ from bookstore.launcher.system import POSTGRES
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import CLUSTERS, RPC_TIMEOUT_S, runtime
 from utils.catalogue import load_catalogue
-from utils.node_status import ask_status
+from utils.cluster.node_status import ask_status
 from utils.rpc.channel import Channel
 
 _TIMEOUT_S: Final = 1_800

@@ -19,7 +19,7 @@ from bookstore.back_office.database_store import DatabaseStore
 from bookstore.back_office.store import SESSION_LIFETIME_S, Store
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
-from utils.web_page import HOST, security_headers
+from utils.api.web_page import HOST, security_headers
 
 FORM_BYTES_MAX: Final = 4_000_000
 _FORM_FIELDS_MAX: Final = 10_000

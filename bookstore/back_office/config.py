@@ -3,9 +3,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from orchestrator.proxies import TrustedProxies
+from orchestrator.web.proxies import TrustedProxies
+from utils.api.web_page import HOST
 from utils.config import ConfigError, variable
-from utils.web_page import HOST
 
 # Every route starts with this path, so that a proxy can serve the back office on the storefront's domain.
 PREFIX: Final = "/office"

@@ -11,10 +11,10 @@ from flask import Flask, current_app, request, url_for
 
 from bookstore.back_office import forms
 from bookstore.back_office.context import config, display_settings
-from bookstore.shop.browsing import is_one_off
+from bookstore.shop.books.browsing import is_one_off
 from utils.domain.delivery import is_tracking_url
 from utils.domain.money import format_cents
-from utils.money_text import display_amount
+from utils.i18n.money_text import display_amount
 
 # Each entry of the menu has a label, and the blueprints that belong to it. It links to the first one's index.
 _MENU: Final = {

@@ -24,7 +24,7 @@ from werkzeug import Response
 
 from bookstore.back_office.context import office, record, settings
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, ShopError, UnavailableError
-from utils.money_text import parse_amount
+from utils.i18n.money_text import parse_amount
 
 UNAVAILABLE: Final = "A part of the shop is not responding."
 _UNCERTAIN: Final = f"{UNAVAILABLE} Your change may not have been saved. Try again: it will not be made twice."

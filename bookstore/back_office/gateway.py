@@ -15,8 +15,8 @@ from typing import Any, Final
 from wsgiref.types import WSGIApplication, WSGIEnvironment
 
 from bookstore.back_office.config import LOGIN_BYTES_MAX, PREFIX
-from orchestrator.proxies import TrustedProxies
-from orchestrator.wsgi import WsgiResponse, environ, run_app
+from orchestrator.web.proxies import TrustedProxies
+from orchestrator.web.wsgi import WsgiResponse, environ, run_app
 from utils.observe.logging import get_logger
 
 log = get_logger()

@@ -30,7 +30,7 @@ from bookstore.shop.errors import NotFoundError, RefusedError, ShopError, Unavai
 from utils.db_client.client import DatabaseEntry, Operation
 from utils.db_client.keys import OFFICE_PREFIX
 from utils.observe.logging import get_logger
-from utils.sealing import CannotOpenError, Sealer
+from utils.storage.sealing import CannotOpenError, Sealer
 
 log = get_logger()
 

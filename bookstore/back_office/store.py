@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from utils.formats import FormatTooNewError
+from utils.storage.formats import FormatTooNewError
 
 FORMAT_VERSION: Final = 1
 FILE_NAME: Final = "back_office.sqlite"

@@ -25,7 +25,7 @@ import pyrage
 
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from utils import portability
-from utils.durable_files import sync_directory
+from utils.storage.durable_files import sync_directory
 
 VERSION: Final = 1
 PIECE_BYTES: Final = 1024 * 1024

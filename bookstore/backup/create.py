@@ -14,7 +14,7 @@ from typing import IO, Any, Final
 
 from bookstore.backup import archive, report, tables
 from bookstore.backup.cut import download, find_leader, take_cut
-from bookstore.shop import health
+from bookstore.shop.checks import health
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError, UnavailableError
 from utils.identity.permissions import ORDER_EXECUTOR, ORDER_QUEUE

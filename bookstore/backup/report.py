@@ -6,7 +6,7 @@ import socket
 from pathlib import Path
 from typing import Final
 
-from bookstore.shop import health
+from bookstore.shop.checks import health
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError, ShopError
 from utils.pb.archive_pb2 import SetBackupProblemRequest

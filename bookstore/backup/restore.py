@@ -21,20 +21,20 @@ from db_node.database_machine import DatabaseMachine
 from order_queue import commands
 from order_queue.queue_machine import SNAPSHOT, QueueMachine
 from utils import portability
+from utils.cluster.topology import NODE_PREFIXES, PARTICIPANTS
 from utils.db_client.keys import OFFICE_TOKENS_PREFIX
 from utils.domain.bill_events import new_bill
 from utils.domain.bill_steps import Step, StepKind, next_step
 from utils.domain.mail import MailState
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState
-from utils.durable_files import sync_directory
-from utils.formats import FormatTooNewError
 from utils.identity.permissions import DB_NODE, ORDER_QUEUE
 from utils.raft.core.messages import LogBase, RaftSnapshot
 from utils.raft.core.ready import HardState
 from utils.raft.io.log_file import StorageFullError
 from utils.raft.io.storage import FileStorage
-from utils.topology import NODE_PREFIXES, PARTICIPANTS
+from utils.storage.durable_files import sync_directory
+from utils.storage.formats import FormatTooNewError
 from utils.two_phase_commit.decision_log import DecisionLog
 
 # An order's number is its index in the queue's log. Customers still have the numbers of the orders that are newer than

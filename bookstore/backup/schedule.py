@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final, NoReturn
 
 from bookstore.backup import create, report
-from bookstore.shop import health
+from bookstore.shop.checks import health
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from utils.identity.permissions import ORDER_QUEUE

@@ -14,14 +14,14 @@ from psycopg.sql import SQL, Identifier
 
 from bookstore.backup.archive import Table
 from bookstore.shop.errors import InvalidInputError, UnavailableError
-from order_queue import record_store
+from order_queue.records import record_store
 from suggestions import cover_store
-from utils import postgres
-from utils.schema import migrate
+from utils.storage import postgres
+from utils.storage.schema import migrate
 
 Connection: TypeAlias = psycopg.AsyncConnection[Any]
 
-# Each table has the same name as its component in utils.schema.
+# Each table has the same name as its component in utils.storage.schema.
 _STEPS: Final = {record_store.COMPONENT: record_store.STEPS, cover_store.COMPONENT: cover_store.STEPS}
 _TIMEOUT_S: Final = 10
 # A statement that copies a whole table gets this long.

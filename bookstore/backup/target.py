@@ -21,10 +21,10 @@ from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.launcher.postgres_programs import PostgresError
 from bookstore.launcher.system import POSTGRES, free_ports
 from bookstore.shop.errors import RefusedError, UnavailableError
-from utils.durable_files import sync_directory, write_durably
-from utils.engines import UNFINISHED_RESTORE
+from utils.cluster.engines import UNFINISHED_RESTORE
+from utils.cluster.topology import CLUSTER_NODES, NODE_PREFIXES, PARTICIPANTS, nodes_of
 from utils.identity.permissions import BACK_OFFICE
-from utils.topology import CLUSTER_NODES, NODE_PREFIXES, PARTICIPANTS, nodes_of
+from utils.storage.durable_files import sync_directory, write_durably
 
 _POSTGRES_TIMEOUT_S: Final = 120.0
 _POLL_S: Final = 0.1

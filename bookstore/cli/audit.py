@@ -15,8 +15,8 @@ from typing import Final, NoReturn
 from bookstore.cli import hints
 from bookstore.cli.nodes import Commands, addressed_nodes, error_text
 from bookstore.launcher.system import PAYMENT
-from bookstore.shop import health
-from bookstore.shop.audit import audit
+from bookstore.shop.checks import health
+from bookstore.shop.checks.audit import audit
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 

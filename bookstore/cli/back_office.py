@@ -16,9 +16,9 @@ from bookstore.launcher.system import BACK_OFFICE
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from utils.config import ConfigError, from_environment
-from utils.formats import FormatTooNewError
 from utils.identity.config import TlsConfig
 from utils.rpc.transport import credentials_from, use_credentials
+from utils.storage.formats import FormatTooNewError
 
 
 def add_parser(commands: Commands) -> None:

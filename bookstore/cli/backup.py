@@ -31,9 +31,9 @@ from bookstore.launcher.state import read_state
 from bookstore.launcher.system import POSTGRES
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, ShopError, UnavailableError
+from utils.cluster.topology import CLUSTER_NODES, CLUSTER_NODES_MAX, NODE_PREFIXES, PARTICIPANTS
 from utils.config import ConfigError, from_environment, variable
 from utils.identity.permissions import ORDER_QUEUE
-from utils.topology import CLUSTER_NODES, CLUSTER_NODES_MAX, NODE_PREFIXES, PARTICIPANTS
 
 
 @dataclass(frozen=True)

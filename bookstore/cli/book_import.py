@@ -7,8 +7,8 @@ from typing import Final
 
 from bookstore.cli.book_output import console, describe_change, print_first, progress_bar
 from bookstore.cli.nodes import Commands, addressed_nodes
-from bookstore.shop import imports
 from bookstore.shop.book_lists.rows import BookRows
+from bookstore.shop.books import imports
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.settings import read_settings

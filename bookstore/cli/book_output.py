@@ -8,7 +8,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn
 
 from bookstore.cli.table import print_table, table_of
 from bookstore.shop.book_lists.shop_book import Change, ShopBook
-from utils.money_text import display_amount
+from utils.i18n.money_text import display_amount
 
 LISTED_MAX: Final = 200
 _LONG_FIELDS: Final = ("subjects", "description")

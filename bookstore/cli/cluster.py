@@ -25,11 +25,11 @@ from rich.console import Console
 
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, is_remote
 from bookstore.cli.table import print_table, table_of
-from utils.node_status import NodeStatus, ask_status
+from utils.cluster.node_status import NodeStatus, ask_status
+from utils.cluster.topology import PAYMENT
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.errors import DeadlineExceeded, ServiceError, Unavailable, Unimplemented
-from utils.topology import PAYMENT
 
 CLUSTERS = ("order_queue", "order_executor", "db_node", "payment")
 TIMEOUT_S = 15.0

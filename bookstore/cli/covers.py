@@ -9,7 +9,7 @@ from typing import Final
 
 from bookstore.cli.book_output import console, print_first, progress_bar
 from bookstore.cli.nodes import Commands, addressed_nodes, parse_address
-from bookstore.shop import covers
+from bookstore.shop.books import covers
 from bookstore.shop.connection import Shop
 
 SHOWN_MAX: Final = 20

@@ -18,7 +18,7 @@ from pathlib import Path
 
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text
 from bookstore.cli.table import print_table, table_of
-from bookstore.shop import catalogue
+from bookstore.shop.books import catalogue
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import ShopError
 from utils.db_client.client import DatabaseEntry

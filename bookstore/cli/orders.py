@@ -51,12 +51,13 @@ from bookstore.cli.nodes import (
 )
 from bookstore.cli.orders_output import read_settings_or_warn, show_delivery, show_order
 from bookstore.launcher.system import ORCHESTRATOR, PORTS
-from bookstore.shop import order_history, orders, packing, privacy
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
-from bookstore.shop.order_search import could_be_contact
-from bookstore.shop.orders import OrderOutcome
+from bookstore.shop.fulfilment import packing, privacy
+from bookstore.shop.sales import order_history, orders
+from bookstore.shop.sales.order_search import could_be_contact
+from bookstore.shop.sales.orders import OrderOutcome
 from utils.config import ConfigError, from_environment, variable
 
 _RESUME = " Repeat the command to resume."

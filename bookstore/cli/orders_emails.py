@@ -6,9 +6,10 @@ from typing import Final
 
 from bookstore.cli.nodes import Commands
 from bookstore.cli.orders_output import say
-from bookstore.shop import delivery, emails, orders
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
+from bookstore.shop.fulfilment import delivery
+from bookstore.shop.sales import emails, orders
 from bookstore.shop.settings import read_settings
 from utils.domain.order_number import order_number
 from utils.pb.order_queue_pb2 import OrderRecord

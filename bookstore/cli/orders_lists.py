@@ -12,9 +12,9 @@ from bookstore.cli.nodes import (
     write_export,
 )
 from bookstore.cli.orders_output import read_settings_or_warn, show_list
-from bookstore.shop import orders, reports
 from bookstore.shop.connection import Shop
-from utils.money_text import display_amount
+from bookstore.shop.sales import orders, reports
+from utils.i18n.money_text import display_amount
 from utils.pb.order_queue_pb2 import OrderRecord
 
 

@@ -8,9 +8,9 @@ from typing import Final
 
 from bookstore.cli.nodes import Commands
 from bookstore.cli.orders_output import read_settings_or_warn, say, show_order
-from bookstore.shop import bills, orders, refunds
 from bookstore.shop.connection import Shop
-from bookstore.shop.orders import money
+from bookstore.shop.sales import bills, orders, refunds
+from bookstore.shop.sales.orders import money
 from utils.domain.bill import OWED, RETURNED, Bill, BillRefund, BillState, RefundState
 from utils.domain.money import format_cents
 from utils.domain.order import PaymentMethod

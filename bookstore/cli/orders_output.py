@@ -5,19 +5,19 @@ import sys
 from datetime import UTC, datetime
 from typing import Final
 
-from bookstore.shop import orders
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData, address_lines
 from bookstore.shop.errors import NotConfiguredError, ShopError
-from bookstore.shop.order_timeline import CLOSINGS
-from bookstore.shop.orders import local_time, money
-from bookstore.shop.packing import tracking_label
+from bookstore.shop.fulfilment.packing import tracking_label
+from bookstore.shop.sales import orders
+from bookstore.shop.sales.order_timeline import CLOSINGS
+from bookstore.shop.sales.orders import local_time, money
 from bookstore.shop.settings import read_settings
-from utils import addresses
 from utils.domain.bill import OWED, Bill, BillRefund, BillState, RefundState
 from utils.domain.money import CURRENCY_CODE, format_cents
 from utils.domain.order_number import order_number
 from utils.domain.settings import ShopSettings
+from utils.i18n import addresses
 from utils.pb.order_queue_pb2 import OrderRecord
 
 # Control characters and direction overrides, with which a customer's text could rewrite the screen.

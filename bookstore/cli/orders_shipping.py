@@ -8,8 +8,9 @@ from msgspec.structs import replace
 
 from bookstore.cli.nodes import Commands
 from bookstore.cli.orders_output import say, show_delivery
-from bookstore.shop import delivery, orders, packing
 from bookstore.shop.connection import Shop
+from bookstore.shop.fulfilment import delivery, packing
+from bookstore.shop.sales import orders
 from utils.domain.order import Address
 from utils.domain.order_number import order_number
 

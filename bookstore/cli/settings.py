@@ -22,10 +22,10 @@ from bookstore.cli.book_output import console
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, parse_addresses, write_export
 from bookstore.launcher.system import ORCHESTRATOR, PAYMENT
 from bookstore.shop import settings
+from bookstore.shop.checks.settings_checklist import stripe_problem
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.settings import SettingsPreview
-from bookstore.shop.settings_checklist import stripe_problem
 from bookstore.shop.settings_file.writing import Difference
 from bookstore.shop.storage import ConflictError
 from utils.domain.settings import ShopSettings

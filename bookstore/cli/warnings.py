@@ -7,15 +7,15 @@ from typing import Any, Final
 
 from bookstore.launcher.state import SystemState
 from bookstore.launcher.system import HOST, PAYMENT
-from bookstore.shop import providers
+from bookstore.shop.checks import providers
 from utils.db_client.client import DatabaseClient
-from utils.formats import FormatTooNewError
 from utils.pb.archive_pb2 import CheckArchiveRequest
 from utils.pb.archive_pb2_grpc import ArchiveServiceStub
 from utils.pb.outbox_pb2_grpc import OutboxServiceStub
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
 from utils.settings import stored
+from utils.storage.formats import FormatTooNewError
 
 INTERVAL_S: Final = 5.0
 _TIMEOUT_S: Final = 3.0

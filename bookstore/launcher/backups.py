@@ -16,7 +16,7 @@ import msgspec
 from bookstore.launcher.environment import inherited_by, with_own
 from bookstore.launcher.system import ProcessSpec
 from utils.config import ConfigError, from_environment, variable
-from utils.durable_files import write_durably
+from utils.storage.durable_files import write_durably
 
 NAME: Final = "backups"
 OFF: Final = "off"

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
-from utils.topology import BACK_OFFICE
+from utils.cluster.topology import BACK_OFFICE
 
 # Variables with these prefixes are removed. PGSSLMODE and PGHOSTADDR affect libpq, PYTHONPATH and PYTHONWARNINGS affect
 # our processes, GOOGLE_GEMINI_* redirects Google's client, and SSLKEYLOGFILE makes OpenSSL log TLS keys.

@@ -9,8 +9,8 @@ from typing import Any, Final
 import msgspec
 
 from bookstore.launcher.system import ProcessSpec, moved_away
+from utils.cluster.topology import cluster_of
 from utils.raft.errors import LogDamagedError
-from utils.topology import cluster_of
 
 _DAMAGED: Final = LogDamagedError.__name__
 

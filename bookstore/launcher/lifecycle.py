@@ -14,8 +14,8 @@ import msgspec
 import psutil
 
 from bookstore.launcher import state, system
-from utils.durable_files import write_durably
-from utils.topology import CLUSTER_NODES, CLUSTER_NODES_MAX
+from utils.cluster.topology import CLUSTER_NODES, CLUSTER_NODES_MAX
+from utils.storage.durable_files import write_durably
 
 # Clusters lose their leaders when the disk fills up.
 DISK_BYTES_MIN = 500 * 1024 * 1024

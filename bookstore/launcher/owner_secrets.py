@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from utils.cluster.topology import ORCHESTRATOR, PAYMENT
 from utils.config import ConfigError
-from utils.durable_files import sync_directory, write_durably
-from utils.topology import ORCHESTRATOR, PAYMENT
+from utils.storage.durable_files import sync_directory, write_durably
 
 
 @dataclass(frozen=True)

@@ -11,7 +11,7 @@ import psutil
 from bookstore.launcher.postgres_programs import PostgresError, programs
 from bookstore.launcher.system import HOST, POSTGRES, ProcessSpec, secret
 from utils import portability
-from utils.durable_files import sync_directory
+from utils.storage.durable_files import sync_directory
 
 USER = "bookstore"
 DATABASE = "postgres"

@@ -8,7 +8,7 @@ from typing import IO
 
 import msgspec
 
-from utils.topology import CLUSTER_NODES_MAX, nodes_of
+from utils.cluster.topology import CLUSTER_NODES_MAX, nodes_of
 
 STATE_FILE = "system.json"
 LOCK_FILE = "system.lock"

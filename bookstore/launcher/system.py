@@ -13,9 +13,7 @@ from typing import Final, Literal
 from bookstore.launcher.environment import inherited_by, with_own
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.launcher.ports import is_in_use, reserve_ports
-from utils.config import from_environment, variable
-from utils.durable_files import sync_directory, write_durably
-from utils.topology import (
+from utils.cluster.topology import (
     BACK_OFFICE as BACK_OFFICE,
     CLUSTER_NODES as CLUSTER_NODES,
     CLUSTER_NODES_MAX as CLUSTER_NODES_MAX,
@@ -27,6 +25,8 @@ from utils.topology import (
     VERIFICATION_SERVICES as VERIFICATION_SERVICES,
     nodes_of as nodes_of,
 )
+from utils.config import from_environment, variable
+from utils.storage.durable_files import sync_directory, write_durably
 
 PAGE: Final = "frontend"
 POSTGRES: Final = "postgres"

@@ -14,6 +14,7 @@ from bookstore.shop.errors import (
     ShopError,
     UnavailableError,
 )
+from utils.cluster.topology import split_addresses
 from utils.db_client.client import DatabaseClient
 from utils.pb import (
     archive_pb2_grpc,
@@ -31,7 +32,6 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
 from utils.rpc.replicas import ReplicaChannel
 from utils.rpc.transport import Credentials
-from utils.topology import split_addresses
 
 TIMEOUT_S: Final = 10.0
 _ERRORS: Final = {

@@ -6,9 +6,9 @@ from typing import Final
 import phonenumbers
 from phonenumbers import PhoneNumber
 
-from utils.countries import country_code
 from utils.domain import spelling
 from utils.domain.delivery import Delivery
+from utils.i18n.countries import country_code
 
 _WORD_BREAK: Final = re.compile(r"[\s,.'’-]+")
 # Every way to write a phone number has these last digits. Comparing them first saves parsing most numbers.

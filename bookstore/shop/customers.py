@@ -2,11 +2,11 @@
 
 from bookstore.shop import customer_matching
 from orchestrator.identity import Identities
-from utils import addresses
 from utils.domain import spelling
 from utils.domain.delivery import Delivery
+from utils.i18n import addresses
 from utils.pb.order_queue_pb2 import OrderRecord
-from utils.sealing import CannotOpenError, Sealer
+from utils.storage.sealing import CannotOpenError, Sealer
 
 
 class CustomerData:

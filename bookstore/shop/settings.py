@@ -23,7 +23,7 @@ from bookstore.shop.settings_file.writing import Difference, differences, export
 from utils.db_client import keys
 from utils.db_client.client import Operation
 from utils.domain.settings import ShopSettings
-from utils.money_text import display_amount
+from utils.i18n.money_text import display_amount
 from utils.pb.billing_pb2 import SetLiveRequest
 from utils.settings import stored
 

@@ -15,9 +15,9 @@ from utils.db_client import keys
 from utils.db_client.client import DatabaseEntry, Operation
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.settings import ShopSettings
-from utils.formats import FormatTooNewError
 from utils.rpc.errors import FailedPrecondition, PermissionDenied, Unimplemented
 from utils.settings import stored as stored_settings
+from utils.storage.formats import FormatTooNewError
 
 # Every transaction that puts a book on sale or assigns an SKU also updates this key by compare-and-set. This prevents
 # two concurrent writers from adding the same book or assigning the same SKU.

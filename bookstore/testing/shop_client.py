@@ -7,11 +7,11 @@ from typing import Any, TypeVar
 
 from bookstore.launcher.system import DB_NODES, EXECUTOR_NODES, QUEUE_NODES
 from bookstore.testing.running import RunningSystem
+from utils.api.sample_order import expiration as expiration, order_body as order_body  # noqa: PLC0414
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import stock_key
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
-from utils.sample_order import expiration as expiration, order_body as order_body  # noqa: PLC0414
 
 CLUSTERS = {"db_node": DB_NODES, "order_queue": QUEUE_NODES, "order_executor": EXECUTOR_NODES}
 RPC_TIMEOUT_S = 10.0

@@ -3,9 +3,9 @@
 import re
 from typing import Final
 
+from utils.cluster.topology import CLUSTER_NODES, NODE_PREFIXES, ORCHESTRATOR, VERIFICATION_SERVICES, nodes_of
 from utils.identity.distribution import CertificateOwner
 from utils.identity.permissions import BACK_OFFICE, OPERATOR, PARTICIPANTS, PAYMENT
-from utils.topology import CLUSTER_NODES, NODE_PREFIXES, ORCHESTRATOR, VERIFICATION_SERVICES, nodes_of
 
 _NODE: Final = re.compile(r"\D+(\d+)")
 # Older manifests run the stateless services as StatefulSets, and call them by pod. Those pods get renewed certificates

@@ -23,7 +23,7 @@ from deploy.kubernetes import secrets
 from deploy.kubernetes.kubectl import Kubectl, KubectlError, Object
 from deploy.kubernetes.staging import NODES, RESTORE, is_idle, staged
 from deploy.secret_files import SecretFiles
-from utils.engines import UNFINISHED_RESTORE
+from utils.cluster.engines import UNFINISHED_RESTORE
 from utils.identity.permissions import PAYMENT
 
 _TIMEOUT: Final = "--timeout=15m"

@@ -16,9 +16,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from utils.cluster.topology import PAYMENT, cluster_of
 from utils.observe import recording
 from utils.observe.logging import flush_logs
-from utils.topology import PAYMENT, cluster_of
 
 
 class Point(NamedTuple):

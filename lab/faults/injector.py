@@ -20,12 +20,12 @@ from lab.process import Process
 from lab.timeline import Timeline
 from lab.timing import until
 from utils import portability
-from utils.node_status import ask_status
+from utils.cluster.node_status import ask_status
+from utils.cluster.topology import HOST, cluster_of
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError, Unimplemented
-from utils.topology import HOST, cluster_of
 
 DURATION_S_MAX: Final = 60
 # The limits for restarting a process with its hooks, and for an order to reach the crash point. A fault's own duration

@@ -7,7 +7,7 @@ from lab.customers import Purchase
 from lab.faults.injector import FaultKind
 from lab.scenarios.events import Event, happened, received, sent, state
 from lab.scenarios.run import Run, short
-from utils.topology import PAYMENT
+from utils.cluster.topology import PAYMENT
 
 EXECUTORS: Final = "order_executor"
 _PARTICIPANTS: Final = ("database", "payment")

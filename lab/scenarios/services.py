@@ -7,7 +7,7 @@ from lab.customers import CUSTOMERS
 from lab.faults.injector import FaultKind
 from lab.scenarios.events import Event, happened, received, sent, state
 from lab.scenarios.run import Run, listed, short
-from utils.topology import PAYMENT
+from utils.cluster.topology import PAYMENT
 from utils.verification.events import CAUSAL_ORDER, FRAUD_DETECTION
 
 QUEUE: Final = "order_queue"

@@ -5,12 +5,12 @@ from typing import Any, Final
 
 import msgspec
 
+from utils.cluster.topology import split_addresses
 from utils.domain.order import Book
 from utils.pb import suggestions_pb2 as pb, suggestions_pb2_grpc
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.convert import book_from_proto
 from utils.rpc.replicas import ReplicaChannel
-from utils.topology import split_addresses
 
 # This timeout is longer than the suggestions service's own timeouts for its text encoder and PostgreSQL.
 TIMEOUT_S: Final = 2.0

@@ -2,10 +2,10 @@
 
 from typing import Any, Final
 
+from utils.cluster.topology import split_addresses
 from utils.pb import covers_pb2, covers_pb2_grpc
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.replicas import ReplicaChannel
-from utils.topology import split_addresses
 
 TIMEOUT_S: Final = 2.0
 

@@ -11,12 +11,12 @@ from grpc_health.v1 import health_pb2, health_pb2_grpc
 from orchestrator.clients.verification import REQUIRED
 from orchestrator.model.readiness import Component, cluster_component
 from utils.clocks.history import ORDER_QUEUE
-from utils.node_status import NodeStatus, ask_status
+from utils.cluster.node_status import NodeStatus, ask_status
+from utils.cluster.topology import split_addresses
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
 from utils.rpc.replicas import ReplicaChannel
-from utils.topology import split_addresses
 
 _T = TypeVar("_T")
 

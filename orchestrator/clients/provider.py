@@ -3,6 +3,7 @@
 import asyncio
 from typing import Any, Final
 
+from utils.cluster.topology import split_addresses
 from utils.domain.order import PaymentMethod
 from utils.pb import billing_pb2, billing_pb2_grpc
 from utils.rpc.blocking import BlockingRuntime
@@ -10,7 +11,6 @@ from utils.rpc.channel import Channel
 from utils.rpc.convert import payment_method_to_proto
 from utils.rpc.errors import DeadlineExceeded, ServiceError
 from utils.rpc.replicas import ReplicaChannel
-from utils.topology import split_addresses
 
 # Only the node that asked Stripe for a page knows of this failure, but every node would meet it.
 _PAGE_REFUSED: Final = "page_refused"

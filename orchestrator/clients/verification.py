@@ -21,6 +21,7 @@ from msgspec.structs import asdict
 from orchestrator.model.schemas import PricedCheckout
 from utils.clocks.history import HistoryEvent
 from utils.clocks.vector_clock import VectorClock
+from utils.cluster.topology import split_addresses
 from utils.domain.order import Book, PaymentInstrument, PaymentMethod, Reason
 from utils.observe.logging import get_logger
 from utils.pb import (
@@ -39,7 +40,6 @@ from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError, Unavailable
 from utils.rpc.replicas import DNS_PREFIX, ReplicaChannel
-from utils.topology import split_addresses
 from utils.verification import wire
 
 log = get_logger()

@@ -12,7 +12,7 @@ from utils.domain.settings import ShopSettings
 from utils.pb.outbox_pb2_grpc import OutboxServiceStub
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.cluster import ClusterChannel
-from utils.sealing import Sealer
+from utils.storage.sealing import Sealer
 
 _Loops = list[Coroutine[Any, Any, None]]
 

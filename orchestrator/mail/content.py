@@ -14,7 +14,6 @@ import jinja2
 from babel import Locale
 from babel.dates import format_date
 
-from utils.addresses import address_lines
 from utils.domain.delivery import Delivery, is_tracking_url
 from utils.domain.mail import MailState
 from utils.domain.money import format_cents
@@ -26,7 +25,8 @@ from utils.domain.outbox import (
     refund_of,
 )
 from utils.domain.settings import ShopSettings
-from utils.money_text import display_amount
+from utils.i18n.addresses import address_lines
+from utils.i18n.money_text import display_amount
 
 
 class Content(Confidential, frozen=True):

@@ -17,7 +17,7 @@ from utils.observe.logging import get_logger
 from utils.pb import outbox_pb2 as pb
 from utils.rpc.convert import order_record_from_proto
 from utils.rpc.errors import ServiceError
-from utils.sealing import CannotOpenError, Sealer
+from utils.storage.sealing import CannotOpenError, Sealer
 
 log = get_logger()
 

@@ -21,7 +21,7 @@ from utils.domain.order import Confidential
 from utils.domain.order_record import OrderRecord
 from utils.domain.outbox import is_true
 from utils.domain.settings import ShopSettings
-from utils.sealing import Sealer
+from utils.storage.sealing import Sealer
 
 # Only a local mail server accepts this sender.
 _LAST_RESORT_SENDER: Final = "bookstore@localhost"

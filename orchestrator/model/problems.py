@@ -111,7 +111,7 @@ class BodyTooSlow(Problem, status=408, code="body_too_slow"):
 
 
 class BodyTooLarge(Problem, status=413, code="body_too_large"):
-    """The body exceeds `orchestrator.edge.BODY_BYTES_MAX`."""
+    """The body exceeds `orchestrator.web.edge.BODY_BYTES_MAX`."""
 
 
 class UnsupportedMediaType(Problem, status=415, code="unsupported_media_type"):

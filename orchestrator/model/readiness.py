@@ -5,7 +5,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from utils.node_status import NodeStatus
+from utils.cluster.node_status import NodeStatus
 
 
 class Component(msgspec.Struct, frozen=True):

@@ -15,7 +15,6 @@ import msgspec
 from orchestrator.model.charges import options_named, options_serving
 from orchestrator.model.problems import NotOffered, RequestInvalid
 from utils.clocks.vector_clock import VectorClock
-from utils.countries import country_code
 from utils.domain import spelling
 from utils.domain.delivery import Delivery
 from utils.domain.money import CURRENCY_CODE
@@ -37,6 +36,7 @@ from utils.domain.order import (
     Reason,
 )
 from utils.domain.settings import DEMONSTRATION, DeliveryOption, ShopSettings
+from utils.i18n.countries import country_code
 
 _NUMBER_LENGTH_MAX: Final = 64
 _PREFERENCES_MAX: Final = 20

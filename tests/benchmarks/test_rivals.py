@@ -5,7 +5,7 @@ import pytest
 
 from benchmarks.comparison import RIVALS, SIDES
 from benchmarks.drive import APPROVED, REJECTED, TITLES
-from utils.sample_order import order_body
+from utils.api.sample_order import order_body
 
 pytestmark = pytest.mark.slow
 

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from tests.containers.compose import Compose, docker
-from utils.topology import NODE_PREFIXES, PAYMENT, VERIFICATION_SERVICES, cluster_of
+from utils.cluster.topology import NODE_PREFIXES, PAYMENT, VERIFICATION_SERVICES, cluster_of
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
 

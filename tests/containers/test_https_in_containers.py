@@ -106,7 +106,7 @@ def test_the_health_check_and_the_back_office_see_the_certificate(compose: Compo
     assert docker("exec", caddy, "caddy", "version").lstrip("v").startswith(VERSION)
     assert "is valid until" in docker("exec", caddy, "check-served-certificate.sh")
     script = (
-        "from os import environ; from bookstore.shop.public_certificate import problem;"
+        "from os import environ; from bookstore.shop.checks.public_certificate import problem;"
         "print(repr(problem(environ['TLS_PROXY'], environ['BACK_OFFICE_URL'])))"
     )
     assert docker("exec", container_of(compose, "back_office"), "python", "-c", script).strip() == "''"

@@ -10,7 +10,7 @@ import pytest
 
 from tests.containers.compose import Compose, docker
 from tests.support.waiting import eventually
-from utils.topology import NODE_PREFIXES, PAYMENT, VERIFICATION_SERVICES, nodes_of
+from utils.cluster.topology import NODE_PREFIXES, PAYMENT, VERIFICATION_SERVICES, nodes_of
 
 pytestmark = pytest.mark.system
 

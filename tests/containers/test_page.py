@@ -15,7 +15,7 @@ from tests.page.visit import defects_of, expect_approved, expect_rejected, open_
 from tests.support.chromium import SCREENSHOTS, hook, launched_chromium, needs_chromium
 from tests.support.plain_socket import answered
 from tests.support.waiting import eventually
-from utils.web_page import security_headers
+from utils.api.web_page import security_headers
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
 

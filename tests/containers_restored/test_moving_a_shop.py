@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import expect
 
-from bookstore.shop import health
+from bookstore.shop.checks import health
 from bookstore.shop.connection import Shop
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body, set_stock

@@ -22,20 +22,20 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 
 from bookstore.launcher.ports import is_in_use, reserve_ports
-from bookstore.shop import public_certificate
+from bookstore.shop.checks import public_certificate
 from deploy.caddy import VERSION, FetchError, fetch
 from deploy.compose_file import ROOT
 from frontend.proxy import Proxy
 from frontend.server import PAGE, page_app
-from orchestrator.edge import Edge
+from orchestrator.web.edge import Edge
 from tests.support.needs import needs, skip_without
 from tests.support.platforms import needs_loopback_aliases
 from tests.support.waiting import eventually
 from tests.unit.orchestrator.test_edge import echo
+from utils.api.web_page import security_headers
 from utils.identity.authority import Authorities
 from utils.identity.distribution import CertificateOwner, distribute
 from utils.identity.files import CERTIFICATE, KEY, TRUSTED
-from utils.web_page import security_headers
 
 pytestmark = needs("pebble", is_there=bool(shutil.which("pebble-challtestsrv")), otherwise="Pebble is not installed")
 

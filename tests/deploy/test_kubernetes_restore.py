@@ -25,7 +25,7 @@ from deploy.secret_files import SecretFiles
 from tests.deploy.api_server import api_server, needs_kubernetes
 from tests.deploy.manifests import KUBERNETES
 from tests.support.postgres import running_postgres
-from utils.engines import UNFINISHED_RESTORE
+from utils.cluster.engines import UNFINISHED_RESTORE
 from utils.raft.io.storage import FileStorage
 
 pytestmark = [pytest.mark.slow, needs_kubernetes]

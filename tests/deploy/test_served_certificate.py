@@ -19,7 +19,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from bookstore.back_office.config import BackOfficeConfig
 from bookstore.launcher.ports import reserve_ports
-from bookstore.shop import public_certificate
+from bookstore.shop.checks import public_certificate
 from deploy.compose_file import ROOT, with_defaults
 from tests.support.platforms import needs_linux
 from tests.support.speed import PATIENCE

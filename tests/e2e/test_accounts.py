@@ -6,7 +6,7 @@ from decimal import Decimal
 
 import pytest
 
-from bookstore.shop import orders, refunds, reports
+from bookstore.shop.sales import orders, refunds, reports
 from tests.e2e.test_bills import LiveShop, account, paid_order, shop, stripe  # noqa: F401
 from tests.support.fake_stripe import FakeStripe
 from utils.domain.bill import BillState

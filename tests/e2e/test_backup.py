@@ -24,10 +24,10 @@ from order_queue.queue_machine import QueueMachine
 from tests.e2e.shop_http import shop_http
 from tests.support.postgres import running_postgres
 from tests.support.waiting import eventually
+from utils.cluster.engines import UNFINISHED_RESTORE, claim
+from utils.cluster.topology import NODE_PREFIXES
 from utils.config import ConfigError
-from utils.engines import UNFINISHED_RESTORE, claim
 from utils.raft.io.storage import FileStorage, StoredState
-from utils.topology import NODE_PREFIXES
 
 # Every test is in the shared bookstore's group, so that the module's fixtures are made once.
 pytestmark = [pytest.mark.system, pytest.mark.usefixtures("system")]

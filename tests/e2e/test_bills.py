@@ -21,10 +21,13 @@ import pytest
 
 from bookstore.launcher.postgres import database_url
 from bookstore.launcher.system import PAYMENT, POSTGRES
-from bookstore.shop import bills, catalogue, delivery, orders, packing, privacy, refunds, settings
+from bookstore.shop import settings
+from bookstore.shop.books import catalogue
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, UnavailableError
+from bookstore.shop.fulfilment import delivery, packing, privacy
+from bookstore.shop.sales import bills, orders, refunds
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body
 from tests.support.fake_stripe import FakeStripe, Fault, NotPayable

@@ -13,7 +13,7 @@ import pytest
 
 from bookstore.testing.running import RunningSystem
 from tests.support.waiting import eventually
-from utils.sample_order import order_body
+from utils.api.sample_order import order_body
 
 pytestmark = [pytest.mark.system, pytest.mark.slow]
 PASSWORD = "correct horse battery"

@@ -21,7 +21,7 @@ from bookstore.launcher.system import BACK_OFFICE, DB_NODES, EXECUTOR_NODES, PAY
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body
 from tests.support.waiting import eventually
-from utils.topology import cluster_of
+from utils.cluster.topology import cluster_of
 
 pytestmark = [pytest.mark.system, pytest.mark.slow, pytest.mark.timeout(600)]
 

@@ -14,7 +14,7 @@ import pytest
 from bookstore.launcher import postgres
 from bookstore.launcher.ports import reserve_ports
 from bookstore.launcher.system import EXECUTOR_NODES, POSTGRES
-from bookstore.shop import orders, refunds
+from bookstore.shop.sales import orders, refunds
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import runtime, set_stock
 from tests.e2e.test_restore import (
@@ -32,7 +32,7 @@ from tests.e2e.test_restore import (
 from tests.integration.payment.payment_process import PaymentProcess
 from tests.support.shop import leader
 from tests.support.waiting import eventually
-from utils.topology import NODE_PREFIXES, PAYMENT
+from utils.cluster.topology import NODE_PREFIXES, PAYMENT
 
 pytestmark = [pytest.mark.system, pytest.mark.slow]
 

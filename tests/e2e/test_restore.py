@@ -21,9 +21,10 @@ import httpx
 import pytest
 
 from bookstore.backup import create, restore
-from bookstore.shop import health, orders, refunds
+from bookstore.shop.checks import health
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import UnavailableError
+from bookstore.shop.sales import orders, refunds
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body, set_stock
 from tests.e2e.test_bills import LiveShop, paid_order
@@ -33,8 +34,8 @@ from tests.support.fake_stripe import FakeStripe
 from tests.support.shop import captures, leader, stock
 from tests.support.speed import PATIENCE
 from tests.support.waiting import eventually
+from utils.cluster.topology import NODE_PREFIXES
 from utils.domain.bill import BillState
-from utils.topology import NODE_PREFIXES
 
 pytestmark = [pytest.mark.system, pytest.mark.slow]
 

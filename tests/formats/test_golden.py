@@ -19,12 +19,12 @@ from utils.catalogue.details import VERSION, decode
 from utils.db_client.keys import DETAILS_PREFIX
 from utils.domain.order_record import OrderRecord
 from utils.etcd.layout import CommandBatch, Layout, View
-from utils.formats import FormatTooNewError
 from utils.pb import etcd_pb2 as pb
 from utils.raft.core.messages import LogBase, RaftSnapshot
 from utils.raft.io.files import OsFiles
 from utils.raft.io.snapshot_file import read_snapshot
 from utils.raft.io.storage import FileStorage, StoredState
+from utils.storage.formats import FormatTooNewError
 from utils.two_phase_commit.decision_log import Command as DecisionCommand
 
 

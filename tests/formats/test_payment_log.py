@@ -11,7 +11,7 @@ from payment.payment_machine import COMMAND, SNAPSHOT, Change, PaymentMachine
 from payment.payments import SCHEMA
 from tests.formats.samples import PAYMENT_COMMANDS
 from tests.formats.written import GOLDEN, payment_machine, read
-from utils.formats import FormatTooNewError
+from utils.storage.formats import FormatTooNewError
 
 
 @pytest.fixture

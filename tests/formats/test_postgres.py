@@ -8,14 +8,14 @@ from typing import Any
 import psycopg
 import pytest
 
-from order_queue import record_store
-from order_queue.record_store import RecordStore
+from order_queue.records import record_store
+from order_queue.records.record_store import RecordStore
 from suggestions import book_writer
 from suggestions.book_writer import BookWriter
 from suggestions.postgres import StoreUnavailableError
 from tests.formats.written import GOLDEN, STEPS, completed_orders, written_rows
 from tests.support.postgres import PostgresServer, running_postgres
-from utils.schema import migrate
+from utils.storage.schema import migrate
 
 # The golden rows, by schema version.
 ROWS = {int(path.stem.rpartition("-")[2]): json.loads(path.read_text()) for path in GOLDEN.glob("order_records-*.json")}

@@ -8,8 +8,8 @@ from msgspec.structs import replace
 from tests.formats.written import GOLDEN
 from utils.domain.order import UnpaidLimits
 from utils.domain.settings import DeliveryOption, OnCollection, Prepayment, ShopSettings, Stripe, Tax, Texts
-from utils.formats import FormatTooNewError
 from utils.settings.stored import HEADER_KEY, VERSION, decode, encode
+from utils.storage.formats import FormatTooNewError
 
 SAMPLE = ShopSettings(
     name="Bücher am Fluss",

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from itertools import combinations
 from typing import Any
 
-from utils.topology import CLUSTER_NODES, cluster_of
+from utils.cluster.topology import CLUSTER_NODES, cluster_of
 
 Node = Mapping[str, Any]
 Event = Mapping[str, Any]

@@ -6,7 +6,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any, Self
 
-from utils.topology import cluster_of
+from utils.cluster.topology import cluster_of
 
 Line = dict[str, Any]
 ROLE = "the role of this node changed"

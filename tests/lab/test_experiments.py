@@ -17,7 +17,7 @@ from tests.lab.logs import Logs
 from tests.lab.sentences import check_sentences
 from tests.support.chromium import SCREENSHOTS, launched_chromium, needs_chromium, new_page
 from tests.support.waiting import eventually
-from utils.topology import NODE_PREFIXES
+from utils.cluster.topology import NODE_PREFIXES
 
 pytestmark = [pytest.mark.system, needs_chromium, pytest.mark.timeout(600)]
 

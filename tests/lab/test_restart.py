@@ -9,7 +9,7 @@ import pytest
 
 from lab import session
 from lab.server import Lab
-from utils.topology import ORCHESTRATOR, PAYMENT
+from utils.cluster.topology import ORCHESTRATOR, PAYMENT
 
 
 async def test_after_an_error_the_same_link_shows_the_lab_again(monkeypatch: pytest.MonkeyPatch) -> None:

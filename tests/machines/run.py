@@ -25,7 +25,7 @@ from tests.machines.shop import FORWARDS, Shop
 from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer
 from tests.support.waiting import eventually
-from utils.sample_order import order_body
+from utils.api.sample_order import order_body
 
 CUSTOMERS = 12
 EDITIONS = 200

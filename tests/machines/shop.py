@@ -14,9 +14,9 @@ from tests.containers.compose import BUILD_TIMEOUT_S, ROOT, Compose
 from tests.machines.cluster import CONTROL_ADDRESS, KEYS, STATE, Cluster, is_ready
 from tests.machines.programs import run, unpack_images
 from tests.support.waiting import eventually
-from utils.durable_files import write_file
 from utils.identity.files import CERTIFICATE, TlsFiles
 from utils.rpc.transport import MutualTls, use_credentials
+from utils.storage.durable_files import write_file
 
 # Maps each StatefulSet that is a Raft cluster to the prefix of its nodes' names.
 CLUSTERS = {

@@ -10,7 +10,7 @@ from order_queue.claims import Claims
 from order_queue.commands import MarkRecorded, encode
 from order_queue.order_heap import OrderHeap
 from order_queue.queue_machine import QueueMachine
-from order_queue.recorder import BATCH_MAX, OrderRecorder
+from order_queue.records.recorder import BATCH_MAX, OrderRecorder
 from order_queue.servicer import OrderQueueServicer
 from tests.simulation.mutation import mutant
 from utils.domain.order_record import OrderRecord, OrderResult

@@ -8,10 +8,11 @@ import pytest
 from db_node.database_machine import DatabaseMachine, Restock
 from order_executor.ports import UnfinishedRefund
 from order_executor.refunds import Refunds
-from order_queue import queue_machine, record_store
+from order_queue import queue_machine
+from order_queue.bills.refund_servicer import RefundServicer
 from order_queue.commands import Change, Evicted, RequestRefund
 from order_queue.queue_machine import QueueMachine
-from order_queue.refund_servicer import RefundServicer
+from order_queue.records import record_store
 from payment.payments import Payment, Payments, PaymentState
 from tests.simulation.mutation import mutant
 from utils.domain.order_record import OrderRecord, OrderState

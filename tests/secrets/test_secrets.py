@@ -19,7 +19,7 @@ import pytest
 from bookstore.launcher.postgres import database_url
 from bookstore.launcher.system import ORCHESTRATOR, POSTGRES, VERIFICATION_SERVICES
 from bookstore.testing.running import RunningSystem
-from orchestrator.edge import BODY_BYTES_MAX
+from orchestrator.web.edge import BODY_BYTES_MAX
 from tests.secrets.marks import Mark, ShortMark, card, report, search
 from tests.secrets.shopper import CVV, EXPIRY, TIMEOUT_S, Order, Shopper
 from tests.secrets.tables import tables_of

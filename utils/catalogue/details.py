@@ -6,8 +6,8 @@ from typing import Final
 import msgspec
 
 from utils.catalogue import CatalogueBook
-from utils.formats import FormatTooNewError
 from utils.observe.logging import get_logger
+from utils.storage.formats import FormatTooNewError
 
 log = get_logger()
 

@@ -15,7 +15,7 @@ _TRACKING_NUMBER: Final = re.compile(r"(?=.*[0-9])[\w .,%#()+-]{1,100}")
 
 
 class Delivery(Confidential, frozen=True):
-    """Encrypt a Delivery (utils/sealing.py) before it leaves the process.
+    """Encrypt a Delivery (utils/storage/sealing.py) before it leaves the process.
 
     A new field needs a default, because stored orders do not have it.
     """

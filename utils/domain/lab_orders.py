@@ -2,7 +2,7 @@
 
 Orders have no mark that says so, because those of earlier versions must be recognized too. The test is therefore as
 narrow as possible: hiding a real order would be far worse than showing one of the lab's. The SQL function
-`is_lab_order` in order_queue/record_schema.py makes the same test.
+`is_lab_order` in order_queue/records/record_schema.py makes the same test.
 """
 
 import re

@@ -17,8 +17,8 @@ empty log beside those keys.
 
 import msgspec
 
-from utils.formats import FormatTooNewError
 from utils.pb import etcd_pb2 as pb
+from utils.storage.formats import FormatTooNewError
 
 VERSION = 1
 _ROOT = b"/bookstore/v"

@@ -21,7 +21,6 @@ from utils.etcd.layout import EtcdLeader, Layout, View
 from utils.etcd.leader_term import LeaderTerm
 from utils.etcd.lease import Lease
 from utils.etcd.replica import CALL_TIMEOUT_S, Replica
-from utils.formats import FormatTooNewError
 from utils.observe.logging import get_logger
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.raft.core.ready import RaftRole
@@ -34,6 +33,7 @@ from utils.raft.io.status import RaftStatus, StatusWatch
 from utils.raft.state_machine import StateMachine
 from utils.rpc.server import RpcServer
 from utils.rpc.transport import backoff_s
+from utils.storage.formats import FormatTooNewError
 
 log = get_logger()
 

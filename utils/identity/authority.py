@@ -25,8 +25,8 @@ from cryptography.hazmat.primitives.serialization import (
 )
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from utils.durable_files import write_file
 from utils.identity.spiffe import TRUST_DOMAIN, Identity
+from utils.storage.durable_files import write_file
 
 LIFETIME = timedelta(hours=24)
 OVERLAP = timedelta(hours=1)

@@ -5,10 +5,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from utils.config import ConfigError
-from utils.durable_files import write_file
 from utils.identity.authority import SKEW, Authorities
 from utils.identity.files import CERTIFICATE, KEY, TRUSTED, TlsFiles
 from utils.identity.spiffe import Identity
+from utils.storage.durable_files import write_file
 
 # Every certificate includes these hosts, because health checks and published ports use loopback.
 LOOPBACK = ("localhost", "127.0.0.1")

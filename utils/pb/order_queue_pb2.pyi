@@ -324,7 +324,7 @@ class EnqueueRequest(_message.Message):
     UNPAID_LIMITS_FIELD_NUMBER: _builtins.int
     fingerprint: _builtins.bytes
     delivery: _builtins.bytes
-    """The details needed to pack and ship the order, encrypted with one of the shop's keys (utils/sealing.py)."""
+    """The details needed to pack and ship the order, encrypted with one of the shop's keys (utils/storage/sealing.py)."""
     wait_ms: _builtins.int
     """How long to wait for the accepted order to complete. With 0, the queue responds immediately."""
     @_builtins.property

@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 
 from utils.domain.settings import ShopSettings
-from utils.formats import FormatTooNewError
+from utils.storage.formats import FormatTooNewError
 
 VERSION: Final = 1
 PREFIX: Final = "settings:"

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Sequence
 import msgspec
 
 from utils.clocks.history import last_clock, pack_clock
-from utils.formats import Format
+from utils.storage.formats import Format
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.messages import Attempt, Resolution, ResolutionKind
 

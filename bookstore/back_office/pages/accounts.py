@@ -9,8 +9,8 @@ from werkzeug import Response
 
 from bookstore.back_office import forms
 from bookstore.back_office.context import display_settings, settings, shop
-from bookstore.shop import orders, reports
 from bookstore.shop.errors import InvalidInputError, ShopError
+from bookstore.shop.sales import orders, reports
 
 blueprint = Blueprint("accounts", __name__, url_prefix="/accounts")
 

@@ -12,8 +12,8 @@ from flask.typing import ResponseReturnValue
 from bookstore.back_office import forms
 from bookstore.back_office.context import shop
 from bookstore.back_office.display import count, money
-from bookstore.shop import browsing, stock
 from bookstore.shop.book_lists.shop_book import ShopBook
+from bookstore.shop.books import browsing, stock
 from bookstore.shop.errors import InvalidInputError, ShopError, UnavailableError
 from utils.domain.order import QUANTITY_MAX
 

@@ -16,9 +16,9 @@ from typing import Literal
 
 import msgspec
 
-from bookstore.shop import imports
 from bookstore.shop.book_lists.outline import Outline
 from bookstore.shop.book_lists.rows import BookRows
+from bookstore.shop.books import imports
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from bookstore.shop.settings import read_settings

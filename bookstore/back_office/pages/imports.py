@@ -15,8 +15,8 @@ from bookstore.back_office import forms
 from bookstore.back_office.context import record, shop
 from bookstore.back_office.pages import books
 from bookstore.back_office.pages.import_job import ImportJob, Options
-from bookstore.shop import imports
 from bookstore.shop.book_lists.layouts import FIELDS
+from bookstore.shop.books import imports
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 
 blueprint = Blueprint("imports", __name__, url_prefix="/imports")

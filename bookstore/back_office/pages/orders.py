@@ -12,19 +12,20 @@ from msgspec.structs import replace
 
 from bookstore.back_office import forms
 from bookstore.back_office.context import config, display_settings, office, shop
-from bookstore.shop import emails, order_timeline, orders, parcels, slips
 from bookstore.shop.customers import address_lines
 from bookstore.shop.errors import InvalidInputError, NotFoundError
-from bookstore.shop.order_search import QUERY_LENGTH_MAX, search_orders
-from bookstore.shop.orders import OrderFilter, OrderPage
-from utils import addresses
+from bookstore.shop.fulfilment import parcels, slips
+from bookstore.shop.sales import emails, order_timeline, orders
+from bookstore.shop.sales.order_search import QUERY_LENGTH_MAX, search_orders
+from bookstore.shop.sales.orders import OrderFilter, OrderPage
 from utils.domain.bill import OWED, REVIEW, Bill, BillState
 from utils.domain.order import ORDER_ID, PaymentMethod
 from utils.domain.order_number import order_number
 from utils.domain.outbox import undelivered
+from utils.i18n import addresses
 from utils.pb.order_queue_pb2 import OrderRecord
 from utils.rpc.convert import order_record_from_proto
-from utils.sealing import CannotOpenError, Sealer
+from utils.storage.sealing import CannotOpenError, Sealer
 
 blueprint = Blueprint("orders", __name__, url_prefix="/orders")
 PAGE_SIZE: Final = 50

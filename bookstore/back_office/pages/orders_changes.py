@@ -15,8 +15,9 @@ from bookstore.back_office import forms
 from bookstore.back_office.context import operator, record, shop
 from bookstore.back_office.display import count, money
 from bookstore.back_office.pages.orders import SLIPS_MAX, Order, blueprint, load, new_link, print_slips, show
-from bookstore.shop import bills, delivery, packing, privacy, refunds
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
+from bookstore.shop.fulfilment import delivery, packing, privacy
+from bookstore.shop.sales import bills, refunds
 from utils.domain.bill import RETURNED, REVIEW
 from utils.domain.bill_events import WHOLE, refund_id_of
 from utils.domain.order import QUANTITY_MAX, TEXT_LENGTH_MAX, Address

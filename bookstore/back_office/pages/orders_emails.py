@@ -6,7 +6,8 @@ from bookstore.back_office import forms
 from bookstore.back_office.context import operator, settings, shop
 from bookstore.back_office.pages.orders import Order, blueprint, load
 from bookstore.back_office.pages.orders_changes import _change
-from bookstore.shop import delivery, emails
+from bookstore.shop.fulfilment import delivery
+from bookstore.shop.sales import emails
 
 
 @blueprint.get("/<order_id>/contact")

@@ -19,9 +19,9 @@ from bookstore.back_office import forms
 from bookstore.back_office.context import display_settings, shop
 from bookstore.back_office.pages import settings_words as words
 from bookstore.shop import settings, storage
+from bookstore.shop.checks.settings_checklist import checklist
 from bookstore.shop.errors import RefusedError, ShopError
 from bookstore.shop.settings import SettingsPreview
-from bookstore.shop.settings_checklist import checklist
 from bookstore.shop.settings_file import form
 from bookstore.shop.settings_file.reading import InvalidSettingsError
 from utils.domain.settings import ShopSettings

@@ -8,13 +8,13 @@ from typing import Final
 import msgspec
 import pycountry
 
+from bookstore.shop.checks.settings_checklist import checklist, stripe_problem
 from bookstore.shop.connection import Shop
 from bookstore.shop.settings import SettingsPreview
-from bookstore.shop.settings_checklist import checklist, stripe_problem
 from bookstore.shop.settings_file import form, values
-from utils.countries import CODES, country_name
 from utils.domain import spelling
 from utils.domain.settings import OnCollection, Prepayment, ShopSettings, Stripe
+from utils.i18n.countries import CODES, country_name
 
 # The values that a payment method's fields show before it is switched on.
 USUAL: Final = ShopSettings(stripe=Stripe(), prepayment=Prepayment(""), on_collection=OnCollection())

@@ -11,13 +11,15 @@ from typing import Any, Final
 from flask import Blueprint, render_template
 
 from bookstore.back_office.context import config, display_settings, shop
-from bookstore.shop import browsing, health, orders, public_certificate, reports
+from bookstore.shop.books import browsing
+from bookstore.shop.checks import health, public_certificate
 from bookstore.shop.errors import ShopError
-from bookstore.shop.orders import OrderFilter
+from bookstore.shop.sales import orders, reports
+from bookstore.shop.sales.orders import OrderFilter
+from utils.cluster.topology import split_addresses
 from utils.domain.order_number import order_number
 from utils.domain.sales import Sales
 from utils.pb.order_queue_pb2 import OrderRecord
-from utils.topology import split_addresses
 
 blueprint = Blueprint("today", __name__)
 

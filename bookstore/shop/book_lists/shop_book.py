@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from utils.catalogue.details import DETAIL_FIELDS, BookDetails, own_book_id
 from utils.domain.money import CURRENCY_CODE, format_cents
 from utils.domain.order import TITLE_LENGTH_MAX
-from utils.money_text import display_amount
+from utils.i18n.money_text import display_amount
 
 _KEY_SUFFIX: Final = re.compile(r" \[[0-9a-f]{8}\]$")
 

@@ -13,8 +13,8 @@ import msgspec
 from bookstore.shop.settings_file.reading import InvalidSettingsError, read_document
 from bookstore.shop.settings_file.values import EVERYWHERE
 from bookstore.shop.settings_file.writing import as_document, leaves
-from utils.countries import country_code, country_name
 from utils.domain.settings import ShopSettings
+from utils.i18n.countries import country_code, country_name
 
 Fields = Mapping[str, str]
 

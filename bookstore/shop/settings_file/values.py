@@ -13,9 +13,9 @@ from babel import Locale, UnknownLocaleError
 from stdnum import bic as bic_numbers, iban as iban_numbers
 from stdnum.exceptions import InvalidChecksum, ValidationError
 
-from utils.countries import country_code
 from utils.domain import spelling
-from utils.money_text import parse_amount
+from utils.i18n.countries import country_code
+from utils.i18n.money_text import parse_amount
 
 EVERYWHERE: Final = "*"
 # ISO 4217 also has codes for funds, precious metals, units of account and tests.

@@ -9,7 +9,7 @@ import tomlkit
 from bookstore.shop.settings_file.values import EVERYWHERE
 from utils.domain.money import format_cents
 from utils.domain.settings import DeliveryOption, ShopSettings
-from utils.money_text import display_amount
+from utils.i18n.money_text import display_amount
 
 _SHOP: Final = ("name", "email", "phone", "address", "url", "currency", "locale", "time_zone")
 

@@ -1,4 +1,4 @@
-// Adds the basket, live stock and similar books to a book's page, which orchestrator/templates/book.html renders.
+// Adds the basket, live stock and similar books to a book's page, which orchestrator/storefront/templates/book.html renders.
 
 import { Card, showOffer, write } from "./cards.js";
 import { showCover } from "./covers.js";

@@ -3,7 +3,7 @@
 import { showCover } from "./covers.js";
 import { bookPath, edition, money, nameOf, year } from "./text.js";
 
-// orchestrator/templates/book.html has the same threshold.
+// orchestrator/storefront/templates/book.html has the same threshold.
 const FEW_COPIES = 5;
 
 const template = document.getElementById("book-template");

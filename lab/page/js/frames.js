@@ -98,5 +98,5 @@ export function termAt(node, index) {
   return node.terms.findLast(([first]) => first <= index)?.[1] ?? 0;
 }
 
-/** Returns "db_node" for "db-node2", as utils/topology.py does. */
+/** Returns "db_node" for "db-node2", as utils/cluster/topology.py does. */
 export const clusterOf = (name) => name.replace(/_?\d+$/, "").replace("db-node", "db_node");

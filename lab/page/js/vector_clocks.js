@@ -8,7 +8,7 @@ export function relation(a, b) {
   return isAtMost(b, a) ? "after" : "concurrent";
 }
 
-/** Sorts events causally, and renumbers their clocks to count only these events, like orchestrator/shiviz.py. */
+/** Sorts events causally, and renumbers their clocks to count only these events, like orchestrator/status/shiviz.py. */
 export function inCausalOrder(events) {
   const renumbered = events.map((event) => {
     const clock = {};

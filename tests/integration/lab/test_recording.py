@@ -13,7 +13,7 @@ from lab.pairing import Event
 from tests.secrets.marks import Mark, report, search
 from tests.secrets.shopper import Shopper
 from tests.support.waiting import TIMEOUT_S, eventually
-from utils.topology import NODE_PREFIXES, nodes_of
+from utils.cluster.topology import NODE_PREFIXES, nodes_of
 
 pytestmark = pytest.mark.system
 

@@ -3,9 +3,10 @@
 import asyncio
 from pathlib import Path
 
-from bookstore.shop import delivery, emails
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
+from bookstore.shop.fulfilment import delivery
+from bookstore.shop.sales import emails
 from orchestrator.mail.message import message_id
 from tests.integration.mail.test_outbox import mailing, outbox_becomes, sell
 from tests.integration.order_queue.queue_cluster import NODE_IDS, local_queue

@@ -7,7 +7,7 @@ from http.client import HTTPConnection
 
 import pytest
 
-from orchestrator.edge import BODY_BYTES_MAX, DISCARDED_BYTES_MAX
+from orchestrator.web.edge import BODY_BYTES_MAX, DISCARDED_BYTES_MAX
 from tests.integration.orchestrator.conftest import Orchestrator
 from tests.unit.orchestrator.fakes import body
 from tests.unit.orchestrator.test_json_body import NOT_A_BODY

@@ -8,12 +8,12 @@ from typing import Any
 import pytest
 from structlog.testing import capture_logs
 
-from order_queue import archive_store
-from order_queue.archive_keeper import ArchiveKeeper
-from order_queue.archive_servicer import ArchiveServicer
-from order_queue.archive_store import ArchiveStore
+from order_queue.backup.archive_servicer import ArchiveServicer
 from order_queue.commands import SetLive
-from order_queue.recorder import OrderRecorder
+from order_queue.records import archive_store
+from order_queue.records.archive_keeper import ArchiveKeeper
+from order_queue.records.archive_store import ArchiveStore
+from order_queue.records.recorder import OrderRecorder
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words

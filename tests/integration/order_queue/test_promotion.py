@@ -7,13 +7,13 @@ from collections.abc import AsyncIterator
 import pytest
 from structlog.testing import capture_logs
 
-from order_queue.archive_keeper import ArchiveKeeper
 from order_queue.commands import CompleteRefund, Enqueue, ErasePersonalData, MarkSent
-from order_queue.eraser import Eraser
-from order_queue.fulfilment_servicer import FulfilmentServicer
+from order_queue.fulfilment.eraser import Eraser
+from order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
 from order_queue.node_servicer import RecordLost
-from order_queue.record_store import RecordStore
-from order_queue.recorder import OrderRecorder
+from order_queue.records.archive_keeper import ArchiveKeeper
+from order_queue.records.record_store import RecordStore
+from order_queue.records.recorder import OrderRecorder
 from tests.integration.order_queue.test_archive_keeper import Queue
 from tests.support.postgres import Standby, running_postgres, running_standby
 from tests.support.waiting import eventually_async

@@ -10,7 +10,6 @@ import pytest
 from msgspec.structs import replace
 from psycopg.rows import dict_row
 
-from order_queue import record_store
 from order_queue.commands import (
     ChangeBill,
     Command,
@@ -21,7 +20,8 @@ from order_queue.commands import (
     TakeBackSent,
     encode,
 )
-from order_queue.record_store import OrderFilter, RecordStore
+from order_queue.records import record_store
+from order_queue.records.record_store import OrderFilter, RecordStore
 from tests.support.postgres import PostgresServer
 from tests.unit.order_queue import words
 from utils.clocks.history import unpack

@@ -15,14 +15,16 @@ import psycopg
 import pytest
 from msgspec.structs import replace
 
-from bookstore.shop import connection, orders, reports
+from bookstore.shop import connection
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, UnavailableError
-from bookstore.shop.orders import OrderFilter
-from order_queue import commands, record_search, record_store
-from order_queue.fulfilment_servicer import FulfilmentServicer
-from order_queue.record_store import RecordStore
+from bookstore.shop.sales import orders, reports
+from bookstore.shop.sales.orders import OrderFilter
+from order_queue import commands
+from order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
+from order_queue.records import record_search, record_store
+from order_queue.records.record_store import RecordStore
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually
 from tests.unit.bookstore.local_queue import ADA, KEY, LAB_BOOK, NOW_MS, LocalQueue
@@ -249,7 +251,7 @@ def test_an_old_order_is_found_by_its_exact_phone_number_and_always_by_a_complet
     history: History, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     history.record()
-    monkeypatch.setattr("order_queue.listing_servicer._LISTED_MAX", 2)
+    monkeypatch.setattr("order_queue.fulfilment.listing_servicer._LISTED_MAX", 2)
     monkeypatch.setattr(orders, "_ADDRESSES_COMPARED_MAX", 2)
     respaced = OrderFilter(contact="+442079460000")
     page = orders.find_orders(history.shop, respaced)

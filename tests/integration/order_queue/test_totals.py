@@ -5,10 +5,10 @@ from collections.abc import Sequence
 
 import pytest
 
-from order_queue import totals
 from order_queue.commands import Command, encode
-from order_queue.record_store import RecordStore
-from order_queue.totals import CountingMachine, Outcome
+from order_queue.records import totals
+from order_queue.records.record_store import RecordStore
+from order_queue.records.totals import CountingMachine, Outcome
 from order_queue.wakeups import Wakeups, WakingMachine
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async

@@ -13,7 +13,7 @@ import pytest
 from bookstore.backup.cut import download
 from bookstore.cli import cluster as cluster_command
 from bookstore.launcher.ports import reserve_ports
-from bookstore.shop.audit_sources import Journal, read_journal
+from bookstore.shop.checks.audit_sources import Journal, read_journal
 from bookstore.shop.connection import Shop
 from payment.payments import PaymentState
 from payment.simulated_gateway import SimulatedGateway
@@ -21,7 +21,7 @@ from tests.integration.payment.payment_process import ExecutorDouble, PaymentPro
 from tests.support.payment import PaymentCore
 from tests.support.waiting import TIMEOUT_S, eventually_async
 from tests.unit.two_phase_commit_participant.builders import attempt, commit, compensation, order_id, transaction
-from utils.node_status import ask_status
+from utils.cluster.node_status import ask_status
 from utils.pb import backup_pb2, billing_pb2, payment_pb2, two_phase_commit_pb2 as pb
 from utils.pb.backup_pb2_grpc import BackupServiceStub
 from utils.pb.payment_pb2_grpc import PaymentServiceStub

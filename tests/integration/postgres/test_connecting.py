@@ -1,4 +1,4 @@
-"""utils.postgres finds the writable server, and the shop's tables work on a server that somebody else manages."""
+"""The shop finds the writable server, and its tables work on a server that somebody else manages."""
 
 import asyncio
 import contextlib
@@ -12,7 +12,7 @@ import pytest
 
 from bookstore.backup import tables
 from bookstore.launcher.ports import reserve_ports
-from order_queue.archive_store import ArchiveStore
+from order_queue.records.archive_store import ArchiveStore
 from suggestions.book_store import BookStore
 from suggestions.book_writer import BookWriter
 from suggestions.postgres import StoreUnavailableError
@@ -20,7 +20,7 @@ from tests.support.identities import Identities
 from tests.support.postgres import PostgresServer, running_postgres, running_standby
 from utils import portability
 from utils.catalogue import load_catalogue
-from utils.postgres import connect
+from utils.storage.postgres import connect
 
 PASSWORD = "hunter2"
 

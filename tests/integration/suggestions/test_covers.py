@@ -13,9 +13,9 @@ from PIL import Image
 
 from bookstore.cli import books
 from bookstore.cli.book_output import console
-from bookstore.shop import catalogue, covers
+from bookstore.shop.books import catalogue, covers
+from bookstore.shop.books.cover_images import encode_cover
 from bookstore.shop.connection import Shop
-from bookstore.shop.cover_images import encode_cover
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, UnavailableError
 from orchestrator.clients.covers import CoverClient
 from suggestions.cover_servicer import CoverServicer

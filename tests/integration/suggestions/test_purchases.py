@@ -4,7 +4,7 @@ import msgspec
 import psycopg
 import pytest
 
-from order_queue.record_store import STEPS, RecordStore
+from order_queue.records.record_store import STEPS, RecordStore
 from suggestions import book_store as module
 from suggestions.book_store import BookStore
 from tests.support.postgres import PostgresServer

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable
 from itertools import pairwise
 
 from tests.lab.logs import ROLE, Line, Logs
-from utils.topology import PAYMENT
+from utils.cluster.topology import PAYMENT
 
 QUEUE, EXECUTORS, DATABASE = "order_queue", "order_executor", "db_node"
 VOTED, CARRIED_OUT = "answered a prepare", "carried out a decision"

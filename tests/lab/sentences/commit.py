@@ -12,7 +12,7 @@ from tests.lab.sentences.checker import (
     outcome,
     says,
 )
-from utils.topology import PAYMENT
+from utils.cluster.topology import PAYMENT
 
 
 def first_attempt(logs: Logs) -> tuple[str, int, Line]:

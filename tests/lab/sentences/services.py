@@ -15,7 +15,7 @@ from tests.lab.sentences.checker import (
     says,
 )
 from tests.support.speed import PATIENCE
-from utils.topology import CLUSTER_NODES, ORCHESTRATOR, PAYMENT, cluster_of, nodes_of
+from utils.cluster.topology import CLUSTER_NODES, ORCHESTRATOR, PAYMENT, cluster_of, nodes_of
 from utils.verification.events import FRAUD_DETECTION, SERVICES
 
 # Durations are rounded to 0.1 s, and a message takes time to arrive on a busy machine.

@@ -21,8 +21,9 @@ from bookstore.back_office.config import BackOfficeConfig
 from bookstore.back_office.database_store import DatabaseStore
 from bookstore.back_office.pages import today
 from bookstore.back_office.store import Store
-from bookstore.shop import connection, health
-from order_queue.archive_servicer import ArchiveServicer
+from bookstore.shop import connection
+from bookstore.shop.checks import health
+from order_queue.backup.archive_servicer import ArchiveServicer
 from tests.support.speed import PATIENCE
 from tests.support.waiting import TIMEOUT_S
 from tests.unit.bookstore.local_database import LocalDatabase

@@ -5,7 +5,7 @@ from unittest import mock
 
 import pytest
 
-from bookstore.shop import browsing, catalogue
+from bookstore.shop.books import browsing, catalogue
 from bookstore.shop.errors import UnavailableError
 from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.back_office.test_books_pages import kelp, png, store_covers, stored

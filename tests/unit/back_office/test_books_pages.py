@@ -8,7 +8,7 @@ import pytest
 from PIL import Image
 
 from bookstore.back_office.pages import books
-from bookstore.shop import catalogue
+from bookstore.shop.books import catalogue
 from tests.unit.back_office.local_office import LocalOffice, Page
 from tests.unit.bookstore.local_database import import_text, lose_response
 from tests.unit.bookstore.test_books import HOBBIT, add

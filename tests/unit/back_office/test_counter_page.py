@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from bookstore.shop import catalogue
+from bookstore.shop.books import catalogue
 from tests.unit.back_office.local_office import LocalOffice, Page
 from tests.unit.bookstore.local_database import lose_response
 from tests.unit.bookstore.test_books import HOBBIT, add, after

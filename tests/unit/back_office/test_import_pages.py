@@ -10,7 +10,8 @@ import pytest
 from openpyxl import Workbook
 
 from bookstore.back_office.pages import imports
-from bookstore.shop import catalogue, storage
+from bookstore.shop import storage
+from bookstore.shop.books import catalogue
 from tests.support.speed import PATIENCE
 from tests.unit.back_office.local_office import LocalOffice, Page
 from tests.unit.bookstore.local_database import lose_response, no_fault

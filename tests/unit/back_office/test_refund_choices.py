@@ -2,8 +2,9 @@
 
 import pytest
 
-from bookstore.shop import catalogue, refunds
+from bookstore.shop.books import catalogue
 from bookstore.shop.errors import InvalidInputError
+from bookstore.shop.sales import refunds
 from tests.unit.back_office.local_office import LocalOffice
 from utils.domain.bill import BillState
 from utils.domain.order import PricedItem

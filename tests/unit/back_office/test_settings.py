@@ -6,7 +6,7 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
-from bookstore.shop import catalogue
+from bookstore.shop.books import catalogue
 from bookstore.shop.settings import apply_settings, preview_settings, read_settings
 from bookstore.shop.settings_file.form import SECTIONS
 from db_node.database_machine import WriteAll
@@ -136,7 +136,7 @@ def test_the_setup_guide_follows_the_facts(office: LocalOffice) -> None:
     assert "4 of 6 steps done" in guide()
     office.queue.harness.commit(FinishMail(record.order_id, 0, MailState.SENT, None))
     assert "5 of 6 steps done" in guide()
-    with mock.patch("bookstore.shop.health.last_backup_ms", return_value=1):
+    with mock.patch("bookstore.shop.checks.health.last_backup_ms", return_value=1):
         assert "6 of 6 steps done" in guide()
     office.queue.lose = "ListOrders"
     assert "Cannot check now" in guide()

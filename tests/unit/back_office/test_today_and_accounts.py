@@ -10,7 +10,9 @@ from openpyxl import load_workbook
 
 from bookstore.back_office import context
 from bookstore.back_office.pages import today
-from bookstore.shop import browsing, catalogue, health, reports
+from bookstore.shop.books import browsing, catalogue
+from bookstore.shop.checks import health
+from bookstore.shop.sales import reports
 from tests.unit.back_office.local_office import LocalOffice
 from utils.domain import bill_events as events
 from utils.domain.bill import RefundState

@@ -11,7 +11,7 @@ from unittest import mock
 import pytest
 
 from bookstore.backup import create, report
-from bookstore.shop import health
+from bookstore.shop.checks import health
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError, UnavailableError
 from utils.pb.archive_pb2 import CheckArchiveResponse

@@ -13,7 +13,7 @@ import pytest
 from bookstore.backup.cut import download
 from payment.payments import Charge, Payments, open_journal
 from tests.unit.payment.local_payment import GATEWAY, Stub
-from utils.backup_service import BackupServicer
+from utils.cluster.backup_service import BackupServicer
 from utils.pb import backup_pb2 as pb
 from utils.rpc.errors import FailedPrecondition
 from utils.two_phase_commit.io.journal import REBUILDING_FILE, JournalledParticipant

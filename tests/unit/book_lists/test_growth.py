@@ -8,7 +8,7 @@ from typing import Any
 
 from stdnum import ean
 
-from bookstore.shop import imports
+from bookstore.shop.books import imports
 from bookstore.shop.connection import Shop
 from utils.db_client.client import DatabaseClient, DatabaseEntry, Operation
 from utils.rpc.errors import NotFound

@@ -10,8 +10,8 @@ import pytest
 
 from bookstore.shop.book_lists import tables
 from bookstore.shop.book_lists.rows import BookRow, BookRows, read_rows
+from bookstore.shop.books.imports import read_list
 from bookstore.shop.errors import InvalidInputError
-from bookstore.shop.imports import read_list
 
 CLEAN = """Title,Author,ISBN,Price,Copies,Year
 Jane Eyre,Charlotte Brontë,9780141441146,7.50,4,1847

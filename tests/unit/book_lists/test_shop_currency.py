@@ -6,8 +6,8 @@ import pytest
 from openpyxl import Workbook
 
 from bookstore.shop.book_lists.rows import BookRows
+from bookstore.shop.books.imports import read_list
 from bookstore.shop.errors import InvalidInputError
-from bookstore.shop.imports import read_list
 
 
 def read(currency: str, *prices: str, header: str = "Price") -> BookRows:

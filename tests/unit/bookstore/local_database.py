@@ -9,7 +9,8 @@ from typing import Any
 from unittest import mock
 
 from bookstore.cli import books, database, settings
-from bookstore.shop import connection, imports
+from bookstore.shop import connection
+from bookstore.shop.books import imports
 from bookstore.shop.connection import Shop
 from db_node.database_machine import Command, DatabaseMachine, Decide, OrderedCopies, Prepare, Seed, encode
 from db_node.freshness import Freshness

@@ -16,9 +16,9 @@ from bookstore.shop import connection
 from bookstore.shop.errors import UnavailableError
 from orchestrator.identity import Identities
 from order_queue import commands
-from order_queue.bill_servicer import BillServicer
-from order_queue.fulfilment_servicer import FulfilmentServicer
-from order_queue.refund_servicer import RefundServicer
+from order_queue.bills.bill_servicer import BillServicer
+from order_queue.bills.refund_servicer import RefundServicer
+from order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context, Harness
 from utils.domain import bill_events as events
@@ -30,7 +30,7 @@ from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.settings import ShopSettings
 from utils.rpc.errors import Unavailable
-from utils.sealing import Sealer
+from utils.storage.sealing import Sealer
 
 KEY = "the key of this shop, long enough to be a real one"
 ADA = Delivery(Customer("Ada", "ada@example.com"), Address("1 Main St", "Austin", "TX", "78701", "US"), "Standard")

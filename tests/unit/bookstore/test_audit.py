@@ -11,13 +11,13 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.cli import audit as cli
-from bookstore.shop import audit as audit_module, audit_sources, health
-from bookstore.shop.audit import audit
+from bookstore.shop.checks import audit as audit_module, audit_sources, health
+from bookstore.shop.checks.audit import audit
 from bookstore.shop.connection import Shop
 from db_node.database_machine import OrderedCopies, Prepare
-from order_queue.archive_servicer import ArchiveServicer
-from order_queue.archive_store import LastBackup
+from order_queue.backup.archive_servicer import ArchiveServicer
 from order_queue.commands import ChangeBill, CompleteRefund
+from order_queue.records.archive_store import LastBackup
 from payment import stripe_provider
 from payment.config import StripeConfig
 from payment.payments import Charge, Payment, PaymentState

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from bookstore.shop import catalogue
+from bookstore.shop.books import catalogue
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, UnavailableError
 from db_node.database_machine import Transact, Write

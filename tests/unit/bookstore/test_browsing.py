@@ -4,7 +4,8 @@ from typing import Any
 
 import pytest
 
-from bookstore.shop import browsing, catalogue, catalogue_cache, stock, storage
+from bookstore.shop import storage
+from bookstore.shop.books import browsing, catalogue, catalogue_cache, stock
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError, UnavailableError
 from tests.unit.bookstore.local_database import Fault, LocalDatabase, import_text, lose_request, lose_response, run

@@ -5,9 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.shop import catalogue, imports, orders, packing, refunds
+from bookstore.shop.books import catalogue, imports
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotConfiguredError
+from bookstore.shop.fulfilment import packing
+from bookstore.shop.sales import orders, refunds
 
 
 @pytest.mark.parametrize(

@@ -11,8 +11,9 @@ from unittest import mock
 from hypothesis import settings, strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
-from bookstore.shop import catalogue, imports, storage
+from bookstore.shop import storage
 from bookstore.shop.book_lists.rows import BookRow, BookRows
+from bookstore.shop.books import catalogue, imports
 from bookstore.shop.errors import RefusedError, UnavailableError
 from tests.unit.bookstore.local_database import Fault, LocalDatabase, local_shop, lose_request, lose_response, no_fault
 from utils.two_phase_commit.messages import Attempt

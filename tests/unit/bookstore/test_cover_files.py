@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from bookstore.shop.book_lists.shop_book import ShopBook
-from bookstore.shop.cover_files import list_files, match_files
+from bookstore.shop.books.cover_files import list_files, match_files
 from bookstore.shop.errors import InvalidInputError
 from utils.catalogue.details import BookDetails
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from PIL import ExifTags, Image, ImageCms
 
-from bookstore.shop.cover_images import FILE_BYTES_MAX, SIZE_MAX, encode_cover
+from bookstore.shop.books.cover_images import FILE_BYTES_MAX, SIZE_MAX, encode_cover
 from bookstore.shop.errors import InvalidInputError
 from utils.catalogue.covers import COVER_BYTES_MAX
 

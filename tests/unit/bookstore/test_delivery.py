@@ -7,13 +7,14 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
-from bookstore.shop import connection, delivery
+from bookstore.shop import connection
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
-from bookstore.shop.orders import get_order
-from bookstore.shop.packing import mark_shipped
-from bookstore.shop.privacy import erase_customer, erase_order
+from bookstore.shop.fulfilment import delivery
+from bookstore.shop.fulfilment.packing import mark_shipped
+from bookstore.shop.fulfilment.privacy import erase_customer, erase_order
+from bookstore.shop.sales.orders import get_order
 from tests.unit.bookstore.local_queue import ADA, KEY, LocalQueue
 from utils.domain.delivery import Delivery
 from utils.domain.order import Address

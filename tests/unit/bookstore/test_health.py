@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from bookstore.shop import health
+from bookstore.shop.checks import health
 from bookstore.shop.connection import Shop
 from tests.support.identities import Identities
 from utils.catalogue.covers import ALL_COVERS

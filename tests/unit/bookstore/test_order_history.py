@@ -1,6 +1,6 @@
 """Tests how an order's event history is rendered as sentences."""
 
-from bookstore.shop.order_history import describe
+from bookstore.shop.sales.order_history import describe
 from tests.unit.lab.scenes import trace
 
 

@@ -15,11 +15,12 @@ from openpyxl import load_workbook
 
 from bookstore.cli import orders as cli
 from bookstore.cli.orders_output import show_order
-from bookstore.shop import orders, packing, slips
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
-from bookstore.shop.orders import OrderFilter, OrderOutcome
+from bookstore.shop.fulfilment import packing, slips
+from bookstore.shop.sales import orders
+from bookstore.shop.sales.orders import OrderFilter, OrderOutcome
 from orchestrator.identity import Identities
 from utils.domain.delivery import Delivery
 from utils.domain.order import Address, Customer
@@ -27,7 +28,7 @@ from utils.pb import fulfilment_pb2 as pb
 from utils.pb.order_pb2 import PricedItem
 from utils.pb.order_queue_pb2 import OrderRecord, QueuedOrder, Sent
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, Unavailable
-from utils.sealing import Sealer
+from utils.storage.sealing import Sealer
 
 KEY = "the key of this shop"
 CUSTOMERS = CustomerData(KEY)

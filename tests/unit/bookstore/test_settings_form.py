@@ -6,8 +6,8 @@ from msgspec.structs import replace
 from bookstore.shop.settings_file.form import SECTIONS, fields_of, read_form, section_of
 from bookstore.shop.settings_file.reading import InvalidSettingsError
 from tests.unit.bookstore.test_settings_file import EXAMPLE, read
-from utils.countries import CODES
 from utils.domain.settings import DeliveryOption, ShopSettings, Tax
+from utils.i18n.countries import CODES
 
 SHOP = read(EXAMPLE + "[payment.stripe]\nminutes = 60\n[limits]\nin_total = 70")
 

@@ -1,8 +1,8 @@
 import pytest
 
-from utils.addresses import address_lines
-from utils.countries import CODES, country_code
 from utils.domain.order import Address
+from utils.i18n.addresses import address_lines
+from utils.i18n.countries import CODES, country_code
 
 
 @pytest.mark.parametrize(

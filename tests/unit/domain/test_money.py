@@ -3,7 +3,7 @@
 import pytest
 
 from utils.domain.order_number import order_number, position_of
-from utils.money_text import display_amount, parse_amount
+from utils.i18n.money_text import display_amount, parse_amount
 
 
 @pytest.mark.parametrize(

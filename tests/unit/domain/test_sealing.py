@@ -4,7 +4,7 @@ import pytest
 
 from utils.domain.delivery import Delivery
 from utils.domain.order import Address, Customer
-from utils.sealing import CannotOpenError, Sealer
+from utils.storage.sealing import CannotOpenError, Sealer
 
 DELIVERY = Delivery(
     Customer("Ada Lovelace", "ada@example.com"),

@@ -16,12 +16,12 @@ from flask import Flask
 
 from orchestrator.model.charges import charges_for, items_cents, options_serving
 from orchestrator.model.problems import BookNotFound
-from orchestrator.pages import Pages
 from orchestrator.responses import shop_response
+from orchestrator.storefront.pages import Pages
 from utils.catalogue import CatalogueBook, load_catalogue
-from utils.countries import country_code
 from utils.domain.order import PaymentMethod, PricedItem
 from utils.domain.settings import ShopSettings
+from utils.i18n.countries import country_code
 
 # A fixed number of books, so that adding sample books does not affect these tests.
 BOOKS = load_catalogue()[:40]

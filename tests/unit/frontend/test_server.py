@@ -20,7 +20,7 @@ from tests.support.plain_socket import answered
 from tests.support.waiting import TIMEOUT_S
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
 from tests.unit.frontend.serving import served
-from utils.web_page import security_headers
+from utils.api.web_page import security_headers
 
 NGINX = Path(module.__file__).with_name("nginx.conf")
 

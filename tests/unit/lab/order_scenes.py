@@ -4,8 +4,8 @@ from typing import Any, Final
 
 import msgspec
 
-from orchestrator.history import trace_response
 from orchestrator.model.history import OrderHistory
+from orchestrator.status.history import trace_response
 from order_executor.order_clock import COUNTS_PER_EPOCH
 from utils.clocks.history import DATABASE, ORCHESTRATOR, ORDER_EXECUTOR, ORDER_QUEUE, PAYMENT, HistoryEvent
 from utils.clocks.vector_clock import VectorClock

@@ -11,7 +11,7 @@ from utils.domain.mail import Mail, MailKind
 from utils.domain.order import Address, BillTerms, Customer, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.domain.settings import Prepayment, ShopSettings, Texts
-from utils.sealing import Sealer
+from utils.storage.sealing import Sealer
 
 ORDER_ID = "0123456789abcdef" * 2
 SEALER = Sealer(["a key for the tests of email"])

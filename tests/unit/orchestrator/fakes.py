@@ -30,8 +30,8 @@ from utils.domain.order import Book, PaymentInstrument, PaymentMethod, QueuedOrd
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.domain.settings import ShopSettings
 from utils.rpc.errors import DeadlineExceeded, NotFound, ServiceError
-from utils.sealing import Sealer
 from utils.settings import stored
+from utils.storage.sealing import Sealer
 
 SEALER = Sealer(["a key of the shop"])
 CARD_NUMBER = "4111111111111111"

@@ -8,17 +8,17 @@ from flask.testing import FlaskClient
 
 from orchestrator.app import create_app
 from orchestrator.billing import Billing
-from orchestrator.book_finder import BookFinder
-from orchestrator.catalogue_cache import CatalogueCache
-from orchestrator.catalogue_follower import CatalogueFollower
+from orchestrator.catalogue.book_finder import BookFinder
+from orchestrator.catalogue.catalogue_cache import CatalogueCache
+from orchestrator.catalogue.catalogue_follower import CatalogueFollower
+from orchestrator.catalogue.discovery import Discovery
 from orchestrator.checkout import Checkout, CheckoutLimits
 from orchestrator.clients.database import Stock
-from orchestrator.discovery import Discovery
 from orchestrator.identity import Identities
 from orchestrator.model.readiness import Component
-from orchestrator.origins import Origins
 from orchestrator.routes import Routes
 from orchestrator.verification import Verdict
+from orchestrator.web.origins import Origins
 from tests.unit.orchestrator.api import FILE, check_response
 from tests.unit.orchestrator.fakes import (
     SEALER,

@@ -5,8 +5,8 @@ from collections.abc import Iterator, Sequence
 
 import pytest
 
-from orchestrator.book_finder import CANDIDATES_MAX, BookFinder
-from orchestrator.catalogue_follower import CatalogueFollower
+from orchestrator.catalogue.book_finder import CANDIDATES_MAX, BookFinder
+from orchestrator.catalogue.catalogue_follower import CatalogueFollower
 from orchestrator.clients.database import Stock
 from orchestrator.model.problems import BookAmbiguous, BookNotFound, ComponentUnavailable, RequestInvalid
 from orchestrator.model.schemas import RequestedItem
@@ -55,8 +55,8 @@ def shop() -> Shop:
 @pytest.fixture
 def running(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> Iterator[Shop]:
     """Yields a shop whose cache refreshes only on demand, never periodically."""
-    monkeypatch.setattr("orchestrator.catalogue_follower.REFRESH_INTERVAL_S", 3_600)
-    monkeypatch.setattr("orchestrator.book_finder.WAIT_S", TIMEOUT_S)
+    monkeypatch.setattr("orchestrator.catalogue.catalogue_follower.REFRESH_INTERVAL_S", 3_600)
+    monkeypatch.setattr("orchestrator.catalogue.book_finder.WAIT_S", TIMEOUT_S)
     first = shop.follower.loaded
     shop.follower.start()
     eventually(lambda: shop.follower.loaded is not first, "the thread has refreshed the cache", TIMEOUT_S)
@@ -185,7 +185,7 @@ def test_cached_books_are_sold_during_a_database_outage_and_others_are_not_calle
 
 
 def test_the_cache_catches_up_after_a_database_outage(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("orchestrator.catalogue_follower.REFRESH_INTERVAL_S", 0.001)
+    monkeypatch.setattr("orchestrator.catalogue.catalogue_follower.REFRESH_INTERVAL_S", 0.001)
     shop.add("Emma")
     shop.database.failure = UNAVAILABLE
     shop.database.reads.clear()
@@ -200,7 +200,7 @@ def test_the_cache_catches_up_after_a_database_outage(shop: Shop, monkeypatch: p
 
 
 def test_nothing_is_ordered_or_rejected_while_the_cache_is_loading(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("orchestrator.book_finder.WAIT_S", 0.01)
+    monkeypatch.setattr("orchestrator.catalogue.book_finder.WAIT_S", 0.01)
     shop = Shop()
     shop.database.add("Emma")
     changes, has_page, may_finish = shop.database.changes, threading.Event(), threading.Event()

@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
-from orchestrator.catalogue_cache import CatalogueCache
-from orchestrator.catalogue_follower import CatalogueFollower
+from orchestrator.catalogue.catalogue_cache import CatalogueCache
+from orchestrator.catalogue.catalogue_follower import CatalogueFollower
+from orchestrator.catalogue.part import LIMIT_MAX, Part, part_of
 from orchestrator.clients.database import Stock
 from orchestrator.model.catalogue import EDITIONS_MAX
 from orchestrator.model.problems import BookNotFound, ComponentUnavailable, QueryInvalid
-from orchestrator.part import LIMIT_MAX, Part, part_of
 from tests.unit.orchestrator.fakes import FakeDatabase
 from utils.catalogue import CatalogueBook
 from utils.catalogue.details import BookDetails, own_book_id

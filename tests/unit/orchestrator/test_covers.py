@@ -9,10 +9,10 @@ from flask import Flask
 from PIL import Image
 
 from orchestrator.app import create_app
-from orchestrator.covers import Covers
-from orchestrator.generated_cover import draw_cover, drawable
 from orchestrator.model.problems import BookNotFound
 from orchestrator.routes import Routes
+from orchestrator.storefront.covers import Covers
+from orchestrator.storefront.generated_cover import draw_cover, drawable
 from tests.unit.orchestrator.api import check_response
 from utils.rpc.errors import DeadlineExceeded, NotFound, PermissionDenied, Unavailable
 

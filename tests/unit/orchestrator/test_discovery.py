@@ -4,8 +4,8 @@ from urllib.parse import quote
 
 import pytest
 
-from orchestrator import discovery as module
-from orchestrator.discovery import Discovery
+from orchestrator.catalogue import discovery as module
+from orchestrator.catalogue.discovery import Discovery
 from orchestrator.model.problems import ComponentUnavailable
 from tests.unit.orchestrator.fakes import FakeGuide
 from tests.unit.orchestrator.test_app import UNAVAILABLE, Shop

@@ -1,4 +1,4 @@
-"""Tests `orchestrator.edge`, the protection against slow clients and floods, in front of an echo application."""
+"""Tests `orchestrator.web.edge`, the protection against slow clients and floods, in front of an echo application."""
 
 import asyncio
 import gc
@@ -12,9 +12,9 @@ from wsgiref.types import StartResponse, WSGIEnvironment
 import pytest
 
 from orchestrator.config import OrchestratorConfig
-from orchestrator.edge import BODY_BYTES_MAX, PROBLEM, Edge, Send
 from orchestrator.model.problems import Problem
-from orchestrator.wsgi import BUFFERED_BYTES_MAX
+from orchestrator.web.edge import BODY_BYTES_MAX, PROBLEM, Edge, Send
+from orchestrator.web.wsgi import BUFFERED_BYTES_MAX
 from utils.config import ConfigError, from_environment
 
 LARGE = b" " * 32 * 1024
@@ -191,7 +191,7 @@ async def test_a_long_response_is_computed_as_its_client_reads_and_does_not_dela
 
 
 async def test_a_download_holds_one_of_few_slots_until_its_client_disconnects(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("orchestrator.edge.STREAMS_MAX", 1)
+    monkeypatch.setattr("orchestrator.web.edge.STREAMS_MAX", 1)
     download = Download()
     await download.messages.get()
     download.request.leaves()

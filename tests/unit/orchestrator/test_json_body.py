@@ -2,8 +2,8 @@ import time
 
 import pytest
 
-from orchestrator.json_body import DEPTH_MAX, decode_object
 from orchestrator.model.problems import BodyInvalid
+from orchestrator.web.json_body import DEPTH_MAX, decode_object
 from tests.support.speed import PATIENCE
 
 NOT_A_BODY = {

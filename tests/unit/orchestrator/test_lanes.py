@@ -7,9 +7,9 @@ from wsgiref.types import StartResponse, WSGIEnvironment
 
 import pytest
 
-from orchestrator import lanes
-from orchestrator.edge import Edge
 from orchestrator.model.problems import Overloaded
+from orchestrator.web import lanes
+from orchestrator.web.edge import Edge
 from tests.unit.orchestrator.test_edge import Request, echo
 
 

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from orchestrator.identity import Identities
 from orchestrator.model.history import OrderHistory
 from orchestrator.model.readiness import Component
-from orchestrator.origins import accept_host_aliases
+from orchestrator.web.origins import accept_host_aliases
 from tests.unit.orchestrator.fakes import body, fail_first
 from tests.unit.orchestrator.test_app import FRAUD, PAGE, Shop
 from utils.db_client.client import DatabaseEntry
@@ -128,7 +128,7 @@ def test_the_last_settings_are_kept_while_the_database_is_down(shop: LiveShop) -
 
 @pytest.mark.parametrize("cause", ["damaged", "too new", "not loaded", "on a replica that may be behind"])
 def test_unknown_settings_never_make_a_demonstration_shop(cause: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("orchestrator.book_finder.WAIT_S", 0.0)
+    monkeypatch.setattr("orchestrator.catalogue.book_finder.WAIT_S", 0.0)
     monkeypatch.setattr("orchestrator.routes._SETTINGS_WAIT_S", 0.0)
     shop = LiveShop(None)
     order_id = shop.post().get_json()["orderId"]

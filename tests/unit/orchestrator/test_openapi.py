@@ -6,14 +6,14 @@ from typing import Any
 import pytest
 from jsonschema import Draft202012Validator
 
-from orchestrator import discovery
 from orchestrator.app import create_app
-from orchestrator.covers import Covers
-from orchestrator.edge import BODY_BYTES_MAX
-from orchestrator.json_body import decode_object
+from orchestrator.catalogue import discovery
 from orchestrator.model.problems import Problem, RequestInvalid
 from orchestrator.model.schemas import parse_checkout
 from orchestrator.routes import WAIT_S_MAX, Routes
+from orchestrator.storefront.covers import Covers
+from orchestrator.web.edge import BODY_BYTES_MAX
+from orchestrator.web.json_body import decode_object
 from tests.unit.orchestrator.api import API, FILE, METHODS, operations, resolve, schema
 from tests.unit.orchestrator.fakes import body
 from utils.domain.money import SHIPPING_CENTS

@@ -11,9 +11,9 @@ from defusedxml import ElementTree
 from flask import Flask
 from flask.testing import FlaskClient
 
-from orchestrator import pages
 from orchestrator.config import OrchestratorConfig
 from orchestrator.model.problems import ComponentUnavailable
+from orchestrator.storefront import pages
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
 from utils.catalogue import CatalogueBook
 from utils.config import ConfigError, from_environment

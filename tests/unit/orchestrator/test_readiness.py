@@ -1,7 +1,7 @@
 import pytest
 
 from orchestrator.model.readiness import cluster_component
-from utils.node_status import NodeStatus
+from utils.cluster.node_status import NodeStatus
 
 
 def leader(node_id: str = "n1", term: int = 3, *, ready: bool = True) -> NodeStatus:

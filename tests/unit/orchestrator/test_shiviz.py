@@ -6,7 +6,7 @@ from random import Random
 import pytest
 from hypothesis import given, settings, strategies as st
 
-from orchestrator.shiviz import in_causal_order, shiviz_log
+from orchestrator.status.shiviz import in_causal_order, shiviz_log
 from tests.support.shiviz import parse
 from utils.clocks.history import HistoryEvent
 from utils.clocks.vector_clock import VectorClock

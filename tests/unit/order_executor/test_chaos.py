@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 import pytest
 
-from orchestrator.shiviz import shiviz_log
+from orchestrator.status.shiviz import shiviz_log
 from order_executor.executor import Executor
 from tests.support.shiviz import parse
 from tests.support.waiting import eventually_async

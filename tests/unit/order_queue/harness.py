@@ -6,7 +6,7 @@ from typing import Any
 
 from order_queue.claims import Claims
 from order_queue.commands import Bounds, Command, encode
-from order_queue.record_store import RecordStore
+from order_queue.records.record_store import RecordStore
 from order_queue.servicer import OrderQueueServicer
 from order_queue.wakeups import Wakeups, WakingMachine
 from tests.unit.db_node.fake_consensus import FakeConsensus

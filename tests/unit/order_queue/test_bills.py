@@ -6,8 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from order_queue import commands
-from order_queue.bill_servicer import BillServicer
-from order_queue.outbox_servicer import OutboxServicer
+from order_queue.bills.bill_servicer import BillServicer
+from order_queue.mail.outbox_servicer import OutboxServicer
 from order_queue.queue_machine import QueueMachine
 from order_queue.servicer import OrderQueueServicer
 from tests.unit.order_queue import words

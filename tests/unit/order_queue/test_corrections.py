@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from order_queue import commands
-from order_queue.fulfilment_servicer import FulfilmentServicer
+from order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context
 from tests.unit.order_queue.test_bills import ERASE, FIRST, OPENED, PAID, Queue

@@ -7,11 +7,11 @@ import msgspec
 import psycopg
 import pytest
 
-from order_queue import listing_servicer
 from order_queue.commands import Bounds, Enqueue
-from order_queue.eraser import Eraser
-from order_queue.fulfilment_servicer import FulfilmentServicer
-from order_queue.record_store import OrderFilter
+from order_queue.fulfilment import listing_servicer
+from order_queue.fulfilment.eraser import Eraser
+from order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
+from order_queue.records.record_store import OrderFilter
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context, FakeArchive, Harness
 from utils.domain.order_record import OrderRecord

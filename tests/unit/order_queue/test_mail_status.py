@@ -15,7 +15,7 @@ from orchestrator.mail.message import Message
 from orchestrator.mail.outbox import Outbox
 from orchestrator.mail.smtp_url import parse_smtp_url
 from order_queue import commands
-from order_queue.outbox_servicer import OutboxServicer
+from order_queue.mail.outbox_servicer import OutboxServicer
 from tests.unit.mail.examples import SEALER, SHOP
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context, Harness

@@ -12,8 +12,8 @@ import pytest
 import structlog
 
 from order_queue.commands import Bounds
-from order_queue.record_store import RecordStore
-from order_queue.recorder import BATCH_MAX, EVICT_BATCH_MAX, OrderRecorder
+from order_queue.records.record_store import RecordStore
+from order_queue.records.recorder import BATCH_MAX, EVICT_BATCH_MAX, OrderRecorder
 from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Harness

@@ -6,9 +6,9 @@ import psycopg
 import pytest
 import structlog
 
+from order_queue.bills.refund_servicer import RefundServicer
 from order_queue.commands import Bounds, Changed, CompleteRefund, Full, RefundCompleted, encode
 from order_queue.queue_machine import QueueMachine
-from order_queue.refund_servicer import RefundServicer
 from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import WAIT_MS, Context, Harness, started

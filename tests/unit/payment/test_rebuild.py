@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from structlog.testing import capture_logs
 
 from order_executor.commits import list_commits
-from order_queue.archive_servicer import ArchiveServicer
+from order_queue.backup.archive_servicer import ArchiveServicer
 from order_queue.commands import Bounds, CompleteRefund
 from payment import rebuild
 from payment.payments import open_journal

@@ -12,9 +12,9 @@ import pytest
 from tests.support.waiting import eventually_async
 from tests.unit.two_phase_commit_participant.builders import attempt, commit, compensation, order_id, transaction
 from tests.unit.two_phase_commit_participant.points import SCHEMA, Earned, Points
-from utils.formats import FormatTooNewError
 from utils.raft.io.failure import DISK_FAILED
 from utils.rpc.errors import ResourceExhausted
+from utils.storage.formats import FormatTooNewError
 from utils.two_phase_commit.io import journal as journal_module
 from utils.two_phase_commit.io.journal import Journal, JournalDamagedError, JournalledParticipant, StoredRecords
 from utils.two_phase_commit.messages import Vote, VoteKind

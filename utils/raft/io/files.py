@@ -5,8 +5,9 @@ import os
 from pathlib import Path
 from typing import Protocol
 
-from utils import durable_files, portability
+from utils import portability
 from utils.observe.counters import count
+from utils.storage import durable_files
 
 
 class File(Protocol):

@@ -16,8 +16,8 @@ from typing import TypeVar
 
 import msgspec
 
-from utils.formats import decode_header
 from utils.raft.errors import LogDamagedError
+from utils.storage.formats import decode_header
 
 _MAGIC = b"RAFT"
 _HEADER = struct.Struct("<4sIQII")

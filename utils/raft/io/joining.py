@@ -13,7 +13,6 @@ import asyncio
 import contextlib
 from pathlib import Path
 
-from utils.durable_files import sync_directory
 from utils.observe.logging import get_logger
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.raft.config import RaftConfig
@@ -21,6 +20,7 @@ from utils.raft.io.storage import StoredState
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
 from utils.rpc.transport import Credentials
+from utils.storage.durable_files import sync_directory
 
 log = get_logger()
 

@@ -11,7 +11,6 @@ from collections.abc import Callable, Sequence
 from contextvars import copy_context
 from functools import partial
 
-from utils.formats import FormatTooNewError
 from utils.observe.logging import get_logger
 from utils.raft.config import RaftConfig
 from utils.raft.core.configuration import Change, Move, Promote
@@ -42,6 +41,7 @@ from utils.raft.io.ticker import Ticker
 from utils.raft.io.transport import Transport
 from utils.raft.io.writer import LogWriter
 from utils.raft.state_machine import StateMachine
+from utils.storage.formats import FormatTooNewError
 
 log = get_logger()
 

@@ -12,11 +12,11 @@ from typing import Any, Generic, Protocol, TypeVar
 import msgspec
 
 from utils.clocks.history import EventHistory
-from utils.durable_files import sync_directory
-from utils.formats import FormatTooNewError
 from utils.raft.io.failure import DISK_FAILED, INVARIANT_BROKEN, end_process
 from utils.rpc.batching import Batcher
 from utils.rpc.errors import ResourceExhausted, ServiceError
+from utils.storage.durable_files import sync_directory
+from utils.storage.formats import FormatTooNewError
 from utils.two_phase_commit.messages import (
     Acknowledgement,
     Attempt,

@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import IO, Any, Final
 
-from utils.backup_service import Capture
+from utils.cluster.backup_service import Capture
 from utils.rpc.errors import FailedPrecondition, Unavailable
 from utils.two_phase_commit.io.journal import REBUILDING_FILE, JournalledParticipant
 

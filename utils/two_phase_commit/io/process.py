@@ -3,11 +3,11 @@
 import asyncio
 from dataclasses import dataclass
 
-from utils.backup_service import BackupServicer
+from utils.cluster.backup_service import BackupServicer
+from utils.cluster.topology import PARTICIPANTS
 from utils.config import variable
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.server import RpcServer
-from utils.topology import PARTICIPANTS
 from utils.two_phase_commit.io.inquiry import InDoubtInquiry
 from utils.two_phase_commit.io.journal import JournalledParticipant
 from utils.two_phase_commit.io.journal_capture import JournalCaptures

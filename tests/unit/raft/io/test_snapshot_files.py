@@ -8,7 +8,6 @@ import pytest
 
 from tests.unit.raft.io.disks import entries, entry, files_up_to, flip_bit, reopened, storage_in
 from utils.config import ConfigError
-from utils.formats import FormatTooNewError
 from utils.raft.core.messages import LogBase, RaftSnapshot
 from utils.raft.core.ready import HardState
 from utils.raft.errors import LogDamagedError
@@ -17,6 +16,7 @@ from utils.raft.io.frames import encode_frame
 from utils.raft.io.log_file import StorageFullError
 from utils.raft.io.snapshot_file import SnapshotHeader
 from utils.raft.io.storage import Storage, StoredState
+from utils.storage.formats import FormatTooNewError
 
 _OF_TWO = RaftSnapshot(2, 1, b"who", b"state after two")
 

@@ -1,0 +1,1 @@
+"""The catalogue: books, their stock and covers, and imports."""

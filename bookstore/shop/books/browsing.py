@@ -1,0 +1,122 @@
+"""Quick queries for a long-running program. The first one loads the catalogue cache, which then serves all of them."""
+
+import heapq
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final, Literal
+
+import msgspec
+
+from bookstore.shop.book_lists import names
+from bookstore.shop.book_lists.shop_book import ShopBook
+from bookstore.shop.books import catalogue_cache, lookup
+from bookstore.shop.connection import Shop
+from bookstore.shop.errors import NotFoundError
+from utils.domain import spelling
+
+LOW_STOCK_COPIES: Final = 2
+# Many scanners append the two or five digits of the small barcode beside the ISBN.
+_WITH_ADD_ON: Final = re.compile(r"(97[89]\d{10}) ?(?:\d{2}|\d{5})")
+Selection = Literal["on_sale", "low", "removed"]
+
+
+class BookPage(msgspec.Struct, frozen=True):
+    """`total` counts the matching books on all pages."""
+
+    books: Sequence[ShopBook]
+    total: int
+    # For the key of each book without stock: how many copies its other editions and conditions have.
+    other_copies: Mapping[str, int] = {}
+
+
+class Scan(msgspec.Struct, frozen=True):
+    """What a scanned code stands for. `isbn` is empty unless the code is one.
+
+    `book` is None if the code is unknown, or if a person must choose among the `candidates`.
+    """
+
+    isbn: str
+    book: ShopBook | None
+    candidates: Sequence[ShopBook]
+
+
+def find_books(
+    shop: Shop, words: str = "", *, selection: Selection = "on_sale", start: int = 0, count: int = 50
+) -> BookPage:
+    """Returns a page of the books that `lookup.search` finds, sorted by title."""
+    with catalogue_cache.current(shop) as cache:
+        rows = everything = list(cache.rows)
+    for word in lookup.search_words(words):
+        rows = [row for row in rows if word in row[0]]
+    is_removed = selection == "removed"
+    books = [book for _, _, book in rows if book.details.removed == is_removed]
+    if selection == "low":
+        books = running_low(books, (book for _, _, book in everything))
+    shown = books[start : start + count]
+    return BookPage(shown, len(books), _other_copies(shown, (book for _, _, book in everything)))
+
+
+def low_stock(shop: Shop, *, copies_max: int = LOW_STOCK_COPIES, count: int = 10) -> BookPage:
+    """Returns the books on sale that are `running_low`, with the fewest copies first."""
+    with catalogue_cache.current(shop) as cache:
+        on_sale = [book for _, _, book in cache.rows if not book.details.removed]
+    books = running_low(on_sale, on_sale, copies_max)
+    shown = heapq.nsmallest(count, books, key=lambda book: book.copies)
+    return BookPage(shown, len(books), _other_copies(shown, on_sale))
+
+
+def running_low(
+    books: Iterable[ShopBook], catalogue: Iterable[ShopBook], copies_max: int = LOW_STOCK_COPIES
+) -> list[ShopBook]:
+    """Returns the books with few copies or none, except a sold one-off whose title is still in stock."""
+    low = [book for book in books if book.copies <= copies_max]
+    others = _other_copies(filter(is_one_off, low), catalogue)
+    return [book for book in low if not others.get(book.key)]
+
+
+def is_one_off(book: ShopBook) -> bool:
+    """Returns whether the book has a condition other than new, so that the same item cannot be ordered again."""
+    return bool(book.details.condition and names.condition_key(book.details.condition))
+
+
+def _other_copies(books: Iterable[ShopBook], catalogue: Iterable[ShopBook]) -> dict[str, int]:
+    """For each of `books` that has no stock, counts the copies on sale with its ISBN, or its title and author."""
+    sold = [book for book in books if not book.copies]
+    titles, isbns = {book.title.casefold() for book in sold}, {book.details.isbn for book in sold} - {""}
+    copies: defaultdict[object, dict[str, int]] = defaultdict(dict)
+    for book in catalogue if sold else ():
+        if book.copies and not book.details.removed:
+            if book.title.casefold() in titles:
+                copies[_work(book)][book.key] = book.copies
+            if book.details.isbn in isbns:
+                copies[book.details.isbn][book.key] = book.copies
+    return {book.key: sum((copies[_work(book)] | copies[book.details.isbn]).values()) for book in sold}
+
+
+def _work(book: ShopBook) -> tuple[str, str]:
+    return book.title.casefold(), book.details.author.casefold()
+
+
+def book_with_id(shop: Shop, book_id: str) -> ShopBook:
+    """Returns the book, even if it has been removed. Unlike a name, an id never matches another book's title or SKU."""
+    with catalogue_cache.current(shop) as cache:
+        if book := cache.with_id(book_id):
+            return book
+    raise NotFoundError("the shop has no such book")
+
+
+def identify(shop: Shop, code: str, *, is_sale: bool) -> Scan:
+    """Finds the item that an ISBN or SKU stands for at the counter.
+
+    Several items can share an ISBN, such as a new and a used copy. Then the scan is ambiguous, unless it is a sale and
+    only one of them is in stock. A removed book is only ever a candidate.
+    """
+    code = spelling.line(code)
+    isbn = lookup.isbn_in(found[1] if (found := _WITH_ADD_ON.fullmatch(code)) else code)
+    with catalogue_cache.current(shop) as cache:
+        items = cache.with_codes(code, isbn or "")
+    items.sort(key=lambda book: (not book.copies, -book.price_cents, book.key))
+    on_sale = [book for book in items if not book.details.removed]
+    likely = ([book for book in on_sale if book.copies] if is_sale else []) or on_sale
+    return Scan(isbn or "", likely[0] if len(likely) == 1 else None, likely or items)

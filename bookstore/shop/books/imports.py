@@ -1,0 +1,281 @@
+"""Imports a book list in three steps: `read_list`, `preview_import` and `apply_import`.
+
+Each list has a progress key in the database, named after a digest of the list's rows. The transaction that writes a
+batch also advances the progress key by compare-and-set. An interrupted import can therefore resume where it stopped,
+and a repeated import is recognised.
+"""
+
+import datetime as dt
+import hashlib
+import time
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import IO, Final
+
+import msgspec
+
+from bookstore.shop import storage
+from bookstore.shop.book_lists.changes import Comparison
+from bookstore.shop.book_lists.currencies import prices_in
+from bookstore.shop.book_lists.outline import Outline, outline_of
+from bookstore.shop.book_lists.problems import RowProblem
+from bookstore.shop.book_lists.rows import BookRow, BookRows, read_rows
+from bookstore.shop.book_lists.shop_book import Change
+from bookstore.shop.book_lists.tables import read_tables
+from bookstore.shop.books import catalogue, catalogue_cache
+from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.errors import RefusedError, UnavailableError
+from utils.db_client.client import Operation
+from utils.domain.money import CURRENCY_CODE
+from utils.observe.counters import BOOKS_WITHOUT_VECTOR
+from utils.pb.introspection_pb2 import GetCountersRequest
+
+# The 1 in this prefix is the format version of the stored `_Progress`.
+_PROGRESS_PREFIX: Final = "import:1:"
+# This key is 1 from the import of one of the shop's own exports until the next export. An edited export can look
+# exactly like a fresh one after its copies were sold, so the file alone cannot show that it is old.
+_EXPORT_IS_OLD_KEY: Final = f"{_PROGRESS_PREFIX}export-is-old"
+_POLL_INTERVAL_S: Final = 1.0
+# The suggestions service detects newly imported books within this time.
+_DETECTION_DELAY_S: Final = 5.0
+OnProgress = Callable[[int], None]
+
+
+class _Progress(msgspec.Struct, frozen=True):
+    rows_done: int = 0
+    # A resumed import keeps the options with which it was started.
+    again: bool = False
+    restore: bool = False
+    written_at: str = ""
+
+
+class _Plan(msgspec.Struct, frozen=True):
+    """Holds the changes that `apply_import` will write, and the database versions that the writes expect."""
+
+    writes: Sequence[Change]
+    positions: Mapping[str, int]
+    rows: int
+    progress: _Progress
+    progress_key: str
+    progress_version: int
+    identities_version: int
+    settings_version: int
+    is_own_export: bool
+
+
+class ImportPreview(msgspec.Struct, frozen=True):
+    """`problems` explains each rejected row. `notes` are warnings that do not prevent the import."""
+
+    changes: Sequence[Change]
+    unchanged: int
+    problems: Sequence[RowProblem]
+    notes: Sequence[str]
+    # Warnings about the list as a whole, for example that it has already been imported.
+    warnings: Sequence[str]
+    # True if the option `again` is required. The list was imported before, and repeating the import would change the
+    # stock or make a book available.
+    needs_again: bool
+    plan: _Plan
+
+    def counts(self) -> str:
+        """Returns a summary such as "2 new, 1 changed, 0 unchanged."."""
+        new = sum(change.is_new for change in self.changes)
+        withdrawn = sum(change.is_withdrawal for change in self.changes)
+        counts = f"{new:,} new, {len(self.changes) - new - withdrawn:,} changed, {self.unchanged:,} unchanged"
+        return f"{counts}, {withdrawn:,} withdrawn from sale." if withdrawn else f"{counts}."
+
+
+def read_list(
+    file: IO[bytes],
+    *,
+    sheet: str | None = None,
+    encoding: str | None = None,
+    columns: Mapping[str, str] | None = None,
+    defaults: Mapping[str, str] | None = None,
+    currency: str = CURRENCY_CODE,
+    on_outline: Callable[[Outline], None] | None = None,
+) -> BookRows:
+    """Parses a CSV, TSV, Excel, JSON or ONIX file. Raises InvalidInputError if the file as a whole is unusable.
+
+    `columns` maps a field to the header to use, and `defaults` maps a field to the text for its empty cells. `currency`
+    must be the shop's: `read_settings(shop).currency`. `on_outline` receives the file's sheets and columns, even if
+    the columns are then refused as unclear.
+    """
+    with prices_in(currency):
+        tables = read_tables(file, encoding)
+        if on_outline:
+            on_outline(outline_of(tables, sheet))
+        return read_rows(tables, sheet, columns=columns or {}, defaults=defaults or {})
+
+
+def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: bool = False) -> ImportPreview:
+    """Returns what the import would change, without writing anything.
+
+    With `again`, the list's stock counts are applied even if the list was already imported or looks outdated. With
+    `restore`, removed books in the list go back on sale. Raises RefusedError if the catalogue would grow beyond its
+    limit, or if the prices were read in another currency than the shop's.
+    """
+    is_delivery = any(row.copies_added for row in rows.rows)
+    # A delivery is identified by its books and quantities, not by the order of its rows. Sort the rows, so that an
+    # interrupted import resumes at the right place even if the file has been reordered.
+    listed = sorted(rows.rows, key=_delivered) if is_delivery else rows.rows
+    key, total = _progress_key(map(_delivered if is_delivery else _cells, listed)), len(listed)
+    entry = storage.read_entry(shop, key)
+    stored = msgspec.json.decode(str(entry.value), type=_Progress) if entry else _Progress()
+    progress, warnings, is_repeat = _Progress(0, again, restore), [], False
+    if entry and stored.rows_done < total:
+        progress = _Progress(stored.rows_done, again or stored.again, restore or stored.restore)
+        warnings.append(f"An interrupted import of this list resumes after {stored.rows_done:,} of {total:,} rows.")
+    elif entry and total:
+        warnings.append(f"This list was already imported on {stored.written_at}.")
+        is_repeat = not again
+    inventory = catalogue_cache.read_inventory(shop)
+    if rows.currency != inventory.currency and any(row.price_cents for row in listed):
+        raise RefusedError(
+            f"the list was read in {rows.currency}, but the shop's currency is {inventory.currency}: "
+            "read the list again in that currency"
+        )
+    is_own_export = any(row.copies_exported is not None for row in listed)
+    compared = Comparison(
+        listed,
+        inventory.books,
+        other_keys=inventory.other_keys,
+        again=progress.again,
+        restore=progress.restore,
+        rows_done=progress.rows_done,
+        layout=rows.layout,
+        currency=inventory.currency,
+        export_is_old=is_own_export and _export_is_old(shop),
+    )
+    catalogue.check_limit(inventory.books, compared.changes)
+    problems = sorted((*rows.problems, *compared.problems), key=lambda problem: problem.row)
+    notes = [*rows.notes, *compared.notes]
+    if problems and is_delivery:
+        warnings.append("If you skip rows of a delivery, import them later from a file without the other rows.")
+    if compared.counts_ignored:
+        warnings.append(f"Outdated counts that are not applied: {compared.counts_ignored:,}.")
+    writes = compared.writes
+    if is_repeat:
+        # When a completed import is repeated, keep it marked as complete. Otherwise a later run could mistake it for an
+        # interrupted import, resume it, and change the stock.
+        progress = msgspec.structs.replace(stored, rows_done=total)
+        writes = [_without_count(change) for change in compared.changes]
+    version = entry.version if entry else 0
+    plan = _Plan(
+        writes,
+        compared.positions,
+        total,
+        progress,
+        key,
+        version,
+        inventory.identities_version,
+        inventory.settings_version,
+        is_own_export,
+    )
+    needs_again = is_repeat and _changes_stock(compared, restore=restore)
+    return ImportPreview(compared.changes, compared.unchanged, problems, notes, warnings, needs_again, plan)
+
+
+def apply_import(
+    shop: Shop, preview: ImportPreview, *, skip_problems: bool = False, on_progress: OnProgress = lambda _: None
+) -> None:
+    """Writes the changes, and calls `on_progress` with the number of books changed so far.
+
+    To resume after an error, call `preview_import` and then this function with the same list. The error message says
+    whether to omit `again`.
+    """
+    check_import(preview, skip_problems=skip_problems)
+    plan = preview.plan
+    writer, version = storage.Writer(shop, plan.identities_version, plan.settings_version), plan.progress_version
+
+    def write(changes: Sequence[Change], rows_done: int, *others: Operation) -> None:
+        nonlocal version
+        now = f"{dt.datetime.now(dt.UTC):%Y-%m-%d at %H:%M} UTC"
+        progress = msgspec.structs.replace(plan.progress, rows_done=rows_done, written_at=now)
+        writer.write(
+            changes, Operation(plan.progress_key, msgspec.json.encode(progress).decode(), None, version), *others
+        )
+        version += 1
+
+    advice = "Nothing is lost: repeat the command to resume"
+    try:
+        if plan.is_own_export:
+            storage.transact(shop, [Operation(_EXPORT_IS_OLD_KEY, 1)], ())
+        if plan.progress.again and plan.progress.rows_done < plan.rows:
+            # Mark the import as started before writing the first batch, so that the user can resume it without `again`.
+            # Passing `again` a second time is unsafe: if the import had in fact completed, it would be applied twice.
+            write([], plan.progress.rows_done)
+            advice += ", but without --again"
+        *first, last = list(storage.batches(plan.writes)) or [[]]
+        changed = 0
+        for batch in first:
+            write(batch, max(plan.progress.rows_done, plan.positions[batch[-1].after.key]))
+            changed += sum(change.is_visible for change in batch)
+            on_progress(changed)
+        write(last, plan.rows, storage.PUBLISH)
+    except (UnavailableError, storage.ConflictError) as error:
+        raise type(error)(f"{error}. {advice}", code=error.code) from error
+    on_progress(len(preview.changes))
+
+
+def check_import(preview: ImportPreview, *, skip_problems: bool = False) -> None:
+    """Raises RefusedError if `apply_import` would refuse the preview."""
+    if preview.needs_again:
+        raise RefusedError(
+            "nothing was changed, because this list was already imported, and a repeat could put sold copies back "
+            "or count a delivery twice",
+            argument="again",
+        )
+    if preview.problems and not skip_problems:
+        raise RefusedError("nothing was imported, because some rows have problems", argument="skip_problems")
+
+
+def record_export(shop: Shop) -> None:
+    """Call this when the owner gets an export of the books, so that a count that is typed into it is trusted."""
+    if _export_is_old(shop):
+        storage.transact(shop, [Operation(_EXPORT_IS_OLD_KEY, 0)], ())
+
+
+def wait_until_indexed(shop: Shop, on_progress: Callable[[int, int], None] = lambda _done, _total: None) -> None:
+    """Blocks until semantic search has indexed every book, and reports (done, total) while it waits."""
+    detected_by, total = time.monotonic() + _DETECTION_DELAY_S, 0
+    while True:
+        counters = shop.run(shop.suggestions.GetCounters, GetCountersRequest(), timeout=TIMEOUT_S).counters
+        left = int(counters.get(BOOKS_WITHOUT_VECTOR, 0))
+        if not left and (total or time.monotonic() >= detected_by):
+            return
+        total = max(total, left)
+        on_progress(total - left, total)
+        time.sleep(_POLL_INTERVAL_S)
+
+
+def _export_is_old(shop: Shop) -> bool:
+    entry = storage.read_entry(shop, _EXPORT_IS_OLD_KEY)
+    return bool(entry and entry.value)
+
+
+def _changes_stock(compared: Comparison, *, restore: bool) -> bool:
+    offers_a_book = not restore and any(change.is_new for change in compared.changes)
+    return offers_a_book or compared.counts_ignored > 0 or any(change.copies_added for change in compared.changes)
+
+
+def _without_count(change: Change) -> Change:
+    """Returns a copy of the change that leaves `counted` alone, so that an old list cannot overwrite a newer count."""
+    counted = change.before.details.counted if change.before else None
+    return Change(change.before, change.after.with_details(counted=counted))
+
+
+def _delivered(row: BookRow) -> tuple[str, int]:
+    return row.book_id or row.isbn or row.sku or row.title, row.copies_added or 0
+
+
+def _cells(row: BookRow) -> dict[str, object]:
+    """Returns the row's non-empty fields without its row number, so that the list's digest ignores the file format."""
+    cells = msgspec.structs.asdict(row).items()
+    return {name: value for name, value in cells if name != "row" and value not in (None, "", ())}
+
+
+def _progress_key(rows: Iterable[object]) -> str:
+    digest = hashlib.sha256()
+    for row in rows:
+        digest.update(msgspec.json.encode(row))
+    return _PROGRESS_PREFIX + digest.hexdigest()[:32]

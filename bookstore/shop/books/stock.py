@@ -1,0 +1,134 @@
+"""Changes a book's stock by a difference, at most once, so that a concurrent sale is never undone."""
+
+import contextlib
+import hashlib
+from typing import Final, Self
+
+import msgspec
+from msgspec.structs import replace
+
+from bookstore.shop import storage
+from bookstore.shop.book_lists.shop_book import ShopBook
+from bookstore.shop.books import browsing
+from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
+from utils.db_client import keys
+from utils.db_client.client import Operation
+from utils.domain.order import QUANTITY_MAX
+
+_REFERENCE_PREFIX: Final = "stock-change:"
+# Keys cannot be deleted, so a key for each scan at the counter would fill the database. Request ids are therefore
+# spread over 4,096 keys, each of which keeps its newest ones. The 1 is the version of that format.
+_REQUESTS_PREFIX: Final = "stock-requests:1:"
+_REQUESTS_PER_KEY: Final = 32
+
+
+class StockChange(msgspec.Struct, frozen=True):
+    """`book` has the stock after the change. `is_repeat` is True if an earlier call had already applied the change."""
+
+    book: ShopBook
+    is_repeat: bool
+
+
+class Baseline(msgspec.Struct, frozen=True):
+    """The stock that an editor started from.
+
+    Every edit of the stock also rewrites the price, and a sale does not. The price's version thus tells them apart.
+    """
+
+    copies: int
+    price_cents: int
+    price_version: int
+
+    @classmethod
+    def of(cls, book: ShopBook) -> Self:
+        return cls(book.copies, book.price_cents, book.price_version)
+
+    def holds_for(self, book: ShopBook) -> bool:
+        """Returns whether the stock is the same, or has fallen only through sales."""
+        edits = book.price_version - self.price_version - (book.price_cents != self.price_cents)
+        return book.copies == self.copies or (book.copies < self.copies and not edits)
+
+
+def set_stock(shop: Shop, book_id: str, copies: int, seen: Baseline, *, request_id: str) -> ShopBook | None:
+    """Changes the stock from `seen` to `copies`, less any sales since. Returns None if there is nothing to change.
+
+    Raises RefusedError if the stock has changed in another way, or if too few copies are left. After UnavailableError,
+    repeat the call with the same `seen` and `request_id`. `copies` may differ.
+    """
+    book, difference = browsing.book_with_id(shop, book_id), copies - seen.copies
+    applied, once = _marker(shop, book, f"{difference:+}", "", request_id)
+    if applied:
+        # An earlier call got through. What is left to do is a request of its own, which can be repeated too.
+        seen = replace(seen, copies=seen.copies + int(applied), price_version=seen.price_version + 1)
+        return set_stock(shop, book_id, copies, seen, request_id=f"{request_id}+") or _with_current_stock(shop, book)
+    if not difference:
+        return None
+    if not seen.holds_for(book):
+        message = f"the stock was changed to {book.copies:,} while you were editing. Save again to replace it"
+        raise RefusedError(message, argument="copies")
+    if not 0 <= copies <= QUANTITY_MAX:
+        raise InvalidInputError(f"a book can have 0 to {QUANTITY_MAX:,} copies", argument="copies")
+    guard = Operation(keys.price_key(book.key), book.price_cents, None, book.price_version)
+    try:
+        storage.transact(shop, [*once, guard, Operation(keys.stock_key(book.key), add=difference)], [book])
+    except storage.ConflictError:
+        return set_stock(shop, book_id, copies, seen, request_id=request_id)
+    return _with_current_stock(shop, replace(book, copies=book.copies + difference))
+
+
+def adjust_stock(
+    shop: Shop, book: ShopBook, difference: int, *, reference: str = "", request_id: str = ""
+) -> StockChange:
+    """Adds or removes copies atomically. Raises RefusedError if there are too few unreserved copies to remove.
+
+    A change with a `reference` or a `request_id` is applied to the book at most once, so it is safe to retry after
+    UnavailableError. A reference is remembered for ever, and a request id for about 100,000 further changes.
+    """
+    if not 1 <= abs(difference) <= QUANTITY_MAX:
+        raise InvalidInputError(f"the stock can change by 1 to {QUANTITY_MAX:,} copies, not by {difference:,}")
+    # Store the stock change as text, because the database cannot store negative integers.
+    signed = f"{difference:+}"
+    applied, once = _marker(shop, book, signed, reference, request_id)
+    if applied and applied != signed:
+        name = f"“{reference}”" if reference else "this request"
+        raise RefusedError(f"{name} has already changed the stock of “{book.title}” by {applied}")
+    if applied:
+        return StockChange(_with_current_stock(shop, book), is_repeat=True)
+    if difference > 0 and book.copies + difference > QUANTITY_MAX:
+        raise RefusedError(f"“{book.title}” has {book.copies:,} copies, and a book can have {QUANTITY_MAX:,}")
+    try:
+        storage.transact(shop, [*once, Operation(keys.stock_key(book.key), add=difference)], [book])
+    except storage.ConflictError:
+        return adjust_stock(shop, book, difference, reference=reference, request_id=request_id)
+    except UnavailableError as error:
+        if request_id:
+            raise
+        check = f"The stock was {book.copies}: check it before you repeat the change. A reference makes repeats safe"
+        advice = "Repeat it with the same reference, which applies it only once" if reference else check
+        message = f"{error}. The change may have been applied. {advice}"
+        raise UnavailableError(message, code=error.code, argument="reference") from error
+    return StockChange(_with_current_stock(shop, replace(book, copies=book.copies + difference)), is_repeat=False)
+
+
+def _marker(shop: Shop, book: ShopBook, signed: str, reference: str, request_id: str) -> tuple[str, list[Operation]]:
+    """Returns the difference that an earlier call applied, or "", and the operations that record this call."""
+    digest = hashlib.sha256(msgspec.json.encode([book.key, reference or request_id])).hexdigest()[:32]
+    if reference:
+        entry = storage.read_entry(shop, _REFERENCE_PREFIX + digest)
+        return str(entry.value) if entry else "", [Operation(_REFERENCE_PREFIX + digest, signed, None, 0)]
+    if not request_id:
+        return "", []
+    key = _REQUESTS_PREFIX + digest[:3]
+    entry = storage.read_entry(shop, key)
+    requests = msgspec.json.decode(str(entry.value), type=dict[str, str]) if entry else {}
+    newest = msgspec.json.encode(dict([*requests.items(), (digest, signed)][-_REQUESTS_PER_KEY:])).decode()
+    return requests.get(digest, ""), [Operation(key, newest, None, entry.version if entry else 0)]
+
+
+def _with_current_stock(shop: Shop, book: ShopBook) -> ShopBook:
+    # The stock has already changed. If this read fails, hide the error so that the caller does not retry the change.
+    with contextlib.suppress(UnavailableError):
+        entry = shop.run(shop.database.read, keys.stock_key(book.key), timeout_s=TIMEOUT_S)
+        return replace(book, copies=int(entry.value))
+    return book

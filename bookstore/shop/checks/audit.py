@@ -1,0 +1,223 @@
+"""Checks the shop's guarantees on its real data, while orders continue.
+
+The services cannot be read at one instant. So the audit reads the orders, then everything else, and then the orders
+again. A difference counts only if its order was the same both times, because the other reads then lie in between.
+"""
+
+import contextlib
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+import msgspec
+
+from bookstore.shop.checks import health
+from bookstore.shop.checks.audit_sources import (
+    Journal,
+    Ledger,
+    read_journal,
+    read_ledger,
+    read_recent_events,
+    read_reservations,
+)
+from bookstore.shop.connection import Shop
+from bookstore.shop.errors import UnavailableError
+from bookstore.shop.sales.orders import iter_orders
+from bookstore.shop.settings import read_settings
+from utils.domain import audit as rules, bill_events
+from utils.domain.audit import Broken, Rule, Sale
+from utils.domain.order_number import order_number
+from utils.domain.order_record import OrderRecord, OrderState
+from utils.i18n.money_text import display_amount
+from utils.rpc.convert import order_record_from_proto
+
+_IDS_PER_CALL: Final = 1_000
+
+
+class Mismatch(msgspec.Struct, frozen=True):
+    rule: Rule
+    # The order's id and number are empty if they are unknown.
+    order_id: str
+    number: str
+    detail: str
+
+    def __str__(self) -> str:
+        order = " ".join(filter(None, (self.number, self.order_id)))
+        return ": ".join(filter(None, (order and f"order {order}", self.rule, self.detail)))
+
+
+class Report(msgspec.Struct, frozen=True):
+    """`notes` say what was not checked, and what deserves attention without being a mismatch."""
+
+    orders: int
+    payments: int
+    mismatches: list[Mismatch]
+    notes: list[str]
+
+
+class _Facts(msgspec.Struct, frozen=True, gc=False):
+    """What the audit keeps of an order. The defaults describe an order that does not exist."""
+
+    number: str = ""
+    is_pending: bool = False
+    sale: Sale | None = None
+    # None if no refund of the simulated payment was requested, and empty until it is complete.
+    refund_code: str | None = None
+    through_provider: tuple[int, int] = (0, 0)
+    # None unless the order has a payment page.
+    is_sandbox: bool | None = None
+    broken: tuple[Broken, ...] = ()
+    payment_id: str = ""
+
+
+class _Sources(msgspec.Struct, frozen=True):
+    journal: Journal
+    reserved: set[str]
+    ledger: Ledger | None
+    # The names under which this shop has taken payments. Other shops may use the same account.
+    shop_names: set[str]
+
+
+def audit(shop: Shop) -> Report:
+    """Needs a Shop with the queue, the database and payment. Raises UnavailableError if something cannot be read."""
+    archive = health.check_archive(shop, thorough=True)
+    orders: dict[str, _Facts] = {}
+    shop_names = {read_settings(shop).name}
+    for record in _records(shop):
+        orders[record.order_id] = _facts(record)
+        if record.order is not None and record.order.terms is not None:
+            shop_names.add(record.order.terms.shop_name)
+    if (journal := read_journal(shop)) is None:
+        advice = _loss_advice(archive.missing) if archive.missing else "try again later"
+        raise UnavailableError(f"the payment service is rebuilding its journal: {advice}")
+    sources = _Sources(journal, read_reservations(shop), read_ledger(shop), shop_names)
+    paid = sources.ledger.payments if sources.ledger else {}
+    unknown = (journal.captures.keys() | journal.held | sources.reserved | paid.keys()) - orders.keys()
+    suspects = {
+        order_id: broken
+        for order_id in (*orders, *sorted(unknown))
+        if (broken := list(_check(order_id, orders.get(order_id, _Facts()), sources)))
+    }
+    mismatches, changing = _confirm(shop, suspects, orders)
+    lost = _accepted_as_lost(shop, [it.order_id for it in mismatches if not it.number])
+    mismatches = [it for it in mismatches if it.order_id not in lost or it.rule in (Rule.RESERVED, Rule.HELD)]
+    if archive.missing:
+        mismatches.insert(0, Mismatch(Rule.NOT_RECORDED, "", "", _loss_advice(archive.missing)))
+    notes = [problem.text for problem in health.archive_problems(archive)]
+    if archive.outdated_ids:
+        lost_change = "The latest change, such as a shipment, a refund or an erasure, is lost for these orders"
+        notes.append(f"{lost_change}: {', '.join(archive.outdated_ids)}.")
+    notes += _notes(orders, sources, changing, len(lost))
+    return Report(len(orders), len(journal.captures) + sum(map(len, paid.values())), mismatches, notes)
+
+
+def _loss_advice(missing: int) -> str:
+    return (
+        f"PostgreSQL has lost {missing:,}; `restore --records` brings back the orders that a backup has."
+        f" If no backup has them, run `audit --accept-lost-orders {missing}`"
+    )
+
+
+def _accepted_as_lost(shop: Shop, unlisted: Sequence[str]) -> set[str]:
+    """The queue keeps the id of every evicted order, which tells a lost order from one that never existed."""
+    lost: set[str] = set()
+    for start in range(0, len(unlisted), _IDS_PER_CALL):
+        archive = health.check_archive(shop, order_ids=unlisted[start : start + _IDS_PER_CALL])
+        if not archive.missing:
+            lost.update(archive.evicted_ids)
+    return lost
+
+
+def _records(shop: Shop) -> Iterator[OrderRecord]:
+    return map(order_record_from_proto, iter_orders(shop))
+
+
+def _facts(record: OrderRecord) -> _Facts:
+    order, bill = record.order, record.bill
+    sale = None
+    if record.state is OrderState.APPROVED and order is not None and order.instrument.method.is_simulated:
+        sale = Sale(order.amount_cents, record.confirmation_code)
+    return _Facts(
+        order_number(record.position),
+        record.state is OrderState.PENDING,
+        sale,
+        None if record.refund is None else record.refund.refund_code,
+        rules.through_provider(record),
+        bill.is_sandbox if bill is not None and bill.session_id else None,
+        tuple(rules.check_bill(record)),
+        "" if bill is None else bill.payment_id,
+    )
+
+
+def _check(order_id: str, order: _Facts, sources: _Sources) -> Iterator[Broken]:
+    if order.is_pending:
+        return
+    yield from order.broken
+    capture = sources.journal.captures.get(order_id)
+    yield from rules.check_captures(order.sale, [] if capture is None else [capture])
+    # A requested refund may or may not have reached the payment service.
+    if capture is not None and order.refund_code != "":
+        yield from rules.check_refund([order.refund_code] if order.refund_code else None, capture.refund_code)
+    if order_id in sources.reserved:
+        yield Rule.RESERVED, ""
+    if order_id in sources.journal.held:
+        yield Rule.HELD, ""
+    if (ledger := sources.ledger) is None or order.is_sandbox not in (None, ledger.is_sandbox):
+        return
+    payments = ledger.payments.get(order_id, [])
+    ours = [payment.amount_cents for payment in payments if payment.payment_id == order.payment_id]
+    yield from rules.check_ledger(order.through_provider, ours, ledger.refunded_cents[order.payment_id])
+    for payment in (it for it in payments if it.payment_id != order.payment_id):
+        # The owner settles an unknown payment by refunding it.
+        kept_cents = payment.amount_cents - ledger.refunded_cents[payment.payment_id]
+        if kept_cents > 0 and payment.shop_name in sources.shop_names:
+            amount = display_amount(kept_cents, payment.currency)
+            yield Rule.UNKNOWN_PAYMENT, f"{amount} in {payment.payment_id}, paid as order {payment.order_number}"
+
+
+def _confirm(shop: Shop, suspects: dict[str, list[Broken]], orders: dict[str, _Facts]) -> tuple[list[Mismatch], int]:
+    """Returns the mismatches that work in flight does not explain, and the number of orders for which it does."""
+    if not suspects:
+        return [], 0
+    now = {record.order_id: record for record in _records(shop) if record.order_id in suspects}
+    is_behind = any(rule in (Rule.LEDGER, Rule.UNKNOWN_PAYMENT) for broken in suspects.values() for rule, _ in broken)
+    events = read_recent_events(shop) if is_behind else {}
+    mismatches, changing = [], 0
+    for order_id, broken in suspects.items():
+        before, record = orders.get(order_id, _Facts()), now.get(order_id)
+        if record is not None and (_facts(record) != before or _is_behind(record, events.get(order_id, ()))):
+            changing += 1
+        else:
+            mismatches += [Mismatch(rule, order_id, before.number, detail) for rule, detail in broken]
+    return mismatches, changing
+
+
+def _is_behind(record: OrderRecord, events: Sequence[bill_events.BillEvent]) -> bool:
+    """Whether the order's amounts will change when the shop reads one of the provider's events."""
+    if record.order is None or record.bill is None:
+        return False
+    for event in events:
+        with contextlib.suppress(bill_events.BillRefusedError):
+            after = msgspec.structs.replace(record, bill=bill_events.apply(record.order, record.bill, event, 0))
+            if rules.through_provider(after) != rules.through_provider(record):
+                return True
+    return False
+
+
+def _notes(orders: dict[str, _Facts], sources: _Sources, changing: int, lost: int) -> Iterator[str]:
+    ledger = sources.ledger
+    modes = [order.is_sandbox for order in orders.values() if order.is_sandbox is not None]
+    foreign = [
+        payment
+        for order_id, payments in (ledger.payments if ledger else {}).items()
+        for payment in payments
+        if order_id not in orders and payment.shop_name not in sources.shop_names
+    ]
+    for count, what in (
+        (changing + sum(it.is_pending or it.refund_code == "" for it in orders.values()), "orders in progress"),
+        (lost, "payments for lost orders"),
+        (len(modes) if ledger is None else 0, "orders with Stripe, because STRIPE_SECRET_KEY is not set"),
+        (modes.count(not ledger.is_sandbox) if ledger else 0, "orders from Stripe's other mode (sandbox or live)"),
+        (len(foreign), f"payments at Stripe to other shops: {', '.join(sorted({it.shop_name for it in foreign}))}"),
+    ):
+        if count:
+            yield f"Not checked: {what} ({count:,})."

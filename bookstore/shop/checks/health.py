@@ -1,0 +1,213 @@
+"""What endangers the shop: services, Stripe or email that fail, an old backup or certificate, and lost orders."""
+
+import asyncio
+import contextlib
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any, Final, Literal
+
+import msgspec
+from grpc_health.v1 import health_pb2, health_pb2_grpc
+
+from bookstore.shop.checks import providers
+from bookstore.shop.connection import Shop
+from bookstore.shop.errors import ShopError
+from utils.catalogue.covers import ALL_COVERS
+from utils.cluster.topology import split_addresses
+from utils.config import variable
+from utils.domain.settings import ShopSettings
+from utils.pb.archive_pb2 import AcceptLossRequest, CheckArchiveRequest, CheckArchiveResponse, RecordBackupRequest
+from utils.rpc.channel import Channel
+from utils.rpc.errors import ServiceError
+from utils.rpc.replicas import DNS_PREFIX, resolve
+from utils.rpc.transport import own_credentials
+
+# A daily backup may be late by a day before the owner is told.
+BACKUP_DAYS_MAX: Final = 2
+_DAY_MS: Final = 86_400_000
+_PROBE_TIMEOUT_S: Final = 2.0
+# The queue may have to write all its orders again.
+_ARCHIVE_TIMEOUT_S: Final = 60.0
+
+
+@dataclass(frozen=True, kw_only=True)
+class Nodes:
+    """The processes to check, as host:port or dns:///name:port. `utils.config.from_environment` can read them."""
+
+    database: tuple[str, ...] = variable("DB_NODES", default=())
+    queue: tuple[str, ...] = variable("ORDER_QUEUE", default=())
+    executors: tuple[str, ...] = variable("ORDER_EXECUTOR", default=())
+    payment: tuple[str, ...] = variable("PAYMENT_SERVICE", default=())
+    verification: tuple[str, ...] = variable("TRANSACTION_VERIFICATION", default=())
+    fraud_detection: tuple[str, ...] = variable("FRAUD_DETECTION", default=())
+    suggestions: tuple[str, ...] = variable("SUGGESTIONS", default=())
+
+
+# For each field of Nodes: what the owner calls the service, and what happens without it.
+_SERVICES: Final = {
+    "database": ("inventory", "Orders wait, and books cannot be changed."),
+    "queue": ("order storage", "Customers cannot order."),
+    "executors": ("order processing", "New orders wait."),
+    "payment": ("payment service", "Payments and refunds wait."),
+    "verification": ("order check", "Customers cannot order."),
+    "fraud_detection": ("fraud check", "Customers cannot order."),
+    "suggestions": ("search service", "Customers can order, but see no covers or recommendations."),
+}
+
+
+class Problem(msgspec.Struct, frozen=True):
+    kind: Literal["node", "backup", "records", "cards", "email"]
+    text: str
+
+
+def problems(shop: Shop, nodes: Nodes, settings: ShopSettings | None = None) -> list[Problem]:
+    """Returns what the owner should know, within a few seconds. A service that does not respond is such a problem.
+
+    Stripe and the mail server are checked only if `settings` are given.
+    """
+
+    async def ask_all() -> list[Problem]:
+        services = (_service_problems(shop, getattr(nodes, field), *words) for field, words in _SERVICES.items())
+        stored = (_archive_problems(shop), _cover_problems(shop, nodes.suggestions))
+        outside = (_card_problems(shop, nodes, settings), _mail_problems(shop, nodes, settings)) if settings else ()
+        return [problem for found in await asyncio.gather(*services, *outside, *stored) for problem in found]
+
+    return shop.run(ask_all) + _certificate_problems(shop)
+
+
+def check_archive(shop: Shop, *, thorough: bool = False, order_ids: Sequence[str] = ()) -> CheckArchiveResponse:
+    """Has the queue write again what PostgreSQL lacks. Returns what is still missing, and what a backup would cover."""
+    request = CheckArchiveRequest(thorough=thorough, order_ids=order_ids)
+    status: CheckArchiveResponse = shop.run(shop.archive.CheckArchive, request, timeout=_ARCHIVE_TIMEOUT_S)
+    return status
+
+
+def record_backup(shop: Shop, recorded_up_to: int, location: str = "") -> None:
+    """Records a finished backup. `recorded_up_to` is from a `check_archive` that returned before the backup began."""
+    request = RecordBackupRequest(recorded_up_to=recorded_up_to, location=location)
+    shop.run(shop.archive.RecordBackup, request, timeout=_ARCHIVE_TIMEOUT_S)
+
+
+def accept_loss(shop: Shop, orders: int) -> None:
+    """Stops reporting the orders that PostgreSQL has lost. Raises RefusedError if their number is not `orders`."""
+    shop.run(shop.archive.AcceptLoss, AcceptLossRequest(orders=orders), timeout=_ARCHIVE_TIMEOUT_S)
+
+
+def last_backup_ms(shop: Shop) -> int:
+    """Returns when the last backup finished, in Unix milliseconds, or 0 if none is recorded."""
+    return last_backup(shop)[0]
+
+
+def last_backup(shop: Shop) -> tuple[int, str]:
+    """Returns the time as `last_backup_ms` does, and the path of the file, which is empty if it is not recorded."""
+    status = shop.run(shop.archive.CheckArchive, CheckArchiveRequest(), timeout=_PROBE_TIMEOUT_S)
+    return status.last_backup_ms, status.backup_location
+
+
+def archive_problems(status: CheckArchiveResponse) -> list[Problem]:
+    found = []
+    if status.missing:
+        text = f"The order history has lost {_orders(status.missing)}. Restore the history from your last backup."
+        found.append(Problem("records", text))
+    if status.unprotected:
+        text = f"Only one disk has the history of {_orders(status.unprotected)}. Make a backup now."
+        found.append(Problem("records", text))
+    if status.backup_problem:
+        found.append(Problem("backup", status.backup_problem))
+    days = int(time.time() * 1_000 - status.last_backup_ms) // _DAY_MS
+    # A demonstration shop that was never backed up has nothing to lose.
+    if not status.last_backup_ms and status.is_live:
+        found.append(Problem("backup", "The shop has no backup yet."))
+    elif status.last_backup_ms and days >= BACKUP_DAYS_MAX:
+        found.append(Problem("backup", f"The last backup is {days} days old."))
+    return found
+
+
+def _orders(count: int) -> str:
+    return "1 older order" if count == 1 else f"{count:,} older orders"
+
+
+def _certificate_problems(shop: Shop) -> list[Problem]:
+    """One authority renews all certificates, so this process's own stands for the others."""
+    certificate = (shop.credentials or own_credentials()).certificate
+    if certificate is None or not certificate.is_overdue(datetime.now(UTC)):
+        return []
+    end = f"{certificate.not_after:%Y-%m-%d %H:%M} UTC"
+    text = f"Internal certificates are not being renewed, so the shop will stop at {end}. Check the authority's log."
+    return [Problem("node", text)]
+
+
+async def _card_problems(shop: Shop, nodes: Nodes, settings: ShopSettings) -> list[Problem]:
+    if not settings.stripe:
+        return []
+    payment = [address for address in await _addresses(nodes.payment) if not address.startswith(DNS_PREFIX)]
+    request = providers.card_request(settings.currency, fresh=True)
+    return [Problem("cards", text) for text in await providers.card_problems(payment, request, shop.credentials)]
+
+
+async def _mail_problems(shop: Shop, nodes: Nodes, settings: ShopSettings) -> list[Problem]:
+    try:
+        found = await providers.mail_problems(shop.outbox, is_live=settings.is_live) if nodes.queue else []
+    except ServiceError:
+        found = ["Email cannot be checked, because the order storage is not responding."]
+    return [Problem("email", text) for text in found]
+
+
+async def _archive_problems(shop: Shop) -> list[Problem]:
+    try:
+        return archive_problems(await shop.archive.CheckArchive(CheckArchiveRequest(), timeout=_PROBE_TIMEOUT_S))
+    except (ServiceError, ShopError):
+        return [Problem("records", "The order history is unavailable, so the last backup cannot be checked.")]
+
+
+async def _cover_problems(shop: Shop, entries: tuple[str, ...]) -> list[Problem]:
+    statuses = await asyncio.gather(*(_status(shop, address, ALL_COVERS) for address in await _addresses(entries)))
+    if health_pb2.HealthCheckResponse.NOT_SERVING not in statuses:
+        return []
+    return [Problem("records", "Some cover images are lost. Restore them from your last backup, or upload them again.")]
+
+
+async def _service_problems(shop: Shop, entries: tuple[str, ...], name: str, effect: str) -> list[Problem]:
+    addresses = await _addresses(entries)
+    # A node of a cluster is healthy only while it knows a leader, so one healthy node means that the cluster works.
+    healthy = await asyncio.gather(*(_is_healthy(shop, address) for address in addresses))
+    down = [address for address, is_healthy in zip(addresses, healthy, strict=True) if not is_healthy]
+    if not down:
+        return []
+    if not any(healthy):
+        return [Problem("node", f"The {name} is down. {effect}")]
+    servers = f"{len(down)} of the {len(addresses)} servers for {name} {'is' if len(down) == 1 else 'are'} down"
+    return [Problem("node", f"{servers} ({', '.join(down)}). The shop still works, but another failure may stop it.")]
+
+
+async def _addresses(entries: tuple[str, ...]) -> list[str]:
+    resolved = await asyncio.gather(*map(_replicas, split_addresses(",".join(entries))))
+    return [address for replicas in resolved for address in replicas]
+
+
+async def _replicas(entry: str) -> list[str]:
+    """Returns the addresses of an entry, or the entry itself if it is a name without any."""
+    if entry.startswith(DNS_PREFIX):
+        with contextlib.suppress(OSError, ValueError):
+            async with asyncio.timeout(_PROBE_TIMEOUT_S):
+                return await resolve(entry.removeprefix(DNS_PREFIX))
+    return [entry]
+
+
+async def _is_healthy(shop: Shop, address: str) -> bool:
+    return bool(await _status(shop, address) == health_pb2.HealthCheckResponse.SERVING)
+
+
+async def _status(shop: Shop, address: str, part: str = "") -> int | None:
+    """Returns None if the process does not respond, or has not reported on `part`."""
+    if address.startswith(DNS_PREFIX):
+        return None
+    async with contextlib.aclosing(Channel(address, shop.credentials)) as channel:
+        stub: Any = health_pb2_grpc.HealthStub(channel)
+        try:
+            response = await stub.Check(health_pb2.HealthCheckRequest(service=part), timeout=_PROBE_TIMEOUT_S)
+        except ServiceError:
+            return None
+    return int(response.status)

@@ -1,0 +1,1 @@
+"""Packing and shipping orders, and correcting or erasing the customer's address."""

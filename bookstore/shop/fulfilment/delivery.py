@@ -1,0 +1,131 @@
+"""Corrects the address to which an order is shipped, and the customer's email address or phone number."""
+
+from typing import Final
+
+from msgspec.structs import asdict, replace
+
+from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.errors import InvalidInputError, RefusedError
+from bookstore.shop.sales.orders import get_order, items_of
+from bookstore.shop.settings import read_settings
+from orchestrator.mail.mailbox import mailbox
+from orchestrator.model.charges import charges_for, options_named, options_serving
+from orchestrator.model.problems import RequestInvalid
+from orchestrator.model.schemas import parse_shipping_address
+from transaction_verification.rules import check_address, is_contact
+from utils.domain import spelling
+from utils.domain.delivery import Delivery
+from utils.domain.order import Address
+from utils.domain.order_number import order_number
+from utils.i18n.countries import country_code
+from utils.pb.fulfilment_pb2 import CorrectDeliveryRequest
+from utils.pb.order_queue_pb2 import OrderRecord, QueuedOrder
+
+_STALE: Final = "the order was changed in the meantime. Check it, and try again"
+
+
+def correct_address(
+    shop: Shop, order_id: str, recipient: str, address: Address, *, before: bytes, operator: str
+) -> OrderRecord:
+    """Replaces the shipping address of an order that is not shipped yet. The billing address stays. Idempotent.
+
+    `before` is the `delivery` of the record that the operator saw. An empty `recipient` means the customer.
+
+    Raises InvalidInputError, whose `argument` is "recipient" or a field of Address. Raises RefusedError if the order
+    cannot be changed, or if its address is no longer the one in `before`.
+    """
+    customers = shop.require_customers()
+    recipient, address = _validated(recipient, address)
+    record = get_order(shop, order_id)
+    old = _readable(record, customers.delivery(record), "address")
+    if old.collect:
+        raise _refused(record, "the customer collects it in the shop")
+    if (recipient or old.customer.name, address) == (old.recipient or old.customer.name, old.address):
+        return record
+    if record.HasField("sent"):
+        raise _refused(record, "it is already shipped. Mark it as not shipped first")
+    stale = _refused(record, _STALE)
+    if record.delivery != before:
+        raise stale
+    if country_code(address.country) != country_code(old.address.country):
+        _check_charges(shop, record.order, old.shipping_method, address.country)
+    billing = old.billing_address or old.address
+    new = replace(old, recipient=recipient, address=address, billing_address=None if billing == address else billing)
+    after = customers.sealed(new, order_id)
+    request = CorrectDeliveryRequest(order_id=order_id, operator=operator, before=before, after=after)
+    return _corrected(shop, request, stale)
+
+
+def correct_contact(shop: Shop, order_id: str, contact: str, *, operator: str) -> OrderRecord:
+    """Replaces the customer's email address or phone number in one order, even after shipping. Idempotent.
+
+    Waiting email goes to the new address, and searches and erasure find the order by it.
+    Raises InvalidInputError, and RefusedError if the order cannot be changed.
+    """
+    customers, contact = shop.require_customers(), spelling.code(contact)
+    if not is_contact(contact) or ("@" in contact and not mailbox(contact)):
+        raise InvalidInputError("Enter one email address, like ada@example.com, or a phone number.", argument="contact")
+    record, customer_hash = get_order(shop, order_id), customers.hash_of(contact)
+    old = _readable(record, customers.delivery(record), "contact")
+    if (old.customer.contact, record.order.customer_hash) == (contact, customer_hash):
+        return record
+    after = customers.sealed(replace(old, customer=replace(old.customer, contact=contact)), order_id)
+    request = CorrectDeliveryRequest(
+        order_id=order_id, operator=operator, before=record.delivery, after=after, customer_hash=customer_hash
+    )
+    corrected = _corrected(shop, request, _refused(record, _STALE, "contact"))
+    if corrected.order.customer_hash != customer_hash:
+        raise RefusedError("The queue is not upgraded yet, so searches have the old contact. Save it again afterwards.")
+    return corrected
+
+
+def _corrected(shop: Shop, request: CorrectDeliveryRequest, stale: RefusedError) -> OrderRecord:
+    try:
+        corrected: OrderRecord = shop.run(shop.fulfilment.CorrectDelivery, request, timeout=TIMEOUT_S).record
+    except RefusedError as error:
+        raise stale from error
+    return corrected
+
+
+def _validated(recipient: str, address: Address) -> tuple[str, Address]:
+    """Normalizes and checks the fields with the checkout's rules."""
+    try:
+        recipient, address = parse_shipping_address({"name": recipient, **asdict(address)})
+    except RequestInvalid as error:
+        field = error.reasons[0].field.removeprefix("/")
+        message = f"The {error.message}.".replace("The zip", "The postal code")
+        raise InvalidInputError(message, argument="recipient" if field == "name" else field) from None
+    for reason in check_address(address, "shipping"):
+        raise InvalidInputError(reason.message.replace("Your ", "The ", 1), argument=reason.field.rpartition("/")[2])
+    return recipient, address
+
+
+def _readable(record: OrderRecord, delivery: Delivery | None, what: str) -> Delivery:
+    if record.state == OrderRecord.STATE_PENDING:
+        raise _refused(record, "it is still being processed. Try again in a moment", what)
+    if not record.delivery:
+        raise _refused(record, "its customer's data was erased" if record.erased else "it has no address", what)
+    if delivery is None:
+        raise _refused(record, "it was encrypted with another key", what)
+    return delivery
+
+
+def _check_charges(shop: Shop, order: QueuedOrder, shipping_method: str, typed_country: str) -> None:
+    """An accepted order's amounts never change, so it can only go to a country where it costs the same today."""
+    settings, country = read_settings(shop), country_code(typed_country) or None
+    options = options_serving(options_named(settings.delivery, shipping_method), country)
+    if country is None:
+        problem = "This country is not known. Enter its name or its two-letter code."
+    elif not options:
+        problem = f"The shop does not offer {shipping_method} delivery to this country."
+    else:
+        charges = charges_for(items_of(order), options[0], country, settings)
+        if (charges.shipping_cents, charges.tax_cents) == (order.shipping_cents, order.tax_cents):
+            return
+        differing = "delivery price" if charges.shipping_cents != order.shipping_cents else "tax"
+        problem = f"The {differing} is different for this country. Cancel or refund the order, and ask for a new one."
+    raise InvalidInputError(problem, argument="country")
+
+
+def _refused(record: OrderRecord, cause: str, what: str = "address") -> RefusedError:
+    return RefusedError(f"The {what} of order {order_number(record.position)} cannot be changed: {cause}.")

@@ -1,0 +1,210 @@
+"""Marks orders as shipped, and saves their packing slips as an HTML page. File errors are raised as OSError.
+
+Marking an order assigns it to a packing list, and the first assignment wins, so two people who pack concurrently get
+different orders. The page shows the orders that are assigned to the list. After a crash, the next call resumes the
+unfinished packing list.
+"""
+
+import contextlib
+import fcntl
+import secrets
+import threading
+import time
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Sequence
+from datetime import datetime
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from bookstore.shop.connection import Shop
+from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
+from bookstore.shop.fulfilment.parcels import HELD, UNPAID, WRONG_KEY, Printout, printout
+from bookstore.shop.fulfilment.slips import as_page
+from bookstore.shop.sales.orders import (
+    FULFILMENT_TIMEOUT_S,
+    OrderOutcome,
+    bill_of,
+    get_order,
+    iter_orders,
+    sandbox_warning,
+)
+from utils.domain.bill import BillState
+from utils.domain.delivery import TRACKING_URL_LENGTH_MAX, is_tracking, is_tracking_url
+from utils.domain.settings import ShopSettings
+from utils.pb.fulfilment_pb2 import MarkSentRequest, TakeBackSentRequest
+from utils.pb.order_queue_pb2 import OrderRecord
+from utils.rpc.convert import order_record_from_proto
+from utils.storage.durable_files import sync_directory, write_durably
+
+# Slips contain names and addresses in clear text, so they are deleted after a day. `reprint` recreates a slip.
+_SLIPS_KEPT_S: Final = 86_400.0
+# This lock is needed because one thread may reprint a page while another deletes it.
+_FILES_LOCK: Final = threading.Lock()
+
+
+class PackingResult(msgspec.Struct, frozen=True):
+    """`page` is the saved HTML file, or None if there are no parcels. `notes` tell the packer what was skipped."""
+
+    packing_list: str
+    page: Path | None
+    notes: Sequence[str]
+
+
+def pack(
+    shop: Shop,
+    folder: Path,
+    *,
+    operator: str,
+    only: Collection[str] | None = None,
+    deliver: Callable[[PackingResult], None] = lambda _: None,
+    settings: ShopSettings | None = None,
+) -> PackingResult:
+    """Packs all paid, unshipped orders, or those in `only`. Raises RefusedError if another call is using `folder`.
+
+    If the process crashes before `deliver` returns, the next call resumes the packing list, so no slips are lost.
+    """
+    customers = shop.require_customers()
+    with _open_packing_list(folder) as (name, is_resumed):
+        notes = [f"Resumed the interrupted packing list {name}. Discard any earlier printout."] if is_resumed else []
+        waiting = {record.order_id: record for record in iter_orders(shop, to_be_sent=True)}
+        blocked = _blocked_orders(shop)
+        skipped = sorted(set(only or ()) - waiting.keys())
+        notes += [f"Order {order_id} is {blocked.get(order_id, 'not waiting to be shipped')}." for order_id in skipped]
+        for cause, count in Counter(blocked.values() if only is None else ()).items():
+            notes.append(f"{count} {'order is' if count == 1 else 'orders are'} {cause}.")
+        for order_id, record in waiting.items():
+            if only is not None and order_id not in only:
+                continue
+            if customers.delivery(record) is None:
+                notes.append(f"Order {order_id} was not packed: {WRONG_KEY}.")
+                continue
+            try:
+                mark_shipped(shop, order_id, operator=operator, packing_list=name)
+            except RefusedError as error:
+                # The order was refunded or held after we fetched the unshipped orders.
+                notes.append(str(error))
+            if warning := sandbox_warning(record):
+                notes.append(f"Order {order_id} was {warning}.")
+        result = reprint(shop, folder, name, settings)
+        result = PackingResult(name, result.page, [*notes, *result.notes])
+        deliver(result)
+    return result
+
+
+def reprint(shop: Shop, folder: Path, packing_list: str, settings: ShopSettings | None = None) -> PackingResult:
+    """Saves the slips of an existing packing list, without changing any order."""
+    records = iter_orders(shop, packing_list=packing_list) if packing_list else ()
+    return _save(folder, packing_list, printout(shop, records, settings, packing_list))
+
+
+def save_slips(
+    shop: Shop, folder: Path, only: Collection[str] | None = None, settings: ShopSettings | None = None
+) -> PackingResult:
+    """Saves the slips of all orders that are ready to ship, or of those in `only`, without changing any order."""
+    records = iter_orders(shop, to_be_sent=True) if only is None else (get_order(shop, each) for each in only)
+    return _save(folder, "", printout(shop, records, settings))
+
+
+def mark_shipped(
+    shop: Shop, order_id: str, *, operator: str, tracking_url: str = "", packing_list: str = ""
+) -> OrderRecord:
+    """Marks an order as shipped, on a packing list of its own unless one is named. Idempotent.
+
+    `tracking_url` is a tracking link or a tracking number, and replaces that of an order that is already shipped.
+    Raises RefusedError if the order cannot be shipped.
+    """
+    if tracking_url and not is_tracking(tracking_url):
+        link = f"a web address that starts with https://, and has at most {TRACKING_URL_LENGTH_MAX:,} characters"
+        message = f"enter a tracking number, such as RR123456785GB, or a link. A link must be {link}"
+        raise InvalidInputError(message, argument="tracking_url")
+    name = packing_list or new_packing_list()
+    request = MarkSentRequest(order_id=order_id, operator=operator, packing_list=name, tracking_url=tracking_url)
+    record: OrderRecord = shop.run(shop.fulfilment.MarkSent, request, timeout=FULFILMENT_TIMEOUT_S).record
+    return record
+
+
+def tracking_label(text: str) -> str:
+    return "tracking link" if is_tracking_url(text) else "tracking number"
+
+
+def new_packing_list() -> str:
+    return f"{datetime.now().astimezone():%Y-%m-%d}-{secrets.token_hex(3)}"
+
+
+def mark_not_shipped(
+    shop: Shop,
+    order_ids: Sequence[str] = (),
+    *,
+    packing_list: str = "",
+    operator: str,
+    on_progress: Callable[[OrderOutcome], None] = lambda _: None,
+) -> list[OrderOutcome]:
+    """Marks the orders in `order_ids` and on `packing_list` as not shipped, continuing if one is refused."""
+    listed = [record.order_id for record in iter_orders(shop, packing_list=packing_list)] if packing_list else []
+    outcomes = []
+    for order_id in dict.fromkeys((*order_ids, *listed)):
+        # Say which packing list we expect, so that the order stays marked as shipped if it has moved to another one.
+        expected = "" if order_id in order_ids else packing_list
+        request = TakeBackSentRequest(order_id=order_id, operator=operator, packing_list=expected)
+        try:
+            record = shop.run(shop.fulfilment.TakeBackSent, request, timeout=FULFILMENT_TIMEOUT_S).record
+            outcomes.append(OrderOutcome(order_id, None, record.sent.packing_list if record.HasField("sent") else None))
+        except (InvalidInputError, NotFoundError, RefusedError) as error:
+            outcomes.append(OrderOutcome(order_id, error))
+        on_progress(outcomes[-1])
+    return outcomes
+
+
+def delete_slips(folder: Path, *, older_than_s: float = 0) -> None:
+    with _FILES_LOCK:
+        for path in folder.glob("*.html"):
+            if path.stat().st_mtime <= time.time() - older_than_s:
+                path.unlink()
+
+
+def _save(folder: Path, packing_list: str, slips: Printout) -> PackingResult:
+    notes = [f"Order {record.order_id} has no slip: {cause}." for record, cause in slips.without_slip]
+    if not slips.records:
+        return PackingResult(packing_list, None, notes)
+    page = folder / f"{packing_list or 'slips'}.html"
+    folder.mkdir(parents=True, exist_ok=True, mode=0o700)
+    delete_slips(folder, older_than_s=_SLIPS_KEPT_S)
+    with _FILES_LOCK:
+        write_durably(page, as_page(packing_list, slips.sheets))
+    return PackingResult(packing_list, page, [*notes, slips.warning] if slips.warning else notes)
+
+
+def _blocked_orders(shop: Shop) -> dict[str, str]:
+    """Returns the ids of the orders that will need packing later, each with the cause."""
+    blocked = {}
+    states = (BillState.DUE, BillState.PAID, BillState.REFUNDING, BillState.REFUND_OWED)
+    for record in iter_orders(shop, bill_states=states):
+        if record.HasField("sent") or (bill := bill_of(record)) is None:
+            continue
+        if bill.state is BillState.DUE:
+            blocked[record.order_id] = UNPAID
+        elif bill.open_notices and order_record_from_proto(record).is_sold:
+            blocked[record.order_id] = HELD
+    return blocked
+
+
+@contextlib.contextmanager
+def _open_packing_list(folder: Path) -> Iterator[tuple[str, bool]]:
+    """Opens a new packing list or resumes an unfinished one, and yields (name, is_resumed).
+
+    If the `with` block fails, the list stays unfinished, and the next call resumes it.
+    """
+    folder.mkdir(parents=True, exist_ok=True, mode=0o700)
+    with (folder / "lock").open("ab") as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise RefusedError("Orders are already being packed here: wait until that has finished.") from None
+        marker = folder / "unfinished"
+        if not (is_resumed := marker.exists()):
+            write_durably(marker, new_packing_list())
+        yield marker.read_text(), is_resumed
+        marker.unlink()
+        sync_directory(folder)

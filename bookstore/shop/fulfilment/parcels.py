@@ -1,0 +1,118 @@
+"""Decides which orders get a packing slip, and what each slip shows. It changes no order and writes no file."""
+
+from collections.abc import Collection, Iterable, Sequence
+from typing import Final
+
+import msgspec
+from markupsafe import Markup
+from msgspec.structs import replace
+
+from bookstore.shop.connection import Shop
+from bookstore.shop.errors import NotConfiguredError, NotFoundError, ShopError
+from bookstore.shop.fulfilment.slips import Parcel, is_gift, render_sheets
+from bookstore.shop.sales.order_facts import currency_of
+from bookstore.shop.sales.orders import bill_of, state_of
+from bookstore.shop.storage import samples
+from utils.catalogue.details import BookDetails, decode, details_of
+from utils.db_client.keys import details_key
+from utils.domain.bill import Bill
+from utils.domain.delivery import Delivery
+from utils.domain.order_number import order_number
+from utils.domain.settings import ShopSettings
+from utils.i18n.money_text import display_amount
+from utils.pb.order_queue_pb2 import OrderRecord
+from utils.rpc.convert import order_record_from_proto, queued_order_to_proto
+
+HELD: Final = "held by a notice"
+UNPAID: Final = "waiting for payment"
+WRONG_KEY: Final = "its address cannot be decrypted with this key"
+# Parcels can be packed without authors and ISBNs, so the packer does not wait long for them.
+_DETAILS_TIMEOUT_S: Final = 5.0
+
+
+class Printout(msgspec.Struct, frozen=True):
+    """`sheets` has the pick list and the slips of `records`, in that order.
+
+    `without_slip` pairs every other order with the cause.
+    """
+
+    sheets: Markup
+    records: Sequence[OrderRecord]
+    without_slip: Sequence[tuple[OrderRecord, str]]
+    # Empty unless the slips are incomplete.
+    warning: str
+
+
+def printout(
+    shop: Shop, records: Iterable[OrderRecord], settings: ShopSettings | None = None, packing_list: str = ""
+) -> Printout:
+    customers, printed, parcels, without_slip = shop.require_customers(), {}, [], []
+    locale = (settings or ShopSettings()).locale
+    for record in records:
+        if cause := why_no_slip(record):
+            without_slip.append((record, cause))
+        elif (delivery := customers.delivery(record)) is None:
+            without_slip.append((record, WRONG_KEY))
+        else:
+            printed[record.order.order_id] = record
+            parcels.append(_parcel(record, delivery, locale))
+    books, warning = _read_books(shop, {item.title for parcel in parcels for item in parcel.order.items})
+    parcels = _by_urgency(parcels)
+    sheets = render_sheets(packing_list, parcels, settings, books)
+    return Printout(sheets, [printed[parcel.order.order_id] for parcel in parcels], without_slip, warning)
+
+
+def why_no_slip(record: OrderRecord) -> str:
+    """Returns "" if the order is ready to ship, or is shipped and can get its slip again."""
+    if record.is_test:
+        return "it is a test order"
+    if (state := state_of(record)) != "approved":
+        return f"it is {UNPAID if state == 'unpaid' else state}"
+    if record.HasField("refund") or (record.HasField("bill") and not order_record_from_proto(record).is_sold):
+        return "it was refunded"
+    if (bill_of(record) or Bill()).open_notices:
+        return f"it is {HELD}"
+    if not record.delivery:
+        return "the customer's data was erased" if record.erased else "it has no address"
+    return ""
+
+
+def _read_books(shop: Shop, keys: Collection[str]) -> tuple[dict[str, BookDetails], str]:
+    """Returns the books' details and a warning. An order does not store authors and ISBNs."""
+    books = {key: details_of(samples()[key]) for key in keys if key in samples()}
+    for key in keys:
+        try:
+            entry = shop.run(shop.database.read, details_key(key), timeout_s=_DETAILS_TIMEOUT_S)
+        except NotFoundError:
+            continue
+        except NotConfiguredError:
+            break
+        except ShopError:
+            return books, "The catalogue is unavailable, so the slips may lack authors and ISBNs."
+        books[key] = decode(key, str(entry.value)) or BookDetails()
+    return books, ""
+
+
+def _parcel(record: OrderRecord, delivery: Delivery, locale: str) -> Parcel:
+    order, paid = record.order, ""
+    if (bill := bill_of(record)) is not None:
+        billed = order_record_from_proto(record)
+        assert billed.order is not None, "an order with a bill has its content"
+        order = queued_order_to_proto(replace(billed.order, items=billed.items_left))
+        if not is_gift(delivery):
+            refunds_cents, currency = bill.received_cents - bill.refundable_cents, currency_of(order)
+            paid = display_amount(bill.received_cents, currency, locale)
+            paid += f", less refunds of {display_amount(refunds_cents, currency, locale)}" if refunds_cents else ""
+    return Parcel(order, delivery, order_number(record.position), paid)
+
+
+def _by_urgency(parcels: list[Parcel]) -> list[Parcel]:
+    """Groups the parcels by delivery option. The most expensive option is taken to be the fastest, and comes first."""
+    charges: dict[str, int] = {}
+    for order, delivery, *_ in parcels:
+        charges[delivery.shipping_method] = max(order.shipping_cents, charges.get(delivery.shipping_method, 0))
+
+    def rank(parcel: Parcel) -> tuple[bool, int, str]:
+        return parcel.delivery.collect, -charges[parcel.delivery.shipping_method], parcel.delivery.shipping_method
+
+    return sorted(parcels, key=rank)

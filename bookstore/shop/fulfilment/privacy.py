@@ -1,0 +1,88 @@
+"""Erases a customer's personal data."""
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import Final
+
+from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.customer_matching import phone_of
+from bookstore.shop.customers import CustomerData
+from bookstore.shop.errors import InvalidInputError, RefusedError
+from bookstore.shop.fulfilment.packing import delete_slips
+from bookstore.shop.sales.orders import OrderFilter, OrderOutcome, bill_of, get_order, list_orders
+from utils.domain import spelling
+from utils.domain.bill import BillState, DisputeState
+from utils.pb.fulfilment_pb2 import ErasePersonalDataRequest
+from utils.pb.order_queue_pb2 import OrderRecord
+
+# Why each kind of open bill needs the customer's data, and what closes it.
+_OPEN_BILLS: Final = {
+    BillState.DUE: ("is unpaid", "Cancel it, or ship it once it is paid"),
+    BillState.CLOSING: ("is being cancelled", "Wait until it has lapsed"),
+    BillState.REFUNDING: ("is being refunded", "Wait until the refund is complete"),
+    BillState.REFUND_OWED: ("has a refund that is owed", "Return the money, confirm the refund"),
+}
+
+
+def erase_customer(
+    shop: Shop,
+    contact: str,
+    slips_folder: Path | None = None,
+    on_progress: Callable[[OrderOutcome], None] = lambda _: None,
+) -> list[OrderOutcome]:
+    """Erases the customer's personal data from all their orders, and deletes all saved packing slips. Idempotent.
+
+    `contact` is an email address or a phone number, never a name. An order that is pending, is not yet shipped or has
+    an open bill keeps its data, and is reported with an error that says what to do. The result is empty if no order
+    has this contact. Raises InvalidInputError if a national phone number belongs to customers in several countries.
+    """
+    customers, outcomes = shop.require_customers(), []
+    # A filter without a contact would match every customer.
+    records = list_orders(shop, OrderFilter(contact=contact, lab=None)) if spelling.key(contact) else []
+    _require_one_customer(customers, records, contact)
+    for record in records:
+        try:
+            erase_order(shop, record.order_id)
+            outcomes.append(OrderOutcome(record.order_id))
+        except RefusedError as error:
+            outcomes.append(OrderOutcome(record.order_id, error))
+        on_progress(outcomes[-1])
+    if slips_folder is not None:
+        delete_slips(slips_folder)
+    return outcomes
+
+
+def erase_order(shop: Shop, order_id: str) -> OrderRecord:
+    """Erases the personal data of one order, with its refund reasons, tracking link and waiting email. Idempotent.
+
+    Raises RefusedError, which says what to do, if the shop still needs the data.
+    """
+    request = ErasePersonalDataRequest(order_id=order_id)
+    try:
+        record: OrderRecord = shop.run(shop.fulfilment.ErasePersonalData, request, timeout=TIMEOUT_S).record
+    except RefusedError as error:
+        raise _explained(get_order(shop, order_id), error) from error
+    return record
+
+
+def _require_one_customer(customers: CustomerData, records: list[OrderRecord], contact: str) -> None:
+    if "@" in contact:
+        return
+    deliveries = [delivery for record in records if (delivery := customers.delivery(record))]
+    codes = sorted({f"+{phone.country_code}" for each in deliveries if (phone := phone_of(each))})
+    if len(codes) > 1 and not spelling.code(contact).lstrip("(").startswith(("+", "00")):
+        raise InvalidInputError(
+            f"customers in several countries have this phone number, so nothing was erased. Give it with its country "
+            f"code: {' or '.join(codes)}"
+        )
+
+
+def _explained(record: OrderRecord, error: RefusedError) -> RefusedError:
+    cause, advice = str(error), "Ship or refund it"
+    if (bill := bill_of(record)) is not None and bill.state in _OPEN_BILLS:
+        state, advice = _OPEN_BILLS[bill.state]
+        cause = f"order {record.order_id} {state}"
+    elif bill is not None and bill.unreturned_cents and bill.dispute is DisputeState.OPEN:
+        cause = f"order {record.order_id} has a disputed payment"
+        advice = "Wait until the dispute is closed, or run `orders refunded` if the customer already has the money"
+    return RefusedError(f"{cause}: nothing was erased. {advice}", code=error.code)

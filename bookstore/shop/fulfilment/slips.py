@@ -1,0 +1,109 @@
+"""Renders the pick list and the packing slips as one HTML page."""
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import UTC, datetime
+from typing import Final, NamedTuple
+from zoneinfo import ZoneInfo
+
+import jinja2
+from babel import Locale
+from babel.dates import format_date
+from markupsafe import Markup
+from msgspec.structs import replace
+
+from bookstore.shop.customers import address_lines
+from bookstore.shop.sales.orders import items_of
+from utils.catalogue.details import BookDetails
+from utils.domain import spelling
+from utils.domain.delivery import Delivery
+from utils.domain.order import PricedItem
+from utils.domain.settings import ShopSettings
+from utils.pb.order_queue_pb2 import QueuedOrder
+
+_TEMPLATES: Final = jinja2.Environment(
+    loader=jinja2.PackageLoader("bookstore.shop.fulfilment"), autoescape=True, undefined=jinja2.StrictUndefined
+)
+_NUMBER: Final = re.compile(r"([0-9]+)")
+
+
+class Parcel(NamedTuple):
+    """`order` holds only the copies to pack. `paid` is the amount that the slip shows, if any."""
+
+    order: QueuedOrder
+    delivery: Delivery
+    number: str = ""
+    paid: str = ""
+
+
+def is_gift(delivery: Delivery) -> bool:
+    """The slip of a gift shows nothing that is meant only for the buyer."""
+    is_for_buyer = spelling.key(delivery.recipient) in ("", spelling.key(delivery.customer.name))
+    return not is_for_buyer or delivery.gift_wrapping or bool(delivery.gift_message)
+
+
+def render_slips(
+    packing_list: str, parcels: Sequence[Parcel | tuple[QueuedOrder, Delivery]], settings: ShopSettings | None = None
+) -> str:
+    """Returns self-contained HTML: a pick list, then one slip per parcel. `settings` supply the sender."""
+    return as_page(packing_list, render_sheets(packing_list, [Parcel(*parcel) for parcel in parcels], settings, {}))
+
+
+def render_sheets(
+    packing_list: str, parcels: Sequence[Parcel], settings: ShopSettings | None, books: Mapping[str, BookDetails]
+) -> Markup:
+    """Returns the HTML for an element of the class "sheets". `books` supplies authors and ISBNs, by book key."""
+
+    def byline(item: PricedItem) -> str:
+        book = books.get(item.title, BookDetails())
+        return " · ".join(filter(None, (book.author, book.isbn and f"ISBN {book.isbn}")))
+
+    def day(at_ms: int) -> str:
+        local = datetime.fromtimestamp(at_ms / 1_000, UTC).astimezone(zone)
+        return format_date(local.date(), "long", locale)
+
+    settings = settings or ShopSettings()
+    zone, locale = ZoneInfo(settings.time_zone) if settings.time_zone else None, Locale.parse(settings.locale, sep="-")
+    has_sender = (settings.name, settings.address) != (ShopSettings().name, "")
+    html = _TEMPLATES.get_template("packing_sheets.html").render(
+        name=packing_list,
+        pick_list=pick_list(parcel.order for parcel in parcels),
+        parcels=parcels,
+        sender=settings if has_sender else None,
+        address_lines=address_lines,
+        items_of=items_of,
+        byline=byline,
+        day=day,
+        is_gift=is_gift,
+    )
+    return Markup(html)  # noqa: S704 - the template has escaped every value
+
+
+def as_page(packing_list: str, sheets: Markup) -> str:
+    return _TEMPLATES.get_template("packing_slips.html").render(name=packing_list, sheets=sheets)
+
+
+def stylesheet() -> str:
+    return _TEMPLATES.get_template("packing_slips.css").render()
+
+
+def pick_list(orders: Iterable[QueuedOrder]) -> list[PricedItem]:
+    """Returns one item per book with the total quantity, sorted by shelf location. Books without a location come last.
+
+    If a book was edited between two orders, the later order supplies the label, SKU and location.
+    """
+    by_key: dict[str, PricedItem] = {}
+    for order in sorted(orders, key=lambda order: order.accepted_at_ms):
+        for item in items_of(order):
+            earlier = by_key.get(item.title)
+            by_key[item.title] = replace(item, quantity=item.quantity + earlier.quantity) if earlier else item
+    return sorted(
+        by_key.values(),
+        key=lambda item: (not item.location, _natural(item.location), _natural(item.display_title), _natural(item.sku)),
+    )
+
+
+def _natural(text: str) -> list[str | int]:
+    """Returns a sort key that ignores case and compares numbers by value, so that "A2" comes before "A10"."""
+    # The pattern has a capturing group, so `split` returns the numbers too, at the odd indexes.
+    return [int(part) if index % 2 else part.casefold() for index, part in enumerate(_NUMBER.split(text))]

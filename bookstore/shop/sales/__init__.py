@@ -1,0 +1,1 @@
+"""Orders and their money: lists, bills, refunds, email and reports."""

@@ -1,0 +1,58 @@
+"""Lists an order's email, and sends a message again. People count the messages from 1, and so does this module."""
+
+from typing import NamedTuple
+
+from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.errors import RefusedError
+from bookstore.shop.sales import order_timeline
+from bookstore.shop.sales.orders import get_order
+from orchestrator.mail.mailbox import mailbox
+from utils.domain.order_number import order_number
+from utils.domain.outbox import why_not_again
+from utils.domain.settings import ShopSettings
+from utils.pb.fulfilment_pb2 import SendMailAgainRequest
+from utils.pb.order_queue_pb2 import OrderRecord
+from utils.rpc.convert import order_record_from_proto
+
+
+class Email(NamedTuple):
+    """`resent_as` is the number of the copy that was sent in this message's place, or 0."""
+
+    name: str
+    state: str
+    number: int
+    resent_as: int
+    can_be_resent: bool
+
+
+def emails_of(record: OrderRecord) -> list[Email]:
+    order, emails = order_record_from_proto(record), []
+    for index, (name, state) in enumerate(order_timeline.emails(record)):
+        copy = order.mails[index].resent_as
+        emails.append(Email(name, state, index + 1, copy and copy + 1, not (copy or why_not_again(order, index))))
+    return emails
+
+
+def send_again(shop: Shop, order_id: str, number: int, *, operator: str, settings: ShopSettings | None) -> Email:
+    """Adds a copy of the message to the outbox, and returns the copy. Idempotent: a message gets one copy at most.
+
+    Pass None for `settings` if they cannot be read. Raises RefusedError if the copy could not be sent.
+    """
+    record, index = get_order(shop, order_id), number - 1
+    if cause := why_not_again(order_record_from_proto(record), index) or _why_no_address(shop, record, index, settings):
+        raise RefusedError(f"message {number} of order {order_number(record.position)} cannot be sent again: {cause}")
+    request = SendMailAgainRequest(order_id=order_id, number=index, operator=operator)
+    changed = shop.run(shop.fulfilment.SendMailAgain, request, timeout=TIMEOUT_S).record
+    return emails_of(changed)[int(changed.mails[index].resent_as)]
+
+
+def _why_no_address(shop: Shop, record: OrderRecord, index: int, settings: ShopSettings | None) -> str:
+    """The queue cannot check this, because it can read neither the settings nor the customer's address."""
+    mail = order_record_from_proto(record).mails[index]
+    if mail.resent_as:
+        return ""
+    if mail.kind.is_for_owner:
+        return "" if settings is None or mailbox(settings.email) else "the shop's settings have no email address"
+    if (delivery := shop.require_customers().delivery(record)) is None:
+        return "the customer's address was encrypted with another key"
+    return "" if mailbox(delivery.customer.contact) else "the order has no email address. Correct its contact first"

@@ -1,0 +1,251 @@
+"""Looks up, lists and searches orders."""
+
+# Callers also import the names of exports.py and order_facts.py from here.
+# ruff: noqa: PLC0414
+
+import re
+import time
+from collections.abc import Collection, Iterator
+from datetime import date
+from typing import Final
+
+import msgspec
+
+from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.errors import InvalidInputError, NotFoundError, ShopError, UnavailableError
+from bookstore.shop.sales.exports import export_orders as export_orders, summary as summary
+from bookstore.shop.sales.order_facts import (
+    STATES as STATES,
+    State as State,
+    bill_of as bill_of,
+    currency_of as currency_of,
+    day_start_ms,
+    is_from_lab as is_from_lab,
+    is_overdue as is_overdue,
+    items_of as items_of,
+    local_time as local_time,
+    mails_of as mails_of,
+    method_of as method_of,
+    money as money,
+    problems as problems,
+    sandbox_warning as sandbox_warning,
+    state_of as state_of,
+    unshipped_leftovers as unshipped_leftovers,
+)
+from order_queue.records.order_filter import has_waiting_mail, needs_review
+from utils.domain import spelling
+from utils.domain.bill import BillState
+from utils.domain.order import LABEL_LENGTH_MAX, ORDER_ID
+from utils.domain.order_number import order_number, position_of
+from utils.pb.fulfilment_pb2 import ListOrdersRequest
+from utils.pb.order_queue_pb2 import GetOrderRequest, OrderRecord
+from utils.rpc.convert import order_record_from_proto
+
+FULFILMENT_TIMEOUT_S: Final = 15.0
+PAGE_SIZE_MAX: Final = 100
+# A search for a name, a postcode or a phone number decrypts the addresses of this many orders for each page.
+_ADDRESSES_COMPARED_MAX: Final = 2_000
+_SEARCH_TIMEOUT_S: Final = 30.0
+_POSITION_MAX: Final = 2**63 - 1
+
+
+class OrderFilter(msgspec.Struct, frozen=True):
+    """An order must match every field that is set. `sent=False` selects the orders that are waiting to be shipped.
+
+    `state` is compared with `state_of`. `overdue` selects unpaid orders past their deadline, and `attention` the orders
+    that have `problems`. `first_day` and `last_day` are inclusive. `review` selects the orders that fraud detection
+    marked and that still await a decision, and `mail_waiting` those with an email that has not been sent yet.
+
+    `contact` is a whole email address or phone number. `customer` is one of these, a name or a postcode, so it can
+    match several people.
+
+    The lab's orders are left out, unless `id_prefix` names them. `lab=True` selects only them, and None includes them.
+    """
+
+    state: State | None = None
+    sent: bool | None = None
+    day: date | None = None
+    title_part: str | None = None
+    id_prefix: str | None = None
+    contact: str | None = None
+    overdue: bool = False
+    attention: bool = False
+    first_day: date | None = None
+    last_day: date | None = None
+    review: bool = False
+    mail_waiting: bool = False
+    lab: bool | None = False
+    customer: str | None = None
+
+
+class OrderPage(msgspec.Struct, frozen=True):
+    """Orders, newest first. Pass `before` to get the next page. It is 0 on the last page.
+
+    `is_partial` is True if addresses were compared only back to the position `compared_to`. Older orders then match
+    only the exact spelling of a phone number. Pass `compared_to` as `before` to compare their addresses, too.
+    """
+
+    orders: list[OrderRecord]
+    before: int = 0
+    is_partial: bool = False
+    compared_to: int = 0
+
+
+class OrderOutcome(msgspec.Struct, frozen=True):
+    """What a bulk operation did to one order. `packing_list` is set if the order is now on another packing list."""
+
+    order_id: str
+    error: ShopError | None = None
+    packing_list: str | None = None
+
+
+def resolve_order_id(shop: Shop, reference: str) -> str:
+    """Returns the id for an order id or an order number, as people type them. All other operations take ids.
+
+    Raises InvalidInputError if a number's check digit is wrong, and NotFoundError if no order has the number.
+    """
+    text = spelling.code(reference).lower()
+    if ORDER_ID.fullmatch(text):
+        return text
+    digits = spelling.compact(re.sub(r"^(order)?\s*(no\b|nr\b|number|#)?[\s.:#]*", "", text))
+    if (position := position_of(digits)) is None:
+        if re.fullmatch(r"[0-9]{3,18}", digits):
+            raise InvalidInputError(f"{reference!r} is a mistyped order number: its check digit does not match")
+        return reference
+    request = ListOrdersRequest(after=position - 1, sought_position=position)
+    page = shop.run(shop.fulfilment.ListOrders, request, timeout=FULFILMENT_TIMEOUT_S)
+    if not page.orders or page.orders[0].position != position:
+        raise NotFoundError(f"no order has the number {order_number(position)}")
+    return str(page.orders[0].order_id)
+
+
+def get_order(shop: Shop, order_id: str) -> OrderRecord:
+    """Returns the order with its encrypted delivery data. Raises NotFoundError."""
+    request = GetOrderRequest(order_id=order_id, with_delivery=True)
+    record: OrderRecord = shop.run(shop.queue.GetOrder, request, timeout=TIMEOUT_S).record
+    return record
+
+
+def iter_orders(
+    shop: Shop, *, to_be_sent: bool = False, packing_list: str = "", bill_states: Collection[BillState] = ()
+) -> Iterator[OrderRecord]:
+    """Yields orders, oldest first, fetching one page at a time. The lab's orders are included, except for packing."""
+    request = ListOrdersRequest(to_be_sent=to_be_sent, packing_list=packing_list, bill_states=bill_states)
+    if to_be_sent or packing_list:
+        request.from_lab = False
+    return (record for record in _all(shop, request) if _has_wanted_origin(request, record))
+
+
+def list_orders(shop: Shop, wanted: OrderFilter, time_zone: str = "") -> list[OrderRecord]:
+    """Returns all matching orders, oldest first.
+
+    Days are in `time_zone`, which defaults to this machine's. `wanted.title_part` is matched against the titles that
+    the books had when they were ordered.
+    """
+    return list(iter_matching(shop, wanted, time_zone))
+
+
+def iter_matching(shop: Shop, wanted: OrderFilter, time_zone: str = "") -> Iterator[OrderRecord]:
+    """Yields the orders of `list_orders`, and keeps only one page of them in memory."""
+    request = _request(shop, wanted, time_zone)
+    return (record for record in _all(shop, request) if _matches(shop, wanted, request, record))
+
+
+def find_orders(shop: Shop, wanted: OrderFilter, *, time_zone: str = "", before: int = 0, count: int = 50) -> OrderPage:
+    """Returns one page of the orders that `list_orders` finds, newest first. Its cost does not grow with the shop."""
+    if not 1 <= count <= PAGE_SIZE_MAX or not 0 <= before <= _POSITION_MAX:
+        raise InvalidInputError(f"there is no such page: a page has 1 to {PAGE_SIZE_MAX} orders")
+    request = _request(shop, wanted, time_zone)
+    # One more order than the page holds shows whether there is a next page.
+    request.newest_first, request.before, request.count = True, before, 0 if request.or_with_address else count + 1
+    found: list[OrderRecord] = []
+    deadline, compared, compared_to = time.monotonic() + _SEARCH_TIMEOUT_S, 0, 0
+    while True:
+        page = shop.run(shop.fulfilment.ListOrders, request, timeout=FULFILMENT_TIMEOUT_S)
+        if not page.is_filtered:
+            # The queue's leader is an older version, which lists only oldest first.
+            everything = reversed(list_orders(shop, wanted, time_zone))
+            return _page([record for record in everything if not before or record.position < before], count)
+        found += [record for record in page.orders if _matches(shop, wanted, request, record)]
+        if len(found) > count or not page.next:
+            return _page(found, count, compared_to=compared_to, is_last=not page.next)
+        if time.monotonic() > deadline:
+            raise UnavailableError("the search takes too long just now: try again in a few minutes")
+        request.before, compared = page.next, compared + len(page.orders)
+        if request.or_with_address and compared >= _ADDRESSES_COMPARED_MAX:
+            request.or_with_address, compared_to = False, page.next
+
+
+def check_days(first_day: date, last_day: date) -> None:
+    if last_day < first_day:
+        raise InvalidInputError("the last day must not be before the first day", argument="last_day")
+
+
+def _page(found: list[OrderRecord], count: int, *, compared_to: int = 0, is_last: bool = True) -> OrderPage:
+    if len(found) <= count:
+        return OrderPage(found, 0, compared_to > 0, compared_to)
+    # Orders with the same position stay on one page, because the next page starts below that position.
+    end = found[count - 1].position
+    shown = [record for record in found if record.position >= end]
+    return OrderPage(shown, 0 if is_last and len(shown) == len(found) else end, compared_to > 0, compared_to)
+
+
+def _all(shop: Shop, request: ListOrdersRequest) -> Iterator[OrderRecord]:
+    while True:
+        page = shop.run(shop.fulfilment.ListOrders, request, timeout=FULFILMENT_TIMEOUT_S)
+        yield from page.orders
+        if not page.next:
+            return
+        request.after = page.next
+
+
+def _request(shop: Shop, wanted: OrderFilter, time_zone: str) -> ListOrdersRequest:
+    person = wanted.contact or wanted.customer or ""
+    if any(len(text or "") > LABEL_LENGTH_MAX for text in (wanted.title_part, wanted.id_prefix, person)):
+        raise InvalidInputError(f"a search can have at most {LABEL_LENGTH_MAX} characters")
+    if wanted.first_day and wanted.last_day:
+        check_days(wanted.first_day, wanted.last_day)
+    first = max(filter(None, (wanted.day, wanted.first_day)), default=None)
+    last = min(filter(None, (wanted.day, wanted.last_day)), default=None)
+    return ListOrdersRequest(
+        status=wanted.state or "",
+        to_be_sent=wanted.sent is False,
+        is_sent=bool(wanted.sent),
+        placed_from_ms=day_start_ms(first, time_zone) if first else 0,
+        placed_before_ms=day_start_ms(last, time_zone, days_later=1) if last else 0,
+        title_part=spelling.key(wanted.title_part or ""),
+        id_prefix=wanted.id_prefix or "",
+        customer_hash=shop.require_customers().hash_of(person) if person else "",
+        # Only an email address has one spelling, and so one hash. Anything else needs the decrypted address.
+        or_with_address=person != "" and "@" not in person,
+        due_before_ms=time.time_ns() // 1_000_000 if wanted.overdue else 0,
+        needs_attention=wanted.attention,
+        needs_review=wanted.review,
+        has_waiting_mail=wanted.mail_waiting,
+        from_lab=None if wanted.id_prefix and not wanted.lab else wanted.lab,
+    )
+
+
+def _has_wanted_origin(request: ListOrdersRequest, record: OrderRecord) -> bool:
+    """An older queue ignores `from_lab`."""
+    return not request.HasField("from_lab") or request.from_lab == is_from_lab(record)
+
+
+def _matches(shop: Shop, wanted: OrderFilter, request: ListOrdersRequest, record: OrderRecord) -> bool:
+    """Checks the filter again, because an older queue ignores most of it, and no queue can read an address."""
+    placed_ms, title = record.order.accepted_at_ms, request.title_part
+    return (
+        _has_wanted_origin(request, record)
+        and (not wanted.state or state_of(record) == wanted.state)
+        and (not wanted.sent or record.HasField("sent"))
+        and placed_ms >= request.placed_from_ms
+        and (not request.placed_before_ms or 0 < placed_ms < request.placed_before_ms)
+        and (not title or any(title in spelling.key(item.display_title) for item in items_of(record.order)))
+        and record.order_id.startswith(request.id_prefix)
+        and (not wanted.contact or shop.require_customers().was_placed_by(record, wanted.contact))
+        and (not wanted.customer or shop.require_customers().mentions(record, wanted.customer))
+        and (not wanted.overdue or is_overdue(record))
+        and (not wanted.attention or bool(problems(record)))
+        and (not wanted.review or needs_review(order_record_from_proto(record)))
+        and (not wanted.mail_waiting or has_waiting_mail(order_record_from_proto(record)))
+    )

@@ -1,0 +1,134 @@
+"""Refunds approved orders, as a whole or in part."""
+
+import hashlib
+import re
+from collections.abc import Collection, Sequence
+
+import msgspec
+
+from bookstore.shop.books.catalogue import list_books
+from bookstore.shop.books.lookup import isbn_in
+from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.errors import InvalidInputError, RefusedError
+from bookstore.shop.sales.bills import amount_in_currency_of, change_bill, require_bill
+from bookstore.shop.sales.orders import get_order, items_of
+from utils.domain import spelling
+from utils.domain.bill_events import Refund, refund_id_of
+from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, PricedItem
+from utils.domain.order_number import order_number
+from utils.pb.order_queue_pb2 import OrderRecord
+from utils.pb.refund_pb2 import RequestRefundRequest
+
+
+class PartialRefund(msgspec.Struct, frozen=True):
+    """`refund_id` names the refund in the record's bill. `is_repeat` is True if an earlier call had requested it."""
+
+    record: OrderRecord
+    refund_id: str
+    is_repeat: bool
+
+
+def refund_order(
+    shop: Shop, order_id: str, *, operator: str, reason: str, restock: bool = True, wait_s: float = 0
+) -> OrderRecord:
+    """Requests a full refund, and waits up to `wait_s` for it. It is complete once `refund.refund_code` is set.
+
+    An unpaid order is cancelled instead, and only its bill shows the outcome. The customer sees `reason` unless the
+    shop is live. Idempotent: the first request wins. Raises RefusedError unless the order is approved, or if it is
+    unpaid and `restock` is False.
+    """
+    if not restock:
+        _require_paid(get_order(shop, order_id))
+    request = RequestRefundRequest(
+        order_id=order_id, operator=operator, reason=reason, restock=restock, wait_ms=max(0, int(wait_s * 1_000))
+    )
+    record: OrderRecord = shop.run(shop.refunds.RequestRefund, request, timeout=wait_s + TIMEOUT_S).record
+    return record
+
+
+def _require_paid(record: OrderRecord) -> None:
+    """A pending order counts as unpaid, because it can get its bill before the request arrives."""
+    if record.order.HasField("terms") and record.state != OrderRecord.STATE_REJECTED and not record.bill.is_paid:
+        raise RefusedError(
+            f"order {order_number(record.position)} was not paid, so it can only be cancelled, which always returns "
+            "its copies to stock. Nothing was changed. To keep a copy off sale, cancel the order and then lower the "
+            "book's stock",
+            argument="restock",
+        )
+
+
+def refund_part(
+    shop: Shop,
+    order_id: str,
+    *,
+    operator: str,
+    reason: str,
+    copies: Sequence[tuple[str, int]] = (),
+    amount: str | None = None,
+    restock: bool = True,
+    key: str = "",
+    wait_s: float = 0,
+) -> PartialRefund:
+    """Refunds copies at their price, an amount in the order's currency, or copies for an amount.
+
+    `copies` pairs a book (see `find_item`) with a count. Only the first request with a `key` takes effect. The default
+    key is derived from the amount, the copies and the reason, so repeating a call never refunds twice.
+    """
+    before = get_order(shop, order_id)
+    bill, items = require_bill(before), items_of(before.order)
+    counts: dict[str, int] = {}
+    for book, count in copies:
+        if not 0 < count <= QUANTITY_MAX:
+            raise InvalidInputError(f"the number of copies must be from 1 to {QUANTITY_MAX}", argument="copies")
+        title = find_item(items, book, _keys_with_isbn(shop, items, book)).title
+        counts[title] = counts.get(title, 0) + count
+    if amount is not None:
+        amount_cents = amount_in_currency_of(before, amount)
+    elif counts:
+        amount_cents = sum(counts.get(item.title, 0) * item.unit_price_cents for item in items)
+    else:
+        raise InvalidInputError("a partial refund needs copies or an amount")
+    # The reason is normalized, because somebody who types the command again may spell it slightly differently.
+    identity = key or (amount_cents, sorted(counts.items()), spelling.key(reason))
+    request_key = hashlib.sha256(msgspec.json.encode(identity)).hexdigest()
+    refund_id = refund_id_of(order_id, request_key)
+    # The response's `is_new` cannot tell a repeated call from a retry within this call.
+    earlier = next((refund for refund in bill.refunds if refund.refund_id == refund_id), None)
+    if key and earlier and (earlier.amount_cents, earlier.copies) != (amount_cents, counts):
+        raise RefusedError(f"the key {key!r} was used for another refund of this order", argument="key")
+    event = Refund(request_key, operator, reason, restock, counts, amount_cents)
+    return PartialRefund(change_bill(shop, order_id, event, operator, wait_s), refund_id, earlier is not None)
+
+
+def find_item(items: Sequence[PricedItem], book: str, keys: Collection[str] = ()) -> PricedItem:
+    """Finds the line with this number, SKU or title, or else the only one with this part of a title.
+
+    "line 2" is always a line, and "2" can also be a title or an SKU. An empty text selects the only line. The items
+    with these `keys` match, too. Raises InvalidInputError, which lists the lines.
+    """
+    wanted, lines = spelling.key(book), list(enumerate(items, 1))
+    found = [item for number, item in lines if wanted == f"line{number}"] or [
+        item for number, item in lines if wanted == str(number) or _is_named(item, wanted) or item.title in keys
+    ]
+    # A mistyped line number must not select a title that contains this digit.
+    is_line = re.fullmatch(r"line[0-9]+", wanted) or (re.fullmatch(r"[0-9]{1,3}", wanted) and int(wanted) <= ITEMS_MAX)
+    if not found and not is_line:
+        found = [item for item in items if wanted in spelling.key(item.display_title)]
+    if len(found) == 1:
+        return found[0]
+    problem = f"{book!r} matches {'several books' if found else 'no book'}" if book else "name the book"
+    choices = "; ".join(f"line {number}: {item.display_title}" for number, item in lines)
+    raise InvalidInputError(f'{problem}. The order has {choices}. Name a line like this: "line 1"', argument="book")
+
+
+def _is_named(item: PricedItem, wanted: str) -> bool:
+    # A label is the title, and then the format and the condition in parentheses.
+    names = (item.sku, item.display_title, item.label.rpartition(" (")[0])
+    return wanted != "" and wanted in map(spelling.key, names)
+
+
+def _keys_with_isbn(shop: Shop, items: Sequence[PricedItem], book: str) -> set[str]:
+    """An order stores no ISBNs, so they come from the catalogue. An SKU that is an ISBN needs no catalogue."""
+    if (isbn := isbn_in(book)) is None or any(_is_named(item, spelling.key(book)) for item in items):
+        return set()
+    return {each.key for each in list_books(shop, include_removed=True) if each.details.isbn == isbn}

@@ -1,0 +1,69 @@
+"""Book search, and recommendations for a basket."""
+
+import threading
+from collections.abc import Callable, Sequence
+from typing import Final, TypeVar
+
+from orchestrator.catalogue.book_finder import BookFinder
+from orchestrator.catalogue.part import number_of
+from orchestrator.clients.book_guide import BookGuideClient, FoundBooks, RecommendedBooks
+from orchestrator.model.problems import ComponentUnavailable, QueryInvalid
+from utils.domain.order import ITEMS_MAX, TITLE_LENGTH_MAX
+from utils.observe.logging import get_logger
+from utils.rpc.errors import DeadlineExceeded, ResourceExhausted, Unavailable
+
+log = get_logger()
+
+QUERY_LENGTH_MAX: Final = 200
+FOUND_DEFAULT: Final = 20
+FOUND_MAX: Final = 50
+RECOMMENDED_DEFAULT: Final = 5
+RECOMMENDED_MAX: Final = 20
+# Each concurrent query blocks a request thread. This limit leaves the other threads free for orders.
+CONCURRENT_QUERIES_MAX: Final = 32
+
+_T = TypeVar("_T")
+
+
+class Discovery:
+    """Thread-safe. The methods take raw query-string values and validate them."""
+
+    def __init__(self, guide: BookGuideClient, finder: BookFinder) -> None:
+        self._finder = finder
+        self._guide = guide
+        self._slots = threading.BoundedSemaphore(CONCURRENT_QUERIES_MAX)
+
+    def search(self, queries: Sequence[str], limits: Sequence[str]) -> FoundBooks:
+        """Finds books for one query. Raises QueryInvalid, ComponentUnavailable."""
+        if len(queries) != 1 or not _is_line(query := queries[0].strip(), QUERY_LENGTH_MAX):
+            raise QueryInvalid(
+                f"q should be one text of 1 to {QUERY_LENGTH_MAX} characters, without control characters."
+            )
+        limit = number_of("limit", limits, FOUND_DEFAULT, 1, FOUND_MAX)
+        return self._call(lambda: self._guide.search(query, limit))
+
+    def recommend(self, book_ids: Sequence[str], titles: Sequence[str], limits: Sequence[str]) -> RecommendedBooks:
+        """Recommends books for the books in a basket. Raises QueryInvalid, ComponentUnavailable."""
+        names = (*book_ids, *titles)
+        if not 0 < len(names) <= ITEMS_MAX or not all(_is_line(name, TITLE_LENGTH_MAX) for name in names):
+            raise QueryInvalid(
+                f"id or title should be given 1 to {ITEMS_MAX} times, each of 1 to {TITLE_LENGTH_MAX} characters."
+            )
+        limit = number_of("limit", limits, RECOMMENDED_DEFAULT, 1, RECOMMENDED_MAX)
+        keys = self._finder.keys(book_ids, titles)
+        return self._call(lambda: self._guide.recommend(keys, limit))
+
+    def _call(self, request: Callable[[], _T]) -> _T:
+        if not self._slots.acquire(blocking=False):
+            raise ComponentUnavailable("Search is busy right now. Please try again.")
+        try:
+            return request()
+        except (Unavailable, DeadlineExceeded, ResourceExhausted) as error:
+            log.warning("a search or recommendation request failed", error=error.message)
+            raise ComponentUnavailable("Search and recommendations are temporarily unavailable.") from error
+        finally:
+            self._slots.release()
+
+
+def _is_line(text: str, length_max: int) -> bool:
+    return 0 < len(text) <= length_max and text.isprintable()

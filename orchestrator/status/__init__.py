@@ -1,0 +1,1 @@
+"""What has become of an accepted order: its status and its event history."""

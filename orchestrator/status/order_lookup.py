@@ -1,0 +1,162 @@
+"""Finds an accepted order, waits for it to complete, and withdraws it for the customer."""
+
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import Final
+
+from orchestrator.clients.order_queue import BlockingOrderQueue
+from orchestrator.deadline import Deadline, ShutdownDeadline
+from orchestrator.identity import Identities
+from orchestrator.model.problems import (
+    ComponentUnavailable,
+    NotCancellable,
+    OrderNotFound,
+)
+from orchestrator.status.single_flight import SingleFlight
+from utils.domain.order import ORDER_ID, Reason
+from utils.domain.order_record import OrderRecord, OrderState
+from utils.observe.logging import get_logger
+from utils.rpc.errors import DeadlineExceeded, NotFound, ResourceExhausted, Unavailable
+from utils.rpc.transport import backoff_s
+
+log = get_logger()
+
+# The timeout of one call to the queue. It is long enough to find a new leader, unless the machine is overloaded.
+CALL_TIMEOUT_S: Final = 3.0
+# The timeout of one long poll. It is shorter than the total wait, because the queue's leader may crash meanwhile.
+POLL_S: Final = 5.0
+# How long a status request waits for the payment page or the cancellation of an approved order, even without Prefer.
+_BILL_WAIT_S: Final = 2.0
+TRANSIENT: Final = (Unavailable, DeadlineExceeded)
+_WITHDRAWN: Final = Reason(
+    "withdrawn", "This order was cancelled because it had not arrived when its status was requested."
+)
+
+Sleep = Callable[[float], object]
+
+
+@dataclass(frozen=True)
+class CheckoutLimits:
+    """Timeouts are measured from the arrival of the request."""
+
+    # How long a request waits for its order to complete.
+    wait_s: float = 25.0
+    # The queue must accept the order within this time.
+    accept_s: float = 20.0
+    # The number of long-poll slots. A request that gets no slot is told immediately that its order is pending.
+    waiting_max: int = 192
+
+
+class OrderLookup:
+    """Thread-safe: every request runs in its own thread."""
+
+    def __init__(
+        self,
+        *,
+        identities: Identities,
+        queue: BlockingOrderQueue,
+        limits: CheckoutLimits | None = None,
+        shutdown: ShutdownDeadline | None = None,
+        sleep: Sleep | None = None,
+    ) -> None:
+        self._identities = identities
+        self._queue = queue
+        self._limits = limits or CheckoutLimits()
+        self._shutdown = shutdown or ShutdownDeadline()
+        self._sleep = sleep or threading.Event().wait
+        self._flights = SingleFlight()
+        self._waiting = threading.BoundedSemaphore(self._limits.waiting_max)
+
+    def outcome(self, idempotency_key: str) -> OrderRecord:
+        """Returns the outcome of the checkout with this idempotency key.
+
+        If the queue has not accepted the order yet, the checkout is withdrawn. The withdrawal is recorded in the queue
+        as a rejection, so a request that arrives later cannot place the order. Raises KeyInvalid, ComponentUnavailable.
+        """
+        order_id = self._identities.order_id(idempotency_key)
+        # If this process is still handling the checkout, wait for it to finish. The customer would rather have the
+        # order placed than withdrawn.
+        self._flights.wait_for(order_id, timeout_s=Deadline(POLL_S, self._shutdown).remaining_s())
+        try:
+            record = self._queue.record_rejection(
+                order_id, self._identities.fingerprint({}), (_WITHDRAWN,), 0, (), timeout_s=CALL_TIMEOUT_S
+            )
+        except (*TRANSIENT, ResourceExhausted) as error:
+            raise ComponentUnavailable("The order's status is temporarily unavailable. Please try again.") from error
+        log.info("outcome requested", order_id=order_id, state=record.state)
+        return record
+
+    def wait_for_completion(self, record: OrderRecord, deadline: Deadline) -> OrderRecord:
+        """Waits while the order is in progress. Returns it as it is if the deadline passes or no slot is free."""
+        if not record.is_in_progress:
+            return record
+        with self._long_poll_slot() as may_wait:
+            return self._poll(deadline, record) if may_wait else record
+
+    def _poll(self, deadline: Deadline, record: OrderRecord) -> OrderRecord:
+        attempt = 0
+        while record.is_in_progress and (remaining_s := deadline.remaining_s()) > 0:
+            wait_s = min(POLL_S, remaining_s)
+            try:
+                record = self._queue.get_order(record.order_id, wait_s=wait_s, timeout_s=wait_s + 1.0)
+                attempt = 0
+            except NotFound:
+                log.exception("the queue cannot find an order that it accepted", order_id=record.order_id)
+                return record
+            except TRANSIENT as error:
+                attempt += 1
+                log.warning("polling an accepted order failed", order_id=record.order_id, error=error.message)
+                self._sleep(min(backoff_s(attempt), deadline.remaining_s()))
+        return record
+
+    def order(self, order_id: str, *, wait_s: float) -> OrderRecord:
+        """Returns the order, waiting up to `wait_s` for it to complete. Raises OrderNotFound, ComponentUnavailable."""
+        record = self._find(order_id, check_bill=True)
+        if record.bill is not None:
+            wait_s = max(wait_s, _BILL_WAIT_S)
+        return self.wait_for_completion(record, Deadline(wait_s, self._shutdown)) if wait_s > 0 else record
+
+    def cancel(self, order_id: str) -> OrderRecord:
+        """Withdraws an unpaid Stripe order, and waits until its bill has lapsed or has turned out to be paid.
+
+        Raises OrderNotFound, NotCancellable, ComponentUnavailable.
+        """
+        deadline = Deadline(self._limits.wait_s, self._shutdown)
+        record = self._find(order_id, check_bill=False)
+        if record.order is not None and not record.order.instrument.method.is_hosted:
+            raise NotCancellable("Only the shop can cancel this order. Please contact the shop.")
+        if record.state is OrderState.PENDING:
+            record = self.wait_for_completion(record, deadline)
+        if record.state is OrderState.REJECTED:
+            return record
+        if record.state is OrderState.PENDING:
+            raise ComponentUnavailable("The order is still being processed, and was not cancelled. Please try again.")
+        try:
+            record = self._queue.withdraw(order_id, timeout_s=CALL_TIMEOUT_S)
+        except (*TRANSIENT, ResourceExhausted) as error:
+            raise ComponentUnavailable(
+                "We do not know yet whether the order was cancelled. Please try again."
+            ) from error
+        return self.wait_for_completion(record, deadline)
+
+    def _find(self, order_id: str, *, check_bill: bool) -> OrderRecord:
+        if not ORDER_ID.fullmatch(order_id):
+            raise OrderNotFound("This is not a valid order id.")
+        try:
+            return self._queue.get_order(order_id, wait_s=0, timeout_s=CALL_TIMEOUT_S, check_bill=check_bill)
+        except NotFound:
+            raise OrderNotFound("There is no order with this id.") from None
+        except TRANSIENT as error:
+            raise ComponentUnavailable("The order's status is temporarily unavailable. Please try again.") from error
+
+    @contextmanager
+    def _long_poll_slot(self, is_wanted: bool = True) -> Iterator[bool]:
+        """Yields True if a long-poll slot was acquired."""
+        acquired = is_wanted and self._waiting.acquire(blocking=False)
+        try:
+            yield acquired
+        finally:
+            if acquired:
+                self._waiting.release()

@@ -1,0 +1,95 @@
+"""Describes a book for its page, as schema.org data and as display texts.
+
+The texts match those of frontend/page/js/text.js. Each `book` argument is an entry of GET /books.
+"""
+
+import re
+from collections.abc import Callable, Mapping
+from typing import Any, Final
+
+from utils.domain.money import CURRENCY_CODE, format_cents
+from utils.domain.settings import ShopSettings
+from utils.i18n.money_text import display_amount
+
+Entry = Mapping[str, Any]
+
+SUMMARY_LENGTH_MAX: Final = 200
+_SCHEMA: Final = "https://schema.org/"
+# A book's format is free text. The first pattern that matches it determines the schema.org BookFormatType.
+_FORMATS: Final = (
+    (r"audio", "AudiobookFormat"),
+    (r"\be-?book|\bepub|\bkindle", "EBook"),
+    (r"hard ?(cover|back)", "Hardcover"),
+    (r"paper ?back|soft ?(cover|back)", "Paperback"),
+)
+_CONDITIONS: Final = (
+    (r"^(brand )?new$", "NewCondition"),
+    (r"used|second.?hand|(like|as) new|fine|good|fair|acceptable|poor", "UsedCondition"),
+)
+
+
+def product(book: Entry, origin: str, currency: str = CURRENCY_CODE) -> dict[str, Any]:
+    """Returns the book's JSON-LD. Unknown attributes are left out."""
+    url = f"{origin}/book/{book['bookId']}"
+    offer = {
+        "@type": "Offer",
+        "url": url,
+        "price": format_cents(book["priceCents"], currency),
+        "priceCurrency": currency,
+        "availability": _SCHEMA + ("InStock" if book["stock"] > 0 else "OutOfStock"),
+        "itemCondition": _term(book["condition"], _CONDITIONS),
+    }
+    return _known(
+        {
+            "@context": _SCHEMA,
+            "@type": ["Book", "Product"],
+            "name": book["title"],
+            "url": url,
+            "image": origin + (book["cover"] or f"/covers/generated/{book['bookId']}.png"),
+            "description": book["description"],
+            "author": book["author"] and {"@type": "Person", "name": book["author"]},
+            "publisher": book["publisher"] and {"@type": "Organization", "name": book["publisher"]},
+            "datePublished": book["year"] > 0 and f"{book['year']:04d}",
+            "inLanguage": book["language"],
+            "isbn": book["isbn"],
+            "gtin13": book["isbn"],
+            "bookFormat": _term(book["format"], _FORMATS),
+            "genre": list(book["subjects"]),
+            "offers": _known(offer),
+        }
+    )
+
+
+def _term(text: str, terms: tuple[tuple[str, str], ...]) -> str:
+    return next((_SCHEMA + term for pattern, term in terms if re.search(pattern, text, re.IGNORECASE)), "")
+
+
+def _known(values: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in values.items() if value}
+
+
+def _money(cents: int, shop: ShopSettings) -> str:
+    return display_amount(cents, shop.currency, shop.locale)
+
+
+def _year(year: int) -> str:
+    return f"{-year} BC" if year < 0 else str(year or "")
+
+
+def _edition(book: Entry) -> str:
+    return ", ".join(filter(None, (book["format"], book["condition"])))
+
+
+def _summary(book: Entry, shop: ShopSettings) -> str:
+    """Returns the text of a link preview. The text starts with the price, because few previews read price metadata."""
+    parts = (_money(book["priceCents"], shop), book["author"], _edition(book), book["description"])
+    text = " ".join(" · ".join(filter(None, parts)).split())
+    return text if len(text) <= SUMMARY_LENGTH_MAX else text[: SUMMARY_LENGTH_MAX - 1].rstrip() + "…"
+
+
+FILTERS: Final[Mapping[str, Callable[..., str]]] = {
+    "money": _money,
+    "year": _year,
+    "edition": _edition,
+    "summary": _summary,
+}

@@ -1,0 +1,62 @@
+"""The routes that serve uploaded and generated covers. lanes.py limits how many of their requests run concurrently."""
+
+import threading
+from collections.abc import Callable, Mapping
+from typing import Any, Final
+
+from flask import Blueprint, Response
+
+from orchestrator.model.problems import ComponentUnavailable, CoverNotFound
+from utils.catalogue.covers import DIGEST
+from utils.observe.logging import get_logger
+from utils.rpc.errors import NotFound, ServiceError
+
+log = get_logger()
+
+_IMMUTABLE: Final = "public, max-age=31536000, immutable"
+# A generated cover changes when the book's title or author is corrected.
+_FOR_AN_HOUR: Final = "public, max-age=3600"
+
+
+class Covers:
+    """Thread-safe Flask views for cover images.
+
+    `image` looks up an image by digest, and can raise ServiceError. `book` looks up a book's REST entry by id, and can
+    raise a Problem.
+    """
+
+    def __init__(self, image: Callable[[str], bytes], book: Callable[[str], Mapping[str, Any]]) -> None:
+        self._image = image
+        self._book = book
+        # The lock protects the shared fonts, and limits drawing to one CPU core.
+        self._drawing = threading.Lock()
+
+    def blueprint(self) -> Blueprint:
+        routes = Blueprint("covers", __name__)
+        routes.get("/covers/<digest>.webp")(self.get_cover)
+        routes.get("/covers/generated/<book_id>.png")(self.get_generated_cover)
+        return routes
+
+    def get_cover(self, digest: str) -> Response:
+        if not DIGEST.fullmatch(digest):
+            raise CoverNotFound("This is not the address of a cover.")
+        try:
+            return _image_response(self._image(digest), "image/webp", _IMMUTABLE)
+        except NotFound:
+            raise CoverNotFound("No cover has this address.") from None
+        except ServiceError as error:
+            log.warning("a cover cannot be read", error=error.message)
+            raise ComponentUnavailable("Covers are temporarily unavailable.") from error
+
+    def get_generated_cover(self, book_id: str) -> Response:
+        book = self._book(book_id)
+        # Import Pillow lazily. It takes 4 MB, and is needed only when a link preview requests a generated cover.
+        from orchestrator.storefront.generated_cover import draw_cover  # noqa: PLC0415
+
+        with self._drawing:
+            return _image_response(draw_cover(book["title"], book["author"]), "image/png", _FOR_AN_HOUR)
+
+
+def _image_response(image: bytes, media_type: str, cache_control: str) -> Response:
+    headers = {"Cache-Control": cache_control, "X-Content-Type-Options": "nosniff"}
+    return Response(image, mimetype=media_type, headers=headers)

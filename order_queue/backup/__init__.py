@@ -1,0 +1,1 @@
+"""The queue's part in a backup (docs/backups.md)."""

@@ -1,0 +1,197 @@
+"""BillService: records what happens to bills, and hands out their steps to the executors' leader."""
+
+import asyncio
+import re
+import time
+from collections.abc import Iterable
+from typing import Any, Final
+
+import msgspec
+
+from order_queue import commands, validation
+from order_queue.bills.read_pace import ReadPace
+from order_queue.completed.changes import with_event
+from order_queue.node_servicer import NodeServicer, RecordLost, poll_deadline
+from order_queue.schedule import Schedule
+from order_queue.wakeups import BILLS
+from utils.clocks.history import last_clock
+from utils.domain import bill_events
+from utils.domain.bill_events import BillEvent, BillRefusedError
+from utils.domain.bill_steps import Step, StepKind
+from utils.domain.order_record import OrderRecord
+from utils.observe.counters import count
+from utils.observe.logging import get_logger
+from utils.pb import billing_pb2 as pb, billing_pb2_grpc
+from utils.rpc.convert import clock_to_proto, order_record_to_proto
+from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from utils.rpc.mirror import fields_of, struct_from_proto
+
+log = get_logger()
+
+_LEASE_S: Final = 20.0
+# Orders that get no payment page for the same reason alert the owner once in this time.
+_ALERT_PAUSE_S: Final = 3_600.0
+
+
+class BillServicer(NodeServicer, billing_pb2_grpc.BillServiceServicer):
+    def __init__(self, *shared: Any, read_interval_s: float, **options: Any) -> None:
+        """`read_interval_s` is the pause between the first reads of a page. NodeServicer has the other arguments."""
+        super().__init__(*shared, **options)
+        self._pace = ReadPace(read_interval_s)
+        # For each recent reason why no page was opened: the order that has alerted the owner, and when.
+        self._alerted: dict[str, tuple[str, float]] = {}
+        self._schedule: Schedule[tuple[str, Step]] = Schedule(
+            self._wakeups, BILLS, lease_s=_LEASE_S, backoff_s_max=read_interval_s
+        )
+        # The queue's term and the executors' epoch that the schedule belongs to.
+        self._scheduled_for = (0, 0)
+
+    def check_soon(self, order_id: str) -> None:
+        if (pause_s := self._pace.pause_after_look(order_id)) is not None:
+            self._schedule.pause((order_id, Step(StepKind.READ)), pause_s)
+
+    async def ChangeBill(self, request: pb.ChangeBillRequest, context: Any) -> pb.ChangeBillResponse:
+        deadline = poll_deadline(request.wait_ms, context)
+        event = validation.bill_event(request.event)
+        if not isinstance(event, bill_events.OwnerRequest) or request.event.received.session_id:
+            raise InvalidArgument("event must be one of received, cancel, refund, repaid and release")
+        operator = validation.required_text("operator", request.operator)
+        changed = await self._apply(validation.order_id(request.order_id), event, context, operator=operator)
+        record = await self._until_settled(changed.record, deadline)
+        return pb.ChangeBillResponse(record=order_record_to_proto(record), is_new=changed.is_new)
+
+    async def WithdrawOrder(self, request: pb.WithdrawOrderRequest, context: Any) -> pb.WithdrawOrderResponse:
+        deadline = poll_deadline(request.wait_ms, context)
+        record = await self._apply_if_new(validation.order_id(request.order_id), bill_events.Withdraw(), context)
+        return pb.WithdrawOrderResponse(record=order_record_to_proto(await self._until_settled(record, deadline)))
+
+    async def SetLive(self, request: pb.SetLiveRequest, context: Any) -> pb.SetLiveResponse:
+        await self._confirm_leadership(context)
+        if request.live != self._machine.is_live:
+            await self._propose(commands.SetLive(request.live), context)
+            log.info("the shop is live" if request.live else "the shop is no longer live")
+        return pb.SetLiveResponse()
+
+    async def PollBills(self, request: pb.PollBillsRequest, context: Any) -> pb.PollBillsResponse:
+        tasks_max = validation.handed_out_max("max_tasks", request.max_tasks)
+        leaders = (self._leading_term(), validation.epoch(request.epoch))
+        if leaders > self._scheduled_for:
+            self._scheduled_for = leaders
+            self._schedule.clear()
+
+        def jobs() -> Iterable[tuple[str, Step]]:
+            self._leading_term()
+            if self._wakeups.is_paused:
+                return ()
+            # A deposed leader's poll may outlive its caller, and would lease steps that nobody performs.
+            return self._machine.work.steps.items() if leaders == self._scheduled_for else ()
+
+        taken = await self._schedule.take(jobs, tasks_max, poll_deadline(request.wait_ms, context))
+        return pb.PollBillsResponse(tasks=[self._task(order_id, step) for order_id, step in taken])
+
+    async def ReportBill(self, request: pb.ReportBillRequest, context: Any) -> pb.ReportBillResponse:
+        order_id, event = validation.order_id(request.order_id), validation.bill_event(request.event)
+        if event is not None and not isinstance(event, bill_events.Report):
+            raise InvalidArgument("an executor cannot report the request of an owner or a customer")
+        self._leading_term()
+        if isinstance(event, bill_events.NotOpened) and event.reason:
+            event = bill_events.NotOpened(event.reason, self._is_repeat(order_id, event.reason))
+        if event is not None:
+            await self._apply_report(order_id, event, context)
+        if request.HasField("step"):
+            tried, needed = struct_from_proto(request.step, Step), self._machine.work.steps.get(order_id)
+            if needed != tried:
+                self._schedule.finish((order_id, tried))
+            elif tried.kind in (StepKind.READ, StepKind.READ_REFUND):
+                self._read_again(order_id, tried, has_failed=request.failed)
+            else:
+                self._schedule.back_off((order_id, tried))
+        return pb.ReportBillResponse(knows_disputes=True)
+
+    async def MarkEventsRead(self, request: pb.MarkEventsReadRequest, context: Any) -> pb.MarkEventsReadResponse:
+        """A deposed leader may move the mark back, which only makes the next leader read some events again."""
+        if request.read_to_ms:
+            await self._propose(commands.MarkEventsRead(request.read_to_ms), context)
+        else:
+            await self._confirm_leadership(context)
+        return pb.MarkEventsReadResponse(read_to_ms=self._machine.events_read_to_ms)
+
+    def _read_again(self, order_id: str, step: Step, *, has_failed: bool) -> None:
+        record = self._machine.record(order_id)
+        assert record is not None, "an order with a step is not evicted"
+        assert record.bill is not None
+        pause_s = self._pace.pause_after_read(order_id, record.bill.due_at_ms, self._machine.work.steps)
+        # Failed reads of an old bill keep its long pauses, because they too count against Stripe's allowance.
+        if has_failed and pause_s <= self._pace.interval_s:
+            self._schedule.back_off((order_id, step))
+        else:
+            self._schedule.pause((order_id, step), pause_s)
+
+    def _is_repeat(self, order_id: str, reason: str) -> bool:
+        now = asyncio.get_running_loop().time()
+        self._alerted = {key: alert for key, alert in self._alerted.items() if alert[1] > now - _ALERT_PAUSE_S}
+        # A reason can quote the order's amount.
+        return self._alerted.setdefault(re.sub(r"[\d.,]", "", reason), (order_id, now))[0] != order_id
+
+    def _task(self, order_id: str, step: Step) -> pb.BillTask:
+        record = self._machine.record(order_id)
+        assert record is not None, "an order with a step is not evicted"
+        clock = clock_to_proto(last_clock(record.story).entries)
+        return pb.BillTask(record=order_record_to_proto(record), step=fields_of(step), clock=clock)
+
+    async def _apply_report(self, order_id: str, event: BillEvent, context: Any) -> None:
+        """The executor repeats a report while it gets Unavailable, and reads no later event meanwhile."""
+        if self._machine.is_pending(order_id):
+            # Only a restored shop hears of an order this early. The event must wait for the bill.
+            raise Unavailable(f"order {order_id} has no bill yet")
+        try:
+            await self._apply_if_new(order_id, event, context)
+        except RecordLost as error:
+            count("order_queue.alarms")
+            fields = {"order_id": order_id, "change": type(event).__name__}
+            log.error("alarm: the provider's event is skipped, because PostgreSQL has lost its order", **fields)  # noqa: TRY400
+            raise NotFound(error.message) from None
+
+    async def _apply_if_new(self, order_id: str, event: BillEvent, context: Any) -> OrderRecord:
+        """Keeps events without effect out of the log. The provider repeats them, and anybody can send a withdrawal."""
+        await self._confirm_leadership(context)
+        record = await self._read(order_id)
+        if record is None:
+            raise NotFound(f"order {order_id} is not known")
+        try:
+            changed = with_event(record, event, 0, 0)
+        except BillRefusedError as error:
+            raise _refusal(record, str(error)) from None
+        if changed is None:
+            raise _refusal(record, "")
+        if changed is record:
+            return record
+        if isinstance(event, bill_events.RefundReported):
+            # A bill's payment never changes, so the log need not repeat this check, which older nodes lack.
+            event = msgspec.structs.replace(event, payment_id=msgspec.UNSET)
+        return (await self._apply(order_id, event, context)).record
+
+    async def _apply(self, order_id: str, event: BillEvent, context: Any, operator: str = "") -> commands.Changed:
+        now_ms = time.time_ns() // 1_000_000
+
+        def command(archived: OrderRecord | None) -> commands.Change:
+            return commands.ChangeBill(order_id, event, now_ms, archived)
+
+        result = await self._change(order_id, command, context)
+        if result.record is None:
+            raise NotFound(f"order {order_id} is not known")
+        if isinstance(result, commands.ChangeRefused):
+            raise _refusal(result.record, result.cause)
+        if result.is_new and (bill := result.record.bill) is not None:
+            fields = {"order_id": order_id, "change": type(event).__name__, "state": bill.state, "operator": operator}
+            log.info("bill changed", **fields)
+            if not operator and (bill.open_notices or (bill.owed_cents and bill.session_id)):
+                count("order_queue.alarms")
+                log.error("alarm: a bill needs the owner's attention", **fields)
+        return result
+
+
+def _refusal(record: OrderRecord, cause: str) -> FailedPrecondition:
+    is_billed = record.order is not None and record.order.terms is not None
+    no_bill = f"it is {record.state}" if is_billed or record.order is None else "its payment is simulated"
+    return FailedPrecondition(f"order {record.order_id}: {cause or f'it has no bill, because {no_bill}'}")

@@ -1,0 +1,1 @@
+"""The part of the state machine that changes completed orders: refunds, shipping, bills and email."""

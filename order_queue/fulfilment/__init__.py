@@ -1,0 +1,1 @@
+"""Listing and shipping orders, and erasing personal data."""

@@ -1,0 +1,50 @@
+"""Erases the personal data of old orders. The eraser runs only on the queue's leader.
+
+An order's age is measured by PostgreSQL's clock, from the time when the completed order was written there.
+"""
+
+import asyncio
+import contextlib
+from typing import Final
+
+import psycopg
+
+from order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
+from order_queue.node_servicer import RecordLost
+from order_queue.records.record_store import RecordStore
+from utils.observe.logging import get_logger
+from utils.raft.consensus import Consensus
+from utils.rpc.errors import ServiceError
+
+log = get_logger()
+
+_DAY_S: Final = 86_400.0
+_INTERVAL_S: Final = 60.0
+# At most this many orders are erased per interval. Each erasure temporarily loads the order back into the queue's
+# memory.
+_ORDERS_MAX: Final = 500
+
+
+class Eraser:
+    def __init__(
+        self, node: Consensus, store: RecordStore, fulfilment: FulfilmentServicer, *, after_days: float
+    ) -> None:
+        self._node = node
+        self._store = store
+        self._fulfilment = fulfilment
+        self._age_s = after_days * _DAY_S
+
+    async def run(self) -> None:
+        while True:
+            if self._node.status.ready:
+                try:
+                    await self.erase_old()
+                except (psycopg.Error, OSError, TimeoutError, ServiceError) as error:
+                    log.info("could not erase old personal data, will retry", error=str(error))
+            await asyncio.sleep(_INTERVAL_S)
+
+    async def erase_old(self) -> None:
+        for order_id in await self._store.erasable(self._age_s, _ORDERS_MAX, self._fulfilment.test_below):
+            # The keeper reports a lost record. It must not hold up the erasure of other orders.
+            with contextlib.suppress(RecordLost):
+                await self._fulfilment.erase(order_id)

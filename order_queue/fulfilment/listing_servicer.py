@@ -1,0 +1,96 @@
+"""The methods of FulfilmentService that only read orders.
+
+They merge the orders that only the queue has with the records in PostgreSQL. The queue is read first, so an order that
+is written to PostgreSQL in between is not missed. If an order is in both places, the queue's record wins.
+"""
+
+import bisect
+from collections.abc import Awaitable
+from typing import Any, Final, TypeVar
+
+from msgspec.structs import replace
+
+from order_queue.node_servicer import NodeServicer
+from order_queue.records.order_filter import OrderFilter
+from utils.domain import spelling
+from utils.domain.lab_orders import is_lab_order
+from utils.domain.order import TEXT_LENGTH_MAX
+from utils.domain.order_record import OrderRecord
+from utils.domain.sales import sale_of_record, summed
+from utils.pb import fulfilment_pb2 as pb
+from utils.rpc.convert import order_record_to_proto
+from utils.rpc.errors import InvalidArgument, Unavailable
+from utils.rpc.mirror import fields_of, struct_from_proto
+
+# This limit keeps a response below the message size limit. See validation.ORDER_BYTES_MAX.
+_LISTED_MAX: Final = 100
+# Calls are refused while more than this many orders are waiting to be written to PostgreSQL. Each call has to decode
+# all of them, which blocks the event loop.
+_UNRECORDED_MAX: Final = 2_000
+_BOUNDARIES_MAX: Final = 1_000
+_T = TypeVar("_T")
+
+
+class ListingServicer(NodeServicer):
+    async def ListOrders(self, request: pb.ListOrdersRequest, context: Any) -> pb.ListOrdersResponse:
+        if request.sought_position:
+            await self._confirm_leadership(context)
+            if record := self._machine.completed_at(request.sought_position):
+                return pb.ListOrdersResponse(orders=[order_record_to_proto(record, with_delivery=True)])
+        wanted, count = _filter(request), min(request.count or _LISTED_MAX, _LISTED_MAX)
+        unarchived = await self._unarchived(context)
+        wanted = replace(wanted, test_below=self._machine.test_below)
+        archived = await self._from_postgres(self._archive.find(wanted, count)) if self._archive else []
+
+        def rank(record: OrderRecord) -> int:
+            return -record.position if wanted.newest_first else record.position
+
+        current = [self._machine.marked(record) for record in archived if record.order_id not in unarchived]
+        found = sorted(filter(wanted.includes, [*current, *unarchived.values()]), key=rank)
+        # If PostgreSQL returned a full page, it may have more rows, so the merged page must not go past its last row.
+        ends = [archived[-1]] if len(archived) >= count else []
+        if len(found) > count:
+            ends.append(found[count - 1])
+        last = min(ends, key=rank, default=None)
+        page = [record for record in found if last is None or rank(record) <= rank(last)]
+        return pb.ListOrdersResponse(
+            orders=[order_record_to_proto(record, with_delivery=True) for record in page],
+            next=last.position if last else 0,
+            is_filtered=True,
+        )
+
+    async def SumSales(self, request: pb.SumSalesRequest, context: Any) -> pb.SumSalesResponse:
+        boundaries = list(request.boundaries_ms)
+        if not 2 <= len(boundaries) <= _BOUNDARIES_MAX or boundaries != sorted(boundaries):
+            raise InvalidArgument(f"boundaries_ms must be 2 to {_BOUNDARIES_MAX} ascending times")
+        unarchived = await self._unarchived(context)
+        sales = [
+            replace(sale_of_record(record), period=bisect.bisect_right(boundaries, order.accepted_at_ms) - 1)
+            for record in unarchived.values()
+            if (order := record.order) and boundaries[0] <= order.accepted_at_ms < boundaries[-1]
+            if not (record.is_test or is_lab_order(order))
+        ]
+        if self._archive is not None:
+            sales += await self._from_postgres(
+                self._archive.sales(boundaries, self._machine.test_below, list(unarchived))
+            )
+        return pb.SumSalesResponse(sales=[fields_of(sale) for sale in summed(sales)])
+
+    async def _from_postgres(self, query: Awaitable[_T]) -> _T:
+        message = "PostgreSQL cannot list the orders now: try again later"
+        with self._postgres_errors("cannot list orders from PostgreSQL", message):
+            return await query
+
+    async def _unarchived(self, context: Any) -> dict[str, OrderRecord]:
+        await self._confirm_leadership(context)
+        if self._machine.unrecorded_count > _UNRECORDED_MAX:
+            raise Unavailable(f"{self._machine.unrecorded_count} orders are not yet in PostgreSQL: try again later")
+        return {record.order_id: record for record in self._machine.unarchived()}
+
+
+def _filter(request: pb.ListOrdersRequest) -> OrderFilter:
+    texts = (request.packing_list, request.status, request.title_part, request.id_prefix, request.customer_hash)
+    # PostgreSQL refuses a NUL, and that error would be reported as an outage.
+    if any(len(text) > TEXT_LENGTH_MAX or "\0" in text for text in (*texts, *request.bill_states)):
+        raise InvalidArgument(f"a search can have at most {TEXT_LENGTH_MAX} characters, and no NUL")
+    return replace(struct_from_proto(request, OrderFilter), title_part=spelling.key(request.title_part))

@@ -1,0 +1,1 @@
+"""The outbox, from which the orchestrators take the email that they send (docs/email.md)."""

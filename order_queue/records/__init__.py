@@ -1,0 +1,1 @@
+"""The records of completed orders in PostgreSQL: writing, searching and repairing them."""

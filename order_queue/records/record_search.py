@@ -1,0 +1,203 @@
+"""Searches and sums the orders in PostgreSQL. A page of results costs about the same for any number of orders.
+
+Each filter has an index that is sorted by position, so a search reads only the rows of its page. The exceptions are a
+range of days and a part of a title, which are explained below. Rules that SQL cannot easily express are evaluated when
+a row is written, and stored in `COLUMNS`.
+"""
+
+# Queries are put together from the constants of this file. Values are always passed as parameters.
+# ruff: noqa: S608
+
+from collections.abc import Sequence
+from datetime import UTC, date, datetime, timedelta
+from typing import Any, Final
+
+import msgspec
+import psycopg
+
+from order_queue.records.order_filter import (
+    OrderFilter,
+    has_waiting_mail,
+    needs_attention,
+    needs_review,
+    status_of,
+    titles_of,
+)
+from utils.domain.money import CURRENCY_CODE
+from utils.domain.order_record import OrderRecord
+from utils.domain.sales import Sales, sale_of_record
+
+_Row = dict[str, Any]
+_Cursor = psycopg.AsyncCursor[_Row]
+
+# A new rule for one of these columns needs a migration that sets `derived_index` to NULL.
+COLUMNS: Final = (
+    "status", "needs_attention", "needs_review", "has_waiting_mail", "titles", "title_trigrams", "paid_cents",
+    "refunded_cents", "tax_refunded_cents",
+)  # fmt: skip
+# The year 9000, which Python and PostgreSQL can both represent.
+TIME_MS_MAX: Final = 222 * 10**12
+# A search for a title reads this many orders before it uses the index of trigrams.
+_NEARBY: Final = 2_000
+
+_IS_NO_TEST: Final = "(bill_state IS NOT NULL OR position >= %(test_below)s)"
+_IS_FROM_LAB: Final = "is_lab_order(items, terms)"
+# The SQL form of OrderRecord.is_to_be_sent, as the queue's state machine sees it.
+TO_BE_SENT: Final = (
+    "state = 'approved' AND refund IS NULL AND sent IS NULL AND delivery <> '' AND is_to_be_sent IS NOT FALSE AND "
+    + _IS_NO_TEST
+)
+# The condition for each field of OrderFilter that is set.
+_CONDITIONS: Final[dict[str, str]] = {
+    "after": "position > %(after)s",
+    "before": "position < %(before)s",
+    # This includes the condition of the index order_records_to_be_sent.
+    "to_be_sent": f"{TO_BE_SENT} AND NOT {_IS_FROM_LAB}",
+    "packing_list": "sent IS NOT NULL AND sent->>'packing_list' = %(packing_list)s",
+    "bill_states": "bill_state = ANY(%(bill_states)s)",
+    "is_sent": "sent IS NOT NULL",
+    "placed_from_ms": "accepted_at >= %(start)s",
+    "placed_before_ms": "accepted_at > 'epoch' AND accepted_at < %(end)s",
+    "id_prefix": "starts_with(order_id, %(id_prefix)s)",
+}
+_DERIVED_CONDITIONS: Final[dict[str, str]] = {
+    "status": "status = %(status)s",
+    "due_before_ms": "status = 'unpaid' AND coalesce((bill->>'due_at_ms')::bigint, 0) < %(due_before_ms)s",
+    "needs_attention": "needs_attention AND " + _IS_NO_TEST,
+    "needs_review": "needs_review AND " + _IS_NO_TEST,
+    "has_waiting_mail": "has_waiting_mail",
+}
+
+_DAY: Final = "(accepted_at AT TIME ZONE 'UTC')::date"
+_BLOCK_DAYS: Final = 32
+_BLOCK: Final = f"date_bin('{_BLOCK_DAYS} days', accepted_at AT TIME ZONE 'UTC', 'epoch')::date"
+# Finds the lowest and highest position in a range of days or blocks, with two index lookups for each that has orders.
+_POSITIONS: Final = """
+WITH RECURSIVE steps AS (
+    (SELECT {step} AS day, position FROM order_records WHERE {step} >= %(first)s ORDER BY 1, 2 LIMIT 1)
+    UNION ALL
+    SELECT following.* FROM steps, LATERAL (
+        SELECT {step}, position FROM order_records WHERE {step} > steps.day ORDER BY 1, 2 LIMIT 1
+    ) AS following WHERE steps.day < %(end)s
+)
+SELECT min(position) AS lowest, max((
+    SELECT position FROM order_records WHERE {step} <= steps.day ORDER BY {step} DESC, position DESC LIMIT 1
+)) AS highest FROM steps WHERE day < %(end)s
+"""
+
+_SALES: Final = f"""
+SELECT width_bucket(accepted_at, %(boundaries)s) - 1 AS period, coalesce(currency, %(currency)s) AS currency,
+    count(*) FILTER (WHERE status = 'approved') AS orders,
+    sum(paid_cents)::bigint AS paid_cents, sum(refunded_cents)::bigint AS refunded_cents,
+    coalesce(sum(tax_cents) FILTER (WHERE status = 'approved'), 0)::bigint AS tax_cents,
+    sum(tax_refunded_cents)::bigint AS tax_refunded_cents
+FROM order_records
+WHERE {_DAY} BETWEEN %(first_day)s AND %(last_day)s AND accepted_at >= %(start)s AND accepted_at < %(end)s
+    AND {_IS_NO_TEST} AND NOT {_IS_FROM_LAB} AND order_id <> ALL(%(excluding)s)
+GROUP BY 1, 2
+"""
+
+
+def columns(record: OrderRecord) -> _Row:
+    """Returns the values of `COLUMNS`."""
+    titles, sale = titles_of(record), sale_of_record(record)
+    # The last two "trigrams" of a title are shorter, so that every part of a title is the start of some trigram.
+    trigrams = {title[start : start + 3] for title in titles.split() for start in range(len(title))}
+    return {
+        "status": status_of(record),
+        "needs_attention": needs_attention(record),
+        "needs_review": needs_review(record),
+        "has_waiting_mail": has_waiting_mail(record),
+        "titles": titles,
+        "title_trigrams": " ".join(trigrams),
+        "paid_cents": sale.paid_cents,
+        "refunded_cents": sale.refunded_cents,
+        "tax_refunded_cents": sale.tax_refunded_cents,
+    }
+
+
+async def find(cursor: _Cursor, wanted: OrderFilter, count: int, *, is_derived: bool) -> list[_Row]:
+    """Returns the first `count` rows and their ties. Unless `is_derived`, the conditions on `COLUMNS` are left out."""
+    known = _CONDITIONS | _DERIVED_CONDITIONS if is_derived else _CONDITIONS
+    conditions = [condition for name, condition in known.items() if getattr(wanted, name)]
+    if wanted.from_lab is not None:
+        conditions.append(_IS_FROM_LAB if wanted.from_lab else f"NOT {_IS_FROM_LAB}")
+    values = msgspec.structs.asdict(wanted) | _period(wanted.placed_from_ms, wanted.placed_before_ms or TIME_MS_MAX)
+    values |= {"count": count, "nearby": _NEARBY}
+    if wanted.placed_from_ms or wanted.placed_before_ms:
+        values |= await _positions(cursor, values["first_day"], values["last_day"] + timedelta(1))
+        conditions.append("position BETWEEN %(lowest)s AND %(highest)s")
+    alternatives: list[str] = ["customer_hash = %(customer_hash)s" if wanted.customer_hash else "true"]
+    if wanted.customer_hash and wanted.or_with_address:
+        # With OR, PostgreSQL could use neither index in order, so the two cases are searched separately.
+        alternatives.append("delivery <> '' AND customer_hash <> %(customer_hash)s")
+    title = wanted.title_part if is_derived else ""
+    order: str = "ORDER BY position DESC" if wanted.newest_first else "ORDER BY position"
+    rows: list[_Row] = []
+    for alternative in alternatives:
+        rows += await _first(cursor, " AND ".join([alternative, *conditions]), order, title, values)
+    rows.sort(key=lambda row: row["position"], reverse=wanted.newest_first)
+    return rows[:count] + [row for row in rows[count:] if row["position"] == rows[count - 1]["position"]]
+
+
+async def sum_sales(
+    cursor: _Cursor, boundaries_ms: Sequence[int], test_below: int, excluding: Sequence[str]
+) -> list[Sales]:
+    values = _period(boundaries_ms[0], boundaries_ms[-1]) | {
+        "boundaries": [_time(boundary) for boundary in boundaries_ms],
+        "currency": CURRENCY_CODE,
+        "test_below": test_below,
+        "excluding": list(excluding),
+    }
+    return [Sales(**row) for row in await _rows(cursor, _SALES, values)]
+
+
+async def _positions(cursor: _Cursor, first: date, end: date) -> _Row:
+    """Returns bounds for the positions of the orders from `first` until before `end`, which are days in UTC.
+
+    Clocks differ, so a later position can have an earlier time, and every day of the range must be looked at. Whole
+    blocks of days take one step each, which keeps a range of years fast.
+    """
+    epoch = date(1970, 1, 1)
+    blocks_start = min(end, first + timedelta((epoch - first).days % _BLOCK_DAYS))
+    blocks_end = max(blocks_start, end - timedelta((end - epoch).days % _BLOCK_DAYS))
+    found: list[int] = []
+    for step, start, stop in ((_DAY, first, blocks_start), (_BLOCK, blocks_start, blocks_end), (_DAY, blocks_end, end)):
+        if start < stop:
+            (row,) = await _rows(cursor, _POSITIONS.format(step=step), {"first": start, "end": stop})
+            found += filter(None, row.values())
+    return {"lowest": min(found, default=0), "highest": max(found, default=0)}
+
+
+async def _first(cursor: _Cursor, where: str, order: str, title: str, values: _Row) -> list[_Row]:
+    # Two orders can have the same position if the queue has lost its data and restarted its positions at 1.
+    page = f"{order} FETCH FIRST %(count)s ROWS WITH TIES"
+    if not title:
+        return await _rows(cursor, f"SELECT * FROM order_records WHERE {where} {page}", values)
+    # The index of trigrams returns all matches, unsorted. That is slow for a bestseller, but a bestseller fills the
+    # page from the nearest orders. PostgreSQL's statistics cannot tell the two cases apart.
+    has_title = "strpos(titles, %(title_part)s) > 0"
+    nearby = f"SELECT position, titles FROM order_records WHERE {where} {order} LIMIT %(nearby)s"
+    indexed = f"SELECT position, titles FROM order_records WHERE {where} AND title_trigrams @@ %(trigrams)s OFFSET 0"
+    trigrams = " & ".join(title[start : start + 3] for start in range(len(title) - 2)) or f"{title}:*"
+    for candidates in (nearby, indexed):
+        query = f"SELECT position FROM ({candidates}) AS candidates WHERE {has_title} {order} LIMIT %(count)s"
+        positions = [row["position"] for row in await _rows(cursor, query, values | {"trigrams": trigrams})]
+        if len(positions) == values["count"]:
+            break
+    query = f"SELECT * FROM order_records WHERE position = ANY(%(positions)s) AND {where} AND {has_title}"
+    return await _rows(cursor, query, values | {"positions": positions})
+
+
+async def _rows(cursor: _Cursor, query: str, values: _Row) -> list[_Row]:
+    # A prepared statement would get one plan for all values, but the best plan depends on how rare a value is.
+    return await (await cursor.execute(query.encode(), values, prepare=False)).fetchall()
+
+
+def _period(start_ms: int, end_ms: int) -> _Row:
+    start, end = _time(start_ms), _time(end_ms)
+    return {"start": start, "end": end, "first_day": start.date(), "last_day": _time(end_ms - 1).date()}
+
+
+def _time(unix_ms: int) -> datetime:
+    return datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=min(unix_ms, TIME_MS_MAX))

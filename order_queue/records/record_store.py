@@ -1,0 +1,268 @@
+"""The PostgreSQL table of completed orders. The table serves reports, and lookups of evicted orders."""
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator, Sequence
+from datetime import UTC, datetime
+from typing import Any, Final
+
+import msgspec
+import psycopg
+from msgspec.structs import asdict
+from psycopg.rows import dict_row
+from psycopg.sql import SQL, Identifier, Placeholder
+from psycopg.types.json import Jsonb
+
+from order_queue.records import record_search as search
+from order_queue.records.order_filter import OrderFilter as OrderFilter  # noqa: PLC0414
+from order_queue.records.record_schema import COMPONENT as COMPONENT, STEPS as STEPS  # noqa: PLC0414
+from utils.domain.order_record import OrderRecord
+from utils.domain.sales import Sales
+from utils.observe import metrics
+from utils.observe.logging import get_logger
+from utils.storage import postgres
+from utils.storage.schema import migrate
+
+log = get_logger()
+
+CONNECT_TIMEOUT_S: Final = postgres.CONNECT_TIMEOUT_S
+TIMEOUT_S: Final = 10.0
+# A leader that freezes in a transaction must not keep the next leader from writing the same rows.
+_SESSION: Final = f"-c idle_in_transaction_session_timeout={TIMEOUT_S:.0f}s"
+# A migration builds indexes over all orders. If it timed out, it would start again from the beginning.
+_MIGRATION_TIMEOUT_S: Final = 120.0
+# Counting reads every order.
+_COUNT_TIMEOUT_S: Final = 120.0
+# Deriving a batch blocks the event loop, and other calls wait for the connection.
+_DERIVE_BATCH: Final = 200
+
+# These columns hold the record's properties of the same names, but only if the order has a bill.
+_DERIVED: Final = ("is_to_be_sent", "needs_personal_data")
+
+# Each string or integer field of an order is stored in the column of the same name.
+_COLUMNS: Final = (
+    "order_id", "state", "position", "ended_index", "fingerprint", "risk_score", "reasons", "confirmation_code",
+    "items", "shipping_cents", "amount_cents", "payment_method", "payment_brand", "payment_last_four",
+    "suggested_books", "discount_code", "clock", "customer_hash", "accepted_at", "story", "refund", "changed_index",
+    "delivery", "sent", "erased_index", "currency", "tax_cents", "tax_percent", "notify", "mails", "revised_index",
+    "terms", "bill", "bill_state", *_DERIVED, "review_reasons", *search.COLUMNS, "derived_index",
+)  # fmt: skip
+# Only these columns change after an order is completed.
+_CHANGING: Final = (
+    "refund", "story", "changed_index", "delivery", "customer_hash", "sent", "erased_index", "mails", "revised_index",
+    "terms", "bill", "bill_state", *_DERIVED, "review_reasons", *search.COLUMNS, "derived_index",
+)  # fmt: skip
+
+# The `changed_index` check stops a deposed leader from overwriting a newer record.
+_INSERT: Final = SQL("""
+INSERT INTO order_records ({}) VALUES ({}) ON CONFLICT (order_id) DO UPDATE SET {}
+WHERE EXCLUDED.changed_index > EXCLUDED.ended_index AND order_records.changed_index < EXCLUDED.changed_index
+""").format(
+    SQL(", ").join(map(Identifier, _COLUMNS)),
+    SQL(", ").join(map(Placeholder, _COLUMNS)),
+    SQL(", ").join(SQL("{0} = EXCLUDED.{0}").format(Identifier(name)) for name in _CHANGING),
+)
+
+# Every search runs this query. PostgreSQL expects nearly all rows to match, and would scan the table if any index but
+# order_records_to_derive had this sort order.
+_UNDERIVED: Final = """
+SELECT * FROM order_records WHERE derived_index IS DISTINCT FROM changed_index ORDER BY changed_index DESC LIMIT %s
+"""
+# The `changed_index` check skips a row that was changed after it was read.
+_DERIVE: Final = SQL("""
+UPDATE order_records SET {}, derived_index = changed_index WHERE order_id = %(order_id)s AND changed_index = %(read)s
+""").format(SQL(", ").join(SQL("{} = {}").format(Identifier(name), Placeholder(name)) for name in search.COLUMNS))
+
+# Selects the orders whose personal data is due for erasure. An order qualifies `age_s` seconds after it was completed
+# or, if it was shipped, `age_s` seconds after shipping.
+_ERASABLE: Final = SQL("""
+SELECT order_id FROM order_records
+WHERE recorded_at < now() - make_interval(secs => %(age_s)s)
+    AND coalesce(to_timestamp((sent->>'sent_at_ms')::bigint / 1000.0), recorded_at)
+        < now() - make_interval(secs => %(age_s)s)
+    AND customer_hash <> '' AND NOT coalesce(needs_personal_data, {})
+ORDER BY recorded_at LIMIT %(count)s
+""").format(SQL(search.TO_BE_SENT))
+
+_RECORDED_BEFORE: Final = """
+SELECT ended_index FROM order_records WHERE recorded_at < now() - make_interval(secs => %s)
+ORDER BY recorded_at DESC, ended_index DESC LIMIT 1
+"""
+
+_OUTCOMES: Final = """
+SELECT state, coalesce(reasons->0->>'code', '') AS reason, count(*) AS orders FROM order_records
+WHERE ended_index <= %s AND order_id <> ALL(%s) GROUP BY 1, 2
+"""
+
+
+class RecordStore:
+    """Connects on first use, and reconnects after any failure. Calls are serialized on one connection.
+
+    Every method may raise psycopg.Error, OSError or TimeoutError.
+    """
+
+    def __init__(self, dsn: str) -> None:
+        self._dsn = dsn
+        self._connection: postgres.Connection | None = None
+        # Identifies the server of the latest connection.
+        self.server = ""
+        self._lock = asyncio.Lock()
+        self._deriving: asyncio.Task[None] | None = None
+
+    async def write(self, records: Sequence[OrderRecord]) -> None:
+        """Writes all records in one transaction. The write is idempotent."""
+        async with self._cursor() as cursor, cursor.connection.transaction():
+            await cursor.executemany(_INSERT, [_row(record) for record in records])
+
+    async def read(self, order_id: str) -> OrderRecord | None:
+        async with self._cursor() as cursor:
+            found = await cursor.execute("SELECT * FROM order_records WHERE order_id = %s", (order_id,))
+            row = await found.fetchone()
+        return None if row is None else _record(row)
+
+    async def find(self, wanted: OrderFilter, count: int) -> list[OrderRecord]:
+        """Returns the first `count` matching records by position, and any that tie with the last one.
+
+        While the rows of an earlier version are being derived, the result also has records that do not match.
+        """
+        is_derived = await self._is_derived()
+        async with self._cursor() as cursor:
+            rows = await search.find(cursor, wanted, count, is_derived=is_derived)
+        return [_record(row) for row in rows]
+
+    async def sales(self, boundaries_ms: Sequence[int], test_below: int, excluding: Sequence[str]) -> list[Sales]:
+        """Sums the orders of each period, except those whose ids are in `excluding`."""
+        if not await self._is_derived() and self._deriving is not None:
+            await asyncio.wait([self._deriving], timeout=TIMEOUT_S / 2)
+            if not await self._is_derived():
+                raise TimeoutError("the rows of an earlier version are still being derived")
+        async with self._cursor() as cursor:
+            return await search.sum_sales(cursor, boundaries_ms, test_below, excluding)
+
+    async def erasable(self, age_s: float, count: int, test_below: int = 0) -> list[str]:
+        """Returns the ids of orders whose personal data is due for erasure.
+
+        These orders are more than `age_s` seconds old, and the shop no longer needs their personal data.
+        """
+        async with self._cursor() as cursor:
+            parameters = {"age_s": age_s, "count": count, "test_below": test_below}
+            rows = await (await cursor.execute(_ERASABLE, parameters)).fetchall()
+        return [row["order_id"] for row in rows]
+
+    async def recorded_before(self, age_s: float) -> int:
+        """Returns a log index: all orders completed up to it were written to PostgreSQL over `age_s` seconds ago.
+
+        Returns 0 if no order is that old.
+        """
+        async with self._cursor() as cursor:
+            row = await (await cursor.execute(_RECORDED_BEFORE, (age_s,))).fetchone()
+        return 0 if row is None else int(row["ended_index"])
+
+    async def outcomes(self, up_to_index: int, excluding: Sequence[str]) -> dict[tuple[str, str], int]:
+        """Counts the orders that were completed up to a log index, by state and by the code of their first reason."""
+        async with self._cursor(_COUNT_TIMEOUT_S) as cursor:
+            rows = await (await cursor.execute(_OUTCOMES, (up_to_index, list(excluding)))).fetchall()
+        return {(row["state"], row["reason"]): row["orders"] for row in rows}
+
+    async def close(self) -> None:
+        if self._deriving is not None:
+            self._deriving.cancel()
+            await asyncio.wait([self._deriving])
+        await self._disconnect()
+
+    async def _is_derived(self) -> bool:
+        """Returns whether all rows have current search columns. If not, the rest is derived in the background."""
+        if self._deriving is None or self._deriving.done():
+            if await self._derive_batch():
+                return True
+            if self._deriving is None or self._deriving.done():
+                self._deriving = asyncio.create_task(self._derive_all())
+        return False
+
+    async def _derive_all(self) -> None:
+        try:
+            while not await self._derive_batch():
+                pass
+        except (psycopg.Error, OSError, TimeoutError) as error:
+            log.warning("cannot prepare old orders for searches; the next search continues", error=str(error))
+
+    async def _derive_batch(self) -> bool:
+        """Fills the search columns of rows that an earlier version wrote. Returns True if no such row is left."""
+        async with self._cursor() as cursor:
+            rows = await (await cursor.execute(_UNDERIVED, (_DERIVE_BATCH,), prepare=False)).fetchall()
+            if rows:
+                keys = [{"order_id": row["order_id"], "read": row["changed_index"]} for row in rows]
+                values = [key | search.columns(_record(row)) for key, row in zip(keys, rows, strict=True)]
+                await cursor.executemany(_DERIVE, values)
+        return len(rows) < _DERIVE_BATCH
+
+    async def _disconnect(self) -> None:
+        connection, self._connection = self._connection, None
+        if connection is not None:
+            await connection.close()
+
+    @contextlib.asynccontextmanager
+    async def _cursor(self, timeout_s: float | None = None) -> AsyncIterator[psycopg.AsyncCursor[dict[str, Any]]]:
+        timeout_s = timeout_s or TIMEOUT_S
+        # If a call times out while waiting for the lock, it must not close the connection that another call is using.
+        async with asyncio.timeout(timeout_s) as timeout, self._lock:
+            try:
+                if self._connection is None:
+                    self._connection = await postgres.connect(self._dsn, "order_queue", options=_SESSION)
+                    self.server = self._connection.server
+                    timeout.reschedule(asyncio.get_running_loop().time() + _MIGRATION_TIMEOUT_S)
+                    await migrate(self._connection, COMPONENT, STEPS)
+                    timeout.reschedule(asyncio.get_running_loop().time() + timeout_s)
+                async with self._connection.cursor(row_factory=dict_row) as cursor:
+                    with metrics.timed("db.client.operation.duration", {"db.system.name": "postgresql"}):
+                        yield cursor
+                self._connection.require_writable()
+            except BaseException:
+                await self._disconnect()
+                raise
+
+
+def _row(record: OrderRecord) -> dict[str, Any]:
+    """Returns a value for every column. The result also has other keys, which the query ignores."""
+    row = dict.fromkeys(_COLUMNS) | asdict(record) | search.columns(record)
+    if (order := record.order) is not None:
+        row |= asdict(order) | {
+            "items": _json_list(order.items),
+            "payment_method": order.instrument.method.value,
+            "payment_brand": order.instrument.brand,
+            "payment_last_four": order.instrument.last_four,
+            "suggested_books": _json_list(order.suggested_books),
+            "clock": Jsonb(order.clock),
+            "accepted_at": datetime.fromtimestamp(order.accepted_at_ms / 1_000, UTC),
+            "terms": order.terms and Jsonb(asdict(order.terms)),
+            "review_reasons": _json_list(order.review_reasons) if order.review_reasons else None,
+        }
+    if (bill := record.bill) is not None:
+        row |= {"bill": Jsonb(msgspec.to_builtins(bill)), "bill_state": bill.state.value}
+        row |= {name: getattr(record, name) for name in _DERIVED}
+    return row | {
+        "state": record.state.value,
+        "reasons": _json_list(record.reasons),
+        "story": list(record.story),
+        "mails": _json_list(record.mails) if record.mails else None,
+        "refund": None if record.refund is None else Jsonb(asdict(record.refund)),
+        "changed_index": record.changed_index,
+        "derived_index": record.changed_index,
+        "sent": Jsonb(asdict(record.sent)) if record.sent is not None and record.is_sent else None,
+    }
+
+
+def _json_list(values: Sequence[object]) -> Jsonb:
+    return Jsonb(msgspec.to_builtins(values))
+
+
+def _record(row: dict[str, Any]) -> OrderRecord:
+    # Rows written by earlier versions have NULL in the newer columns. Omit those values, so that the fields get their
+    # defaults.
+    values = {name: value for name, value in row.items() if value is not None}
+    if "items" in values:
+        values["order"] = values | {
+            "instrument": {name: row[f"payment_{name}"] for name in ("method", "brand", "last_four")},
+            "accepted_at_ms": round(row["accepted_at"].timestamp() * 1_000),
+        }
+    return msgspec.convert(values, OrderRecord)

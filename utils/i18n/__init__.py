@@ -1,0 +1,1 @@
+"""Addresses, countries and amounts, as people write them."""

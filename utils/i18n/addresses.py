@@ -1,0 +1,80 @@
+"""Lays out a postal address as its country's post expects, with the formats of google-i18n-address.
+
+The library's own `format_address` is not used. It drops the fields that a format lacks, and changes the case.
+"""
+
+import re
+import unicodedata
+from functools import cache
+from typing import Final
+
+from i18naddress import get_validation_rules
+
+from utils.domain.order import Address
+from utils.domain.spelling import key
+from utils.i18n.countries import country_code, country_name
+
+# In a format, %N is the name, %A the street, %C the city, %S the state, %Z the postal code, and %n a line break.
+_UNKNOWN_COUNTRY: Final = "%N%n%A%n%Z %C%n%S"
+_FIELD: Final = re.compile(r"%([A-Z])")
+
+
+def address_lines(name: str, address: Address) -> list[str]:
+    """Returns the lines of a label. The last is the country: its English name, or the typed text if it is unknown."""
+    code = country_code(address.country) or ""
+    typed = {"N": name, "A": address.street, "C": address.city, "S": address.state, "Z": address.zip}
+    values = {field: text.strip() for field, text in typed.items()}
+    is_latin = _is_latin(address.street + address.city + address.state)
+    layout, needs_state = _format(code, is_latin=is_latin)
+    # Many customers repeat the city in the state field.
+    if key(address.state) == key(address.city) and not (needs_state and "%C" in layout):
+        values["S"] = ""
+    lines = [_filled(line, values, " " if is_latin else "") for line in _with_all_fields(layout, values).split("%n")]
+    lines.append(country_name(code) if code else address.country)
+    return [line.strip() for line in "\n".join(lines).splitlines() if line.strip()]
+
+
+def _is_latin(text: str) -> bool:
+    letters = filter(str.isalpha, unicodedata.normalize("NFKC", text))
+    return all(unicodedata.name(letter, "").startswith(("LATIN", "MODIFIER")) for letter in letters)
+
+
+@cache
+def _format(code: str, *, is_latin: bool) -> tuple[str, bool]:
+    """Returns the country's format, and whether its addresses must have a state."""
+    try:
+        rules = get_validation_rules({"country_code": code}) if code else None
+    except ValueError:
+        rules = None
+    if rules is None:
+        return _UNKNOWN_COUNTRY, False
+    return rules.address_latin_format if is_latin else rules.address_format, "country_area" in rules.required_fields
+
+
+def _with_all_fields(layout: str, values: dict[str, str]) -> str:
+    """Adds a line for each typed field that the format lacks, unless the format has that text, as in SINGAPORE %Z."""
+    fixed_words = {key(word) for word in re.sub(r"%.", " ", layout).split()} - {""}
+    for field in "CSZ":
+        if f"%{field}" in layout or key(values[field]) in fixed_words:
+            continue
+        if field != "C":
+            layout += f"%n%{field}"
+        else:
+            # Some formats go from the largest area to the smallest, and end with the name.
+            layout = layout.replace("%A", "%C%n%A" if layout.index("%A") < layout.index("%N") else "%A%n%C")
+    return layout
+
+
+def _filled(line: str, values: dict[str, str], space: str) -> str:
+    """Fills in one line of a format, without the punctuation and prefixes of its empty fields."""
+    prefix, *parts = _FIELD.split(line)
+    if not parts:
+        return prefix
+    text, separator = "", ""
+    for index, (field, after) in enumerate(zip(parts[::2], parts[1::2], strict=True)):
+        if value := values.get(field, ""):
+            # The customer may have typed the prefix already, as in L-1234.
+            has_prefix = index > 0 or value.upper().startswith(prefix.strip("- "))
+            text += (separator if text else "" if has_prefix else prefix) + value
+            separator = after or space
+    return text

@@ -1,0 +1,1 @@
+"""Stored data: format versions, durable files, PostgreSQL and encryption."""

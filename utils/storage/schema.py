@@ -1,0 +1,45 @@
+"""Migrates a component's PostgreSQL tables to the current version.
+
+Never edit a released migration step; add a new one. If the schema is newer than the program, callers log the error and
+treat PostgreSQL as unavailable. Customers can still place orders in that case.
+"""
+
+from collections.abc import Sequence
+from typing import Any, Final
+
+import psycopg
+from psycopg.rows import tuple_row
+
+from utils.storage.formats import FormatTooNewError
+
+# Migrations take this advisory lock, because concurrent CREATE ... IF NOT EXISTS statements race. The id is arbitrary.
+_LOCK: Final = 7_402_115
+_VERSIONS: Final = """
+CREATE TABLE IF NOT EXISTS schema_versions (
+    component  text NOT NULL,
+    version    integer NOT NULL,
+    applied_at timestamptz NOT NULL DEFAULT now(),
+    PRIMARY KEY (component, version)
+)
+"""
+
+
+async def migrate(connection: psycopg.AsyncConnection[Any], component: str, steps: Sequence[bytes]) -> None:
+    """Applies the missing steps in one transaction. Step n migrates to version n.
+
+    The first step must be idempotent, because an old database may have the tables but no recorded version. Raises
+    psycopg.Error, or psycopg.NotSupportedError if the schema is newer than the last step.
+    """
+    async with connection.transaction(), connection.cursor(row_factory=tuple_row) as cursor:
+        await cursor.execute("SELECT pg_advisory_xact_lock(%s)", (_LOCK,))
+        await cursor.execute(_VERSIONS)
+        query = "SELECT coalesce(max(version), 0) FROM schema_versions WHERE component = %s"
+        row = await (await cursor.execute(query, (component,))).fetchone()
+        assert row is not None
+        version: int = row[0]
+        if version > len(steps):
+            where = "table schema_versions in PostgreSQL"
+            raise psycopg.NotSupportedError(str(FormatTooNewError(component, version, len(steps), where)))
+        for number, step in enumerate(steps[version:], version + 1):
+            await cursor.execute(step)
+            await cursor.execute("INSERT INTO schema_versions VALUES (%s, %s)", (component, number))
