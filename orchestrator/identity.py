@@ -4,8 +4,6 @@ They are HMACs, so nobody without the secret can predict them or test a guess ag
 """
 
 import contextlib
-import hashlib
-import hmac
 import ipaddress
 import re
 import secrets
@@ -16,6 +14,7 @@ import msgspec
 
 from orchestrator.model.problems import KeyInvalid
 from orchestrator.model.schemas import payment_method_of
+from utils.domain.keyed_hashes import customer_hash, keyed_hash
 
 KEY_LENGTH_MAX: Final = 255
 _IDEMPOTENCY_KEY = re.compile(r"[!-~]+")
@@ -25,7 +24,7 @@ class Identities:
     """All orchestrators must have the same secret, and keep it across restarts."""
 
     def __init__(self, secret: str) -> None:
-        self._secret = secret.encode()
+        self._secret = secret
 
     def order_id(self, idempotency_key: str | None) -> str:
         """Returns 32 hex digits, derived from the idempotency key or random if there is none. Raises KeyInvalid."""
@@ -33,7 +32,7 @@ class Identities:
             return secrets.token_hex(16)
         if len(idempotency_key) > KEY_LENGTH_MAX or not _IDEMPOTENCY_KEY.fullmatch(idempotency_key):
             raise KeyInvalid(f"Idempotency-Key should be 1 to {KEY_LENGTH_MAX} printable ASCII characters, no spaces")
-        return self._hash("order id", idempotency_key.encode()).hex()[:32]
+        return keyed_hash(self._secret, "order id", idempotency_key.encode()).hex()[:32]
 
     def fingerprint(self, body: Mapping[str, Any]) -> bytes:
         """Returns a 32-byte hash of the body, excluding the CVV and, for a real payment method, all card and bank data.
@@ -46,18 +45,14 @@ class Identities:
             named.pop("bankAccount", None)
         elif isinstance(card := named.get("creditCard"), dict):
             named["creditCard"] = {name: value for name, value in card.items() if name != "cvv"}
-        return self._hash("fingerprint", msgspec.json.encode(named, order="sorted"))
+        return keyed_hash(self._secret, "fingerprint", msgspec.json.encode(named, order="sorted"))
 
     def customer_hash(self, contact: str) -> str:
-        """Returns 32 hexadecimal digits. `contact` is an e-mail address or a telephone number."""
-        return self._hash("customer", contact.strip().lower().encode()).hex()[:32]
+        return customer_hash(self._secret, contact)
 
     def client_hash(self, address: str) -> str:
         """Returns 32 hexadecimal digits. An IPv6 client counts as its /64, in which it can use any address."""
         with contextlib.suppress(ValueError):
             ipv6 = ipaddress.IPv6Address(address)
             address = str(ipv6.ipv4_mapped or ipaddress.IPv6Network((int(ipv6), 64), strict=False))
-        return self._hash("client", address.encode()).hex()[:32]
-
-    def _hash(self, purpose: str, data: bytes) -> bytes:
-        return hmac.digest(self._secret, purpose.encode() + b"\0" + data, hashlib.sha256)
+        return keyed_hash(self._secret, "client", address.encode()).hex()[:32]

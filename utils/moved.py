@@ -48,6 +48,7 @@ MOVED: Final = {
     "bookstore.inner_faults": "lab.faults.in_process",
     "bookstore.protobuf": "utils.pb.generate",
     "utils.pb.convert": "utils.rpc.convert",
+    "orchestrator.mail.mailbox": "utils.domain.mailbox",
 }
 # Names that have left a module that still exists, as "module:name". The old module may be given by either of its paths.
 MOVED_NAMES: Final[dict[str, str]] = {}

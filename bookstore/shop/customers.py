@@ -1,9 +1,9 @@
 """Decrypts and encrypts the customer data in orders."""
 
 from bookstore.shop import customer_matching
-from orchestrator.identity import Identities
 from utils.domain import spelling
 from utils.domain.delivery import Delivery
+from utils.domain.keyed_hashes import customer_hash
 from utils.i18n import addresses
 from utils.pb.order_queue_pb2 import OrderRecord
 from utils.storage.sealing import CannotOpenError, Sealer
@@ -12,7 +12,7 @@ from utils.storage.sealing import CannotOpenError, Sealer
 class CustomerData:
     def __init__(self, order_id_key: str, delivery_key: str = "") -> None:
         """The arguments must equal the orchestrator's ORDER_ID_KEY and DELIVERY_KEY."""
-        self._identities = Identities(order_id_key)
+        self._order_id_key = order_id_key
         self._sealer = Sealer([*delivery_key.split(), order_id_key])
 
     def delivery(self, record: OrderRecord) -> Delivery | None:
@@ -27,7 +27,7 @@ class CustomerData:
 
     def hash_of(self, contact: str) -> str:
         """Returns the `customer_hash` of orders that were placed with this email address or phone number."""
-        return self._identities.customer_hash(spelling.code(contact))
+        return customer_hash(self._order_id_key, spelling.code(contact))
 
     def was_placed_by(self, record: OrderRecord, contact: str) -> bool:
         """Returns whether the order belongs to the customer with this email address or phone number."""

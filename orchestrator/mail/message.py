@@ -13,10 +13,10 @@ from email.utils import format_datetime
 from typing import Final
 
 from orchestrator.mail.content import render
-from orchestrator.mail.mailbox import mailbox
 from orchestrator.mail.smtp_url import SmtpServer
 from utils.domain.delivery import Delivery
 from utils.domain.mail import MailKind
+from utils.domain.mailbox import mailbox
 from utils.domain.order import Confidential
 from utils.domain.order_record import OrderRecord
 from utils.domain.outbox import is_true

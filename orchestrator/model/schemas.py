@@ -16,7 +16,7 @@ from orchestrator.model.charges import options_named, options_serving
 from orchestrator.model.problems import NotOffered, RequestInvalid
 from utils.clocks.vector_clock import VectorClock
 from utils.domain import spelling
-from utils.domain.delivery import Delivery
+from utils.domain.delivery import ADDRESS_SPELLING, Delivery
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import (
     ITEMS_MAX,
@@ -49,7 +49,6 @@ _PAYMENT_METHODS: Final = {
     **{spelling.key(method): method for method in PaymentMethod},
 }
 
-_CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f]")
 # Multi-line text may contain tabs and line breaks.
 _CONTROL_IN_LINES: Final = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]")
 
@@ -168,10 +167,8 @@ class _Object:
         self, name: str, normalize: Callable[[str], str] = spelling.line, *, length_max: int = TEXT_LENGTH_MAX
     ) -> str:
         text = normalize(self._member(name, str, "text", ""))
-        if len(text) > length_max:
-            raise self.invalid(name, f"should have at most {length_max} characters")
-        if _CONTROL.search(text):
-            raise self.invalid(name, "should be one line, without control characters")
+        if problem := spelling.line_problem(text, length_max):
+            raise self.invalid(name, problem)
         return text
 
     def lines(self, name: str) -> str:
@@ -273,7 +270,7 @@ def parse_quote(body: Mapping[str, Any], settings: ShopSettings) -> QuoteRequest
 
 
 def parse_shipping_address(fields: Mapping[str, Any]) -> tuple[str, Address]:
-    """Returns the recipient and the address of a `shippingAddress` object. Raises RequestInvalid."""
+    """Returns the recipient and the address of a `shippingAddress` object. Only other programs call this."""
     shipping = _Object(fields)
     return shipping.line("name"), _address(shipping) or _NO_ADDRESS
 
@@ -299,13 +296,7 @@ def _payment_details(checkout: _Object, method: PaymentMethod) -> tuple[PaymentC
 
 def _address(fields: _Object) -> Address | None:
     """Returns None if every field is empty."""
-    address = Address(
-        street=fields.line("street"),
-        city=fields.line("city"),
-        state=fields.line("state"),
-        zip=fields.line("zip", spelling.code),
-        country=fields.line("country"),
-    )
+    address = Address(*(fields.line(name, normalize) for name, normalize in ADDRESS_SPELLING.items()))
     return None if address == _NO_ADDRESS else address
 
 

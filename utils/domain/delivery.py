@@ -5,8 +5,11 @@ from typing import Final
 
 import msgspec
 
+from utils.domain import spelling
 from utils.domain.order import Address, Confidential, Customer
 
+# How each field of an Address is normalized, whether the customer or the owner typed it.
+ADDRESS_SPELLING: Final = dict.fromkeys(Address.__struct_fields__, spelling.line) | {"zip": spelling.code}
 TRACKING_URL_LENGTH_MAX: Final = 1_000
 # A user name before the host is refused, because it can make a link look like a carrier's.
 _TRACKING_URL: Final = re.compile(r"https?://\w[\w.-]*(:[0-9]{1,5})?([/?#]\S*)?", re.IGNORECASE)

@@ -20,6 +20,7 @@ _PLAIN: Final = str.maketrans({
     "æ": "ae", "Æ": "Ae", "œ": "oe", "Œ": "Oe", "ı": "i", "ħ": "h", "Ħ": "H", "ŧ": "t", "Ŧ": "T", "ŋ": "n", "Ŋ": "N",
 })  # fmt: skip
 _SEPARATORS: Final = re.compile(r"[\s.-]+")
+_CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f]")
 
 
 def line(text: str) -> str:
@@ -27,6 +28,13 @@ def line(text: str) -> str:
     if not text.isascii():
         text = unicodedata.normalize("NFC", _INVISIBLE.sub("", text))
     return text.strip().replace("\t", " ")
+
+
+def line_problem(text: str, length_max: int) -> str:
+    """Says why a normalized text cannot be stored as one line, in words that follow the field's name. Otherwise ""."""
+    if len(text) > length_max:
+        return f"should have at most {length_max} characters"
+    return "should be one line, without control characters" if _CONTROL.search(text) else ""
 
 
 def code(text: str) -> str:

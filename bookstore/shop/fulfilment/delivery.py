@@ -8,19 +8,18 @@ from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.sales.orders import get_order, items_of
 from bookstore.shop.settings import read_settings
-from orchestrator.mail.mailbox import mailbox
 from orchestrator.model.charges import charges_for, options_named, options_serving
-from orchestrator.model.problems import RequestInvalid
-from orchestrator.model.schemas import parse_shipping_address
 from transaction_verification.rules import check_address, is_contact
 from utils.domain import spelling
-from utils.domain.delivery import Delivery
-from utils.domain.order import Address
+from utils.domain.delivery import ADDRESS_SPELLING, Delivery
+from utils.domain.mailbox import mailbox
+from utils.domain.order import TEXT_LENGTH_MAX, Address
 from utils.domain.order_number import order_number
 from utils.i18n.countries import country_code
 from utils.pb.fulfilment_pb2 import CorrectDeliveryRequest
 from utils.pb.order_queue_pb2 import OrderRecord, QueuedOrder
 
+_FIELD_NAMES: Final = {"recipient": "name", "zip": "postal code"}
 _STALE: Final = "the order was changed in the meantime. Check it, and try again"
 
 
@@ -89,12 +88,11 @@ def _corrected(shop: Shop, request: CorrectDeliveryRequest, stale: RefusedError)
 
 def _validated(recipient: str, address: Address) -> tuple[str, Address]:
     """Normalizes and checks the fields with the checkout's rules."""
-    try:
-        recipient, address = parse_shipping_address({"name": recipient, **asdict(address)})
-    except RequestInvalid as error:
-        field = error.reasons[0].field.removeprefix("/")
-        message = f"The {error.message}.".replace("The zip", "The postal code")
-        raise InvalidInputError(message, argument="recipient" if field == "name" else field) from None
+    recipient = spelling.line(recipient)
+    address = Address(*(normalize(getattr(address, name)) for name, normalize in ADDRESS_SPELLING.items()))
+    for field, text in {"recipient": recipient, **asdict(address)}.items():
+        if problem := spelling.line_problem(text, TEXT_LENGTH_MAX):
+            raise InvalidInputError(f"The {_FIELD_NAMES.get(field, field)} {problem}.", argument=field)
     for reason in check_address(address, "shipping"):
         raise InvalidInputError(reason.message.replace("Your ", "The ", 1), argument=reason.field.rpartition("/")[2])
     return recipient, address

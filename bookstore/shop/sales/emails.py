@@ -6,7 +6,7 @@ from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import RefusedError
 from bookstore.shop.sales import order_timeline
 from bookstore.shop.sales.orders import get_order
-from orchestrator.mail.mailbox import mailbox
+from utils.domain.mailbox import mailbox
 from utils.domain.order_number import order_number
 from utils.domain.outbox import why_not_again
 from utils.domain.settings import ShopSettings

@@ -1,0 +1,13 @@
+"""HMACs with the shop's secret. The orchestrator stores a customer's hash in the order, and the shop searches by it."""
+
+import hashlib
+import hmac
+
+
+def keyed_hash(secret: str, purpose: str, data: bytes) -> bytes:
+    return hmac.digest(secret.encode(), purpose.encode() + b"\0" + data, hashlib.sha256)
+
+
+def customer_hash(secret: str, contact: str) -> str:
+    """Returns 32 hexadecimal digits. `contact` is an email address or a telephone number."""
+    return keyed_hash(secret, "customer", contact.strip().lower().encode()).hex()[:32]
