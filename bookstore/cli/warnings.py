@@ -22,7 +22,11 @@ _TIMEOUT_S: Final = 3.0
 
 
 async def current_warnings(system: SystemState, *, fresh: bool) -> list[str] | None:
-    """Returns None if a service that knows is unavailable. Only a `fresh` check may cost a request to Stripe."""
+    """Returns None if nothing was found but a service that knows is unavailable.
+
+    Only a `fresh` check may cost a request to Stripe.
+    """
+    found: list[str] = []
 
     def addresses(cluster: str) -> list[str]:
         return [f"{HOST}:{system.process(node).port}" for node in system.nodes(cluster)]
@@ -34,15 +38,16 @@ async def current_warnings(system: SystemState, *, fresh: bool) -> list[str] | N
         if not settings.is_live:
             return []
         request = providers.card_request(settings.currency, fresh=fresh)
-        found = await providers.card_problems(addresses(PAYMENT), request) if settings.stripe else []
+        found += await providers.card_problems(addresses(PAYMENT), request) if settings.stripe else []
         queue: Any = ClusterChannel(addresses("order_queue"))
         async with contextlib.aclosing(queue):
             found += await providers.mail_problems(OutboxServiceStub(queue), is_live=True)
             archive: Any = ArchiveServiceStub(queue)
-            found.append((await archive.CheckArchive(CheckArchiveRequest(), timeout=_TIMEOUT_S)).backup_problem)
+            if problem := (await archive.CheckArchive(CheckArchiveRequest(), timeout=_TIMEOUT_S)).backup_problem:
+                found.append(problem)
     except (ServiceError, FormatTooNewError, ValueError):
-        return None
-    return list(filter(None, found))
+        return found or None
+    return found
 
 
 async def news(system: SystemState) -> AsyncIterator[str]:
