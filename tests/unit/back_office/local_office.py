@@ -23,7 +23,6 @@ from bookstore.back_office.pages import today
 from bookstore.back_office.store import Store
 from bookstore.shop import connection
 from bookstore.shop.checks import health
-from order_queue.backup.archive_servicer import ArchiveServicer
 from tests.support.speed import PATIENCE
 from tests.support.waiting import TIMEOUT_S
 from tests.unit.bookstore.local_database import LocalDatabase
@@ -171,7 +170,6 @@ class LocalOffice:
 def local_office(folder: Path, **settings: Any) -> Iterator[LocalOffice]:
     """Yields a back office in which nobody is logged in. `settings` are fields of BackOfficeConfig."""
     database, queue, nodes = LocalDatabase(), LocalQueue(folder), ("127.0.0.1:1",)
-    queue._servicers += (ArchiveServicer(*queue.harness.shared, archive=None),)
     config = BackOfficeConfig(data_dir=str(folder), order_id_key=KEY, db_nodes=nodes, order_queue=nodes, **settings)
     with (
         mock.patch.object(connection, "DatabaseClient", database.client),

@@ -16,11 +16,8 @@ from bookstore.shop import connection
 from bookstore.shop.errors import UnavailableError
 from orchestrator.identity import Identities
 from order_queue import commands
-from order_queue.bills.bill_servicer import BillServicer
-from order_queue.bills.refund_servicer import RefundServicer
-from order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
+from tests.support.order_queue import MemoryQueue
 from tests.unit.order_queue import words
-from tests.unit.order_queue.harness import Context, Harness
 from utils.domain import bill_events as events
 from utils.domain.bill import Bill, RefundState
 from utils.domain.bill_steps import StepKind, next_step
@@ -44,14 +41,7 @@ class LocalQueue:
     """Stands in for the channel to the queue. It also plays the executors, unless `executors_run` is False."""
 
     def __init__(self, folder: Path) -> None:
-        self.folder, self.harness = folder, Harness()
-        shared = self.harness.shared
-        self._servicers = (
-            self.harness.servicer,
-            FulfilmentServicer(*shared, archive=None),
-            RefundServicer(*shared, archive=None),
-            BillServicer(*shared, archive=None, read_interval_s=30),
-        )
+        self.folder, self.harness = folder, MemoryQueue()
         self.settings: ShopSettings | None = ShopSettings()
         self.executors_run = True
         self.stripe_refunds = RefundState.SUCCEEDED
@@ -63,13 +53,12 @@ class LocalQueue:
         name = path.rpartition("/")[2]
 
         async def call(request: Any, timeout: float) -> Any:
-            method = next(getattr(servicer, name) for servicer in self._servicers if hasattr(servicer, name))
             if name in ("ChangeBill", "RequestRefund"):
                 # The first call makes the change, and the second returns the record after the executors' work.
                 request.wait_ms = 0
-                await method(request, Context())
+                await self.harness.call(name, request)
                 self.work()
-            response = await method(request, Context())
+            response = await self.harness.call(name, request)
             if name == self.lose:
                 self.lose = ""
                 raise Unavailable("the leader crashed")

@@ -5,16 +5,18 @@ import contextlib
 import csv
 import io
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from datetime import date
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 from openpyxl import load_workbook
 
 from bookstore.cli import orders as cli
 from bookstore.cli.orders_output import show_order
+from bookstore.shop import connection
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
@@ -22,16 +24,22 @@ from bookstore.shop.fulfilment import packing, slips
 from bookstore.shop.sales import orders
 from bookstore.shop.sales.orders import OrderFilter, OrderOutcome
 from orchestrator.identity import Identities
+from order_queue import commands
+from tests.support.order_queue import MemoryQueue
 from utils.domain.delivery import Delivery
 from utils.domain.order import Address, Customer
+from utils.domain.order_record import Sent
 from utils.pb import fulfilment_pb2 as pb
-from utils.pb.order_pb2 import PricedItem
-from utils.pb.order_queue_pb2 import OrderRecord, QueuedOrder, Sent
-from utils.rpc.errors import FailedPrecondition, InvalidArgument, Unavailable
+from utils.pb.order_pb2 import PAYMENT_METHOD_CARD, PaymentInstrument, PricedItem
+from utils.pb.order_queue_pb2 import OrderRecord, QueuedOrder
+from utils.rpc.convert import queued_order_from_proto
+from utils.rpc.errors import Unavailable
 from utils.storage.sealing import Sealer
 
 KEY = "the key of this shop"
 CUSTOMERS = CustomerData(KEY)
+FIRST, SECOND, THIRD, UNKNOWN = (letter * 32 for letter in "abcd")
+CARD = PaymentInstrument(method=PAYMENT_METHOD_CARD)
 USED_COPY = PricedItem(title="Dune [0a1b2c3d]", quantity=1, label="Dune (Used - Good)", sku="U-17", location="A2")
 
 
@@ -44,40 +52,52 @@ def record(order_id: str, name: str = "Ada", shipping_method: str = "Standard", 
     sealed = Sealer([key]).seal(delivery(name, shipping_method).encoded(), order_id)
     items = [PricedItem(title="=1+1", quantity=2, unit_price_cents=500)]
     customer = Identities(key).customer_hash("ada@example.com")
-    order = QueuedOrder(order_id=order_id, items=items, amount_cents=1_000, accepted_at_ms=1, customer_hash=customer)
+    order = QueuedOrder(
+        order_id=order_id, items=items, instrument=CARD, amount_cents=1_000, accepted_at_ms=1, customer_hash=customer
+    )
     return OrderRecord(order_id=order_id, state=OrderRecord.STATE_APPROVED, order=order, delivery=sealed)
 
 
-class Queue:
-    """An in-memory FulfilmentService. The nth MarkSent call raises `failures[n]`."""
+class Queue(MemoryQueue):
+    """`before_mark[n]` runs before the nth MarkSent call. If `is_old` is set, the queue ignores the newer filters."""
 
-    def __init__(self, *records: OrderRecord) -> None:
-        self.records = {record.order_id: record for record in records}
-        self.failures: dict[int, Exception] = {}
+    def __init__(self) -> None:
+        super().__init__()
+        self.before_mark: dict[int, Callable[[], object]] = {}
         self.marks = 0
+        self.is_old = False
 
-    async def ListOrders(self, request: pb.ListOrdersRequest, timeout: float) -> pb.ListOrdersResponse:
-        found = [
-            record
-            for record in self.records.values()
-            if not (request.to_be_sent and record.HasField("sent"))
-            and request.packing_list in ("", record.sent.packing_list)
-        ]
-        return pb.ListOrdersResponse(orders=found)
+    async def call(self, method: str, request: Any, timeout_s: float = 30.0) -> Any:
+        if method == "MarkSent":
+            self.marks += 1
+            self.before_mark.get(self.marks, lambda: None)()
+        if method == "ListOrders" and self.is_old:
+            request = pb.ListOrdersRequest(to_be_sent=request.to_be_sent, packing_list=request.packing_list)
+        return await super().call(method, request, timeout_s)
 
-    async def MarkSent(self, request: pb.MarkSentRequest, timeout: float) -> pb.MarkSentResponse:
-        self.marks += 1
-        if failure := self.failures.pop(self.marks, None):
-            raise failure
-        record = self.records[request.order_id]
-        if not record.HasField("sent"):
-            record.sent.CopyFrom(Sent(operator=request.operator, packing_list=request.packing_list, sent_at_ms=1))
-        return pb.MarkSentResponse(record=record)
+    def sell(self, *sold: OrderRecord) -> None:
+        for one in sold:
+            self.put(queued_order_from_proto(one.order), delivery=one.delivery)
+            self.execute(one.order_id)
+
+    def ship(self, order_id: str) -> None:
+        self.commit(commands.MarkSent(order_id, Sent("bob", "other", 1), self.bounds))
+
+    def refund(self, order_id: str) -> None:
+        self.commit(commands.RequestRefund(order_id, "bob", "A change of mind.", True, 1, self.bounds))
 
 
 @pytest.fixture
-def shop() -> Iterator[Shop]:
-    with Shop(customers=CUSTOMERS) as shop:
+def queue() -> Queue:
+    return Queue()
+
+
+@pytest.fixture
+def shop(queue: Queue) -> Iterator[Shop]:
+    with (
+        mock.patch.object(connection, "ClusterChannel", return_value=queue),
+        Shop(queue_nodes=["127.0.0.1:1"], customers=CUSTOMERS) as shop,
+    ):
         yield shop
 
 
@@ -93,8 +113,8 @@ def pages(folder: Path) -> list[str]:
     return [path.read_text() for path in files(folder)]
 
 
-def test_each_order_is_on_one_page(shop: Shop, tmp_path: Path) -> None:
-    shop.fulfilment = Queue(record("first", "Ada"), record("second", "Grace", "Express"))
+def test_each_order_is_on_one_page(shop: Shop, queue: Queue, tmp_path: Path) -> None:
+    queue.sell(record(FIRST, "Ada"), record(SECOND, "Grace", "Express"))
     pack(shop, tmp_path)
     (text,) = pages(tmp_path)
     assert text.index("Grace") < text.index("Ada"), "the faster delivery comes first"
@@ -103,12 +123,12 @@ def test_each_order_is_on_one_page(shop: Shop, tmp_path: Path) -> None:
     assert [path.stat().st_mode & 0o777 for path in files(tmp_path)] == [0o600]
 
 
-def test_after_a_crash_the_next_run_finishes_the_list(shop: Shop, tmp_path: Path) -> None:
-    queue = shop.fulfilment = Queue(record("first", "Ada"), record("second", "Grace"))
-    queue.failures[2] = Unavailable("gone")
+def test_after_a_crash_the_next_run_finishes_the_list(shop: Shop, queue: Queue, tmp_path: Path) -> None:
+    queue.sell(record(FIRST, "Ada"), record(SECOND, "Grace"))
+    queue.before_mark[2] = mock.Mock(side_effect=Unavailable("gone"))
     with pytest.raises(UnavailableError):
         pack(shop, tmp_path)
-    assert queue.records["first"].HasField("sent")
+    assert queue.records[FIRST].is_sent
     assert pages(tmp_path) == []
     result = pack(shop, tmp_path)
     (text,) = pages(tmp_path)
@@ -117,8 +137,8 @@ def test_after_a_crash_the_next_run_finishes_the_list(shop: Shop, tmp_path: Path
     assert "Resumed the interrupted packing list" in result.notes[0]
 
 
-def test_a_list_whose_slips_never_reached_the_packer_is_resumed(shop: Shop, tmp_path: Path) -> None:
-    shop.fulfilment = Queue(record("first", "Ada"))
+def test_a_list_whose_slips_never_reached_the_packer_is_resumed(shop: Shop, queue: Queue, tmp_path: Path) -> None:
+    queue.sell(record(FIRST, "Ada"))
 
     def crash(_: packing.PackingResult) -> None:
         raise BrokenPipeError
@@ -130,18 +150,12 @@ def test_a_list_whose_slips_never_reached_the_packer_is_resumed(shop: Shop, tmp_
     assert "Ada" in page.read_text()
 
 
-def test_an_order_that_is_concurrently_packed_or_refunded_gets_no_slip(shop: Shop, tmp_path: Path) -> None:
-    queue = shop.fulfilment = Queue(record("first", "Ada"), record("second", "Grace"), record("third", "Joan"))
-    queue.failures[1] = FailedPrecondition("order first (refunded) need not be sent")
-    listed = queue.ListOrders
-
-    async def list_orders(request: pb.ListOrdersRequest, timeout: float) -> pb.ListOrdersResponse:
-        response = await listed(request, timeout)
-        # Another operator marks this order as shipped before we do.
-        queue.records["second"].sent.CopyFrom(Sent(operator="bob", packing_list="other"))
-        return response
-
-    queue.ListOrders = list_orders
+def test_an_order_that_is_concurrently_packed_or_refunded_gets_no_slip(
+    shop: Shop, queue: Queue, tmp_path: Path
+) -> None:
+    queue.sell(record(FIRST, "Ada"), record(SECOND, "Grace"), record(THIRD, "Joan"))
+    # Another operator is faster, after our list of orders was read.
+    queue.before_mark = {1: lambda: queue.refund(FIRST), 2: lambda: queue.ship(SECOND)}
     pack(shop, tmp_path)
     (text,) = pages(tmp_path)
     assert "Joan" in text
@@ -149,14 +163,14 @@ def test_an_order_that_is_concurrently_packed_or_refunded_gets_no_slip(shop: Sho
     assert "Grace" not in text
 
 
-def test_only_named_orders_and_only_readable_ones_are_packed(shop: Shop, tmp_path: Path) -> None:
-    queue = shop.fulfilment = Queue(record("first"), record("second"), record("sealed", key="the key of another shop"))
-    pack(shop, tmp_path, "second", "sealed", "unknown")
-    assert [name for name, order in queue.records.items() if order.HasField("sent")] == ["second"]
+def test_only_named_orders_and_only_readable_ones_are_packed(shop: Shop, queue: Queue, tmp_path: Path) -> None:
+    queue.sell(record(FIRST), record(SECOND), record(THIRD, key="the key of another shop"))
+    pack(shop, tmp_path, SECOND, THIRD, UNKNOWN)
+    assert [name for name, order in queue.records.items() if order.is_sent] == [SECOND]
 
 
-def test_old_pages_are_removed_and_can_be_written_again(shop: Shop, tmp_path: Path) -> None:
-    shop.fulfilment = Queue(record("first", "Ada"))
+def test_old_pages_are_removed_and_can_be_written_again(shop: Shop, queue: Queue, tmp_path: Path) -> None:
+    queue.sell(record(FIRST, "Ada"))
     pack(shop, tmp_path)
     (path,) = files(tmp_path)
     text = path.read_text()
@@ -169,21 +183,17 @@ def test_old_pages_are_removed_and_can_be_written_again(shop: Shop, tmp_path: Pa
     assert path.stat().st_mtime <= time.time()
 
 
-def test_a_mistyped_id_does_not_keep_other_orders_marked(shop: Shop) -> None:
-    class Stub:
-        async def TakeBackSent(self, request: pb.TakeBackSentRequest, timeout: float) -> pb.TakeBackSentResponse:
-            if request.order_id == "typo":
-                raise InvalidArgument("order_id must be 32 lower-case hexadecimal digits")
-            return pb.TakeBackSentResponse(record=OrderRecord(order_id=request.order_id))
-
-    shop.fulfilment = Stub()
-    typo, second = packing.mark_not_shipped(shop, ["typo", "second"], operator="ada")
+def test_a_mistyped_id_does_not_keep_other_orders_marked(shop: Shop, queue: Queue) -> None:
+    queue.sell(record(SECOND))
+    queue.ship(SECOND)
+    typo, second = packing.mark_not_shipped(shop, ["typo", SECOND], operator="ada")
     assert isinstance(typo.error, InvalidInputError)
-    assert second == OrderOutcome("second")
+    assert second == OrderOutcome(SECOND)
+    assert not queue.records[SECOND].is_sent
 
 
-def test_an_empty_selection_packs_nothing(shop: Shop, tmp_path: Path) -> None:
-    queue = shop.fulfilment = Queue(record("first"))
+def test_an_empty_selection_packs_nothing(shop: Shop, queue: Queue, tmp_path: Path) -> None:
+    queue.sell(record(FIRST))
     assert packing.pack(shop, tmp_path, operator="ada", only=[]).page is None
     assert queue.marks == 0
 
@@ -193,11 +203,11 @@ def test_only_one_call_packs_in_a_folder_at_a_time(shop: Shop, tmp_path: Path) -
         pack(shop, tmp_path)
 
 
-def test_a_reprint_has_no_slip_for_a_refunded_order(shop: Shop, tmp_path: Path) -> None:
-    queue = shop.fulfilment = Queue(record("first", "Ada"), record("second", "Grace"))
+def test_a_reprint_has_no_slip_for_a_refunded_order(shop: Shop, queue: Queue, tmp_path: Path) -> None:
+    queue.sell(record(FIRST, "Ada"), record(SECOND, "Grace"))
     pack(shop, tmp_path)
     (path,) = files(tmp_path)
-    queue.records["first"].refund.reason = "The customer has changed her mind."
+    queue.refund(FIRST)
     assert packing.reprint(shop, tmp_path, path.stem).page == path
     assert packing.reprint(shop, tmp_path, "a mistyped list").page is None
     assert packing.reprint(shop, tmp_path, "").page is None
@@ -210,14 +220,14 @@ def test_a_reprint_has_no_slip_for_a_refunded_order(shop: Shop, tmp_path: Path) 
     [("+37255551234", True), ("+372 5555-1234", True), ("+372 5555 1235", False), ("Ada", False)],
 )
 def test_a_customer_is_matched_by_a_phone_number_with_different_spacing(contact: str, is_theirs: bool) -> None:
-    sealed = Sealer([KEY]).seal(delivery("Ada", contact="+372 5555 1234").encoded(), "first")
-    order = OrderRecord(order_id="first", delivery=sealed)
+    sealed = Sealer([KEY]).seal(delivery("Ada", contact="+372 5555 1234").encoded(), FIRST)
+    order = OrderRecord(order_id=FIRST, delivery=sealed)
     assert CUSTOMERS.was_placed_by(order, contact) is is_theirs
 
 
 def test_a_slip_has_the_delivery_details_and_escapes_customer_input() -> None:
     gift = delivery("Ada <script>", "Next-Day", gift_wrapping=True, gift_message="Happy & well", comment="<b>Ring</b>")
-    text = slips.render_slips("monday", [(record("first").order, gift)])
+    text = slips.render_slips("monday", [(record(FIRST).order, gift)])
     for expected in (
         "Ada &lt;script&gt;",
         "London\nSW1Y 4JH\nUnited Kingdom",
@@ -233,8 +243,8 @@ def test_a_slip_has_the_delivery_details_and_escapes_customer_input() -> None:
 
 
 def sold(*items: PricedItem, at_ms: int = 1) -> OrderRecord:
-    order = record("first")
-    order.order.CopyFrom(QueuedOrder(order_id="first", items=items, accepted_at_ms=at_ms))
+    order = record(FIRST)
+    order.order.CopyFrom(QueuedOrder(order_id=FIRST, items=items, instrument=CARD, accepted_at_ms=at_ms))
     return order
 
 
@@ -258,8 +268,8 @@ def test_every_sheet_shows_the_location_and_none_shows_the_key() -> None:
     assert [text for text in texts if text in slip] == ["Dune (Used - Good)", "U-17", "A2"]
 
 
-def test_orders_are_listed_and_found_by_the_title_as_sold(shop: Shop) -> None:
-    shop.fulfilment = Queue(sold(USED_COPY))
+def test_orders_are_listed_and_found_by_the_title_as_sold(shop: Shop, queue: Queue) -> None:
+    queue.sell(sold(USED_COPY))
     (found,) = orders.list_orders(shop, OrderFilter(title_part="used - good"))
     assert orders.summary(found)["books"] == "1 × Dune (Used - Good)"
     assert orders.list_orders(shop, OrderFilter(title_part="0a1b2c3d")) == []
@@ -273,12 +283,14 @@ def test_show_prints_the_title_the_sku_and_the_location(capsys: pytest.CaptureFi
     ]
 
 
-def test_the_command_leaves_the_list_open_if_the_path_cannot_be_flushed(shop: Shop, tmp_path: Path) -> None:
+def test_the_command_leaves_the_list_open_if_the_path_cannot_be_flushed(
+    shop: Shop, queue: Queue, tmp_path: Path
+) -> None:
     class ClosedPipe(io.StringIO):
         def flush(self) -> None:
             raise BrokenPipeError
 
-    shop.fulfilment = Queue(record("first"))
+    queue.sell(record(FIRST))
     arguments = argparse.Namespace(action="pack", again=None, order_id=[], operator="ada")
     with pytest.raises(BrokenPipeError), contextlib.redirect_stdout(ClosedPipe()):
         cli._act(shop, tmp_path, arguments)
@@ -286,7 +298,7 @@ def test_the_command_leaves_the_list_open_if_the_path_cannot_be_flushed(shop: Sh
 
 
 def test_an_export_opens_as_text_in_a_spreadsheet() -> None:
-    order = record("first")
+    order = record(FIRST)
     order.confirmation_code = "=cmd()"
     data = orders.export_orders([order], ".csv")
     assert data.startswith(b"\xef\xbb\xbf")
@@ -295,7 +307,7 @@ def test_an_export_opens_as_text_in_a_spreadsheet() -> None:
 
 
 def test_an_export_to_excel_is_a_workbook_with_numbers() -> None:
-    order = record("first")
+    order = record(FIRST)
     order.confirmation_code = "=cmd()"
     data = orders.export_orders([order, OrderRecord(order_id="rejected", state=OrderRecord.STATE_REJECTED)], ".xlsx")
     header, first, rejected = load_workbook(io.BytesIO(data)).active.values
@@ -307,20 +319,21 @@ def test_an_export_to_excel_is_a_workbook_with_numbers() -> None:
 @pytest.mark.parametrize(
     ("wanted", "found"),
     [
-        (OrderFilter(), ["first", "second"]),
-        (OrderFilter(sent=True), ["second"]),
-        (OrderFilter(sent=False), ["first"]),
-        (OrderFilter(state="approved", title_part="1+1"), ["first", "second"]),
+        (OrderFilter(), [FIRST, SECOND]),
+        (OrderFilter(sent=True), [SECOND]),
+        (OrderFilter(sent=False), [FIRST]),
+        (OrderFilter(state="approved", title_part="1+1"), [FIRST, SECOND]),
         (OrderFilter(state="rejected"), []),
         (OrderFilter(title_part="Emma"), []),
-        (OrderFilter(id_prefix="sec"), ["second"]),
-        (OrderFilter(contact="ADA@example.com"), ["first", "second"]),
+        (OrderFilter(id_prefix=SECOND[:3]), [SECOND]),
+        (OrderFilter(contact="ADA@example.com"), [FIRST, SECOND]),
         (OrderFilter(contact="bob@example.com"), []),
         (OrderFilter(day=date(1999, 1, 1)), []),
     ],
 )
-def test_orders_are_filtered(shop: Shop, wanted: OrderFilter, found: list[str]) -> None:
-    second = record("second")
-    second.sent.operator = "ada"
-    shop.fulfilment = Queue(record("first"), second)
+@pytest.mark.parametrize("is_old", [False, True], ids=["this queue", "an older queue"])
+def test_orders_are_filtered(shop: Shop, queue: Queue, wanted: OrderFilter, found: list[str], is_old: bool) -> None:
+    queue.sell(record(FIRST), record(SECOND))
+    queue.ship(SECOND)
+    queue.is_old = is_old
     assert [one.order_id for one in orders.list_orders(shop, wanted)] == found

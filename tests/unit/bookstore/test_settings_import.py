@@ -3,6 +3,7 @@
 import io
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import Any
 from unittest import mock
 
 import httpx
@@ -17,11 +18,12 @@ from bookstore.shop.settings import apply_settings, preview_settings, read_file,
 from bookstore.shop.storage import ConflictError, samples
 from db_node.database_machine import WriteAll
 from db_node.remembered_requests import RequestId
+from tests.support.order_queue import MemoryQueue
 from tests.unit.bookstore.local_database import LocalDatabase, lose_response, preview, run
 from tests.unit.bookstore.test_books import after
 from tests.unit.bookstore.test_settings_file import EXAMPLE_FILE
 from utils.domain.settings import ShopSettings, Stripe, Texts
-from utils.pb.billing_pb2 import SetLiveRequest
+from utils.pb.billing_pb2_grpc import BillServiceStub
 from utils.rpc.errors import Unavailable
 from utils.settings import stored
 
@@ -31,23 +33,24 @@ POUNDS, YEN = ShopSettings(currency="GBP"), ShopSettings(currency="JPY")
 APPLY = ("--queue-nodes", "127.0.0.1:1", "--yes")
 
 
-class Queue:
-    """Stands in for BillService. `before_call` runs once, just before the next call takes effect."""
+class Queue(MemoryQueue):
+    """`before_call` runs once, just before the next call takes effect."""
 
     def __init__(self) -> None:
-        self.is_live = False
+        super().__init__()
         self.before_call: Callable[[], object] = lambda: None
 
-    async def SetLive(self, request: SetLiveRequest, timeout: float) -> None:
+    async def call(self, method: str, request: Any, timeout_s: float = 30.0) -> Any:
         action, self.before_call = self.before_call, lambda: None
         action()
-        self.is_live = request.live
+        return await super().call(method, request, timeout_s)
 
 
 @pytest.fixture(autouse=True)
 def queue(shop: Shop) -> Iterator[Queue]:
-    shop.bills = queue = Queue()
-    with mock.patch("utils.pb.billing_pb2_grpc.BillServiceStub", return_value=queue):
+    queue = Queue()
+    shop.bills = BillServiceStub(queue)
+    with mock.patch("utils.pb.billing_pb2_grpc.BillServiceStub", return_value=shop.bills):
         yield queue
 
 
@@ -82,7 +85,7 @@ def test_the_preview_explains_going_live_and_changes_nothing(
         "add --yes",
     ):
         assert expected in shown
-    assert (read_settings(shop), queue.is_live) == (DEMO, False)
+    assert (read_settings(shop), queue.machine.is_live) == (DEMO, False)
 
 
 def test_imported_settings_are_exported_again(queue: Queue, capsys: Output, tmp_path: Path) -> None:
@@ -91,13 +94,13 @@ def test_imported_settings_are_exported_again(queue: Queue, capsys: Output, tmp_
     with pytest.raises(SystemExit, match="needs both --nodes for the database and --queue-nodes"):
         run("settings", "import", EXAMPLE_FILE, "--yes")
     run("settings", "import", EXAMPLE_FILE, *APPLY)
-    assert queue.is_live
+    assert queue.machine.is_live
     capsys.readouterr()
     run("settings", "export")
     assert read_file(io.BytesIO(capsys.readouterr().out.encode())) == read_file(io.BytesIO(EXAMPLE_FILE.read_bytes()))
     run("settings", *APPLY[:2], "import", demo, "--yes")
     assert "The shop stops being live" in capsys.readouterr().out
-    assert not queue.is_live
+    assert not queue.machine.is_live
 
 
 def test_the_command_waits_until_the_storefront_has_the_version(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -146,22 +149,22 @@ def test_a_repeat_repairs_an_import_that_stopped_between_database_and_queue(
     database.faults.append(lose_response)
     with pytest.raises(UnavailableError):
         store(shop, DEMO)
-    assert (read_settings(shop), queue.is_live) == (DEMO, True)
+    assert (read_settings(shop), queue.machine.is_live) == (DEMO, True)
     store(shop, DEMO)
-    assert not queue.is_live
+    assert not queue.machine.is_live
 
 
 def test_the_slower_of_two_imports_changes_nothing(shop: Shop, database: LocalDatabase, queue: Queue) -> None:
     queue.before_call = lambda: overwrite(database, stored.encode(POUNDS))
     with pytest.raises(ConflictError):
         store(shop, LIVE)
-    assert (read_settings(shop), queue.is_live) == (POUNDS, False)
+    assert (read_settings(shop), queue.machine.is_live) == (POUNDS, False)
 
 
 def test_a_slow_import_does_not_undo_going_live(shop: Shop, database: LocalDatabase, queue: Queue) -> None:
     queue.before_call = lambda: overwrite(database, stored.encode(LIVE))
     store(shop, DEMO)
-    assert (read_settings(shop), queue.is_live) == (LIVE, True)
+    assert (read_settings(shop), queue.machine.is_live) == (LIVE, True)
 
 
 def test_own_prices_are_relabelled_only_on_request(shop: Shop, capsys: Output, tmp_path: Path) -> None:

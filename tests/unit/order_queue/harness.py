@@ -4,26 +4,15 @@ import asyncio
 from collections.abc import Coroutine
 from typing import Any
 
-from order_queue.claims import Claims
-from order_queue.commands import Bounds, Command, encode
+from order_queue.commands import Bounds
 from order_queue.records.record_store import RecordStore
-from order_queue.servicer import OrderQueueServicer
-from order_queue.wakeups import Wakeups, WakingMachine
-from tests.unit.db_node.fake_consensus import FakeConsensus
+from tests.support.order_queue import Context, MemoryQueue
 from tests.unit.order_queue import words
 from utils.domain.order_record import OrderRecord
 from utils.pb import order_queue_pb2 as pb
 from utils.rpc.convert import queued_order_to_proto, reason_to_proto
 
 WAIT_MS = 20_000
-
-
-class Context:
-    def __init__(self, timeout_s: float = 30.0) -> None:
-        self._timeout_s = timeout_s
-
-    def time_remaining(self) -> float:
-        return self._timeout_s
 
 
 class FakeArchive(RecordStore):
@@ -46,22 +35,12 @@ class FakeArchive(RecordStore):
         return self.old_index
 
 
-class Harness:
+class Harness(MemoryQueue):
     """One queue node with helper methods for its RPCs. Create it inside the test's event loop."""
 
     def __init__(self, bounds: Bounds = words.BOUNDS, archive: FakeArchive | None = None) -> None:
-        self.machine = words.machine()
-        self.claims = Claims()
-        self.wakeups = Wakeups()
-        self.consensus = FakeConsensus(WakingMachine(self.machine, self.wakeups))
         self.archive = archive or FakeArchive()
-        self.shared = (self.consensus, self.machine, self.claims, self.wakeups, bounds)
-        self.servicer = OrderQueueServicer(*self.shared, archive=self.archive)
-
-    def commit(self, *commands: Command) -> None:
-        """Applies commands as if another node had proposed them."""
-        for command in commands:
-            self.consensus.apply(encode(command))
+        super().__init__(bounds, self.archive)
 
     def evict(self, number: int) -> None:
         """Moves a completed order to the archive. All orders that were completed earlier are evicted too."""

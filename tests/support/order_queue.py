@@ -1,0 +1,95 @@
+"""The order queue in memory: its real state machine and servicers, on a fake consensus engine."""
+
+from collections.abc import Awaitable, Callable
+from functools import partial
+from types import SimpleNamespace
+from typing import Any
+
+from order_queue import commands
+from order_queue.backup.archive_servicer import ArchiveServicer
+from order_queue.bills.bill_servicer import BillServicer
+from order_queue.bills.refund_servicer import RefundServicer
+from order_queue.claims import Claims
+from order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
+from order_queue.queue_machine import QueueMachine
+from order_queue.records.record_store import RecordStore
+from order_queue.servicer import OrderQueueServicer
+from order_queue.wakeups import Wakeups, WakingMachine
+from tests.unit.db_node.fake_consensus import FakeConsensus
+from utils.domain.order import QueuedOrder, Reason
+from utils.domain.order_record import OrderRecord, OrderResult
+from utils.pb import order_queue_pb2
+from utils.pb.order_queue_pb2_grpc import add_OrderQueueServiceServicer_to_server
+from utils.rpc.server import RpcServer
+
+NO_BOUNDS = commands.Bounds(pending_max=10**9, unrecorded_max=10**9)
+
+
+class Context:
+    def __init__(self, timeout_s: float = 30.0) -> None:
+        self._timeout_s = timeout_s
+
+    def time_remaining(self) -> float:
+        return self._timeout_s
+
+
+class MemoryQueue:
+    """One queue node that is the leader. It is also a channel, so a generated stub or a real client can call it.
+
+    Every RPC passes through `call`. Override that method to observe calls or to inject faults.
+    """
+
+    def __init__(self, bounds: commands.Bounds = NO_BOUNDS, archive: RecordStore | None = None) -> None:
+        self.bounds = bounds
+        self.machine, self.claims, self.wakeups = QueueMachine(), Claims(), Wakeups()
+        self.consensus = FakeConsensus(WakingMachine(self.machine, self.wakeups))
+        self.shared = (self.consensus, self.machine, self.claims, self.wakeups, bounds)
+        self.servicer = OrderQueueServicer(*self.shared, archive=archive)
+        self._other_servicers = (
+            FulfilmentServicer(*self.shared, archive=archive),
+            RefundServicer(*self.shared, archive=archive),
+            ArchiveServicer(*self.shared, archive=archive),
+            BillServicer(*self.shared, archive=archive, read_interval_s=30),
+        )
+
+    async def call(self, method: str, request: Any, timeout_s: float = 30.0) -> Any:
+        servicer = next(one for one in (self.servicer, *self._other_servicers) if hasattr(one, method))
+        return await getattr(servicer, method)(request, Context(timeout_s))
+
+    def unary_unary(self, path: str, **_: object) -> Callable[..., Awaitable[Any]]:
+        return lambda request, timeout: self.call(path.rpartition("/")[2], request, timeout)
+
+    async def aclose(self) -> None:
+        pass
+
+    def serve(self, server: RpcServer) -> None:
+        """Adds OrderQueueService to a gRPC server."""
+
+        async def handle(method: str, request: Any, context: Any) -> Any:
+            return await self.call(method, request, context.time_remaining())
+
+        methods = order_queue_pb2.DESCRIPTOR.services_by_name["OrderQueueService"].methods_by_name
+        servicer = SimpleNamespace(**{method: partial(handle, method) for method in methods})
+        add_OrderQueueServiceServicer_to_server(servicer, server)
+
+    def commit(self, *proposed: commands.Command) -> Any:
+        """Applies commands as if another node had proposed them. Returns the result of the last one."""
+        result = None
+        for command in proposed:
+            result = self.consensus.apply(commands.encode(command))
+        return result
+
+    def put(self, *orders: QueuedOrder, delivery: bytes = b"") -> None:
+        self.commit(*(commands.Enqueue(order, bytes(32), self.bounds, delivery=delivery) for order in orders))
+
+    def execute(self, order_id: str, *reasons: Reason) -> None:
+        """Completes a pending order as the executors do. The order is approved, unless there are reasons."""
+        result = OrderResult(order_id, 1, not reasons, confirmation_code="" if reasons else "OK-1", reasons=reasons)
+        assert not self.commit(commands.CompleteOrders((result,))).alarms
+
+    @property
+    def records(self) -> dict[str, OrderRecord]:
+        """The records that the queue has in memory, by order id and in order of arrival."""
+        pending = [record.order_id for record in self.machine.first_pending(self.machine.pending_count)]
+        found = filter(None, map(self.machine.record, (*pending, *self.machine.completed_ids())))
+        return {record.order_id: record for record in sorted(found, key=lambda record: record.position)}
