@@ -14,7 +14,7 @@ def _into(package: str, modules: str) -> dict[str, str]:
     return {f"{package.rpartition('.')[0]}.{name}": f"{package}.{name}" for name in modules.split()}
 
 
-_BOOK_LISTS: Final = "changes code_pages encodings files headers numbers problems rows tables"
+_BOOK_LISTS: Final = "changes code_pages encodings headers numbers problems rows tables"
 MOVED: Final = {
     **_into("bookstore.launcher", "certificates environment health memory ports postgres postgres_programs state"),
     **_into("bookstore.launcher", "supervisor system"),
@@ -43,6 +43,9 @@ MOVED: Final = {
     **_into("utils.api", "sample_order web_page"),
     "bookstore.book_lists": "bookstore.shop.book_lists",
     **{f"bookstore.book_lists.{name}": f"bookstore.shop.book_lists.{name}" for name in _BOOK_LISTS.split()},
+    "bookstore.book_lists.files": "bookstore.shop.books.exports",
+    "bookstore.shop.book_lists.files": "bookstore.shop.books.exports",
+    "bookstore.shop.book_lists.shop_book": "bookstore.shop.shop_book",
     "bookstore.faults": "lab.faults.injector",
     "bookstore.packet_loss": "lab.faults.packet_loss",
     "bookstore.inner_faults": "lab.faults.in_process",

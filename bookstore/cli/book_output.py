@@ -7,7 +7,7 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn
 
 from bookstore.cli.table import print_table, table_of
-from bookstore.shop.book_lists.shop_book import Change, ShopBook
+from bookstore.shop.shop_book import Change, ShopBook
 from utils.i18n.money_text import display_amount
 
 LISTED_MAX: Final = 200

@@ -15,11 +15,11 @@ from collections.abc import Sequence
 import msgspec
 
 from bookstore.shop import storage
-from bookstore.shop.book_lists.shop_book import ShopBook
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
 from bookstore.shop.settings_file.reading import read_file
 from bookstore.shop.settings_file.writing import Difference, differences, export_settings
+from bookstore.shop.shop_book import ShopBook
 from utils.db_client import keys
 from utils.db_client.client import Operation
 from utils.domain.settings import ShopSettings

@@ -6,9 +6,9 @@ from typing import Final
 
 import msgspec
 
-from bookstore.shop.book_lists.shop_book import Change, ShopBook
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import NotFoundError, RefusedError
+from bookstore.shop.shop_book import Change, ShopBook
 from utils.catalogue import CatalogueBook, load_catalogue
 from utils.catalogue.details import BookDetails, decode, details_of, encode, own_book_id
 from utils.db_client import keys

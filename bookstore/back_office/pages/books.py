@@ -10,11 +10,11 @@ from flask.typing import ResponseReturnValue
 
 from bookstore.back_office import forms
 from bookstore.back_office.context import record, settings, shop
-from bookstore.shop.book_lists.files import export_books
 from bookstore.shop.book_lists.problems import FieldsError
-from bookstore.shop.book_lists.shop_book import ShopBook
 from bookstore.shop.books import browsing, catalogue, cover_images, covers, imports, stock
+from bookstore.shop.books.exports import export_books
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError
+from bookstore.shop.shop_book import ShopBook
 from utils.domain.order import QUANTITY_MAX
 
 blueprint = Blueprint("books", __name__, url_prefix="/books")

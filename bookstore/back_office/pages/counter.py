@@ -12,9 +12,9 @@ from flask.typing import ResponseReturnValue
 from bookstore.back_office import forms
 from bookstore.back_office.context import shop
 from bookstore.back_office.display import count, money
-from bookstore.shop.book_lists.shop_book import ShopBook
 from bookstore.shop.books import browsing, stock
 from bookstore.shop.errors import InvalidInputError, ShopError, UnavailableError
+from bookstore.shop.shop_book import ShopBook
 from utils.domain.order import QUANTITY_MAX
 
 blueprint = Blueprint("counter", __name__, url_prefix="/counter")

@@ -1,1 +1,1 @@
-"""Book lists in CSV, TSV, Excel or JSON: parsing, validation, comparison with the catalogue, and export."""
+"""Book lists in CSV, TSV, Excel or JSON: parsing, validation and comparison with the catalogue."""

@@ -8,7 +8,7 @@ from bookstore.shop.book_lists import names
 from bookstore.shop.book_lists.matching import BookIndex, MatchError, corrected_title
 from bookstore.shop.book_lists.problems import RowProblem
 from bookstore.shop.book_lists.rows import BookRow
-from bookstore.shop.book_lists.shop_book import Change, ShopBook, suffixed_key
+from bookstore.shop.shop_book import Change, ShopBook, suffixed_key
 from utils.catalogue.details import DETAIL_FIELDS, BookDetails, own_book_id
 from utils.domain.lab_orders import is_lab_key
 from utils.domain.money import CURRENCY_CODE

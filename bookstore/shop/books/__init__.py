@@ -1,1 +1,1 @@
-"""The catalogue: books, their stock and covers, and imports."""
+"""The catalogue: books, their stock and covers, imports and exports."""

@@ -9,10 +9,10 @@ from typing import Final, Literal
 import msgspec
 
 from bookstore.shop.book_lists import names
-from bookstore.shop.book_lists.shop_book import ShopBook
 from bookstore.shop.books import catalogue_cache, lookup
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotFoundError
+from bookstore.shop.shop_book import ShopBook
 from utils.domain import spelling
 
 LOW_STOCK_COPIES: Final = 2

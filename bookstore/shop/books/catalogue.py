@@ -16,13 +16,13 @@ from bookstore.shop.book_lists import names
 from bookstore.shop.book_lists.changes import Comparison
 from bookstore.shop.book_lists.currencies import prices_in
 from bookstore.shop.book_lists.rows import BookRow, read_fields
-from bookstore.shop.book_lists.shop_book import Change, ShopBook
 from bookstore.shop.books import catalogue_cache
 from bookstore.shop.books.browsing import low_stock
 from bookstore.shop.books.lookup import find_book, search
 from bookstore.shop.books.stock import StockChange, adjust_stock
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
+from bookstore.shop.shop_book import Change, ShopBook
 from utils.catalogue.details import DETAIL_FIELDS, BookDetails
 
 __all__ = [

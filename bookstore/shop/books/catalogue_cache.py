@@ -16,10 +16,10 @@ from sortedcontainers import SortedList
 
 from bookstore.shop import storage
 from bookstore.shop.book_lists import names
-from bookstore.shop.book_lists.shop_book import ShopBook
 from bookstore.shop.books import lookup
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import UnavailableError
+from bookstore.shop.shop_book import ShopBook
 from utils.db_client.watch import Watcher
 
 # A book with its search text and its key. The text begins with the title, so rows sort by title.

@@ -9,8 +9,8 @@ import msgspec
 
 from bookstore.shop.book_lists.problems import CellError
 from bookstore.shop.book_lists.rows import read_isbn
-from bookstore.shop.book_lists.shop_book import ShopBook
 from bookstore.shop.errors import InvalidInputError
+from bookstore.shop.shop_book import ShopBook
 from utils.domain import spelling
 
 # Windows, macOS, zip archives and network drives create these files and folders.

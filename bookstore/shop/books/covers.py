@@ -11,12 +11,12 @@ from typing import IO, Final
 
 import msgspec
 
-from bookstore.shop.book_lists.shop_book import Change, ShopBook
 from bookstore.shop.books import catalogue
 from bookstore.shop.books.cover_files import CoverFile, FileProblem, list_files, match_files
 from bookstore.shop.books.cover_images import encode_cover
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
+from bookstore.shop.shop_book import Change, ShopBook
 from utils.catalogue.covers import digest_of
 from utils.pb.covers_pb2 import GetCoverRequest, PutCoverRequest
 from utils.rpc.errors import PermissionDenied, Unimplemented

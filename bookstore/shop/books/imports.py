@@ -19,11 +19,11 @@ from bookstore.shop.book_lists.currencies import prices_in
 from bookstore.shop.book_lists.outline import Outline, outline_of
 from bookstore.shop.book_lists.problems import RowProblem
 from bookstore.shop.book_lists.rows import BookRow, BookRows, read_rows
-from bookstore.shop.book_lists.shop_book import Change
 from bookstore.shop.book_lists.tables import read_tables
 from bookstore.shop.books import catalogue, catalogue_cache
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import RefusedError, UnavailableError
+from bookstore.shop.shop_book import Change
 from utils.db_client.client import Operation
 from utils.domain.money import CURRENCY_CODE
 from utils.observe.counters import BOOKS_WITHOUT_VECTOR

@@ -7,8 +7,8 @@ from bookstore.shop.book_lists import names
 from bookstore.shop.book_lists.matching import candidates
 from bookstore.shop.book_lists.problems import CellError
 from bookstore.shop.book_lists.rows import read_isbn
-from bookstore.shop.book_lists.shop_book import ShopBook
 from bookstore.shop.errors import InvalidInputError, NotFoundError
+from bookstore.shop.shop_book import ShopBook
 from utils.domain import spelling
 
 

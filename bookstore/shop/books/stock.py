@@ -8,10 +8,10 @@ import msgspec
 from msgspec.structs import replace
 
 from bookstore.shop import storage
-from bookstore.shop.book_lists.shop_book import ShopBook
 from bookstore.shop.books import browsing
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
+from bookstore.shop.shop_book import ShopBook
 from utils.db_client import keys
 from utils.db_client.client import Operation
 from utils.domain.order import QUANTITY_MAX

@@ -4,7 +4,6 @@ from collections.abc import Iterable
 from decimal import Decimal
 from typing import Final
 
-from bookstore.shop.book_lists.files import delimited, workbook
 from bookstore.shop.sales.order_facts import (
     bill_of,
     currency_of,
@@ -14,6 +13,7 @@ from bookstore.shop.sales.order_facts import (
     sandbox_warning,
     state_of,
 )
+from bookstore.shop.table_files import delimited, workbook
 from utils.domain.money import format_cents
 from utils.domain.order_number import order_number
 from utils.domain.sales import sale_of

@@ -9,10 +9,10 @@ from hypothesis import given, settings, strategies as st
 from msgspec.structs import replace
 
 from bookstore.shop.book_lists.changes import Comparison
-from bookstore.shop.book_lists.files import export_books
 from bookstore.shop.book_lists.rows import BookRow, read_rows
-from bookstore.shop.book_lists.shop_book import Change, ShopBook
 from bookstore.shop.book_lists.tables import FileTable, FileTables, read_tables
+from bookstore.shop.books.exports import export_books
+from bookstore.shop.shop_book import Change, ShopBook
 from utils.catalogue.details import BookDetails
 
 SOLARIS = ShopBook("Solaris", BookDetails("Stanisław Lem", 1961, ("space",), "A planet.", "9780156027601"), 1_250, 5)

@@ -6,9 +6,10 @@ from decimal import Decimal
 import openpyxl
 import pytest
 
-from bookstore.shop.book_lists.files import COLUMNS, export_books, workbook
-from bookstore.shop.book_lists.shop_book import ShopBook
 from bookstore.shop.book_lists.tables import read_tables
+from bookstore.shop.books.exports import COLUMNS, export_books
+from bookstore.shop.shop_book import ShopBook
+from bookstore.shop.table_files import workbook
 from utils.catalogue.details import BookDetails
 
 SUFFIXES = (".csv", ".tsv", ".xlsx", ".json")

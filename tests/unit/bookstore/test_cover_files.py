@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.shop.book_lists.shop_book import ShopBook
 from bookstore.shop.books.cover_files import list_files, match_files
 from bookstore.shop.errors import InvalidInputError
+from bookstore.shop.shop_book import ShopBook
 from utils.catalogue.details import BookDetails
 
 BOOKS = [

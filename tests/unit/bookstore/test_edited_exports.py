@@ -4,8 +4,8 @@ import io
 
 import pytest
 
-from bookstore.shop.book_lists.files import export_books
 from bookstore.shop.books import catalogue, imports
+from bookstore.shop.books.exports import export_books
 from bookstore.shop.connection import Shop
 from tests.unit.bookstore.local_database import LocalDatabase, import_text, preview
 
