@@ -50,11 +50,32 @@ MOVED: Final = {
     "bookstore.packet_loss": "lab.faults.packet_loss",
     "bookstore.inner_faults": "lab.faults.in_process",
     "bookstore.protobuf": "utils.pb.generate",
+    "utils.clocks.story": "utils.clocks.history",
     "utils.pb.convert": "utils.rpc.convert",
     "orchestrator.mail.mailbox": "utils.domain.mailbox",
 }
 # Names that have left a module that still exists, as "module:name". The old module may be given by either of its paths.
-MOVED_NAMES: Final[dict[str, str]] = {}
+MOVED_NAMES: Final = {
+    "bookstore.system:TRIO": "utils.cluster.topology:VERIFICATION_SERVICES",
+    "payment.stripe_api:PROBE_PAUSE_S": "payment.stripe_health:PROBE_PAUSE_S",
+    "payment.stripe_provider:LIFETIME_S_MAX": "payment.stripe_pages:LIFETIME_S_MAX",
+    "payment.stripe_provider:LIFETIME_S_MIN": "payment.stripe_pages:LIFETIME_S_MIN",
+    "utils.clocks.story:Event": "utils.clocks.history:HistoryEvent",
+    "utils.clocks.story:Story": "utils.clocks.history:EventHistory",
+    "utils.clocks.story:StoryEvent": "utils.clocks.history:HistoryEvent",
+    "utils.clocks.story:tell": "utils.clocks.history:append_event",
+    "utils.pb.convert:packed_story_from_proto": "utils.rpc.convert:packed_history_from_proto",
+    "utils.pb.convert:story_from_proto": "utils.rpc.convert:history_from_proto",
+    "utils.pb.convert:story_to_proto": "utils.rpc.convert:history_to_proto",
+    "utils.raft.core.ready:PeerForgot": "utils.raft.core.ready:PeerLostLog",
+    "utils.raft.core.ready:TransferGivenUp": "utils.raft.core.ready:TransferTimedOut",
+    "utils.two_phase_commit.io.journal:StoredBusiness": "utils.two_phase_commit.io.journal:StoredResourceManager",
+    "utils.two_phase_commit.participant:Business": "utils.two_phase_commit.participant:ResourceManager",
+    "utils.two_phase_commit.participant:Verdict": "utils.two_phase_commit.participant:HoldResult",
+}
+# Old paths in MOVED whose functions take or return other types at the new path. Each maps to a module whose function
+# `adapted(new_module)` returns the old module's names.
+ADAPTED: Final[dict[str, str]] = {}
 
 # Importing an old path returns the module at the new path, so both paths share the same classes and state.
 _ALIAS: Final = """
@@ -63,6 +84,10 @@ if __name__ == "__main__":
     runpy.run_module({0!r}, run_name="__main__", alter_sys=True)
 else:
     sys.modules[__name__] = importlib.import_module({0!r})
+"""
+_ADAPTER: Final = """
+import importlib
+globals().update(importlib.import_module({1!r}).adapted(importlib.import_module({0!r})))
 """
 _NAMES_BY_MODULE: Final[dict[str, dict[str, str]]] = {}
 for _old, _new in MOVED_NAMES.items():
@@ -93,7 +118,7 @@ class _Aliases(importlib.abc.InspectLoader):
         return None
 
     def get_source(self, fullname: str) -> str:
-        return _ALIAS.format(MOVED[fullname])
+        return (_ADAPTER if fullname in ADAPTED else _ALIAS).format(MOVED[fullname], ADAPTED.get(fullname))
 
 
 # This finder must come first. Otherwise Python's path finder would load a second copy of each submodule of a moved

@@ -30,8 +30,6 @@ from utils.storage.durable_files import sync_directory, write_durably
 
 PAGE: Final = "frontend"
 POSTGRES: Final = "postgres"
-# TRIO is the released name of VERIFICATION_SERVICES, and remains as an alias for backward compatibility.
-TRIO: Final = VERIFICATION_SERVICES
 # The port of each cluster's first node.
 _FIRST_PORTS: Final = {"db_node": 15066, "order_queue": 15071, "order_executor": 15061}
 # A process serves Prometheus metrics on its own port plus this offset.

@@ -53,6 +53,10 @@ class VoteKind(enum.StrEnum):
     BUSY = "busy"
     ALREADY_COMMITTED = "already_committed"
 
+    @property
+    def is_vote(self) -> bool:
+        return self in (VoteKind.COMMIT, VoteKind.ABORT)
+
 
 class Vote(msgspec.Struct, frozen=True):
     """A participant's response to the Prepare of `attempt`."""

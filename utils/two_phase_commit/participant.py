@@ -62,10 +62,6 @@ class ResourceManager(Protocol[Work_contra]):
         """Releases the resources that `hold` reserved."""
 
 
-# The former name of ResourceManager, kept for backward compatibility.
-Business = ResourceManager
-
-
 class Phase(enum.StrEnum):
     BUSY = "busy"
     PREPARED = "prepared"

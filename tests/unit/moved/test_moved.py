@@ -2,6 +2,7 @@
 
 import importlib
 import os
+import pkgutil
 import subprocess
 import sys
 from pathlib import Path
@@ -9,14 +10,8 @@ from pathlib import Path
 import pytest
 
 from lab.faults.in_process import SLOW_DISK, arm, has_sprung
-from utils.moved import MOVED
+from utils.moved import ADAPTED, MOVED, MOVED_NAMES
 
-# These names were released, and have since been renamed or moved to another module.
-RELOCATED = {
-    "bookstore.system": "CLUSTER_NODES CLUSTER_NODES_MAX HOST ORCHESTRATOR PARTICIPANTS PAYMENT TRIO nodes_of",
-    "bookstore.inner_faults": "cluster_of",
-    "bookstore.shop_client": "expiration order_body",
-}
 SERVICE = """
 import sys
 from pathlib import Path
@@ -30,15 +25,20 @@ def run_module(*arguments: str, **settings: str) -> str:
     return subprocess.check_output([sys.executable, "-m", *arguments], env=os.environ | settings, text=True, timeout=60)
 
 
-@pytest.mark.parametrize(("old", "new"), MOVED.items())
+@pytest.mark.parametrize(("old", "new"), [(old, new) for old, new in MOVED.items() if old not in ADAPTED])
 def test_an_old_path_imports_the_same_module(old: str, new: str) -> None:
     assert importlib.import_module(old) is importlib.import_module(new)
     assert sys.modules[new].__name__ == new
 
 
-@pytest.mark.parametrize(("old", "names"), RELOCATED.items())
-def test_relocated_names_are_importable_from_the_old_path(old: str, names: str) -> None:
-    assert set(names.split()) <= vars(importlib.import_module(old)).keys()
+@pytest.mark.parametrize(("old", "new"), MOVED_NAMES.items())
+def test_an_old_name_imports_the_same_object(old: str, new: str) -> None:
+    assert pkgutil.resolve_name(old) is pkgutil.resolve_name(new)
+
+
+def test_a_module_with_moved_names_still_refuses_an_unknown_name() -> None:
+    with pytest.raises(AttributeError, match="has no attribute 'QUARTET'"):
+        pkgutil.resolve_name("bookstore.system:QUARTET")
 
 
 def test_the_old_entry_point_reaches_the_protobuf_generator() -> None:

@@ -158,6 +158,8 @@ class RaftCore:
         state = self._state
         return state.hears_leader and sender != state.leader_id and sender not in self.configuration.members
 
+    is_stranger = is_known_non_member  # a released name
+
     # Input
 
     def tick(self) -> None:
@@ -265,6 +267,8 @@ class RaftCore:
         """Supplies the latest durable snapshot, in response to a Ready with `needs_snapshot`."""
         if self.replication is not None:
             self.replication.provide_snapshot(snapshot)
+
+    bring_snapshot = provide_snapshot  # a released name
 
     # Output
 

@@ -200,10 +200,11 @@ class RaftNode:
         """See `RaftCore.latest_terms`."""
         return self._owner.core.latest_terms(count) if self._owner.core is not None else []
 
-    def receive(self, messages: list[RaftMessage], address: str = "") -> None:
+    def receive(self, messages: list[RaftMessage], address: str = "", direct_port: int = 0) -> None:
         """Queues messages from the peer that advertises `address`. Never blocks.
 
-        The node drops messages until it has read its log, and while it is joining a cluster.
+        The node drops messages until it has read its log, and while it is joining a cluster. `direct_port`, the peer's
+        optional port for a direct connection, is accepted and not used, because all messages travel over gRPC.
         """
         is_joining = self._joining is not None and not self._joining.done()
         if self._owner.core is None or is_joining:
@@ -218,6 +219,8 @@ class RaftNode:
         """See `RaftCore.is_known_non_member`."""
         core = self._owner.core
         return core is not None and core.is_known_non_member(sender)
+
+    is_stranger = is_known_non_member  # a released name
 
     def stream_ended(self, peer: str) -> None:
         """Handles the closing of a stream from `peer`. If `peer` is the leader, checks whether the leader crashed."""

@@ -178,10 +178,6 @@ class StoredResourceManager(ResourceManager[Work], Protocol[Work]):
         """Undoes the order's commit, idempotently. Raises FailedPrecondition, and writes nothing, if it cannot."""
 
 
-# The former name of StoredResourceManager, kept for backward compatibility.
-StoredBusiness = StoredResourceManager
-
-
 class JournalledParticipant(Generic[Work]):
     """A LocalParticipant that stores its state in a journal.
 

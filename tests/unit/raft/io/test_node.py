@@ -15,6 +15,7 @@ from tests.support.waiting import eventually_async
 from tests.unit.raft.io.memory import MemoryNetwork, MemoryStorage
 from utils.config import ConfigError
 from utils.raft.config import RaftConfig
+from utils.raft.core.messages import AppendEntriesRequest, RaftMessage
 from utils.raft.core.ready import RaftRole
 from utils.raft.errors import NotLeaderError, OutcomeUnknownError, TransferFailedError
 from utils.raft.io.node import RaftNode
@@ -132,6 +133,19 @@ async def test_a_command_that_is_not_bytes_never_gets_into_the_log() -> None:
             await node.propose("text", timeout_s=_WAIT_S)
         await node.propose(b"command", timeout_s=_WAIT_S)
         assert machine.commands == [b"command"]
+
+
+async def test_a_node_accepts_the_calls_of_a_transport_with_direct_connections() -> None:
+    config = RaftConfig(node_id="node_1", port=1, peers=_THREE, data_dir="", election_timeout_ms=60_000)
+    node = RaftNode(config, Journal(), storage=MemoryStorage(), transport=MemoryNetwork().transport("node_1"))
+    async with asyncio.timeout(_WAIT_S):
+        await node.start()
+        assert not node.is_stranger("node_4")
+        node.receive([RaftMessage("node_2", "node_1", AppendEntriesRequest(1, 0, 0, (), 0))], direct_port=9)
+        while node.status.leader_id != "node_2":
+            await node.changed()
+        assert [node.is_stranger(sender) for sender in ("node_3", "node_4")] == [False, True]
+        await node.stop()
 
 
 async def test_a_stopped_node_cannot_be_started_again() -> None:
