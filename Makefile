@@ -68,13 +68,14 @@ test-all: setup ## Runs every test that 'make test' leaves out, with containers:
 test-fast: setup ## Runs the tests that start no whole bookstore, for daily work
 	@$(PYTHON) -m pytest -n 2 -m "not system and not slow"
 
-check: setup ## Checks style, types, import rules and generated code
+check: setup ## Checks style, types, import rules, generated code and the public Python API
 	@$(VENV)/bin/ruff format --check .
 	@$(VENV)/bin/ruff check .
 	@$(VENV)/bin/mypy
 	@$(VENV)/bin/mypy --platform darwin --cache-dir .mypy_cache/darwin
 	@$(VENV)/bin/lint-imports
 	@$(PYTHON) -m utils.pb.generate --check
+	@$(PYTHON) -m tests.public_api
 
 format: setup ## Formats the code
 	@$(VENV)/bin/ruff format .

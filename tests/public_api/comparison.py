@@ -1,0 +1,90 @@
+"""Finds what a program that was written against released modules can no longer do. griffe makes the comparison."""
+
+import importlib
+import inspect
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Any
+
+import griffe
+
+Modules = dict[str, griffe.Module]
+
+# A caller still works if a constant or a default has another value.
+_HARMLESS = (griffe.BreakageKind.ATTRIBUTE_CHANGED_VALUE, griffe.BreakageKind.PARAMETER_CHANGED_DEFAULT)
+
+
+class _Idioms(griffe.Extension):
+    """Teaches griffe what it cannot see in the source."""
+
+    def on_instance(self, *, obj: griffe.Object, **_: Any) -> None:
+        # No other module uses these.
+        if obj.name == "__post_init__" or (obj.is_attribute and str(obj.value).startswith(("get_logger(", "TypeVar("))):
+            obj.public = False
+
+    def on_class_members(self, *, cls: griffe.Class, **_: Any) -> None:
+        # The constructor of these classes follows from their fields, as that of a dataclass does.
+        if {getattr(base, "canonical_path", "") for base in cls.bases} & {"msgspec.Struct", "typing.NamedTuple"}:
+            options = [griffe.ExprKeyword(name, value) for name, value in cls.keywords.items()]
+            call = griffe.ExprCall(griffe.ExprName("dataclasses.dataclass"), options)
+            cls.decorators.append(griffe.Decorator(call, lineno=None, endlineno=None))
+        for name, member in cls.members.items():
+            # Python itself passes the arguments of methods such as __exit__, so their names do not matter.
+            if member.is_function and member.is_special and name not in ("__init__", "__call__"):
+                member.parameters = griffe.Parameters()
+            # `old_name = method` gives a method a second name.
+            if member.is_attribute and (method := cls.members.get(str(member.value))) and method.is_function:
+                cls.members[name] = method
+
+
+def load(root: Path, packages: Iterable[str]) -> Modules:
+    """Parses the packages in `root` without importing them, and returns all their modules by path."""
+    loader = griffe.GriffeLoader(search_paths=[root], extensions=griffe.load_extensions(_Idioms()), store_source=False)
+    pending = [loader.load(package, try_relative_path=False) for package in packages if (root / package).is_dir()]
+    modules = {}
+    while pending:
+        module = pending.pop()
+        modules[module.path] = module
+        pending += [member for member in module.members.values() if not member.is_alias and member.is_module]
+    return modules
+
+
+def breaks(released: griffe.Module, current: Modules) -> Iterator[str]:
+    """Describes each break in one module, without its submodules."""
+    try:
+        offered = _offered(released, current)
+    except ImportError as error:
+        yield f"{released.path}: Module cannot be imported ({error})"
+        return
+    for breakage in griffe.find_breaking_changes(released, offered):
+        if breakage.kind not in _HARMLESS:
+            values = (breakage.old_value, breakage.new_value)
+            argument = next((f"({value.name})" for value in values if isinstance(value, griffe.Parameter)), "")
+            yield f"{breakage.obj.path}{argument}: {breakage.kind.value}"
+
+
+def _offered(released: griffe.Module, current: Modules) -> griffe.Module:
+    """Returns a module with the current definitions of the released module's names."""
+    offered = griffe.Module(released.name)
+    defined = current[released.path].members if released.path in current else {}
+    for name, old in released.members.items():
+        if not old.is_public or (not old.is_alias and old.is_module):
+            old.public = False
+        elif (new := defined.get(name)) is not None and not (old.is_alias or new.is_alias) and new.kind is old.kind:
+            offered.members[name] = new
+        # The name has moved or is gone. Only an import shows what the aliases in utils/moved.py give to a program.
+        elif hasattr(module := importlib.import_module(released.path), name):
+            new = _definition(getattr(module, name), current)
+            if new is None or old.is_alias or old.is_attribute:
+                old.public = False  # It exists, and there is no signature to compare.
+            else:
+                offered.members[name] = new
+    return offered
+
+
+def _definition(value: Any, current: Modules) -> griffe.Object | None:
+    """Returns the source's definition of a module-level class or function."""
+    value = inspect.unwrap(value)
+    if (inspect.isclass(value) or inspect.isfunction(value)) and value.__module__ in current:
+        return current[value.__module__].members.get(value.__qualname__)
+    return None

@@ -1,0 +1,126 @@
+"""The check of the public API, on a small repository of its own."""
+
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.support.needs import needs
+
+pytestmark = needs("git-history", is_there=bool(shutil.which("git")), otherwise="needs git")
+
+BOOKS = """
+import msgspec
+
+LIMIT = 1
+
+class Book(msgspec.Struct):
+    title: str
+
+class Store:
+    def add(self, book, copies=1): ...
+    def clear(self): ...
+    def __exit__(self, kind, error, trace): ...
+
+def find(title): ...
+"""
+
+
+def git(directory: Path, *arguments: str) -> str:
+    settings = {"PATH": os.environ["PATH"], "GIT_CONFIG_NOSYSTEM": "1"}
+    command = ["git", "-c", "user.name=Test", "-c", "user.email=test@example.com", *arguments]
+    return subprocess.check_output(command, cwd=directory, env=settings, text=True).strip()
+
+
+def commit(directory: Path) -> str:
+    git(directory, "add", "--all")
+    git(directory, "commit", "--quiet", "--message=Change")
+    return git(directory, "rev-parse", "HEAD")[:8]
+
+
+def write(directory: Path, **modules: str) -> None:
+    for name, source in modules.items():
+        (directory / "library" / f"{name}.py").write_text(source)
+
+
+def check(directory: Path, must_run: str = "") -> tuple[int, str]:
+    settings = {"PYTHONPATH": str(Path(__file__).parents[3]), "MUST_RUN": must_run}
+    command = [sys.executable, "-B", "-m", "tests.public_api"]
+    done = subprocess.run(
+        command, cwd=directory, env=os.environ | settings, capture_output=True, text=True, check=False
+    )
+    return done.returncode, done.stdout + done.stderr
+
+
+def breaks(directory: Path) -> list[str]:
+    status, output = check(directory)
+    assert status == 1, output
+    return [line.partition(" (since ")[0] for line in output.splitlines()[:-1]]
+
+
+@pytest.fixture
+def repository(tmp_path: Path) -> Path:
+    root = tmp_path / "repository"
+    (root / "library").mkdir(parents=True)
+    git(root, "init", "--quiet", "--initial-branch=main")
+    write(root, __init__="", books=BOOKS, prices="def price(book): ...", _internal="def helper(): ...")
+    (root / "public_api.toml").write_text(f'[[release]]\ncommit = "{commit(root)}"\nadds = ["library"]\n')
+    commit(root)
+    return root
+
+
+def test_each_break_is_named(repository: Path) -> None:
+    changed = BOOKS.replace("    def clear(self): ...\n", "").replace("copies=1", "count=1")
+    write(repository, books=changed.replace("title: str", "title: str\n    year: int").replace("LIMIT", "MAXIMUM"))
+    (repository / "library/prices.py").rename(repository / "library/money.py")
+    assert breaks(repository) == [
+        "library.books.Book.__init__(year): Parameter was added as required",
+        "library.books.LIMIT: Public object was removed",
+        "library.books.Store.add(copies): Parameter was removed",
+        "library.books.Store.clear: Public object was removed",
+        "library.prices: Module cannot be imported (No module named 'library.prices')",
+    ]
+
+
+def test_changes_that_break_nobody_pass(repository: Path) -> None:
+    changed = BOOKS.replace("LIMIT = 1", "LIMIT = 2").replace("copies=1", "copies=2, shelf=0")
+    changed = changed.replace("def clear(self): ...", "def empty(self): ...\n    clear = empty")
+    changed = changed.replace("kind, error, trace", "*_").replace("title: str", "title: str\n    year: int = 0")
+    write(repository, books=changed, _internal="")
+    status, output = check(repository)
+    assert (status, output.startswith("The public API is compatible")) == (0, True), output
+
+
+def test_a_moved_function_is_compared_at_its_new_place(repository: Path) -> None:
+    alias = "import sys\nfrom library import money\nsys.modules[__name__] = money"
+    write(repository, prices=alias, money="def price(title): ...")
+    assert breaks(repository) == [
+        "library.money.price(book): Parameter was removed",
+        "library.money.price(title): Parameter was added as required",
+    ]
+
+
+def test_a_name_is_protected_from_its_first_commit_on_main(repository: Path) -> None:
+    write(repository, books=BOOKS + "def sell(): ...")
+    commit(repository)
+    write(repository, books=BOOKS)
+    assert breaks(repository) == ["library.books.sell: Public object was removed"]
+    commit(repository)
+    assert breaks(repository) == ["library.books.sell: Public object was removed"]
+
+
+def test_a_listed_module_must_exist(repository: Path) -> None:
+    listed = repository / "public_api.toml"
+    listed.write_text(listed.read_text().replace('"library"', '"library.boks"'))
+    status, output = check(repository)
+    assert (status, "do not exist: library.boks" in output) == (1, True), output
+
+
+@pytest.mark.parametrize(("must_run", "expected"), [("", 0), ("etcd git-history", 1)])
+def test_a_shallow_clone_is_told_what_was_not_compared(repository: Path, must_run: str, expected: int) -> None:
+    git(repository.parent, "clone", "--quiet", "--depth=1", repository.as_uri(), "shallow")
+    status, output = check(repository.parent / "shallow", must_run)
+    assert (status, output.startswith("The public API was NOT compared")) == (expected, True), output
