@@ -12,6 +12,7 @@ from flask import Flask, current_app, request, url_for
 from bookstore.back_office import forms
 from bookstore.back_office.context import config, display_settings
 from bookstore.shop.books.browsing import is_one_off
+from utils.catalogue.attributes import ATTRIBUTES, PER_COPY_FIELDS, TEXT_FIELDS
 from utils.domain.delivery import is_tracking_url
 from utils.domain.money import format_cents
 from utils.i18n.money_text import display_amount
@@ -36,6 +37,7 @@ def install(app: Flask) -> None:
         app.add_template_global(helper)
     app.jinja_env.tests.update(one_off=is_one_off, tracking_url=is_tracking_url)
     app.jinja_env.globals.update(menu=_menu, settings=display_settings, shop_url=shop_url, url_with=url_with)
+    app.jinja_env.globals.update(book_attributes=ATTRIBUTES, text_fields=TEXT_FIELDS, per_copy_fields=PER_COPY_FIELDS)
 
 
 def money(amount_cents: int, currency: str = "") -> str:

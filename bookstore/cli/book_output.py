@@ -7,6 +7,7 @@ from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn
 
 from bookstore.cli.table import print_table, table_of
+from bookstore.shop.books.catalogue import EDITABLE
 from bookstore.shop.shop_book import Change, ShopBook
 from utils.i18n.money_text import display_amount
 
@@ -74,17 +75,8 @@ def progress_bar(*, disable: bool = False) -> Progress:
 
 
 def _fields(book: ShopBook) -> dict[str, str]:
-    details = book.details
-    texts = ("author", "isbn", "sku", "format", "condition", "publisher", "language", "location")
-    return {
-        "title": book.title,
-        "price": _price(book),
-        "copies": str(book.copies),
-        **{name: getattr(details, name) for name in texts},
-        "year": str(details.year or ""),
-        "subjects": "; ".join(details.subjects),
-        "description": details.description,
-    }
+    typed = book.as_typed() | {"price": _price(book)}
+    return {name: typed[name] for name in ("title", *EDITABLE)}
 
 
 def _marks(book: ShopBook) -> str:

@@ -16,18 +16,16 @@ import argparse
 import re
 import sys
 from pathlib import Path
-from typing import Final
 
 from bookstore.cli import book_import, covers
 from bookstore.cli.book_output import console, copies, describe_change, print_book, print_books, progress_bar
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, write_export
 from bookstore.shop.books import catalogue, imports
 from bookstore.shop.books.browsing import LOW_STOCK_COPIES, running_low
+from bookstore.shop.books.catalogue import EDITABLE
 from bookstore.shop.books.exports import export_books
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError, UnavailableError
-
-EDITABLE: Final = tuple(catalogue.BookFields.__annotations__)
 
 
 def add_parser(commands: Commands) -> None:

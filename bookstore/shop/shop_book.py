@@ -7,7 +7,8 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from utils.catalogue.details import DETAIL_FIELDS, BookDetails, own_book_id
+from utils.catalogue.attributes import DETAIL_FIELDS
+from utils.catalogue.details import BookDetails, own_book_id
 from utils.domain.money import CURRENCY_CODE, format_cents
 from utils.domain.order import TITLE_LENGTH_MAX
 from utils.i18n.money_text import display_amount
@@ -56,7 +57,7 @@ class ShopBook(msgspec.Struct, frozen=True, gc=False):
         return replace(self, details=replace(self.details, **fields))
 
     def as_typed(self) -> dict[str, str]:
-        """Returns the title and every field of `catalogue.BookFields`, as a person would type them."""
+        """Returns the title and every field of `catalogue.EDITABLE`, as a person would type them."""
         return {name: getattr(self.details, name) for name in DETAIL_FIELDS} | {
             "title": self.title,
             "price": format_cents(self.price_cents, self.currency),

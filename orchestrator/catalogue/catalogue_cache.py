@@ -12,6 +12,7 @@ from orchestrator.catalogue.part import LIMIT_MAX, Part
 from orchestrator.model.catalogue import Entry
 from orchestrator.model.problems import BookNotFound, ComponentUnavailable
 from orchestrator.model.readiness import Component
+from utils.catalogue.attributes import PUBLIC_FIELDS
 from utils.domain.settings import ShopSettings
 
 _LOADING: Final = "prices and stock have not been loaded yet"
@@ -125,16 +126,7 @@ def _listed(entry: Entry) -> dict[str, Any]:
     book = entry.book()
     return {
         "bookId": book.book_id,
-        "title": book.title,
-        "author": book.author,
-        "year": book.year,
-        "subjects": book.subjects,
-        "description": book.description,
-        "isbn": book.isbn,
-        "format": book.format,
-        "condition": book.condition,
-        "publisher": book.publisher,
-        "language": book.language,
+        **{name: getattr(book, name) for name in PUBLIC_FIELDS},
         "cover": f"/covers/{book.cover}.webp" if book.cover else "",
         "priceCents": entry.price_cents,
         "stock": entry.stock,

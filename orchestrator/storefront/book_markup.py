@@ -7,6 +7,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
+from utils.catalogue.attributes import ATTRIBUTES, TEXT_FIELDS
 from utils.domain.money import CURRENCY_CODE, format_cents
 from utils.domain.settings import ShopSettings
 from utils.i18n.money_text import display_amount
@@ -26,6 +27,8 @@ _CONDITIONS: Final = (
     (r"^(brand )?new$", "NewCondition"),
     (r"used|second.?hand|(like|as) new|fine|good|fair|acceptable|poor", "UsedCondition"),
 )
+# The page lists these attributes in this order. Title, author, subjects and description have places of their own.
+_LISTED: Final = tuple(dict.fromkeys(("format", "condition", "publisher", "year", *TEXT_FIELDS, "isbn")))
 
 
 def product(book: Entry, origin: str, currency: str = CURRENCY_CODE) -> dict[str, Any]:
@@ -80,6 +83,12 @@ def _edition(book: Entry) -> str:
     return ", ".join(filter(None, (book["format"], book["condition"])))
 
 
+def _attributes(book: Entry) -> list[tuple[str, str]]:
+    """Returns the label and the text of each listed attribute that is public and known."""
+    year = "Published", _year(book["year"])
+    return [year if name == "year" else (ATTRIBUTES[name].label, book[name]) for name in _LISTED if book.get(name)]
+
+
 def _summary(book: Entry, shop: ShopSettings) -> str:
     """Returns the text of a link preview. The text starts with the price, because few previews read price metadata."""
     parts = (_money(book["priceCents"], shop), book["author"], _edition(book), book["description"])
@@ -87,9 +96,10 @@ def _summary(book: Entry, shop: ShopSettings) -> str:
     return text if len(text) <= SUMMARY_LENGTH_MAX else text[: SUMMARY_LENGTH_MAX - 1].rstrip() + "…"
 
 
-FILTERS: Final[Mapping[str, Callable[..., str]]] = {
+FILTERS: Final[Mapping[str, Callable[..., object]]] = {
     "money": _money,
     "year": _year,
     "edition": _edition,
+    "attributes": _attributes,
     "summary": _summary,
 }

@@ -6,6 +6,7 @@ from typing import Annotated, Final
 
 import msgspec
 
+from utils.catalogue.attributes import AddedAttributes
 from utils.config import from_environment, variable
 from utils.domain.order import QUANTITY_MAX, TITLE_LENGTH_MAX, Book
 
@@ -16,7 +17,7 @@ BOOKS_FILE: Final = Path(__file__).with_name("books.json")
 _Line = Annotated[str, msgspec.Meta(min_length=1, max_length=TITLE_LENGTH_MAX, pattern=r"^\S(.*\S)?$")]
 
 
-class CatalogueBook(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class CatalogueBook(AddedAttributes, frozen=True, forbid_unknown_fields=True):
     """A book for sale. For a sample book, `price_cents` and `stock` are its initial price and stock level.
 
     `key` and `book_id` never change. Stock levels, prices and orders identify the book by `key`, while the REST API

@@ -6,21 +6,16 @@ from typing import Final
 import msgspec
 
 from utils.catalogue import CatalogueBook
+from utils.catalogue.attributes import DETAIL_FIELDS, AddedAttributes
 from utils.observe.logging import get_logger
 from utils.storage.formats import FormatTooNewError
 
 log = get_logger()
 
 VERSION: Final = 2
-# The names of a book's attributes, except for the title. BookDetails, CatalogueBook and imported book lists all use the
-# same names.
-DETAIL_FIELDS: Final = (
-    "author", "year", "subjects", "description", "isbn", "sku", "format", "condition", "publisher", "language",
-    "location",
-)  # fmt: skip
 
 
-class BookDetails(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
+class BookDetails(AddedAttributes, frozen=True, omit_defaults=True, gc=False):
     """A book's attributes as stored in the database (see docs/formats.md). An empty string or year 0 means unknown."""
 
     author: str = ""

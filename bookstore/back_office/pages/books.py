@@ -10,23 +10,22 @@ from flask.typing import ResponseReturnValue
 
 from bookstore.back_office import forms
 from bookstore.back_office.context import record, settings, shop
+from bookstore.shop.book_lists.layouts import FIELDS
 from bookstore.shop.book_lists.problems import FieldsError
 from bookstore.shop.books import browsing, catalogue, cover_images, covers, imports, stock
 from bookstore.shop.books.exports import export_books
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError
 from bookstore.shop.shop_book import ShopBook
+from utils.catalogue.attributes import ATTRIBUTES, PER_COPY_FIELDS
 from utils.domain.order import QUANTITY_MAX
 
 blueprint = Blueprint("books", __name__, url_prefix="/books")
 PAGE_BOOKS: Final = 50
-LABELS: Final = {
-    "title": "Title", "author": "Author", "isbn": "ISBN", "price": "Price", "copies": "Copies", "year": "Year",
-    "subjects": "Subjects", "description": "Description", "sku": "SKU", "format": "Format", "condition": "Condition",
-    "publisher": "Publisher", "language": "Language", "location": "Shelf location",
-}  # fmt: skip
+_FORM_LABELS: Final = {name: each.label for name, each in ATTRIBUTES.items()} | {"price": "Price", "copies": "Copies"}
+LABELS: Final = {name: _FORM_LABELS[name] for name in FIELDS if name in _FORM_LABELS}
 _SELECTIONS: Final[Mapping[str, browsing.Selection]] = {"low": "low", "removed": "removed"}
 # Another copy of a book is the same edition, but has its own values for these fields.
-_OF_ONE_COPY: Final = ("price", "copies", "sku", "condition", "location")
+_OF_ONE_COPY: Final = ("price", "copies", *PER_COPY_FIELDS)
 # A request beyond this limit is not read, so its text is lost. An image that is merely too large must stay below it.
 _UPLOAD_BYTES_MAX: Final = 10 * cover_images.FILE_BYTES_MAX
 
@@ -74,8 +73,7 @@ def new() -> str:
 @blueprint.post("/new")
 def add() -> ResponseReturnValue:
     try:
-        fields: dict[str, Any] = {name: text for name, text in _typed().items() if text}
-        book = catalogue.add_book(shop(), **fields)
+        book = catalogue.add_book(shop(), **{name: text for name, text in _typed().items() if text})
     except ShopError as error:
         _show_error(error)
         return new()
@@ -179,7 +177,7 @@ def _save_cover(book: ShopBook, *, needs_image: bool) -> str:
 
 
 def _save_details(book: ShopBook, typed: Mapping[str, str], seen: _Seen) -> str:
-    changed: dict[str, Any] = {name: text for name, text in typed.items() if text != seen.fields[name]}
+    changed = {name: text for name, text in typed.items() if text != seen.fields[name]}
     changed.pop("copies", None)
     if not changed:
         return ""

@@ -9,6 +9,7 @@ import msgspec
 
 from bookstore.shop.book_lists.currencies import foreign_currency, shop_currency
 from bookstore.shop.book_lists.layouts import DATA, listed, name_key
+from utils.catalogue.attributes import ATTRIBUTES
 from utils.domain import spelling
 
 _BRACKETED: Final = re.compile(r"[(\[].*?[)\]]")
@@ -40,9 +41,10 @@ class Meaning(msgspec.Struct, frozen=True):
     rank: int = 0
 
 
+_NAMES: Final = {name: attribute.headers for name, attribute in ATTRIBUTES.items()} | dict(DATA.names)
 _MEANINGS: Final = {
     name_key(name): Meaning(role, fit, rank)
-    for fit, table in ((Fit.EXACT, DATA.names), (Fit.FALLBACK, DATA.fallback_names), (Fit.UNCLEAR, DATA.unclear_names))
+    for fit, table in ((Fit.EXACT, _NAMES), (Fit.FALLBACK, DATA.fallback_names), (Fit.UNCLEAR, DATA.unclear_names))
     for role, names in table.items()
     for rank, name in enumerate(listed(names))
 }

@@ -12,12 +12,13 @@ from typing import Final
 
 import msgspec
 
+from utils.catalogue.attributes import TEXT_FIELDS
 from utils.domain import spelling
 
 # A user can choose a column or give a default for these fields.
 FIELDS: Final = (
-    "title", "author", "isbn", "price", "copies", "received", "year", "subjects", "description", "sku", "format",
-    "condition", "publisher", "language", "location", "status", "id",
+    "title", "author", "isbn", "price", "copies", "received", "year", "subjects", "description", "sku", *TEXT_FIELDS,
+    "status", "id",
 )  # fmt: skip
 _FIELD_OF_ROLE: Final = {
     "barcode": "isbn", "barcode_kind": "isbn", "sale_price": "price", "sale_starts": "price", "sale_ends": "price",

@@ -8,16 +8,14 @@ from bookstore.shop.book_lists import texts
 from bookstore.shop.book_lists.cells import BrokenCell, Cell, Row
 from bookstore.shop.book_lists.columns import Column, Header
 from bookstore.shop.book_lists.problems import CellError, Notes, RowProblem
+from utils.catalogue.attributes import DETAIL_FIELDS
 
 _T = TypeVar("_T")
 
 # These texts mean "no value", but only in the roles listed below. Elsewhere, "?" can be a title, and "-" can mean 0
 # copies.
 _PLACEHOLDERS: Final = frozenset({"-", "--", "–", "—", "?", "n/a", "#n/a", "nan", "null", "[]"})
-_WITH_PLACEHOLDERS: Final = frozenset({
-    "author", "isbn", "barcode", "year", "subjects", "description", "sku", "format", "condition", "publisher",
-    "language", "location", "sold_on", "first_name", "last_name",
-})  # fmt: skip
+_WITH_PLACEHOLDERS: Final = frozenset({*DETAIL_FIELDS, "barcode", "sold_on", "first_name", "last_name"})
 _SHOWN_LENGTH_MAX: Final = 60
 
 Entry = tuple[Column, Cell]

@@ -22,6 +22,7 @@ from bookstore.shop.book_lists.records import Record, RecordMaker
 from bookstore.shop.book_lists.surroundings import check_surroundings
 from bookstore.shop.book_lists.variants import Variants
 from bookstore.shop.errors import InvalidInputError
+from utils.catalogue.attributes import TEXT_FIELDS, AddedAttributes
 from utils.domain import spelling
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import QUANTITY_MAX
@@ -34,7 +35,7 @@ _TOTALS: Final = frozenset({"total", "totals", "subtotal", "grandtotal", "sum", 
 _SPLIT_PRICE: Final = re.compile(r"\D{0,4}\d+(\.\d{3})*,\d\d\D{0,4}")
 
 
-class BookRow(msgspec.Struct, frozen=True):
+class BookRow(AddedAttributes, frozen=True):
     """One parsed row. A field is None or empty if the file has no value for it."""
 
     row: int
@@ -147,14 +148,11 @@ def _book(record: Record, header: Header, offers: OfferReader) -> BookRow:
         description=attributes.optional_text(record, "description"),
         book_id=attributes.identifier(record, "id"),
         sku=attributes.identifier(record, "sku"),
-        format=attributes.optional_text(record, "format"),
-        condition=attributes.optional_text(record, "condition"),
-        publisher=attributes.optional_text(record, "publisher"),
-        language=attributes.optional_text(record, "language"),
-        location=attributes.optional_text(record, "location"),
+        **{name: attributes.optional_text(record, name) for name in TEXT_FIELDS if name in record.cells},
         copies_added=offer.copies_added,
         copies_exported=offer.copies_exported,
         for_sale=offer.for_sale,
+        defaulted=(),
     )
 
 

@@ -12,16 +12,12 @@ import nh3
 
 from bookstore.shop.book_lists.cells import Cell
 from bookstore.shop.book_lists.problems import CellError, TooLongError
+from utils.catalogue.attributes import ATTRIBUTES
 from utils.domain import spelling
-from utils.domain.order import TITLE_LENGTH_MAX
 
 SUBJECTS_MAX: Final = 8
 SUBJECT_LENGTH_MAX: Final = 60
-# With these limits, a book's details fit in one database value even if JSON must escape every character.
-LENGTHS_MAX: Final = {
-    "title": TITLE_LENGTH_MAX, "author": 200, "description": 5_000, "id": 100, "sku": 64, "format": 60,
-    "condition": 200, "publisher": 200, "language": 60, "location": 100,
-}  # fmt: skip
+LENGTHS_MAX: Final = {name: each.length_max for name, each in ATTRIBUTES.items() if each.length_max} | {"id": 100}
 
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 # Excel writes a question mark for each letter that the file's encoding cannot represent: "Stanis?aw", "????? ? ???".

@@ -10,15 +10,12 @@ from bookstore.shop.book_lists.columns import Column, Header
 from bookstore.shop.book_lists.headings import meaning_of
 from bookstore.shop.book_lists.layouts import is_listed
 from bookstore.shop.book_lists.records import Entry, Record, RecordMaker
+from utils.catalogue.attributes import TEXT_FIELDS
 
 # A variant inherits its product's value for each of these roles, unless the variant has its own value.
-_INHERITED: Final = (
-    "author", "year", "subjects", "description", "format", "condition", "publisher", "language", "location",
-)  # fmt: skip
+_INHERITED: Final = ("author", "year", "subjects", "description", *TEXT_FIELDS)
 # These roles can be filled from a product option or attribute with a matching name, such as "Author".
-_FROM_OPTIONS: Final = (
-    "author", "isbn", "barcode", "year", "subjects", "format", "condition", "publisher", "language", "location",
-)  # fmt: skip
+_FROM_OPTIONS: Final = ("author", "isbn", "barcode", "year", "subjects", *TEXT_FIELDS)
 # A row that has no value for any of these roles is not an item: it only adds an image to its product.
 _OF_AN_ITEM: Final = frozenset({"title", "price", "copies", "sku", "barcode", "option_value"})
 _LEFT_OUT: Final = {

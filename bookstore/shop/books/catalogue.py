@@ -7,7 +7,7 @@ raises InvalidInputError, whose message lists them.
 import contextlib
 import re
 from collections.abc import Callable, Mapping, Sequence
-from typing import Final, TypedDict, TypeVar, Unpack
+from typing import Final, TypedDict, TypeVar
 
 from msgspec.structs import replace
 
@@ -23,36 +23,23 @@ from bookstore.shop.books.stock import StockChange, adjust_stock
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
 from bookstore.shop.shop_book import Change, ShopBook
-from utils.catalogue.details import DETAIL_FIELDS, BookDetails
+from utils.catalogue.attributes import DETAIL_FIELDS, TEXT_FIELDS
+from utils.catalogue.details import BookDetails
 
 __all__ = [
-    "BOOKS_MAX", "BookFields", "StockChange", "add_book", "change_stock", "check_limit", "edit_book", "get_book",
-    "list_books", "low_stock", "remove_book", "restore_book", "search", "set_covers", "take_copies",
+    "BOOKS_MAX", "EDITABLE", "BookFields", "StockChange", "add_book", "change_stock", "check_limit", "edit_book",
+    "get_book", "list_books", "low_stock", "remove_book", "restore_book", "search", "set_covers", "take_copies",
 ]  # fmt: skip
 
 # The sample books do not count towards this limit. Each book uses up to four of the database's 1,000,000 keys.
 BOOKS_MAX: Final = 200_000
+# The `fields` of `add_book` and `edit_book`. Their values are text as a person types it, such as price="12,50 €", and
+# are parsed like imported cells.
+EDITABLE: Final = ("price", "copies", "author", "isbn", "sku", *TEXT_FIELDS, "year", "subjects", "description")
+BookFields = TypedDict("BookFields", dict.fromkeys(EDITABLE, str), total=False)  # type: ignore[misc]
 _OWN_ID: Final = re.compile(r"own-[0-9a-f]{24}")
 _ATTEMPTS: Final = 5
 _T = TypeVar("_T")
-
-
-class BookFields(TypedDict, total=False):
-    """Holds values as a person types them, such as price="12,50 €". The values are parsed like imported cells."""
-
-    price: str
-    copies: str
-    author: str
-    isbn: str
-    sku: str
-    format: str
-    condition: str
-    publisher: str
-    language: str
-    location: str
-    year: str
-    subjects: str
-    description: str
 
 
 class StaleEditError(RefusedError):
@@ -76,7 +63,7 @@ def get_book(shop: Shop, name: str, *, include_removed: bool = False) -> ShopBoo
     return book if include_removed else _on_sale(book)
 
 
-def add_book(shop: Shop, title: str, **fields: Unpack[BookFields]) -> ShopBook:
+def add_book(shop: Shop, title: str, **fields: str) -> ShopBook:
     """Adds a book, which needs `price` and `copies`. Raises RefusedError if the shop already sells it."""
     currency, row = _read_fields(shop, {"title": title, **fields})
     # Default to the condition "New". Otherwise the book could match a used copy that is already in the catalogue.
@@ -104,12 +91,7 @@ def add_book(shop: Shop, title: str, **fields: Unpack[BookFields]) -> ShopBook:
 
 
 def edit_book(
-    shop: Shop,
-    name: str,
-    *,
-    title: str | None = None,
-    seen: Mapping[str, str] | None = None,
-    **fields: Unpack[BookFields],
+    shop: Shop, name: str, *, title: str | None = None, seen: Mapping[str, str] | None = None, **fields: str
 ) -> Change:
     """Changes the given fields of a book. An empty value clears an optional field.
 

@@ -7,8 +7,7 @@ from typing import Final
 
 import msgspec
 
-from bookstore.shop.book_lists.problems import CellError
-from bookstore.shop.book_lists.rows import read_isbn
+from bookstore.shop.books.lookup import isbn_in
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.shop_book import ShopBook
 from utils.domain import spelling
@@ -59,7 +58,7 @@ def match_files(paths: Sequence[Path], books: Sequence[ShopBook]) -> tuple[list[
             problems.append(FileProblem(path.name, "unmatched", "subfolders are not searched"))
         elif item := with_sku.get(name.casefold()):
             by_key[item.key].append(CoverFile(path, [item]))
-        elif copies := with_isbn.get(isbn := _isbn(name)):
+        elif copies := with_isbn.get(isbn := isbn_in(name) or ""):
             by_isbn[isbn].append(CoverFile(path, copies))
         else:
             problems.append(FileProblem(path.name, "unmatched", _why_unmatched(name, isbn)))
@@ -75,13 +74,6 @@ def match_files(paths: Sequence[Path], books: Sequence[ShopBook]) -> tuple[list[
                 cause = "every item with this ISBN also has a file that is named by its SKU"
                 problems.append(FileProblem(group[0].path.name, "duplicate", cause))
     return sorted(files, key=lambda file: file.path), problems
-
-
-def _isbn(name: str) -> str:
-    try:
-        return read_isbn(name)
-    except CellError:
-        return ""
 
 
 def _why_unmatched(name: str, isbn: str) -> str:

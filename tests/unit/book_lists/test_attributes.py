@@ -12,7 +12,8 @@ from bookstore.shop.book_lists.cells import BrokenCell, Cell, FileTable, FileTab
 from bookstore.shop.book_lists.rows import BookRow, BookRows, read_fields, read_rows
 from bookstore.shop.errors import InvalidInputError
 from tests.unit.book_lists.reading import read, values
-from utils.catalogue.details import DETAIL_FIELDS, BookDetails, encode
+from utils.catalogue.attributes import DETAIL_FIELDS
+from utils.catalogue.details import BookDetails, encode
 
 BROKEN = BrokenCell("#REF!", "is an error")
 

@@ -19,6 +19,7 @@ from orchestrator.model.problems import BookNotFound
 from orchestrator.responses import shop_response
 from orchestrator.storefront.pages import Pages
 from utils.catalogue import CatalogueBook, load_catalogue
+from utils.catalogue.attributes import PUBLIC_FIELDS
 from utils.domain.order import PaymentMethod, PricedItem
 from utils.domain.settings import ShopSettings
 from utils.i18n.countries import country_code
@@ -156,9 +157,8 @@ class FakeOrchestrator:
         return [book.book_id for book in self.catalogue[offset : offset + limit]], len(self.catalogue)
 
     def _entry(self, book: CatalogueBook) -> dict[str, Any]:
-        same = ("title", "author", "year", "subjects", "description", "isbn", "format", "condition", "publisher")
         return {
-            **{name: getattr(book, name) for name in (*same, "language")},
+            **{name: getattr(book, name) for name in PUBLIC_FIELDS},
             "bookId": book.book_id,
             "cover": book.cover and f"/covers/{book.cover}.webp",
             "priceCents": book.price_cents,
