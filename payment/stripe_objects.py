@@ -130,6 +130,9 @@ class Dispute(msgspec.Struct):
         amount_cents = from_units(self.amount, self.currency.upper()) or 0
         return Disputed(self.id, _DISPUTE_STATES.get(self.status, DisputeState.OPEN), amount_cents)
 
+    def notice(self) -> Noticed:
+        return Noticed(self.id, f"The customer's bank disputes the payment. Respond to {self.id} in Stripe.")
+
 
 class Event(msgspec.Struct):
     """Only `id` is required, so that one strange event cannot make a whole page unreadable."""

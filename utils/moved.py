@@ -57,6 +57,7 @@ MOVED: Final = {
 # Names that have left a module that still exists, as "module:name". The old module may be given by either of its paths.
 MOVED_NAMES: Final = {
     "bookstore.system:TRIO": "utils.cluster.topology:VERIFICATION_SERVICES",
+    "fraud_detection.detector:Instrument": "fraud_detection.rules:Instrument",
     "payment.stripe_api:PROBE_PAUSE_S": "payment.stripe_health:PROBE_PAUSE_S",
     "payment.stripe_provider:LIFETIME_S_MAX": "payment.stripe_pages:LIFETIME_S_MAX",
     "payment.stripe_provider:LIFETIME_S_MIN": "payment.stripe_pages:LIFETIME_S_MIN",
@@ -64,6 +65,7 @@ MOVED_NAMES: Final = {
     "utils.clocks.story:Story": "utils.clocks.history:EventHistory",
     "utils.clocks.story:StoryEvent": "utils.clocks.history:HistoryEvent",
     "utils.clocks.story:tell": "utils.clocks.history:append_event",
+    "utils.identity.files:write_file": "utils.storage.durable_files:write_file",
     "utils.pb.convert:packed_story_from_proto": "utils.rpc.convert:packed_history_from_proto",
     "utils.pb.convert:story_from_proto": "utils.rpc.convert:history_from_proto",
     "utils.pb.convert:story_to_proto": "utils.rpc.convert:history_to_proto",

@@ -43,8 +43,9 @@ class FaultKind(StrEnum):
     KILL = "kill"
     DOWN = "down"
     PAUSE = "pause"
-    PARTITION = "cut"
-    ONE_WAY_PARTITION = "deafen"
+    # CUT and DEAFEN are released names.
+    PARTITION = CUT = "cut"
+    ONE_WAY_PARTITION = DEAFEN = "deafen"
     SLOW = "slow"
     DISK = "disk"
     DIE_AT = "die-at"
