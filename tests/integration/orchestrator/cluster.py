@@ -1,10 +1,12 @@
 """Scriptable fakes of all services that the orchestrator calls, served over real gRPC on one port."""
 
 import asyncio
+import copy
 import threading
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+from tests.support.order_queue import MemoryQueue
 from utils.catalogue import load_catalogue
 from utils.db_client.keys import (
     DETAILS_CHANGED,
@@ -14,13 +16,13 @@ from utils.db_client.keys import (
     price_key,
     stock_key,
 )
+from utils.domain.order_record import OrderRecord
 from utils.pb import (
     database_pb2 as db,
     database_pb2_grpc,
     fraud_detection_pb2 as fraud,
     fraud_detection_pb2_grpc,
     order_pb2,
-    order_queue_pb2 as queue,
     order_queue_pb2_grpc,
     raft_pb2,
     raft_pb2_grpc,
@@ -60,7 +62,7 @@ class Cluster:
     def __init__(self) -> None:
         self.requests: dict[str, list[Any]] = {}
         self.hooks: dict[str, Hook] = {}
-        self.records: dict[str, queue.OrderRecord] = {}
+        self.queue = MemoryQueue()
         self._changed = threading.Condition()
         self._runtime = BlockingRuntime()
         self.address = f"127.0.0.1:{self._runtime.run(self._start())}"
@@ -88,7 +90,16 @@ class Cluster:
         with self._changed:
             self.requests.clear()
         self.hooks.clear()
-        self.records.clear()
+        self.queue = MemoryQueue()
+
+    @property
+    def records(self) -> dict[str, OrderRecord]:
+        """Reads the queue's records on the thread that changes them."""
+
+        async def read() -> dict[str, OrderRecord]:
+            return self.queue.records
+
+        return self._runtime.run(read())
 
     def close(self) -> None:
         self._runtime.run(self._stop())
@@ -174,33 +185,20 @@ class _Discovery(_Servicer):
 
 
 class _Queue(_Servicer):
+    """The real queue. An order is approved when a GetOrder waits for it, and never while its Enqueue waits."""
+
     async def default_Enqueue(self, request: Any) -> Any:
-        record = queue.OrderRecord(
-            order_id=request.order.order_id,
-            state=queue.OrderRecord.STATE_PENDING,
-            fingerprint=request.fingerprint,
-            order=request.order,
-            risk_score=request.order.risk_score,
-        )
-        return queue.EnqueueResponse(record=self.cluster.records.setdefault(record.order_id, record))
+        without_waiting = copy.copy(request)
+        without_waiting.wait_ms = 0
+        return await self.cluster.queue.call("Enqueue", without_waiting)
 
     async def default_RecordRejection(self, request: Any) -> Any:
-        record = queue.OrderRecord(
-            order_id=request.order_id,
-            state=queue.OrderRecord.STATE_REJECTED,
-            fingerprint=request.fingerprint,
-            reasons=request.reasons,
-            risk_score=request.risk_score,
-        )
-        return queue.RecordRejectionResponse(record=self.cluster.records.setdefault(record.order_id, record))
+        return await self.cluster.queue.call("RecordRejection", request)
 
     async def default_GetOrder(self, request: Any) -> Any:
-        record = self.cluster.records.get(request.order_id)
-        if record is None:
-            raise NotFound("unknown")
-        if request.wait_ms and record.state == queue.OrderRecord.STATE_PENDING:
-            record.state, record.confirmation_code = queue.OrderRecord.STATE_APPROVED, "OK-1"
-        return queue.GetOrderResponse(record=record)
+        if request.wait_ms and self.cluster.queue.machine.is_pending(request.order_id):
+            self.cluster.queue.execute(request.order_id)
+        return await self.cluster.queue.call("GetOrder", request)
 
 
 class _Database(_Servicer):

@@ -1,6 +1,5 @@
 """Slow, numerous or greedy clients must not affect the real server's other clients."""
 
-import asyncio
 import contextlib
 import json
 import signal
@@ -129,8 +128,7 @@ def test_every_request_in_flight_gets_a_response_after_sigterm(cluster: Cluster,
     """
 
     async def pending(request: queue.GetOrderRequest) -> queue.GetOrderResponse:
-        await asyncio.sleep(request.wait_ms / 1_000)
-        return queue.GetOrderResponse(record=cluster.records[request.order_id])
+        return await cluster.queue.call("GetOrder", request)
 
     held = Held(fraud.DetectFraudResponse(outcome=outcome(transaction_verification=3, fraud_detection=2)))
     with (

@@ -107,12 +107,7 @@ def test_readiness_reports_which_components_are_unavailable(http: httpx.Client, 
 
 def test_a_lost_response_from_the_queue_makes_one_order(http: httpx.Client, cluster: Cluster) -> None:
     async def enqueue_and_lose(request: Any) -> Any:
-        cluster.records[request.order.order_id] = queue.OrderRecord(
-            order_id=request.order.order_id,
-            state=queue.OrderRecord.STATE_PENDING,
-            fingerprint=request.fingerprint,
-            order=request.order,
-        )
+        await cluster.queue.call("Enqueue", queue.EnqueueRequest(order=request.order, fingerprint=request.fingerprint))
         del cluster.hooks["Enqueue"]
         raise Unavailable("the response is lost")
 

@@ -9,18 +9,15 @@ from bookstore.launcher.ports import reserve_ports
 from db_node.database_machine import DatabaseMachine
 from db_node.decision_servicer import DecisionLogServicer
 from tests.unit.db_node.fake_consensus import FakeConsensus
-from tests.unit.order_executor.world import ParticipantDouble, QueueDouble, World
-from utils.domain.order_record import OrderResult
-from utils.pb import order_queue_pb2, two_phase_commit_pb2
+from tests.unit.order_executor.world import ParticipantDouble, World
+from utils.pb import two_phase_commit_pb2
 from utils.pb.decision_log_pb2_grpc import add_DecisionLogServiceServicer_to_server
-from utils.pb.order_queue_pb2_grpc import OrderQueueServiceServicer, add_OrderQueueServiceServicer_to_server
 from utils.pb.two_phase_commit_pb2_grpc import (
     CoordinatorServiceStub,
     ParticipantServiceServicer,
     add_ParticipantServiceServicer_to_server,
 )
 from utils.rpc.cluster import ClusterChannel
-from utils.rpc.convert import queued_order_to_proto, reason_from_proto
 from utils.rpc.server import RpcServer
 from utils.two_phase_commit.convert import (
     acknowledgement_to_proto,
@@ -53,42 +50,6 @@ class ParticipantServicer(ParticipantServiceServicer):
         )
 
 
-class QueueServicer(OrderQueueServiceServicer):
-    """Serves only Dequeue and Complete."""
-
-    def __init__(self, double: QueueDouble) -> None:
-        self._double = double
-
-    async def Dequeue(self, request: order_queue_pb2.DequeueRequest, context: Any) -> order_queue_pb2.DequeueResponse:
-        claimed = await self._double.dequeue(
-            request.epoch, list(request.held_order_ids), request.max_orders, request.wait_ms / 1_000
-        )
-        return order_queue_pb2.DequeueResponse(
-            orders=[
-                order_queue_pb2.ClaimedOrder(order=queued_order_to_proto(one.order), position=one.position)
-                for one in claimed.orders
-            ],
-            ended_below=claimed.ended_below,
-        )
-
-    async def Complete(
-        self, request: order_queue_pb2.CompleteRequest, context: Any
-    ) -> order_queue_pb2.CompleteResponse:
-        await self._double.complete(
-            [
-                OrderResult(
-                    result.order_id,
-                    result.epoch,
-                    result.approved,
-                    result.confirmation_code,
-                    tuple(reason_from_proto(reason) for reason in result.reasons),
-                )
-                for result in request.results
-            ]
-        )
-        return order_queue_pb2.CompleteResponse()
-
-
 class Neighbours:
     """Serves the queue and each participant at its own address, which stays the same across restarts."""
 
@@ -103,8 +64,7 @@ class Neighbours:
     async def start(self, name: str) -> None:
         server = RpcServer(f"127.0.0.1:{self.ports[name]}", node_id=name)
         if name == "queue":
-            queue = QueueServicer(self._world.queue)
-            add_OrderQueueServiceServicer_to_server(queue, server)
+            self._world.queue.serve(server)
         else:
             double = self._world.database if name == "database" else self._world.payment
             add_ParticipantServiceServicer_to_server(ParticipantServicer(double), server)

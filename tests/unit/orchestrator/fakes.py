@@ -6,8 +6,6 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from concurrent.futures import Future
 from typing import Any
 
-import msgspec
-
 from orchestrator.clients.book_guide import BookGuideClient, FoundBooks, RecommendedBooks
 from orchestrator.clients.database import BlockingDatabase, Stock
 from orchestrator.clients.history import HistoryClient
@@ -18,6 +16,8 @@ from orchestrator.model.catalogue import Entry
 from orchestrator.model.history import OrderHistory
 from orchestrator.model.problems import OrderNotFound
 from orchestrator.model.schemas import PricedCheckout, RequestedItem
+from order_queue import commands
+from tests.support.order_queue import MemoryQueue
 from tests.support.waiting import TIMEOUT_S
 from utils.catalogue.details import BookDetails, encode
 from utils.clocks.history import EventHistory
@@ -144,11 +144,12 @@ class FakeHistories(HistoryClient):
 
 
 class FakeQueue(BlockingOrderQueue):
-    """Keeps the first record of each order, as the queue does. The hooks `before` and `after` inject failures."""
+    """Applies each call to the queue's real state machine. The hooks `before` and `after` inject failures."""
 
     def __init__(self) -> None:
-        self.records: dict[str, OrderRecord] = {}
-        self.histories: dict[str, EventHistory] = {}
+        self.node = MemoryQueue()
+        # Requests run in several threads, and the state machine expects one.
+        self._lock = threading.Lock()
         self.calls: list[str] = []
         self.unpaid_limits: UnpaidLimits | None = None
         self.bill_checks = 0
@@ -158,6 +159,11 @@ class FakeQueue(BlockingOrderQueue):
         # called, and can raise an exception to make the call fail.
         self.before: Callable[[str, int], None] = lambda _method, _number: None
         self.after: Callable[[str, int], None] = lambda _method, _number: None
+
+    @property
+    def records(self) -> dict[str, OrderRecord]:
+        with self._lock:
+            return self.node.records
 
     def enqueue(
         self,
@@ -171,24 +177,8 @@ class FakeQueue(BlockingOrderQueue):
         unpaid_limits: UnpaidLimits | None = None,
     ) -> OrderRecord:
         self.unpaid_limits = unpaid_limits
-        self.histories[order.order_id] = history
-        record = OrderRecord(
-            order.order_id,
-            OrderState.PENDING,
-            1,
-            fingerprint,
-            order=order,
-            risk_score=order.risk_score,
-            delivery=delivery,
-        )
-
-        def accept() -> OrderRecord:
-            accepted = self.records.setdefault(order.order_id, record)
-            if wait_s:
-                self.on_wait(accepted)
-            return self.records[order.order_id]
-
-        return self._call("enqueue", accept)
+        command = commands.Enqueue(order, fingerprint, self.node.bounds, history, delivery, unpaid_limits)
+        return self._call("enqueue", lambda: self._after_waiting(self.commit(command), wait_s))
 
     def record_rejection(
         self,
@@ -200,9 +190,8 @@ class FakeQueue(BlockingOrderQueue):
         *,
         timeout_s: float,
     ) -> OrderRecord:
-        self.histories[order_id] = history
-        record = OrderRecord(order_id, OrderState.REJECTED, 1, fingerprint, reasons=reasons, risk_score=risk_score)
-        return self._call("record_rejection", lambda: self.records.setdefault(order_id, record))
+        command = commands.RecordRejection(order_id, fingerprint, reasons, risk_score, self.node.bounds, history)
+        return self._call("record_rejection", lambda: self.commit(command))
 
     def get_order(
         self, order_id: str, *, wait_s: float, timeout_s: float, may_be_stale: bool = False, check_bill: bool = False
@@ -212,9 +201,7 @@ class FakeQueue(BlockingOrderQueue):
         def find() -> OrderRecord:
             if order_id not in self.records or (self.is_behind and may_be_stale):
                 raise NotFound(f"order {order_id} is not known")
-            if wait_s:
-                self.on_wait(self.records[order_id])
-            return self.records[order_id]
+            return self._after_waiting(self.records[order_id], wait_s)
 
         return self._call("get_order", find)
 
@@ -222,20 +209,28 @@ class FakeQueue(BlockingOrderQueue):
         return self._call("withdraw", lambda: self.change_bill(order_id, bill_events.Withdraw()))
 
     def change_bill(self, order_id: str, event: bill_events.BillEvent) -> OrderRecord:
-        record = self.records[order_id]
-        assert record.order is not None
-        assert record.bill is not None
-        self.complete(order_id, record.state, bill=bill_events.apply(record.order, record.bill, event, 1))
-        return self.records[order_id]
+        return self.commit(commands.ChangeBill(order_id, event, 1))
 
     def on_wait(self, record: OrderRecord) -> None:
         """Approves a pending order as soon as a request waits for it."""
         if record.state is OrderState.PENDING:
-            bill = bill_events.new_bill(record.order) if record.order and record.order.terms else None
-            self.complete(record.order_id, OrderState.APPROVED, confirmation_code="OK-1", bill=bill)
+            self.execute(record.order_id)
 
-    def complete(self, order_id: str, state: OrderState, **fields: Any) -> None:
-        self.records[order_id] = msgspec.structs.replace(self.records[order_id], state=state, **fields)
+    def execute(self, order_id: str, *reasons: Reason) -> None:
+        with self._lock:
+            self.node.execute(order_id, *reasons)
+
+    def commit(self, command: commands.Command) -> OrderRecord:
+        """Applies a command that the queue must accept, and returns the order's record."""
+        with self._lock:
+            result = self.node.commit(command)
+        assert isinstance(result, commands.Registered | commands.Changed), result
+        return result.record
+
+    def _after_waiting(self, record: OrderRecord, wait_s: float) -> OrderRecord:
+        if wait_s:
+            self.on_wait(record)
+        return self.records[record.order_id]
 
     def _call(self, method: str, act: Callable[[], OrderRecord]) -> OrderRecord:
         self.calls.append(method)

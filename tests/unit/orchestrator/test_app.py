@@ -19,6 +19,8 @@ from orchestrator.model.readiness import Component
 from orchestrator.routes import Routes
 from orchestrator.verification import Verdict
 from orchestrator.web.origins import Origins
+from order_queue.commands import MarkSent
+from tests.support.order_queue import NO_BOUNDS
 from tests.unit.orchestrator.api import FILE, check_response
 from tests.unit.orchestrator.fakes import (
     SEALER,
@@ -35,7 +37,7 @@ from utils.catalogue import CatalogueBook
 from utils.catalogue.details import own_book_id
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import Reason
-from utils.domain.order_record import OrderState, Sent
+from utils.domain.order_record import Sent
 from utils.rpc.errors import Internal, ResourceExhausted, Unavailable
 
 UNAVAILABLE = Unavailable("gone")
@@ -130,7 +132,8 @@ def test_checkout_responds_with_the_completed_order(shop: Shop) -> None:
 @pytest.mark.parametrize("sends_email", [False, True])
 def test_an_order_records_whether_email_was_switched_on(sends_email: bool) -> None:
     shop = Shop(sends_email=sends_email)
-    order = shop.queue.records[shop.post().get_json()["orderId"]].order
+    order_id = shop.post().get_json()["orderId"]
+    order = shop.queue.records[order_id].order
     assert order is not None
     assert order.notify is shop.get("/shop").get_json()["sendsEmail"] is sends_email
 
@@ -158,7 +161,7 @@ def test_checkout_returns_a_rejection_with_every_reason(shop: Shop) -> None:
 
 def test_a_rejection_after_acceptance_suggests_nothing(shop: Shop) -> None:
     out_of_stock = (Reason("out_of_stock", "Sold out."),)
-    shop.queue.on_wait = lambda record: shop.queue.complete(record.order_id, OrderState.REJECTED, reasons=out_of_stock)
+    shop.queue.on_wait = lambda record: shop.queue.execute(record.order_id, *out_of_stock)
     payload = shop.post().get_json()
     assert (payload["status"], payload["suggestedBooks"], payload["amountCents"]) == ("Order Rejected", [], 1999)
 
@@ -217,7 +220,7 @@ def test_a_rejection_by_verification_is_400_with_its_causes(shop: Shop) -> None:
 def test_a_retry_gets_the_same_response_after_the_order_has_completed(shop: Shop) -> None:
     headers = {"Idempotency-Key": "key-1"}
     first = shop.post("/v2/checkout", headers=headers)
-    shop.queue.complete(first.get_json()["orderId"], OrderState.APPROVED, confirmation_code="OK-1")
+    shop.queue.execute(first.get_json()["orderId"])
     assert shop.post("/v2/checkout", headers=headers).get_json() == first.get_json()
     assert shop.post("/checkout", headers=headers).get_json()["status"] == "Order Approved"
     reused = shop.post("/v2/checkout", headers=headers, giftMessage="Another")
@@ -237,9 +240,9 @@ def test_a_lost_response_is_recovered_by_its_key_alone(shop: Shop) -> None:
 
 def test_the_customer_sees_that_the_order_is_sent(shop: Shop) -> None:
     order_id = shop.post("/v2/checkout").get_json()["orderId"]
-    shop.queue.complete(order_id, OrderState.APPROVED, confirmation_code="OK-1")
+    shop.queue.execute(order_id)
     assert "sentAt" not in shop.get(f"/v2/orders/{order_id}", "/v2/orders/{orderId}").get_json()
-    shop.queue.complete(order_id, OrderState.APPROVED, sent=Sent("ada", "monday", 1_767_225_600_000))
+    shop.queue.commit(MarkSent(order_id, Sent("ada", "monday", 1_767_225_600_000), NO_BOUNDS))
     order = shop.get(f"/v2/orders/{order_id}", "/v2/orders/{orderId}").get_json()
     assert order["sentAt"] == "2026-01-01T00:00:00+00:00"
 

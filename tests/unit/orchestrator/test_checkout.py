@@ -21,6 +21,7 @@ from orchestrator.model.problems import (
 )
 from orchestrator.model.schemas import PricedCheckout
 from orchestrator.verification import Verdict
+from order_queue import commands
 from tests.support.waiting import TIMEOUT_S
 from tests.unit.orchestrator.fakes import (
     BOOK,
@@ -33,6 +34,7 @@ from tests.unit.orchestrator.fakes import (
     body,
     fail_first,
 )
+from tests.unit.order_queue import words
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.delivery import Delivery
 from utils.domain.order import OrderItem, PaymentInstrument, PricedItem, Reason
@@ -337,8 +339,10 @@ def test_the_first_recorded_verdict_for_a_key_wins_across_orchestrators(theirs: 
 def test_a_request_is_refused_if_another_body_took_its_key_meanwhile() -> None:
     shop = Shop()
     ticket = shop.checkout.begin("key")
-    theirs = OrderRecord(ticket.order_id, OrderState.PENDING, 1, b"theirs")
-    shop.verifier.meanwhile = lambda: shop.queue.records.update({ticket.order_id: theirs})
+    theirs = commands.Enqueue(
+        msgspec.structs.replace(words.order(1), order_id=ticket.order_id), b"theirs", words.BOUNDS
+    )
+    shop.verifier.meanwhile = lambda: shop.queue.commit(theirs)
     with pytest.raises(KeyReused):
         shop.order("key")
 
@@ -462,7 +466,7 @@ def test_a_request_without_a_long_poll_slot_returns_pending_immediately() -> Non
     def on_wait(record: OrderRecord) -> None:
         waiting.set()
         assert go_on.wait(TIMEOUT_S)
-        shop.queue.complete(record.order_id, OrderState.APPROVED)
+        shop.queue.execute(record.order_id)
 
     shop.queue.on_wait = on_wait
     with ThreadPoolExecutor(1) as client:

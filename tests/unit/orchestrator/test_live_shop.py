@@ -13,13 +13,15 @@ from orchestrator.identity import Identities
 from orchestrator.model.history import OrderHistory
 from orchestrator.model.readiness import Component
 from orchestrator.web.origins import accept_host_aliases
+from order_queue.commands import RequestRefund
+from tests.support.order_queue import NO_BOUNDS
 from tests.unit.orchestrator.fakes import body, fail_first
 from tests.unit.orchestrator.test_app import FRAUD, PAGE, Shop
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.watch import Changes
 from utils.domain import bill_events
 from utils.domain.order import BillTerms, UnpaidLimits
-from utils.domain.order_record import OrderRecord, OrderState, Refund
+from utils.domain.order_record import OrderRecord
 from utils.domain.settings import DeliveryOption, OnCollection, Prepayment, ShopSettings, Stripe, Tax, Texts
 from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, ResourceExhausted, ServiceError, Unavailable
 
@@ -385,7 +387,8 @@ def test_the_customer_learns_of_a_dispute_but_never_reads_a_notice(shop: LiveSho
 def test_a_cancellation_that_cannot_be_made_says_so(shop: LiveShop) -> None:
     assert error(shop.cancel("0" * 32)) == (404, "order_not_found")
     assert error(shop.cancel(shop.order("prepayment").get_json()["orderId"])) == (409, "not_cancellable")
-    order_id = shop.order().get_json()["orderId"]
+    # A second order by the same customer would exceed the limit of unpaid copies.
+    order_id = shop.order(user={"name": "Grace Hopper", "contact": "grace@example.com"}).get_json()["orderId"]
     shop.queue.before = fail_first(1, "withdraw", Unavailable("no leader"))
     assert error(shop.cancel(order_id)) == (503, "unavailable")
     shop.queue.change_bill(order_id, bill_events.Received(1890, "cs_1", "pi_1"))
@@ -396,7 +399,7 @@ def test_a_live_shop_shows_no_internals_even_of_its_test_orders() -> None:
     shop = LiveShop(None)
     shop.components["database"] = Component(ready=True, detail="db-node2 leads 3 of 3 nodes in term 4")
     order_id = shop.post().get_json()["orderId"]
-    shop.queue.complete(order_id, OrderState.APPROVED, refund=Refund("ann", "a rude customer", True, 1))
+    shop.queue.commit(RequestRefund(order_id, "ann", "a rude customer", True, 1, NO_BOUNDS))
     shop.histories.known[order_id] = OrderHistory(shop.queue.records[order_id], ())
 
     def public_text() -> str:

@@ -13,6 +13,7 @@ from order_executor.consensus_election import ConsensusElection
 from order_executor.executor import Executor
 from order_executor.leader_epoch import LeaderEpoch
 from order_executor.ports import OrderQueue
+from order_executor.queue_client import OrderQueueClient
 from tests.support.waiting import eventually_async
 from tests.unit.order_executor.world import ParticipantDouble, World
 from utils.raft.errors import NotLeaderError, OutcomeUnknownError, ProposalRefusedError, TransferFailedError
@@ -132,7 +133,7 @@ class Setup:
         queue: OrderQueue | None = None,
     ) -> None:
         """Pass `decisions` to share another executor's log, `joined` to add participants, or `queue` to replace the
-        fake queue.
+        world's queue.
         """
         self.world = world
         self.decisions = decisions or DecisionLog()
@@ -141,7 +142,7 @@ class Setup:
         new_epoch = partial(
             LeaderEpoch,
             election=election,
-            queue=queue or world.queue,
+            queue=queue or OrderQueueClient(world.queue, "order_executor_1"),
             participants={"database": world.database, "payment": world.payment, **joined},
             in_flight_max=in_flight_max,
             rotate_after=rotate_after,

@@ -50,10 +50,13 @@ async def test_a_new_leader_delivers_earlier_decisions_while_it_takes_new_orders
 async def test_a_decided_order_that_is_dequeued_again_keeps_its_decision(declined: list[int]) -> None:
     world = World(declined=declined)
     world.queue.put(queued_order(1))
+    while_pending = world.queue.machine.snapshot()
     setup = Setup(world)
     async with setup.running():
         await setup.all_complete()
-        first = world.queue.results.pop(order_id(1))  # Simulate a queue that has lost the result.
+        # Simulate a queue that has lost the result.
+        first = world.queue.results.pop(order_id(1))
+        world.queue.machine.restore(while_pending)
         assert first.approved is not bool(declined)
         world.queue.put(queued_order(2))
         await setup.all_complete()

@@ -8,7 +8,7 @@ import structlog
 from order_executor import refunds
 from tests.support.waiting import eventually_async
 from tests.unit.order_executor.setup import Setup
-from tests.unit.order_executor.world import ParticipantDouble, QueueDouble, World, order_id, queued_order
+from tests.unit.order_executor.world import ObservedQueue, ParticipantDouble, World, order_id, queued_order
 
 
 def world_with_approved(*numbers: int) -> World:
@@ -38,7 +38,7 @@ async def test_a_refund_returns_the_payment_and_restocks_if_requested() -> None:
 async def test_a_refund_waits_for_an_unavailable_service(down: str) -> None:
     world = world_with_approved(1)
     setup = Setup(world)
-    absent: ParticipantDouble | QueueDouble = getattr(world, down)
+    absent: ParticipantDouble | ObservedQueue = getattr(world, down)
     asked = asyncio.Event()
 
     async def leave(order: str) -> None:

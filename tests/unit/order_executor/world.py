@@ -1,12 +1,13 @@
-"""In-process doubles for an executor's dependencies: a queue, and participants with real cores."""
+"""In-process doubles for an executor's dependencies: the real queue, and participants with real cores."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
+from typing import Any
 
-from order_executor.ports import Claimed, ClaimedOrder, UnfinishedRefund
-from utils.clocks.history import EventHistory
+from order_queue import commands, validation
+from tests.support.order_queue import MemoryQueue
 from utils.domain.order import PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
-from utils.domain.order_record import OrderResult
+from utils.domain.order_record import OrderResult, OrderState
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, Unavailable
 from utils.two_phase_commit.messages import (
     Acknowledgement,
@@ -178,129 +179,59 @@ class ParticipantDouble:
             raise Unavailable("went down before it responded")
 
 
-class QueueDouble:
-    """A fake queue that returns the orders with the most books first, and breaks ties by arrival.
-
-    Each poll replaces the set of claimed orders. The first result reported for an order is final.
-    """
+class ObservedQueue(MemoryQueue):
+    """The real queue, with a record of what the executors asked and reported, and with faults."""
 
     def __init__(self) -> None:
-        self.orders: dict[str, ClaimedOrder] = {}
+        super().__init__()
+        # The first result that was reported for each order.
         self.results: dict[str, OrderResult] = {}
-        self.conflicts: list[OrderResult] = []
+        # Results and refund codes that contradict the queue's record.
+        self.conflicts: list[OrderResult | str] = []
         self.polls: list[frozenset[str]] = []
         self.handed_out: list[str] = []
-        self.highest_epoch = 0
         self.is_down = False
         self.loses_claims = False
         self.on_complete: Callable[[Sequence[OrderResult]], Awaitable[None]] | None = None
-        self.on_complete_refund: Callable[[str], Awaitable[None]] | None = None
-        # The refund code by order id, or None while the refund is pending.
-        self.refunds: dict[str, str | None] = {}
-        self.lost_copies: set[str] = set()
-        self._arrived = asyncio.Event()
-        self._requested = asyncio.Event()
-
-    def put(self, *orders: QueuedOrder) -> None:
-        for order in orders:
-            self.orders[order.order_id] = ClaimedOrder(order, len(self.orders) + 1)
-        self._arrived.set()
 
     @property
     def is_done(self) -> bool:
-        return self.results.keys() >= self.orders.keys()
+        return self.machine.pending_count == 0
 
-    async def dequeue(self, epoch: int, held_order_ids: Sequence[str], max_orders: int, wait_s: float) -> Claimed:
-        await asyncio.sleep(0.001)
-        if self.is_down:
-            raise Unavailable("the database is down")
-        if epoch < self.highest_epoch:
-            raise FailedPrecondition("this epoch is over")
-        assert max_orders > 0
-        self.highest_epoch = epoch
-        claims = frozenset(held_order_ids)
-        self.polls.append(claims)
-        if self.loses_claims:
-            claims = frozenset()
-        self._arrived.clear()
-        free = self._free(claims)
-        if not free:
-            try:
-                async with asyncio.timeout(wait_s):
-                    await self._arrived.wait()
-            except TimeoutError:
-                return self._claimed([])
-            free = self._free(claims)
-        chosen = sorted(free, key=lambda claimed: (-claimed.order.quantity, claimed.position))[:max_orders]
-        self.handed_out += [claimed.order.order_id for claimed in chosen]
-        return self._claimed(chosen)
+    @property
+    def highest_epoch(self) -> int:
+        return self.claims.epoch
 
-    def _claimed(self, orders: Sequence[ClaimedOrder]) -> Claimed:
-        pending = [order.position for order in self.orders.values() if order.order.order_id not in self.results]
-        return Claimed(orders, min(pending, default=len(self.orders) + 1))
+    @property
+    def refunds(self) -> dict[str, str | None]:
+        """The refund code by order id, or None while the refund is pending."""
+        return {one.order_id: one.refund.refund_code or None for one in self.records.values() if one.refund}
 
-    async def complete(self, results: Sequence[OrderResult]) -> Sequence[None]:
-        if self.on_complete is not None:
+    def request_refund(self, order_id: str, *, restock: bool = True) -> None:
+        requested = self.commit(commands.RequestRefund(order_id, "ada", "Lost.", restock, 1, self.bounds))
+        assert isinstance(requested, commands.Changed), requested
+
+    async def call(self, method: str, request: Any, timeout_s: float = 30.0) -> Any:
+        results = validation.results(request.results) if method == "Complete" else ()
+        if results and self.on_complete is not None:
             await self.on_complete(results)
         await asyncio.sleep(0.001)
         if self.is_down:
-            raise Unavailable("the database is down")
+            raise Unavailable("the queue is down")
+        if method == "Dequeue":
+            self.polls.append(frozenset(request.held_order_ids))
+            if self.loses_claims:
+                del request.held_order_ids[:]
+        response = await super().call(method, request, timeout_s)
+        if method == "Dequeue":
+            self.handed_out += [claimed.order.order_id for claimed in response.orders]
+        if method == "CompleteRefund" and self.refunds.get(request.order_id) != request.refund_code:
+            self.conflicts.append(request.refund_code)
         for result in results:
-            first = self.results.setdefault(result.order_id, result)
-            if (first.approved, first.confirmation_code, first.reasons) != (
-                result.approved, result.confirmation_code, result.reasons,
-            ):  # fmt: skip
+            self.results.setdefault(result.order_id, result)
+            if (record := self.machine.record(result.order_id)) is None or not result.agrees_with(record):
                 self.conflicts.append(result)
-        return [None] * len(results)
-
-    def request_refund(self, order_id: str, *, restock: bool = True) -> None:
-        self.refunds.setdefault(order_id, None)
-        if not restock:
-            self.lost_copies.add(order_id)
-        self._requested.set()
-
-    async def poll_refunds(
-        self, held_order_ids: Sequence[str], max_refunds: int, wait_s: float
-    ) -> list[UnfinishedRefund]:
-        await asyncio.sleep(0.001)
-        if self.is_down:
-            raise Unavailable("the database is down")
-        self._requested.clear()
-        if not (found := self._unfinished_refunds(held_order_ids)):
-            try:
-                async with asyncio.timeout(wait_s):
-                    await self._requested.wait()
-            except TimeoutError:
-                return []
-            found = self._unfinished_refunds(held_order_ids)
-        return found[:max_refunds]
-
-    async def complete_refund(self, order_id: str, refund_code: str, history: EventHistory) -> None:
-        if self.on_complete_refund is not None:
-            await self.on_complete_refund(order_id)
-        await asyncio.sleep(0.001)
-        if self.is_down:
-            raise Unavailable("the database is down")
-        assert self.refunds[order_id] in (None, refund_code)
-        self.refunds[order_id] = refund_code
-
-    def _unfinished_refunds(self, held_order_ids: Sequence[str]) -> list[UnfinishedRefund]:
-        return [
-            UnfinishedRefund(
-                Compensation(order_id, claimed.position, claimed.order.items, claimed.order.amount_cents),
-                order_id not in self.lost_copies,
-            )
-            for order_id, code in self.refunds.items()
-            if code is None and order_id not in held_order_ids
-            for claimed in (self.orders[order_id],)
-        ]
-
-    def _free(self, claims: frozenset[str]) -> list[ClaimedOrder]:
-        return [
-            claimed
-            for order_id, claimed in self.orders.items()
-            if order_id not in claims and order_id not in self.results
-        ]
+        return response
 
 
 class World:
@@ -312,7 +243,7 @@ class World:
         self.ledger = Ledger(frozenset(order_id(number) for number in declined))
         self.database = ParticipantDouble(self.inventory)
         self.payment = ParticipantDouble(self.ledger)
-        self.queue = QueueDouble()
+        self.queue = ObservedQueue()
 
     def assert_consistent(self) -> None:
         """Checks that all orders have completed, and that the queue and all participants agree on their outcomes."""
@@ -320,13 +251,12 @@ class World:
         assert self.queue.conflicts == []
         assert self.inventory.reserved == {}
         assert self.ledger.held == {}
-        approved = {order_id for order_id, result in self.queue.results.items() if result.approved}
+        records = self.queue.records
+        approved = {order_id for order_id, record in records.items() if record.state is OrderState.APPROVED}
         assert self.inventory.sold.keys() == approved
-        assert self.ledger.captured == {
-            order_id: self.queue.orders[order_id].order.amount_cents for order_id in approved
-        }
+        assert self.ledger.captured == {order_id: records[order_id].order.amount_cents for order_id in approved}
         assert self.ledger.refunded == {order_id for order_id, code in self.queue.refunds.items() if code is not None}
-        assert self.inventory.restocked == self.ledger.refunded - self.queue.lost_copies
+        assert self.inventory.restocked == {one for one in self.ledger.refunded if records[one].refund.restock}
         for title, initial in self.initial_stock.items():
             gone = self.inventory.sold.keys() - self.inventory.restocked
             sold = sum(self.inventory.sold[order_id].get(title, 0) for order_id in gone)
