@@ -21,7 +21,7 @@ MOVED: Final = {
     **_into("bookstore.cli", "books cluster database hints nodes orders table up"),
     **_into("bookstore.testing", "running shop_client"),
     **_into("order_queue.completed", "changes evicted_changes mail_rules open_work"),
-    **_into("order_queue.records", "record_schema record_store record_search order_filter recorder"),
+    **_into("order_queue.records", "record_schema record_store record_search recorder"),
     **_into("order_queue.records", "archive_keeper archive_store totals"),
     **_into("order_queue.backup", "archive_servicer backup_servicer"),
     **_into("order_queue.fulfilment", "listing_servicer fulfilment_servicer eraser"),
@@ -51,6 +51,7 @@ MOVED: Final = {
     "bookstore.inner_faults": "lab.faults.in_process",
     "bookstore.protobuf": "utils.pb.generate",
     "utils.clocks.story": "utils.clocks.history",
+    "order_queue.order_filter": "utils.domain.order_filter",
     "utils.pb.convert": "utils.rpc.convert",
     "orchestrator.mail.mailbox": "utils.domain.mailbox",
 }
@@ -77,7 +78,13 @@ MOVED_NAMES: Final = {
 }
 # Old paths in MOVED whose functions take or return other types at the new path. Each maps to a module whose function
 # `adapted(new_module)` returns the old module's names.
-ADAPTED: Final[dict[str, str]] = {}
+ADAPTED: Final = {
+    f"bookstore.shop.{name}": "bookstore.shop.protobuf_api"
+    for name in (
+        *("bills", "emails", "exports", "order_facts", "order_search", "order_timeline", "orders", "refunds"),
+        *("reports", "delivery", "packing", "parcels", "privacy", "slips"),
+    )
+}
 
 # Importing an old path returns the module at the new path, so both paths share the same classes and state.
 _ALIAS: Final = """

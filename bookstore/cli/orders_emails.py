@@ -12,7 +12,7 @@ from bookstore.shop.fulfilment import delivery
 from bookstore.shop.sales import emails, orders
 from bookstore.shop.settings import read_settings
 from utils.domain.order_number import order_number
-from utils.pb.order_queue_pb2 import OrderRecord
+from utils.domain.order_record import OrderRecord
 
 
 def add_parsers(actions: Commands) -> None:

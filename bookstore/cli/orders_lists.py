@@ -13,9 +13,10 @@ from bookstore.cli.nodes import (
 )
 from bookstore.cli.orders_output import read_settings_or_warn, show_list
 from bookstore.shop.connection import Shop
-from bookstore.shop.sales import orders, reports
+from bookstore.shop.sales import exports, orders, reports
+from utils.domain.order_record import OrderRecord
+from utils.domain.order_status import Status
 from utils.i18n.money_text import display_amount
-from utils.pb.order_queue_pb2 import OrderRecord
 
 
 def add_parsers(actions: Commands) -> None:
@@ -28,7 +29,7 @@ def add_parsers(actions: Commands) -> None:
 
 def _add_filters(parser: argparse.ArgumentParser) -> None:
     state = parser.add_mutually_exclusive_group()
-    state.add_argument("--state", choices=get_args(orders.State))
+    state.add_argument("--state", choices=get_args(Status))
     state.add_argument(
         "--unpaid", action="store_const", const="unpaid", dest="state", help="only orders with a due bill"
     )
@@ -76,7 +77,7 @@ def _export(shop: Shop, arguments: argparse.Namespace) -> None:
     time_zone = read_settings_or_warn(shop).time_zone
     # The lab's orders are fetched in any case, to report how many are left out.
     records = _filtered(shop, arguments, time_zone, lab=arguments.lab or None)
-    data = orders.export_orders(records, arguments.file.suffix, time_zone, with_tests=arguments.lab)
+    data = exports.export_orders(records, arguments.file.suffix, time_zone, with_tests=arguments.lab)
     write_export(arguments.file, data)
     tests = 0 if arguments.lab else sum(record.is_test for record in records)
     print(f"Exported {len(records) - tests} orders to {arguments.file}")

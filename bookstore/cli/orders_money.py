@@ -10,13 +10,12 @@ from bookstore.cli.nodes import Commands
 from bookstore.cli.orders_output import read_settings_or_warn, say, show_order
 from bookstore.shop.connection import Shop
 from bookstore.shop.sales import bills, orders, refunds
-from bookstore.shop.sales.orders import money
+from bookstore.shop.sales.order_facts import money, unshipped_leftovers
 from utils.domain.bill import OWED, RETURNED, Bill, BillRefund, BillState, RefundState
 from utils.domain.money import format_cents
 from utils.domain.order import PaymentMethod
 from utils.domain.order_number import order_number
-from utils.pb.order_queue_pb2 import OrderRecord
-from utils.rpc.convert import order_record_from_proto
+from utils.domain.order_record import OrderRecord
 
 _WAIT_S: Final = 30.0
 _WAIT_S_MAX: Final = 86_400
@@ -58,7 +57,7 @@ def _seconds(text: str) -> float:
 
 
 def _paid(shop: Shop, given: argparse.Namespace, operator: str) -> None:
-    earlier_cents = orders.get_order(shop, given.order_id).bill.received_cents
+    earlier_cents = bills.require_bill(orders.get_order(shop, given.order_id)).received_cents
     record = bills.record_payment(shop, given.order_id, given.amount, operator=operator, wait_s=given.wait)
     bill, number = bills.require_bill(record), order_number(record.position)
     if earlier_cents not in (0, bill.received_cents) and not bill.is_paid:
@@ -77,7 +76,7 @@ def _paid(shop: Shop, given: argparse.Namespace, operator: str) -> None:
         advice = f"{difference} is missing. When the rest arrives, record the total"
     else:
         advice = f"that is {difference} too much. Return the difference to the customer, and record what you keep"
-    exact = format_cents(bill.amount_cents, orders.currency_of(record.order))
+    exact = format_cents(bill.amount_cents, record.currency)
     sys.exit(
         f"Order {number} is still unpaid. {received} is recorded, but the bill is {total}: {advice} with "
         f"`orders paid {number} --amount {exact}`. Or give up the order with `orders cancel {number}`."
@@ -100,9 +99,9 @@ def _refund(shop: Shop, given: argparse.Namespace, operator: str) -> None:
         shop, given.order_id, operator=operator, reason=given.reason, restock=not given.no_restock, wait_s=given.wait
     )
     show_order(record, read_settings_or_warn(shop).time_zone)
-    if (bill := orders.bill_of(record)) is not None:
+    if (bill := record.bill) is not None:
         _report(record, bill, bill.refunds, given.wait)
-    elif not record.refund.refund_code:
+    elif not (record.refund and record.refund.refund_code):
         sys.exit(_not_complete("refund", given.wait))
 
 
@@ -125,7 +124,7 @@ def _refund_part(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     if part.is_repeat:
         print("This refund was requested before, and is not made twice.")
         print("To refund the same again on purpose, add --key with a new word, such as --key second.")
-    if leftovers := orders.unshipped_leftovers(part.record):
+    if leftovers := unshipped_leftovers(part.record):
         print(f"Note: {leftovers}.")
     bill = bills.require_bill(part.record)
     _report(part.record, bill, [refund for refund in bill.refunds if refund.refund_id == part.refund_id], given.wait)
@@ -145,7 +144,7 @@ def _report(record: OrderRecord, bill: Bill, requested: Sequence[BillRefund], wa
         sys.exit("No money was refunded, because the payment is disputed. Do not return it in another way.")
     if bill.owed_cents and states.intersection(OWED):
         advice = _how_to_repay(record, bill.owed_cents)
-        if orders.method_of(record.order) == PaymentMethod.STRIPE:
+        if record.order and record.order.instrument.method is PaymentMethod.STRIPE:
             sys.exit(f"Stripe has not confirmed the refund: look at the payment in its dashboard first. {advice}")
         print(advice)
     elif RefundState.PENDING in states:
@@ -188,7 +187,7 @@ def _release(shop: Shop, given: argparse.Namespace, operator: str) -> None:
         say(f"Released: {notice.text}")
     if bills.require_bill(record).open_notices:
         sys.exit(f"A new notice holds order {number}: see `orders show {number}`.")
-    if (order := order_record_from_proto(record)).is_sold and not order.is_sent:
+    if record.is_sold and not record.is_sent:
         print(f"Order {number} can be packed.")
 
 

@@ -9,16 +9,18 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData, address_lines
 from bookstore.shop.errors import NotConfiguredError, ShopError
 from bookstore.shop.fulfilment.packing import tracking_label
-from bookstore.shop.sales import orders
+from bookstore.shop.sales.exports import summary
+from bookstore.shop.sales.order_facts import is_overdue, local_time, money, problems, sandbox_warning
 from bookstore.shop.sales.order_timeline import CLOSINGS
-from bookstore.shop.sales.orders import local_time, money
 from bookstore.shop.settings import read_settings
 from utils.domain.bill import OWED, Bill, BillRefund, BillState, RefundState
 from utils.domain.money import CURRENCY_CODE, format_cents
+from utils.domain.order import QueuedOrder
 from utils.domain.order_number import order_number
+from utils.domain.order_record import OrderRecord, OrderState
+from utils.domain.order_status import status_of
 from utils.domain.settings import ShopSettings
 from utils.i18n import addresses
-from utils.pb.order_queue_pb2 import OrderRecord
 
 # Control characters and direction overrides, with which a customer's text could rewrite the screen.
 _CONTROLS: Final = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
@@ -55,60 +57,57 @@ def show_list(records: list[OrderRecord], time_zone: str) -> None:
     line = "{:32}  {:>8}  {:10}  {:8}  {:11}  {:>10} {:3}  {:10}  {}"
     print(line.format("order", "number", "placed", "state", "payment", "total", "", "sent", "books"))
     for record in records:
-        row = orders.summary(record, time_zone)
-        is_refunded = row["state"] == "approved" and (record.HasField("refund") or row["bill state"] == "refunded")
+        row = summary(record, time_zone)
+        is_refunded = row["state"] == "approved" and (record.refund is not None or row["bill state"] == "refunded")
         # A bill's refund can fail, so it counts only once the money is back.
         is_refunded &= row["bill state"] in ("", "refunded")
         state = "test" if record.is_test else "refunded" if is_refunded else row["state"]
         start = (row["order"], row["number"], row["placed"][:10], state, _payment(record))
         say(line.format(*start, row["total"], row["currency"], row["sent"][:10], row["books"]))
-        for problem in orders.problems(record):
+        for problem in problems(record):
             say(f"  ! {problem}")
 
 
 def _payment(record: OrderRecord) -> str:
-    if (bill := orders.bill_of(record)) is None:
-        return "simulated" if record.state == OrderRecord.STATE_APPROVED else ""
-    if orders.is_overdue(record):
+    if (bill := record.bill) is None:
+        return "simulated" if record.state is OrderState.APPROVED else ""
+    if is_overdue(record):
         return "overdue"
     return "refund owed" if bill.state is BillState.REFUND_OWED else bill.state.value
 
 
 def show_order(record: OrderRecord, time_zone: str = "") -> None:
     test = " (a test order: it is never packed or counted)" if record.is_test else ""
-    print(f"order {record.order_id}: {orders.state_of(record)}{test}")
-    if record.HasField("order"):
-        _show_contents(record, time_zone)
+    print(f"order {record.order_id}: {status_of(record)}{test}")
+    if record.order is not None:
+        _show_contents(record, record.order, time_zone)
     print(f"  order number {order_number(record.position)}")
     for reason in record.reasons:
         say(f"  {reason.message} ({reason.code})")
-    for reason in record.order.review_reasons:
+    for reason in record.order.review_reasons if record.order else ():
         say(f"  flagged as possible fraud: {reason.message}")
-    if (bill := orders.bill_of(record)) is not None:
+    if (bill := record.bill) is not None:
         _show_bill(record, bill, time_zone)
-    elif record.HasField("refund"):
-        refund = record.refund
+    elif refund := record.refund:
         in_utc = f"{datetime.fromtimestamp(refund.requested_at_ms / 1_000, UTC):%Y-%m-%d %H:%M:%S} UTC"
         at = local_time(refund.requested_at_ms, time_zone) if time_zone else in_utc
         copies = "the copies return to stock" if refund.restock else "the copies are lost"
         say(f"  refund requested by {refund.operator} at {at}: {refund.reason}")
         print(f"  {copies}; " + (f"done, {refund.refund_code}" if refund.refund_code else "not done yet"))
-    if record.HasField("sent"):
-        sent = record.sent
+    if sent := record.sent:
         say(f"  sent by {sent.operator} at {local_time(sent.sent_at_ms, time_zone)}: {sent.packing_list}")
         if sent.tracking_url:
             say(f"  {tracking_label(sent.tracking_url)}: {sent.tracking_url}")
-    if mails := orders.mails_of(record):
-        print(f"  email: {', '.join(f'{mail.kind} ({mail.state})' for mail in mails)}")
+    if record.mails:
+        print(f"  email: {', '.join(f'{mail.kind} ({mail.state})' for mail in record.mails)}")
 
 
-def _show_contents(record: OrderRecord, time_zone: str) -> None:
-    order, items = record.order, orders.items_of(record.order)
-    is_billed, total = order.HasField("terms"), money(record, order.amount_cents)
-    if not is_billed and orders.currency_of(order) == CURRENCY_CODE:
+def _show_contents(record: OrderRecord, order: QueuedOrder, time_zone: str) -> None:
+    is_billed, total = order.terms is not None, money(record, order.amount_cents)
+    if not is_billed and order.currency == CURRENCY_CODE:
         total = f"{order.amount_cents} cents (€{format_cents(order.amount_cents)})"
-    say(f"  {', '.join(f'{item.quantity} × {item.display_title}' for item in items)}: {total}")
-    for number, item in enumerate(items, 1):
+    say(f"  {', '.join(f'{item.quantity} × {item.display_title}' for item in order.items)}: {total}")
+    for number, item in enumerate(order.items, 1):
         known = [f"{name} {text}" for name, text in (("SKU", item.sku), ("shelf", item.location)) if text]
         if is_billed:
             details = ", ".join((f"{item.quantity} × {money(record, item.unit_price_cents)}", *known))
@@ -119,7 +118,7 @@ def _show_contents(record: OrderRecord, time_zone: str) -> None:
         print(f"  delivery: {money(record, order.shipping_cents)}")
     if order.tax_percent:
         print(f"  the total includes {money(record, order.tax_cents)} tax at {order.tax_percent} %")
-    payment = orders.method_of(order) if is_billed else f"{order.instrument.brand} {order.instrument.last_four}"
+    payment = order.instrument.method if is_billed else f"{order.instrument.brand} {order.instrument.last_four}"
     code = f", confirmation code {record.confirmation_code}" if record.confirmation_code else ""
     print(f"  placed at {local_time(order.accepted_at_ms, time_zone)}, {payment}{code}")
 
@@ -132,7 +131,7 @@ def _show_bill(record: OrderRecord, bill: Bill, time_zone: str) -> None:
         facts.append(CLOSINGS[bill.closing])
     if bill.received_cents:
         facts.append(f"{money(record, bill.received_cents)} received at {local_time(bill.received_at_ms, time_zone)}")
-    if warning := orders.sandbox_warning(record):
+    if warning := sandbox_warning(record):
         facts.append(warning)
     if bill.refunded_cents:
         facts.append(f"{money(record, bill.refunded_cents)} refunded")
@@ -160,14 +159,14 @@ def _show_refund(record: OrderRecord, bill: Bill, refund: BillRefund, time_zone:
         say(f"  refund of {money(record, refund.amount_cents)}: {state}")
     by = f" by {refund.operator}" if refund.operator else ""
     say(f"    requested{by} at {local_time(refund.requested_at_ms, time_zone)}: {refund.reason}".removesuffix(": "))
-    items = [item for item in orders.items_of(record.order) if item.title in refund.copies]
+    items = [item for item in record.items if item.title in refund.copies]
     if books := ", ".join(f"{refund.copies[item.title]} × {item.display_title}" for item in items):
         stock = "back in stock" if refund.restocked else "returning to stock" if refund.restock else "not restocked"
         say(f"    {books}: {stock}")
 
 
 def show_delivery(record: OrderRecord, customers: CustomerData | None) -> None:
-    if record.erased:
+    if record.is_erased:
         print("  the customer's data is erased")
     elif not record.delivery:
         return

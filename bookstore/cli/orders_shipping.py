@@ -30,7 +30,7 @@ def add_parsers(actions: Commands) -> None:
 
 def _ship(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     record = packing.mark_shipped(shop, given.order_id, operator=operator, tracking_url=given.tracking.strip())
-    if tracking := record.sent.tracking_url:
+    if tracking := record.tracking_url:
         tracking = f" {packing.tracking_label(tracking).capitalize()}: {tracking}"
     say(f"Order {order_number(record.position)} is marked as shipped.{tracking}")
 

@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, Final, NoReturn, Self, TypeVar, cast
+from typing import Any, Final, NoReturn, ParamSpec, Protocol, Self, TypeVar
 
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import (
@@ -16,12 +16,14 @@ from bookstore.shop.errors import (
 )
 from utils.cluster.topology import split_addresses
 from utils.db_client.client import DatabaseClient
+from utils.domain.order_record import OrderRecord
 from utils.pb import (
     archive_pb2_grpc,
     billing_pb2_grpc,
     covers_pb2_grpc,
     fulfilment_pb2_grpc,
     introspection_pb2_grpc,
+    order_queue_pb2,
     order_queue_pb2_grpc,
     outbox_pb2_grpc,
     payment_pb2_grpc,
@@ -29,6 +31,7 @@ from utils.pb import (
 )
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.cluster import ClusterChannel
+from utils.rpc.convert import order_record_from_proto
 from utils.rpc.errors import ServiceError
 from utils.rpc.replicas import ReplicaChannel
 from utils.rpc.transport import Credentials
@@ -41,21 +44,27 @@ _ERRORS: Final = {
     "unavailable": UnavailableError,
     "deadline_exceeded": UnavailableError,
 }
+_P = ParamSpec("_P")
 _T = TypeVar("_T")
+
+
+class _OrderResponse(Protocol):
+    @property
+    def record(self) -> order_queue_pb2.OrderRecord: ...
 
 
 def _not_configured(argument: str) -> NotConfiguredError:
     return NotConfiguredError(f"this operation needs a Shop that was created with {argument}", argument=argument)
 
 
-class _MissingClient:
-    """Stands in for the client of a service whose address was not given. Any use raises NotConfiguredError."""
+def _missing(argument: str) -> Any:
+    """Returns a stand-in for the client of a service whose address was not given. Any use raises NotConfiguredError."""
 
-    def __init__(self, argument: str) -> None:
-        self._argument = argument
+    class MissingClient:
+        def __getattr__(self, _: str) -> NoReturn:
+            raise _not_configured(argument)
 
-    def __getattr__(self, _: str) -> NoReturn:
-        raise _not_configured(self._argument)
+    return MissingClient()
 
 
 class Shop:
@@ -82,17 +91,17 @@ class Shop:
         self.customers = customers
         self.credentials = credentials
         # These are placeholders. `_connect` creates a real client for each service whose address was given.
-        self.database = cast("DatabaseClient", _MissingClient("database_nodes"))
-        self.queue: Any = _MissingClient("queue_nodes")
-        self.fulfilment: Any = _MissingClient("queue_nodes")
-        self.refunds: Any = _MissingClient("queue_nodes")
-        self.bills: Any = _MissingClient("queue_nodes")
-        self.archive: Any = _MissingClient("queue_nodes")
-        self.outbox: Any = _MissingClient("queue_nodes")
-        self.payments: Any = _MissingClient("payment_node")
-        self.provider: Any = _MissingClient("payment_node")
-        self.suggestions: Any = _MissingClient("suggestions_node")
-        self.covers: Any = _MissingClient("suggestions_node")
+        self.database: DatabaseClient = _missing("database_nodes")
+        self.queue: order_queue_pb2_grpc.OrderQueueServiceStub = _missing("queue_nodes")
+        self.fulfilment: fulfilment_pb2_grpc.FulfilmentServiceStub = _missing("queue_nodes")
+        self.refunds: refund_pb2_grpc.RefundServiceStub = _missing("queue_nodes")
+        self.bills: billing_pb2_grpc.BillServiceStub = _missing("queue_nodes")
+        self.archive: archive_pb2_grpc.ArchiveServiceStub = _missing("queue_nodes")
+        self.outbox: outbox_pb2_grpc.OutboxServiceStub = _missing("queue_nodes")
+        self.payments: payment_pb2_grpc.PaymentServiceStub = _missing("payment_node")
+        self.provider: billing_pb2_grpc.ProviderServiceStub = _missing("payment_node")
+        self.suggestions: introspection_pb2_grpc.IntrospectionServiceStub = _missing("suggestions_node")
+        self.covers: covers_pb2_grpc.CoverServiceStub = _missing("suggestions_node")
         self._runtime = BlockingRuntime()
         self._clients = contextlib.AsyncExitStack()
         self._runtime.run(self._connect(database_nodes, queue_nodes, suggestions_node, payment_node))
@@ -107,7 +116,7 @@ class Shop:
         self._runtime.run(self._disconnect())
         self._runtime.close()
 
-    def run(self, call: Callable[..., Awaitable[_T]], *arguments: Any, **options: Any) -> _T:
+    def run(self, call: Callable[_P, Awaitable[_T]], *arguments: _P.args, **options: _P.kwargs) -> _T:
         """Runs an async client call on the connection's event loop and waits for its result. Raises ShopError."""
 
         async def on_loop() -> _T:
@@ -117,6 +126,12 @@ class Shop:
             return self._runtime.run(on_loop())
         except ServiceError as error:
             raise _ERRORS.get(error.code, ShopError)(error.message, code=error.code) from error
+
+    def run_for_order(
+        self, call: Callable[_P, Awaitable[_OrderResponse]], *arguments: _P.args, **options: _P.kwargs
+    ) -> OrderRecord:
+        """Like `run`, but returns the order in the response."""
+        return order_record_from_proto(self.run(call, *arguments, **options).record)
 
     def require_customers(self) -> CustomerData:
         if self.customers is None:

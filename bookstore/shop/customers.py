@@ -4,12 +4,14 @@ from bookstore.shop import customer_matching
 from utils.domain import spelling
 from utils.domain.delivery import Delivery
 from utils.domain.keyed_hashes import customer_hash
+from utils.domain.order_record import OrderRecord
 from utils.i18n import addresses
-from utils.pb.order_queue_pb2 import OrderRecord
 from utils.storage.sealing import CannotOpenError, Sealer
 
 
 class CustomerData:
+    """The methods also accept protobuf records, so they use only the attributes that both types have."""
+
     def __init__(self, order_id_key: str, delivery_key: str = "") -> None:
         """The arguments must equal the orchestrator's ORDER_ID_KEY and DELIVERY_KEY."""
         self._order_id_key = order_id_key
@@ -31,7 +33,7 @@ class CustomerData:
 
     def was_placed_by(self, record: OrderRecord, contact: str) -> bool:
         """Returns whether the order belongs to the customer with this email address or phone number."""
-        if record.order.customer_hash == self.hash_of(contact):
+        if record.order and record.order.customer_hash == self.hash_of(contact):
             return True
         # The same phone number has a different hash if it is written differently, so also compare the decrypted number.
         delivery = None if "@" in contact else self.delivery(record)
@@ -39,7 +41,7 @@ class CustomerData:
 
     def mentions(self, record: OrderRecord, text: str) -> bool:
         """Like `was_placed_by`, but `text` can also be a name or a postcode. Different people can match one text."""
-        if record.order.customer_hash == self.hash_of(text):
+        if record.order and record.order.customer_hash == self.hash_of(text):
             return True
         delivery = None if "@" in text else self.delivery(record)
         return delivery is not None and customer_matching.mentions(delivery, text)

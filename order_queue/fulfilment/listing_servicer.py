@@ -11,10 +11,10 @@ from typing import Any, Final, TypeVar
 from msgspec.structs import replace
 
 from order_queue.node_servicer import NodeServicer
-from order_queue.records.order_filter import OrderFilter
 from utils.domain import spelling
 from utils.domain.lab_orders import is_lab_order
 from utils.domain.order import TEXT_LENGTH_MAX
+from utils.domain.order_filter import OrderFilter
 from utils.domain.order_record import OrderRecord
 from utils.domain.sales import sale_of_record, summed
 from utils.pb import fulfilment_pb2 as pb

@@ -15,16 +15,10 @@ from typing import Any, Final
 import msgspec
 import psycopg
 
-from order_queue.records.order_filter import (
-    OrderFilter,
-    has_waiting_mail,
-    needs_attention,
-    needs_review,
-    status_of,
-    titles_of,
-)
 from utils.domain.money import CURRENCY_CODE
+from utils.domain.order_filter import OrderFilter, titles_of
 from utils.domain.order_record import OrderRecord
+from utils.domain.order_status import has_waiting_mail, needs_attention, needs_review, status_of
 from utils.domain.sales import Sales, sale_of_record
 
 _Row = dict[str, Any]

@@ -14,8 +14,8 @@ from psycopg.sql import SQL, Identifier, Placeholder
 from psycopg.types.json import Jsonb
 
 from order_queue.records import record_search as search
-from order_queue.records.order_filter import OrderFilter as OrderFilter  # noqa: PLC0414
 from order_queue.records.record_schema import COMPONENT as COMPONENT, STEPS as STEPS  # noqa: PLC0414
+from utils.domain.order_filter import OrderFilter as OrderFilter  # noqa: PLC0414
 from utils.domain.order_record import OrderRecord
 from utils.domain.sales import Sales
 from utils.observe import metrics

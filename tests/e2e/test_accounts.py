@@ -6,7 +6,7 @@ from decimal import Decimal
 
 import pytest
 
-from bookstore.shop.sales import orders, refunds, reports
+from bookstore.shop.sales import exports, orders, refunds, reports
 from tests.e2e.test_bills import LiveShop, account, paid_order, shop, stripe  # noqa: F401
 from tests.support.fake_stripe import FakeStripe
 from utils.domain.bill import BillState
@@ -34,7 +34,7 @@ def test_the_export_and_the_totals_equal_the_ledger(shop: LiveShop, stripe: Fake
     ledger = stripe.ledger().values()
     expected = [sum(getattr(entry, name) for entry in ledger) for name in ("paid", "refunded", "net")]
     assert expected == [5_000, 1_450, 3_550]
-    data = orders.export_orders(orders.list_orders(shop.library, orders.OrderFilter()), ".csv")
+    data = exports.export_orders(orders.list_orders(shop.library, orders.OrderFilter()), ".csv")
     rows = list(csv.DictReader(data.decode("utf-8-sig").splitlines()))
     columns = ("amount paid", "amount refunded", "net")
     assert [sum(Decimal(row[name] or 0) * 100 for row in rows) for name in columns] == expected

@@ -117,7 +117,7 @@ class LiveShop:
 
         def read() -> Bill | None:
             try:
-                return orders.bill_of(orders.get_order(self.library, order_id))
+                return orders.get_order(self.library, order_id).bill
             except UnavailableError:
                 return None
 

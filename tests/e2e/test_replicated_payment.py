@@ -108,7 +108,7 @@ def test_a_restored_shop_fills_an_empty_cluster_and_survives_the_silent_death_of
         confirmed.append(buy(http))
         refunds.refund_order(shop, confirmed[1], operator="ada", reason="Returned unopened.", restock=True)
         eventually(
-            lambda: all(orders.state_of(record) != "pending" for record in orders.iter_orders(shop)),
+            lambda: all(record.state != "pending" for record in orders.iter_orders(shop)),
             "the orders that were in flight complete",
         )
         addresses = {"PAYMENT_SERVICE": list(payment.values())}

@@ -105,13 +105,13 @@ def assert_is_whole(directory: Path, confirmed: list[str]) -> None:
 
         def settled() -> list[Any] | None:
             records = list(orders.iter_orders(shop))
-            is_pending = any(orders.state_of(record) == "pending" for record in records)
-            is_refunding = any(record.HasField("refund") and not record.refund.refund_code for record in records)
+            is_pending = any(record.state == "pending" for record in records)
+            is_refunding = any(record.refund and not record.refund.refund_code for record in records)
             return None if is_pending or is_refunding else records
 
         records = eventually(settled, "the orders and refunds that were in flight complete")
         assert {record.order_id for record in records} == captures(restored).keys() >= {*confirmed, newest}
-        assert stock(restored)[BOOK] == COPIES - sum(not record.HasField("refund") for record in records)
+        assert stock(restored)[BOOK] == COPIES - sum(record.refund is None for record in records)
         run(directory, "audit")
     assert not [log.name for log in (directory / "logs").iterdir() if "alarm:" in log.read_text()]
 

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from utils.clocks.history import EventHistory, PackedClock
 from utils.domain.bill import REVIEW, Bill, BillState, DisputeState
 from utils.domain.mail import Mail
+from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import PricedItem, QueuedOrder, Reason
 
 
@@ -80,7 +81,7 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     # personal data was erased, or if it was accepted by an older orchestrator that did not store addresses.
     delivery: bytes = b""
     sent: Sent | None = None
-    # The log index at which the customer's data was erased, or 0.
+    # The log index at which the customer's data was erased, or 0. Outside the queue, it is 1 for any erased order.
     erased_index: int = 0
     # For a pending order, the number of orders that will run before it. This is set only in responses, and never
     # stored.
@@ -94,6 +95,26 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     # Outside the queue it is also True for the lab's orders. The queue's state machine does not know about those,
     # because logged commands that shipped them must keep their effect.
     is_test: bool = False
+
+    @property
+    def items(self) -> tuple[PricedItem, ...]:
+        return self.order.items if self.order else ()
+
+    @property
+    def currency(self) -> str:
+        return self.order.currency if self.order else CURRENCY_CODE
+
+    @property
+    def accepted_at_ms(self) -> int:
+        return self.order.accepted_at_ms if self.order else 0
+
+    @property
+    def customer_hash(self) -> str:
+        return self.order.customer_hash if self.order else ""
+
+    @property
+    def is_erased(self) -> bool:
+        return self.erased_index > 0
 
     @property
     def changed_index(self) -> int:
@@ -112,8 +133,8 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def items_left(self) -> tuple[PricedItem, ...]:
         """The ordered items without the copies that a bill has refunded."""
-        items, bill = self.order.items if self.order else (), self.bill or Bill()
-        left = (replace(item, quantity=item.quantity - bill.refunded_copies(item.title)) for item in items)
+        bill = self.bill or Bill()
+        left = (replace(item, quantity=item.quantity - bill.refunded_copies(item.title)) for item in self.items)
         return tuple(item for item in left if item.quantity)
 
     @property
@@ -124,6 +145,10 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     def packing_list(self) -> str:
         """Returns the id of the order's packing list, or "" if the order has not been shipped."""
         return self.sent.packing_list if self.sent is not None and not self.sent.taken_back else ""
+
+    @property
+    def tracking_url(self) -> str:
+        return self.sent.tracking_url if self.sent is not None and self.is_sent else ""
 
     @property
     def is_sold(self) -> bool:

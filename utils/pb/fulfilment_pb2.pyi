@@ -80,7 +80,7 @@ class ListOrdersRequest(_message.Message):
     due_before_ms: _builtins.int
     """Lists the unpaid orders whose deadline is before this time, in Unix milliseconds."""
     needs_attention: _builtins.bool
-    """order_queue/records/order_filter.py defines these three."""
+    """utils/domain/order_status.py defines these three."""
     needs_review: _builtins.bool
     has_waiting_mail: _builtins.bool
     from_lab: _builtins.bool

@@ -291,6 +291,7 @@ def order_record_from_proto(message: order_queue_pb2.OrderRecord) -> OrderRecord
         refund=_refund_from_proto(message.refund) if message.HasField("refund") else None,
         sent=_sent_from_proto(message.sent) if message.HasField("sent") else None,
         delivery=message.delivery,
+        erased_index=int(message.erased),
         bill=struct_from_proto(message.bill, Bill) if message.HasField("bill") else None,
         mails=tuple(struct_from_proto(mail, Mail) for mail in message.mails),
         is_test=message.is_test,

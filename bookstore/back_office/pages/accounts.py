@@ -10,7 +10,7 @@ from werkzeug import Response
 from bookstore.back_office import forms
 from bookstore.back_office.context import display_settings, settings, shop
 from bookstore.shop.errors import InvalidInputError, ShopError
-from bookstore.shop.sales import orders, reports
+from bookstore.shop.sales import exports, orders, reports
 
 blueprint = Blueprint("accounts", __name__, url_prefix="/accounts")
 
@@ -30,7 +30,7 @@ def index() -> Response | str:
         time_zone = settings().time_zone
         if (kind := request.args.get("download", "")) in _MEDIA_TYPES:
             records = orders.iter_matching(shop(), orders.OrderFilter(first_day=first, last_day=last), time_zone)
-            data = io.BytesIO(orders.export_orders(records, f".{kind}", time_zone))
+            data = io.BytesIO(exports.export_orders(records, f".{kind}", time_zone))
             return send_file(
                 data, _MEDIA_TYPES[kind], as_attachment=True, download_name=f"orders-{first}-{last}.{kind}"
             )

@@ -15,16 +15,17 @@ from bookstore.back_office.context import config, display_settings, office, shop
 from bookstore.shop.customers import address_lines
 from bookstore.shop.errors import InvalidInputError, NotFoundError
 from bookstore.shop.fulfilment import parcels, slips
-from bookstore.shop.sales import emails, order_timeline, orders
+from bookstore.shop.sales import emails, order_facts, order_timeline, orders
 from bookstore.shop.sales.order_search import QUERY_LENGTH_MAX, search_orders
 from bookstore.shop.sales.orders import OrderFilter, OrderPage
 from utils.domain.bill import OWED, REVIEW, Bill, BillState
+from utils.domain.lab_orders import is_lab_order
 from utils.domain.order import ORDER_ID, PaymentMethod
 from utils.domain.order_number import order_number
+from utils.domain.order_record import OrderRecord
+from utils.domain.order_status import needs_attention, status_of
 from utils.domain.outbox import undelivered
 from utils.i18n import addresses
-from utils.pb.order_queue_pb2 import OrderRecord
-from utils.rpc.convert import order_record_from_proto
 from utils.storage.sealing import CannotOpenError, Sealer
 
 blueprint = Blueprint("orders", __name__, url_prefix="/orders")
@@ -65,14 +66,13 @@ class Order:
     """An order as the templates need it."""
 
     def __init__(self, record: OrderRecord) -> None:
-        self.record, self.facts = record, order_record_from_proto(record)
-        self.id, self.number = record.order_id, order_number(record.position)
+        self.record, self.id, self.number = record, record.order_id, order_number(record.position)
         self.url = url_for("orders.show", order_id=self.id)
-        self.bill, self.state = self.facts.bill, orders.state_of(record)
-        self.items, self.currency = orders.items_of(record.order), orders.currency_of(record.order)
+        self.bill, self.state = record.bill, status_of(record)
+        self.items, self.currency = record.items, record.currency
         self.delivery = shop().require_customers().delivery(record) if record.delivery else None
-        self.method = _METHODS[self.facts.order.instrument.method] if self.facts.order else ""
-        self.is_from_lab = orders.is_from_lab(record)
+        self.method = _METHODS[record.order.instrument.method] if record.order else ""
+        self.is_from_lab = is_lab_order(record.order)
         self.version = order_timeline.version(record)
         self.has_slip = self.delivery is not None and not parcels.why_no_slip(record)
         self.holds = [notice for notice in (self.bill or Bill()).open_notices if notice.key != REVIEW]
@@ -81,12 +81,12 @@ class Order:
     def can_be_refunded(self) -> bool:
         if self.bill is None:
             # A test order is no sale, but a refund still returns its copies to stock.
-            return self.state == "approved" and self.facts.refund is None
-        return self.bill.is_paid and bool(self.bill.refundable_cents or self.facts.items_left)
+            return self.state == "approved" and self.record.refund is None
+        return self.bill.is_paid and bool(self.bill.refundable_cents or self.record.items_left)
 
     @property
     def can_be_readdressed(self) -> bool:
-        will_ship = self.state == "unpaid" or (self.facts.is_sold and not self.facts.is_sent)
+        will_ship = self.state == "unpaid" or (self.record.is_sold and not self.record.is_sent)
         return will_ship and self.delivery is not None and not self.delivery.collect
 
     @property
@@ -100,23 +100,23 @@ class Order:
     @property
     def badges(self) -> list[tuple[str, str]]:
         """Returns pairs of a text and a tone: first the payment's, then the parcel's."""
-        facts, badges = self.facts, [self._payment_badge()]
-        if facts.is_held_for_review:
+        record, badges = self.record, [self._payment_badge()]
+        if record.is_held_for_review:
             badges.append(("Fraud review", "bad"))
         elif self.holds:
             badges.append(("On hold", "bad"))
-        elif orders.problems(self.record) and badges[0][1] != "bad":
+        elif needs_attention(record) and badges[0][1] != "bad":
             badges.append(("Needs attention", "bad"))
-        elif self.record.order.review_reasons and self.bill is None:
+        elif record.order and record.order.review_reasons and self.bill is None:
             badges.append(("Fraud risk", "bad"))
-        if facts.is_sent:
+        if record.is_sent:
             badges.append(("Shipped", ""))
-        elif facts.is_to_be_sent:
+        elif record.is_to_be_sent:
             badges.append(("To pack", "warning"))
         return badges
 
     def _payment_badge(self) -> tuple[str, str]:
-        if orders.is_overdue(self.record):
+        if order_facts.is_overdue(self.record):
             return "Overdue", "bad"
         if self.bill is not None and self.bill.is_disputed:
             return f"Dispute {self.bill.dispute}", "bad"
@@ -125,9 +125,9 @@ class Order:
             return ("Partly refunded", "") if is_part else _BILL_BADGES[self.bill.state]
         if self.state != "approved":
             return "Processing" if self.state == "pending" else "Rejected", ""
-        if self.facts.is_test:
+        if self.record.is_test:
             return "Test order", ""
-        if (refund := self.facts.refund) is None:
+        if (refund := self.record.refund) is None:
             return _BILL_BADGES[BillState.PAID]
         return _BILL_BADGES[BillState.REFUNDED if refund.refund_code else BillState.REFUNDING]
 
@@ -209,8 +209,8 @@ def show(order_id: str) -> str:
         events=order_timeline.timeline(record),
         changes=office().store.activity(PAGE_SIZE, link=order.url),
         emails=emails.emails_of(record),
-        undelivered=undelivered(order.facts),
-        has_leftovers=bool(orders.unshipped_leftovers(record)),
+        undelivered=undelivered(record),
+        has_leftovers=bool(order_facts.unshipped_leftovers(record)),
     )
 
 
@@ -228,9 +228,9 @@ def print_slips() -> ResponseReturnValue:
     return render_template(
         "orders/slips.html",
         printout=printout,
-        unshipped=[order for order in map(Order, printout.records) if not order.facts.is_sent or new_link(order)],
+        unshipped=[order for order in map(Order, printout.records) if not order.record.is_sent or new_link(order)],
         without_slip=[(order_number(record.position), cause) for record, cause in printout.without_slip],
-        sandbox=[order_number(record.position) for record in printout.records if orders.sandbox_warning(record)],
+        sandbox=[order_number(record.position) for record in printout.records if order_facts.sandbox_warning(record)],
         has_more="more" in request.args,
     )
 
@@ -238,7 +238,7 @@ def print_slips() -> ResponseReturnValue:
 def new_link(order: Order) -> str:
     """Returns the tracking link that was typed beside the slips, unless the order already has it."""
     link = forms.text(f"tracking_url_{order.id}")
-    return "" if link == order.record.sent.tracking_url else link
+    return "" if link == order.record.tracking_url else link
 
 
 @blueprint.get("/slips.css")

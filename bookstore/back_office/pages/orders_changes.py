@@ -61,10 +61,11 @@ def _show_error(order: Order, error: ShopError, field: str = "") -> None:
 @_change("paid")
 def mark_paid(order: Order) -> str:
     changed = bills.record_payment(shop(), order.id, forms.text("amount"), operator=operator(), wait_s=_WAIT_S)
-    received = money(changed.bill.received_cents, order.currency)
-    if changed.bill.is_paid:
+    bill = bills.require_bill(changed)
+    received = money(bill.received_cents, order.currency)
+    if bill.is_paid:
         return f"Marked order {order.number} as paid: {received} received."
-    state = "stays cancelled" if changed.bill.closing else "is still unpaid"
+    state = "stays cancelled" if bill.closing else "is still unpaid"
     return f"Recorded {received} received for order {order.number}, which {state}."
 
 
@@ -90,14 +91,14 @@ def release(order: Order) -> str:
 @_change("ship")
 def ship(order: Order) -> str:
     link = forms.text("tracking_url")
-    if order.facts.is_sent and not link:
+    if order.record.is_sent and not link:
         raise InvalidInputError("enter the tracking number or link", argument="tracking_url")
     packing.mark_shipped(shop(), order.id, operator=operator(), tracking_url=link)
     return _shipped(order, link)
 
 
 def _shipped(order: Order, link: str) -> str:
-    if order.facts.is_sent:
+    if order.record.is_sent:
         return f"Saved the {packing.tracking_label(link)} of order {order.number}."
     return f"Marked order {order.number} as shipped."
 
@@ -118,7 +119,7 @@ def ship_many() -> ResponseReturnValue:
     packing_list, shipped, is_complete = packing.new_packing_list(), 0, True
     for order in map(load, order_ids):
         field, link = f"tracking_url_{order.id}", new_link(order)
-        if order.facts.is_sent and not link:
+        if order.record.is_sent and not link:
             flash(f"Order {order.number} was already marked as shipped.", "notice")
             continue
         try:
@@ -140,9 +141,9 @@ def ship_many() -> ResponseReturnValue:
 
 def _check_changed(order: Order) -> None:
     """Of the orders that have changed since the printout, only a shipped one without a link accepts the form."""
-    if not order.facts.is_sent:
+    if not order.record.is_sent:
         raise RefusedError(f"order {order.number} has changed, and was not marked as shipped. Check its slip")
-    if tracking := order.record.sent.tracking_url:
+    if tracking := order.record.tracking_url:
         other = f"another {packing.tracking_label(tracking)}"
         raise RefusedError(f"order {order.number} was shipped with {other}. Send yours again to replace it")
 
@@ -177,7 +178,7 @@ def refund(order: Order) -> str:
     if forms.text("extent") == "whole":
         if copies or amount:
             raise InvalidInputError("you entered copies or an amount. Choose “Part of the order”, or clear them")
-        changed = Order(refunds.refund_order(shop(), order.id, **how))
+        changed = refunds.refund_order(shop(), order.id, **how)
         refund_id = refund_id_of(order.id, WHOLE)
     else:
         try:
@@ -186,10 +187,11 @@ def refund(order: Order) -> str:
             if error.argument != "key":
                 raise
             raise RefusedError("this form has already made a refund. Go back to the order to make another") from error
-        changed, refund_id = Order(part.record), part.refund_id
+        changed, refund_id = part.record, part.refund_id
     made = next((each for each in changed.bill.refunds if each.refund_id == refund_id), None) if changed.bill else None
-    is_done = made.state in RETURNED if made else bool(changed.record.refund.refund_code)
-    total = money(made.amount_cents if made else order.record.order.amount_cents, order.currency)
+    is_done = made.state in RETURNED if made else bool(changed.refund and changed.refund.refund_code)
+    assert changed.order is not None, "an approved order has its content"
+    total = money(made.amount_cents if made else changed.order.amount_cents, order.currency)
     return f"{'Refunded' if is_done else 'Requested a refund of'} {total} for order {order.number}."
 
 

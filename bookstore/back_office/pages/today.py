@@ -14,12 +14,12 @@ from bookstore.back_office.context import config, display_settings, shop
 from bookstore.shop.books import browsing
 from bookstore.shop.checks import health, public_certificate
 from bookstore.shop.errors import ShopError
-from bookstore.shop.sales import orders, reports
+from bookstore.shop.sales import order_facts, orders, reports
 from bookstore.shop.sales.orders import OrderFilter
 from utils.cluster.topology import split_addresses
 from utils.domain.order_number import order_number
+from utils.domain.order_record import OrderRecord
 from utils.domain.sales import Sales
-from utils.pb.order_queue_pb2 import OrderRecord
 
 blueprint = Blueprint("today", __name__)
 
@@ -74,8 +74,7 @@ def index() -> str:
         chart=parts["sales"] and _chart(parts["sales"]),
         order_number=order_number,
         titles=_titles,
-        currency_of=orders.currency_of,
-        is_overdue=orders.is_overdue,
+        is_overdue=order_facts.is_overdue,
         late_minutes=reports.MAIL_LATE_AFTER_S // 60,
     )
 
@@ -103,11 +102,11 @@ def _nodes() -> health.Nodes:
 def _alerts(*pages: orders.OrderPage | None) -> list[tuple[OrderRecord, list[str]]]:
     """Returns each order once, with its problems. In test mode, an order that is marked for review has none."""
     records = {record.order_id: record for page in pages if page for record in page.orders}
-    return [(record, orders.problems(record, with_commands=False)) for record in records.values()]
+    return [(record, order_facts.problems(record, with_commands=False)) for record in records.values()]
 
 
 def _titles(record: OrderRecord) -> str:
-    first, *others = orders.items_of(record.order)
+    first, *others = record.items
     return f"{first.display_title} and {len(others)} more" if others else first.display_title
 
 

@@ -28,7 +28,6 @@ from utils.domain.audit import Broken, Rule, Sale
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.i18n.money_text import display_amount
-from utils.rpc.convert import order_record_from_proto
 
 _IDS_PER_CALL: Final = 1_000
 
@@ -82,7 +81,7 @@ def audit(shop: Shop) -> Report:
     archive = health.check_archive(shop, thorough=True)
     orders: dict[str, _Facts] = {}
     shop_names = {read_settings(shop).name}
-    for record in _records(shop):
+    for record in iter_orders(shop):
         orders[record.order_id] = _facts(record)
         if record.order is not None and record.order.terms is not None:
             shop_names.add(record.order.terms.shop_name)
@@ -125,10 +124,6 @@ def _accepted_as_lost(shop: Shop, unlisted: Sequence[str]) -> set[str]:
         if not archive.missing:
             lost.update(archive.evicted_ids)
     return lost
-
-
-def _records(shop: Shop) -> Iterator[OrderRecord]:
-    return map(order_record_from_proto, iter_orders(shop))
 
 
 def _facts(record: OrderRecord) -> _Facts:
@@ -178,7 +173,7 @@ def _confirm(shop: Shop, suspects: dict[str, list[Broken]], orders: dict[str, _F
     """Returns the mismatches that work in flight does not explain, and the number of orders for which it does."""
     if not suspects:
         return [], 0
-    now = {record.order_id: record for record in _records(shop) if record.order_id in suspects}
+    now = {record.order_id: record for record in iter_orders(shop) if record.order_id in suspects}
     is_behind = any(rule in (Rule.LEDGER, Rule.UNKNOWN_PAYMENT) for broken in suspects.values() for rule, _ in broken)
     events = read_recent_events(shop) if is_behind else {}
     mismatches, changing = [], 0

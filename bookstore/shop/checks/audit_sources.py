@@ -2,7 +2,6 @@
 
 import time
 from collections import Counter, defaultdict
-from functools import partial
 from typing import Final
 
 import msgspec
@@ -11,7 +10,7 @@ from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import RefusedError, UnavailableError
 from utils.domain.bill_events import BillEvent
 from utils.pb.billing_pb2 import LedgerLine, ListLedgerRequest, ListProviderEventsRequest
-from utils.pb.payment_pb2 import Capture, ListCapturesRequest
+from utils.pb.payment_pb2 import Capture, ListCapturesRequest, ListCapturesResponse
 from utils.rpc.errors import ServiceError
 from utils.rpc.mirror import event_from_proto
 
@@ -41,14 +40,16 @@ class Ledger(msgspec.Struct, frozen=True):
 def read_journal(shop: Shop) -> Journal | None:
     """Returns None if the service is rebuilding its journal, which may then lack any capture."""
     deadline = time.monotonic() + REBUILD_WAIT_S
-    first_page = partial(shop.run, shop.payments.ListCaptures, ListCapturesRequest(), timeout=TIMEOUT_S)
-    while (page := first_page()).is_rebuilding and time.monotonic() < deadline:
+
+    def page_after(order_id: str) -> ListCapturesResponse:
+        return shop.run(shop.payments.ListCaptures, ListCapturesRequest(after_order_id=order_id), timeout=TIMEOUT_S)
+
+    while (page := page_after("")).is_rebuilding and time.monotonic() < deadline:
         time.sleep(_REBUILD_POLL_S)
     journal = Journal({}, set(page.held_order_ids))
     while page.captures and not page.is_rebuilding:
         journal.captures.update((capture.order_id, capture) for capture in page.captures)
-        request = ListCapturesRequest(after_order_id=page.captures[-1].order_id)
-        page = shop.run(shop.payments.ListCaptures, request, timeout=TIMEOUT_S)
+        page = page_after(page.captures[-1].order_id)
     return None if page.is_rebuilding else journal
 
 

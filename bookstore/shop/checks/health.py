@@ -80,8 +80,7 @@ def problems(shop: Shop, nodes: Nodes, settings: ShopSettings | None = None) -> 
 def check_archive(shop: Shop, *, thorough: bool = False, order_ids: Sequence[str] = ()) -> CheckArchiveResponse:
     """Has the queue write again what PostgreSQL lacks. Returns what is still missing, and what a backup would cover."""
     request = CheckArchiveRequest(thorough=thorough, order_ids=order_ids)
-    status: CheckArchiveResponse = shop.run(shop.archive.CheckArchive, request, timeout=_ARCHIVE_TIMEOUT_S)
-    return status
+    return shop.run(shop.archive.CheckArchive, request, timeout=_ARCHIVE_TIMEOUT_S)
 
 
 def record_backup(shop: Shop, recorded_up_to: int, location: str = "") -> None:

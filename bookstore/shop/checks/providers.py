@@ -6,12 +6,13 @@ The functions are coroutines, so that `up` can call them on its own event loop.
 import asyncio
 import contextlib
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
 
 from utils.domain.order import PaymentMethod
 from utils.pb.billing_pb2 import CheckProviderRequest
 from utils.pb.billing_pb2_grpc import ProviderServiceStub
 from utils.pb.outbox_pb2 import GetMailStatusRequest
+from utils.pb.outbox_pb2_grpc import OutboxServiceStub
 from utils.rpc.channel import Channel
 from utils.rpc.convert import payment_method_to_proto
 from utils.rpc.errors import DeadlineExceeded, ServiceError, Unimplemented, Unreachable
@@ -34,7 +35,7 @@ async def card_problems(
 
     async def ask(address: str) -> str:
         async with contextlib.aclosing(Channel(address, credentials)) as channel:
-            stub: Any = ProviderServiceStub(channel)  # type: ignore[arg-type]
+            stub = ProviderServiceStub(channel)  # type: ignore[arg-type]
             try:
                 await stub.CheckProvider(request, timeout=_TIMEOUT_S)
             except Unreachable:
@@ -48,8 +49,8 @@ async def card_problems(
     return list(dict.fromkeys(filter(None, await asyncio.gather(*map(ask, payment_nodes)))))
 
 
-async def mail_problems(outbox: Any, *, is_live: bool) -> list[str]:
-    """`outbox` is a stub of OutboxService. Raises ServiceError if the queue is unavailable."""
+async def mail_problems(outbox: OutboxServiceStub, *, is_live: bool) -> list[str]:
+    """Raises ServiceError if the queue is unavailable."""
     # The orchestrator of a demonstration shop without a mail server never reports.
     request = GetMailStatusRequest(wait_ms=_MAIL_WAIT_MS if is_live else 0)
     try:

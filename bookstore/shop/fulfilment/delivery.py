@@ -6,18 +6,18 @@ from msgspec.structs import asdict, replace
 
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
-from bookstore.shop.sales.orders import get_order, items_of
+from bookstore.shop.sales.orders import get_order
 from bookstore.shop.settings import read_settings
 from orchestrator.model.charges import charges_for, options_named, options_serving
 from transaction_verification.rules import check_address, is_contact
 from utils.domain import spelling
 from utils.domain.delivery import ADDRESS_SPELLING, Delivery
 from utils.domain.mailbox import mailbox
-from utils.domain.order import TEXT_LENGTH_MAX, Address
+from utils.domain.order import TEXT_LENGTH_MAX, Address, QueuedOrder
 from utils.domain.order_number import order_number
+from utils.domain.order_record import OrderRecord, OrderState
 from utils.i18n.countries import country_code
 from utils.pb.fulfilment_pb2 import CorrectDeliveryRequest
-from utils.pb.order_queue_pb2 import OrderRecord, QueuedOrder
 
 _FIELD_NAMES: Final = {"recipient": "name", "zip": "postal code"}
 _STALE: Final = "the order was changed in the meantime. Check it, and try again"
@@ -41,12 +41,13 @@ def correct_address(
         raise _refused(record, "the customer collects it in the shop")
     if (recipient or old.customer.name, address) == (old.recipient or old.customer.name, old.address):
         return record
-    if record.HasField("sent"):
+    if record.is_sent:
         raise _refused(record, "it is already shipped. Mark it as not shipped first")
     stale = _refused(record, _STALE)
     if record.delivery != before:
         raise stale
     if country_code(address.country) != country_code(old.address.country):
+        assert record.order is not None, "an order with an address has its content"
         _check_charges(shop, record.order, old.shipping_method, address.country)
     billing = old.billing_address or old.address
     new = replace(old, recipient=recipient, address=address, billing_address=None if billing == address else billing)
@@ -66,24 +67,23 @@ def correct_contact(shop: Shop, order_id: str, contact: str, *, operator: str) -
         raise InvalidInputError("Enter one email address, like ada@example.com, or a phone number.", argument="contact")
     record, customer_hash = get_order(shop, order_id), customers.hash_of(contact)
     old = _readable(record, customers.delivery(record), "contact")
-    if (old.customer.contact, record.order.customer_hash) == (contact, customer_hash):
+    if (old.customer.contact, record.customer_hash) == (contact, customer_hash):
         return record
     after = customers.sealed(replace(old, customer=replace(old.customer, contact=contact)), order_id)
     request = CorrectDeliveryRequest(
         order_id=order_id, operator=operator, before=record.delivery, after=after, customer_hash=customer_hash
     )
     corrected = _corrected(shop, request, _refused(record, _STALE, "contact"))
-    if corrected.order.customer_hash != customer_hash:
+    if corrected.customer_hash != customer_hash:
         raise RefusedError("The queue is not upgraded yet, so searches have the old contact. Save it again afterwards.")
     return corrected
 
 
 def _corrected(shop: Shop, request: CorrectDeliveryRequest, stale: RefusedError) -> OrderRecord:
     try:
-        corrected: OrderRecord = shop.run(shop.fulfilment.CorrectDelivery, request, timeout=TIMEOUT_S).record
+        return shop.run_for_order(shop.fulfilment.CorrectDelivery, request, timeout=TIMEOUT_S)
     except RefusedError as error:
         raise stale from error
-    return corrected
 
 
 def _validated(recipient: str, address: Address) -> tuple[str, Address]:
@@ -99,10 +99,10 @@ def _validated(recipient: str, address: Address) -> tuple[str, Address]:
 
 
 def _readable(record: OrderRecord, delivery: Delivery | None, what: str) -> Delivery:
-    if record.state == OrderRecord.STATE_PENDING:
+    if record.state is OrderState.PENDING:
         raise _refused(record, "it is still being processed. Try again in a moment", what)
     if not record.delivery:
-        raise _refused(record, "its customer's data was erased" if record.erased else "it has no address", what)
+        raise _refused(record, "its customer's data was erased" if record.is_erased else "it has no address", what)
     if delivery is None:
         raise _refused(record, "it was encrypted with another key", what)
     return delivery
@@ -117,7 +117,7 @@ def _check_charges(shop: Shop, order: QueuedOrder, shipping_method: str, typed_c
     elif not options:
         problem = f"The shop does not offer {shipping_method} delivery to this country."
     else:
-        charges = charges_for(items_of(order), options[0], country, settings)
+        charges = charges_for(order.items, options[0], country, settings)
         if (charges.shipping_cents, charges.tax_cents) == (order.shipping_cents, order.tax_cents):
             return
         differing = "delivery price" if charges.shipping_cents != order.shipping_cents else "tax"

@@ -22,20 +22,13 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
 from bookstore.shop.fulfilment.parcels import HELD, UNPAID, WRONG_KEY, Printout, printout
 from bookstore.shop.fulfilment.slips import as_page
-from bookstore.shop.sales.orders import (
-    FULFILMENT_TIMEOUT_S,
-    OrderOutcome,
-    bill_of,
-    get_order,
-    iter_orders,
-    sandbox_warning,
-)
+from bookstore.shop.sales.order_facts import sandbox_warning
+from bookstore.shop.sales.orders import FULFILMENT_TIMEOUT_S, OrderOutcome, get_order, iter_orders
 from utils.domain.bill import BillState
 from utils.domain.delivery import TRACKING_URL_LENGTH_MAX, is_tracking, is_tracking_url
+from utils.domain.order_record import OrderRecord
 from utils.domain.settings import ShopSettings
 from utils.pb.fulfilment_pb2 import MarkSentRequest, TakeBackSentRequest
-from utils.pb.order_queue_pb2 import OrderRecord
-from utils.rpc.convert import order_record_from_proto
 from utils.storage.durable_files import sync_directory, write_durably
 
 # Slips contain names and addresses in clear text, so they are deleted after a day. `reprint` recreates a slip.
@@ -121,8 +114,7 @@ def mark_shipped(
         raise InvalidInputError(message, argument="tracking_url")
     name = packing_list or new_packing_list()
     request = MarkSentRequest(order_id=order_id, operator=operator, packing_list=name, tracking_url=tracking_url)
-    record: OrderRecord = shop.run(shop.fulfilment.MarkSent, request, timeout=FULFILMENT_TIMEOUT_S).record
-    return record
+    return shop.run_for_order(shop.fulfilment.MarkSent, request, timeout=FULFILMENT_TIMEOUT_S)
 
 
 def tracking_label(text: str) -> str:
@@ -149,8 +141,8 @@ def mark_not_shipped(
         expected = "" if order_id in order_ids else packing_list
         request = TakeBackSentRequest(order_id=order_id, operator=operator, packing_list=expected)
         try:
-            record = shop.run(shop.fulfilment.TakeBackSent, request, timeout=FULFILMENT_TIMEOUT_S).record
-            outcomes.append(OrderOutcome(order_id, None, record.sent.packing_list if record.HasField("sent") else None))
+            record = shop.run_for_order(shop.fulfilment.TakeBackSent, request, timeout=FULFILMENT_TIMEOUT_S)
+            outcomes.append(OrderOutcome(order_id, None, record.packing_list or None))
         except (InvalidInputError, NotFoundError, RefusedError) as error:
             outcomes.append(OrderOutcome(order_id, error))
         on_progress(outcomes[-1])
@@ -181,11 +173,11 @@ def _blocked_orders(shop: Shop) -> dict[str, str]:
     blocked = {}
     states = (BillState.DUE, BillState.PAID, BillState.REFUNDING, BillState.REFUND_OWED)
     for record in iter_orders(shop, bill_states=states):
-        if record.HasField("sent") or (bill := bill_of(record)) is None:
+        if record.is_sent or (bill := record.bill) is None:
             continue
         if bill.state is BillState.DUE:
             blocked[record.order_id] = UNPAID
-        elif bill.open_notices and order_record_from_proto(record).is_sold:
+        elif bill.open_notices and record.is_sold:
             blocked[record.order_id] = HELD
     return blocked
 

@@ -10,18 +10,15 @@ from msgspec.structs import replace
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotConfiguredError, NotFoundError, ShopError
 from bookstore.shop.fulfilment.slips import Parcel, is_gift, render_sheets
-from bookstore.shop.sales.order_facts import currency_of
-from bookstore.shop.sales.orders import bill_of, state_of
 from bookstore.shop.storage import samples
 from utils.catalogue.details import BookDetails, decode, details_of
 from utils.db_client.keys import details_key
-from utils.domain.bill import Bill
 from utils.domain.delivery import Delivery
 from utils.domain.order_number import order_number
+from utils.domain.order_record import OrderRecord
+from utils.domain.order_status import status_of
 from utils.domain.settings import ShopSettings
 from utils.i18n.money_text import display_amount
-from utils.pb.order_queue_pb2 import OrderRecord
-from utils.rpc.convert import order_record_from_proto, queued_order_to_proto
 
 HELD: Final = "held by a notice"
 UNPAID: Final = "waiting for payment"
@@ -54,7 +51,7 @@ def printout(
         elif (delivery := customers.delivery(record)) is None:
             without_slip.append((record, WRONG_KEY))
         else:
-            printed[record.order.order_id] = record
+            printed[record.order_id] = record
             parcels.append(_parcel(record, delivery, locale))
     books, warning = _read_books(shop, {item.title for parcel in parcels for item in parcel.order.items})
     parcels = _by_urgency(parcels)
@@ -66,14 +63,14 @@ def why_no_slip(record: OrderRecord) -> str:
     """Returns "" if the order is ready to ship, or is shipped and can get its slip again."""
     if record.is_test:
         return "it is a test order"
-    if (state := state_of(record)) != "approved":
+    if (state := status_of(record)) != "approved":
         return f"it is {UNPAID if state == 'unpaid' else state}"
-    if record.HasField("refund") or (record.HasField("bill") and not order_record_from_proto(record).is_sold):
+    if record.refund or not record.is_sold:
         return "it was refunded"
-    if (bill_of(record) or Bill()).open_notices:
+    if record.bill and record.bill.open_notices:
         return f"it is {HELD}"
     if not record.delivery:
-        return "the customer's data was erased" if record.erased else "it has no address"
+        return "the customer's data was erased" if record.is_erased else "it has no address"
     return ""
 
 
@@ -94,16 +91,13 @@ def _read_books(shop: Shop, keys: Collection[str]) -> tuple[dict[str, BookDetail
 
 
 def _parcel(record: OrderRecord, delivery: Delivery, locale: str) -> Parcel:
-    order, paid = record.order, ""
-    if (bill := bill_of(record)) is not None:
-        billed = order_record_from_proto(record)
-        assert billed.order is not None, "an order with a bill has its content"
-        order = queued_order_to_proto(replace(billed.order, items=billed.items_left))
-        if not is_gift(delivery):
-            refunds_cents, currency = bill.received_cents - bill.refundable_cents, currency_of(order)
-            paid = display_amount(bill.received_cents, currency, locale)
-            paid += f", less refunds of {display_amount(refunds_cents, currency, locale)}" if refunds_cents else ""
-    return Parcel(order, delivery, order_number(record.position), paid)
+    assert record.order is not None, "an approved order has its content"
+    paid = ""
+    if (bill := record.bill) is not None and not is_gift(delivery):
+        refunds_cents = bill.received_cents - bill.refundable_cents
+        paid = display_amount(bill.received_cents, record.currency, locale)
+        paid += f", less refunds of {display_amount(refunds_cents, record.currency, locale)}" if refunds_cents else ""
+    return Parcel(replace(record.order, items=record.items_left), delivery, order_number(record.position), paid)
 
 
 def _by_urgency(parcels: list[Parcel]) -> list[Parcel]:

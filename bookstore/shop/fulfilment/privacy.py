@@ -9,11 +9,11 @@ from bookstore.shop.customer_matching import phone_of
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.fulfilment.packing import delete_slips
-from bookstore.shop.sales.orders import OrderFilter, OrderOutcome, bill_of, get_order, list_orders
+from bookstore.shop.sales.orders import OrderFilter, OrderOutcome, get_order, list_orders
 from utils.domain import spelling
 from utils.domain.bill import BillState, DisputeState
+from utils.domain.order_record import OrderRecord
 from utils.pb.fulfilment_pb2 import ErasePersonalDataRequest
-from utils.pb.order_queue_pb2 import OrderRecord
 
 # Why each kind of open bill needs the customer's data, and what closes it.
 _OPEN_BILLS: Final = {
@@ -59,10 +59,9 @@ def erase_order(shop: Shop, order_id: str) -> OrderRecord:
     """
     request = ErasePersonalDataRequest(order_id=order_id)
     try:
-        record: OrderRecord = shop.run(shop.fulfilment.ErasePersonalData, request, timeout=TIMEOUT_S).record
+        return shop.run_for_order(shop.fulfilment.ErasePersonalData, request, timeout=TIMEOUT_S)
     except RefusedError as error:
         raise _explained(get_order(shop, order_id), error) from error
-    return record
 
 
 def _require_one_customer(customers: CustomerData, records: list[OrderRecord], contact: str) -> None:
@@ -79,7 +78,7 @@ def _require_one_customer(customers: CustomerData, records: list[OrderRecord], c
 
 def _explained(record: OrderRecord, error: RefusedError) -> RefusedError:
     cause, advice = str(error), "Ship or refund it"
-    if (bill := bill_of(record)) is not None and bill.state in _OPEN_BILLS:
+    if (bill := record.bill) is not None and bill.state in _OPEN_BILLS:
         state, advice = _OPEN_BILLS[bill.state]
         cause = f"order {record.order_id} {state}"
     elif bill is not None and bill.unreturned_cents and bill.dispute is DisputeState.OPEN:

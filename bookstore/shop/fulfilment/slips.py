@@ -13,13 +13,11 @@ from markupsafe import Markup
 from msgspec.structs import replace
 
 from bookstore.shop.customers import address_lines
-from bookstore.shop.sales.orders import items_of
 from utils.catalogue.details import BookDetails
 from utils.domain import spelling
 from utils.domain.delivery import Delivery
-from utils.domain.order import PricedItem
+from utils.domain.order import PricedItem, QueuedOrder
 from utils.domain.settings import ShopSettings
-from utils.pb.order_queue_pb2 import QueuedOrder
 
 _TEMPLATES: Final = jinja2.Environment(
     loader=jinja2.PackageLoader("bookstore.shop.fulfilment"), autoescape=True, undefined=jinja2.StrictUndefined
@@ -71,7 +69,6 @@ def render_sheets(
         parcels=parcels,
         sender=settings if has_sender else None,
         address_lines=address_lines,
-        items_of=items_of,
         byline=byline,
         day=day,
         is_gift=is_gift,
@@ -94,7 +91,7 @@ def pick_list(orders: Iterable[QueuedOrder]) -> list[PricedItem]:
     """
     by_key: dict[str, PricedItem] = {}
     for order in sorted(orders, key=lambda order: order.accepted_at_ms):
-        for item in items_of(order):
+        for item in order.items:
             earlier = by_key.get(item.title)
             by_key[item.title] = replace(item, quantity=item.quantity + earlier.quantity) if earlier else item
     return sorted(

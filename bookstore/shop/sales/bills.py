@@ -7,13 +7,13 @@ from collections.abc import Collection
 
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
-from bookstore.shop.sales.orders import STATES, bill_of, currency_of, get_order
+from bookstore.shop.sales.orders import get_order
 from utils.domain import spelling
 from utils.domain.bill import Bill
 from utils.domain.bill_events import Cancel, OwnerRequest, Received, Release, Repaid
+from utils.domain.order_record import OrderRecord, OrderState
 from utils.i18n.money_text import parse_amount
 from utils.pb.billing_pb2 import ChangeBillRequest
-from utils.pb.order_queue_pb2 import OrderRecord
 from utils.rpc.mirror import event_to_proto
 
 
@@ -48,23 +48,22 @@ def change_bill(shop: Shop, order_id: str, event: OwnerRequest, operator: str, w
     request = ChangeBillRequest(
         order_id=order_id, event=event_to_proto(event), operator=operator, wait_ms=max(0, int(wait_s * 1_000))
     )
-    record: OrderRecord = shop.run(shop.bills.ChangeBill, request, timeout=wait_s + TIMEOUT_S).record
-    return record
+    return shop.run_for_order(shop.bills.ChangeBill, request, timeout=wait_s + TIMEOUT_S)
 
 
 def require_bill(record: OrderRecord) -> Bill:
     """Raises RefusedError, with the reason why the order has no bill."""
-    if (bill := bill_of(record)) is not None:
-        return bill
-    if record.state == OrderRecord.STATE_APPROVED:
+    if record.bill is not None:
+        return record.bill
+    if record.state is OrderState.APPROVED:
         cause = "its payment was simulated, so it can only be refunded as a whole"
     else:
-        cause = f"it is {STATES[record.state]}"
+        cause = f"it is {record.state}"
     raise RefusedError(f"order {record.order_id} has no bill: {cause}")
 
 
 def amount_in_currency_of(record: OrderRecord, amount: str) -> int:
     try:
-        return parse_amount(spelling.code(amount), currency_of(record.order))
+        return parse_amount(spelling.code(amount), record.currency)
     except ValueError as error:
         raise InvalidInputError(f"{amount!r} cannot be read: {error}", argument="amount") from None

@@ -8,11 +8,10 @@ from bookstore.shop.sales import order_timeline
 from bookstore.shop.sales.orders import get_order
 from utils.domain.mailbox import mailbox
 from utils.domain.order_number import order_number
+from utils.domain.order_record import OrderRecord
 from utils.domain.outbox import why_not_again
 from utils.domain.settings import ShopSettings
 from utils.pb.fulfilment_pb2 import SendMailAgainRequest
-from utils.pb.order_queue_pb2 import OrderRecord
-from utils.rpc.convert import order_record_from_proto
 
 
 class Email(NamedTuple):
@@ -26,10 +25,10 @@ class Email(NamedTuple):
 
 
 def emails_of(record: OrderRecord) -> list[Email]:
-    order, emails = order_record_from_proto(record), []
+    emails = []
     for index, (name, state) in enumerate(order_timeline.emails(record)):
-        copy = order.mails[index].resent_as
-        emails.append(Email(name, state, index + 1, copy and copy + 1, not (copy or why_not_again(order, index))))
+        copy = record.mails[index].resent_as
+        emails.append(Email(name, state, index + 1, copy and copy + 1, not (copy or why_not_again(record, index))))
     return emails
 
 
@@ -39,16 +38,16 @@ def send_again(shop: Shop, order_id: str, number: int, *, operator: str, setting
     Pass None for `settings` if they cannot be read. Raises RefusedError if the copy could not be sent.
     """
     record, index = get_order(shop, order_id), number - 1
-    if cause := why_not_again(order_record_from_proto(record), index) or _why_no_address(shop, record, index, settings):
+    if cause := why_not_again(record, index) or _why_no_address(shop, record, index, settings):
         raise RefusedError(f"message {number} of order {order_number(record.position)} cannot be sent again: {cause}")
     request = SendMailAgainRequest(order_id=order_id, number=index, operator=operator)
-    changed = shop.run(shop.fulfilment.SendMailAgain, request, timeout=TIMEOUT_S).record
-    return emails_of(changed)[int(changed.mails[index].resent_as)]
+    changed = shop.run_for_order(shop.fulfilment.SendMailAgain, request, timeout=TIMEOUT_S)
+    return emails_of(changed)[changed.mails[index].resent_as]
 
 
 def _why_no_address(shop: Shop, record: OrderRecord, index: int, settings: ShopSettings | None) -> str:
     """The queue cannot check this, because it can read neither the settings nor the customer's address."""
-    mail = order_record_from_proto(record).mails[index]
+    mail = record.mails[index]
     if mail.resent_as:
         return ""
     if mail.kind.is_for_owner:

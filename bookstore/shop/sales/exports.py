@@ -4,20 +4,13 @@ from collections.abc import Iterable
 from decimal import Decimal
 from typing import Final
 
-from bookstore.shop.sales.order_facts import (
-    bill_of,
-    currency_of,
-    items_of,
-    local_time,
-    method_of,
-    sandbox_warning,
-    state_of,
-)
+from bookstore.shop.sales.order_facts import local_time, sandbox_warning
 from bookstore.shop.table_files import delimited, workbook
 from utils.domain.money import format_cents
 from utils.domain.order_number import order_number
-from utils.domain.sales import sale_of
-from utils.pb.order_queue_pb2 import OrderRecord
+from utils.domain.order_record import OrderRecord, OrderState
+from utils.domain.order_status import status_of
+from utils.domain.sales import sale_of_record
 
 _NUMBERS: Final = (
     *("copies", "shipping", "total"),
@@ -29,7 +22,7 @@ def export_orders(
     records: Iterable[OrderRecord], suffix: str, time_zone: str = "", *, with_tests: bool = False
 ) -> bytes:
     """Returns a file for accounting: an Excel workbook if `suffix` is ".xlsx", else CSV."""
-    columns = list(summary(OrderRecord(state=OrderRecord.STATE_PENDING)))
+    columns = list(summary(OrderRecord("", OrderState.PENDING, 0, b"")))
     rows = (summary(record, time_zone) for record in records if with_tests or not record.is_test)
     if suffix.lower() != ".xlsx":
         return delimited(columns, (row.values() for row in rows), ",")
@@ -39,45 +32,39 @@ def export_orders(
 
 def summary(record: OrderRecord, time_zone: str = "") -> dict[str, str]:
     """Returns the order's row in an export. An order that failed verification has no books or amounts."""
-    order, bill, has_order = record.order, bill_of(record), record.HasField("order")
+    order, bill, refund, sale = record.order, record.bill, record.refund, sale_of_record(record)
 
     def amount(amount_cents: int) -> str:
-        return format_cents(amount_cents, currency_of(order)) if has_order else ""
+        return format_cents(amount_cents, order.currency) if order else ""
 
-    sale = sale_of(
-        order.amount_cents,
-        order.tax_cents,
-        bill,
-        is_approved=record.state == OrderRecord.STATE_APPROVED,
-        is_refunded=bool(record.refund.refund_code),
-    )
     paid, refunded = sale.paid_cents, sale.refunded_cents
     if bill is None:
-        to_refund = paid - refunded if record.HasField("refund") else 0
+        to_refund = paid - refunded if refund else 0
     else:
         to_refund = 0 if bill.is_disputed else max(0, paid - bill.refundable_cents - refunded)
+    card = f"{order.instrument.brand} {order.instrument.last_four}".strip() if order else ""
     return {
         "order": record.order_id,
-        "placed": local_time(order.accepted_at_ms, time_zone),
-        "state": state_of(record),
-        "books": "; ".join(f"{item.quantity} × {item.display_title}" for item in items_of(order)),
-        "copies": str(sum(item.quantity for item in order.items)) if has_order else "",
-        "shipping": amount(order.shipping_cents),
-        "total": amount(order.amount_cents),
-        "payment": sandbox_warning(record) or f"{order.instrument.brand} {order.instrument.last_four}".strip(),
+        "placed": local_time(record.accepted_at_ms, time_zone),
+        "state": status_of(record),
+        "books": "; ".join(f"{item.quantity} × {item.display_title}" for item in record.items),
+        "copies": str(order.quantity) if order else "",
+        "shipping": amount(order.shipping_cents) if order else "",
+        "total": amount(order.amount_cents) if order else "",
+        "payment": sandbox_warning(record) or card,
         "confirmation code": record.confirmation_code,
-        "refunded": local_time(record.refund.requested_at_ms, time_zone),
-        "refund code": record.refund.refund_code,
-        "sent": local_time(record.sent.sent_at_ms, time_zone),
+        "refunded": local_time(refund.requested_at_ms, time_zone) if refund else "",
+        "refund code": refund.refund_code if refund else "",
+        "sent": local_time(record.sent.sent_at_ms, time_zone) if record.sent else "",
         "number": order_number(record.position),
-        "currency": currency_of(order) if has_order else "",
-        "payment method": method_of(order),
+        "currency": order.currency if order else "",
+        "payment method": order.instrument.method.value if order else "",
         "bill state": bill.state.value if bill else "",
         "amount paid": amount(paid),
         "amount refunded": amount(refunded),
-        "net": amount(max(0, paid - refunded)),
+        "net": amount(sale.net_cents),
         "amount to refund": amount(to_refund),
-        "tax percent": order.tax_percent,
+        "tax percent": order.tax_percent if order else "",
         "tax": amount(sale.tax_cents),
         "tax refunded": amount(sale.tax_refunded_cents),
     }

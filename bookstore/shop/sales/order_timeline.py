@@ -6,10 +6,10 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from bookstore.shop.sales.orders import bill_of, items_of, mails_of, money, sandbox_warning
+from bookstore.shop.sales.order_facts import money, sandbox_warning
 from utils.domain.bill import OWED, REVIEW, Bill, BillRefund, Closing, RefundState
 from utils.domain.mail import MailKind, MailState
-from utils.pb.order_queue_pb2 import OrderRecord
+from utils.domain.order_record import OrderRecord, OrderState
 
 CLOSINGS: Final = {
     Closing.EXPIRED: "the payment page expired",
@@ -55,7 +55,7 @@ def timeline(record: OrderRecord) -> list[Event]:
 
 
 def emails(record: OrderRecord) -> list[tuple[str, MailState]]:
-    return [(_MAILS[mail.kind], mail.state) for mail in mails_of(record)]
+    return [(_MAILS[mail.kind], mail.state) for mail in record.mails]
 
 
 def version(record: OrderRecord) -> str:
@@ -63,31 +63,31 @@ def version(record: OrderRecord) -> str:
 
     Background work, such as sending email or completing a refund, does not change it.
     """
-    money_facts = (record.bill.received_cents, record.bill.closing, len(record.bill.refunds), record.HasField("refund"))
-    parcel_facts = (record.sent.packing_list, record.sent.tracking_url, record.delivery)
+    bill = record.bill or Bill()
+    money_facts = (bill.received_cents, bill.closing or "", len(bill.refunds), record.refund is not None)
+    parcel_facts = (record.packing_list, record.tracking_url, record.delivery)
     return hashlib.sha256(msgspec.json.encode((money_facts, parcel_facts))).hexdigest()[:16]
 
 
 def _events(record: OrderRecord) -> Iterator[Event]:
-    yield Event("The order was placed.", record.order.accepted_at_ms)
-    if record.state == OrderRecord.STATE_REJECTED:
+    order = record.order
+    yield Event("The order was placed.", record.accepted_at_ms)
+    if record.state is OrderState.REJECTED:
         yield Event("The order was rejected. Nothing was charged.", 0, tuple(each.message for each in record.reasons))
-    if reasons := record.order.review_reasons:
+    if order and (reasons := order.review_reasons):
         yield Event("The order was flagged as possible fraud.", 0, tuple(reason.message for reason in reasons))
-    if (bill := bill_of(record)) is not None:
-        yield from _bill_events(record, bill)
-    elif record.state == OrderRecord.STATE_APPROVED:
-        total = money(record, record.order.amount_cents)
+    if record.bill is not None:
+        yield from _bill_events(record, record.bill)
+    elif order and record.state is OrderState.APPROVED:
+        total = money(record, order.amount_cents)
         yield Event(f"A test payment of {total} was made.", 0, (f"Confirmation code {record.confirmation_code}",))
-        if record.HasField("refund"):
-            asked = record.refund
+        if asked := record.refund:
             state = RefundState.SUCCEEDED if asked.refund_code else RefundState.REQUESTED
             stock = "The books were restocked." if asked.restock and asked.refund_code else ""
             yield _event(_REFUNDS[state].format(total), asked.requested_at_ms, asked.operator, asked.reason, stock)
-    if record.HasField("sent"):
-        sent = record.sent
+    if sent := record.sent:
         yield _event("The order was shipped.", sent.sent_at_ms, sent.operator, f"Packing list {sent.packing_list}")
-    if record.erased:
+    if record.is_erased:
         yield Event("The customer's personal data was erased.")
 
 
@@ -122,7 +122,7 @@ def _refund_event(record: OrderRecord, bill: Bill, refund: BillRefund) -> Event:
     elif refund.state in OWED and bill.is_disputed:
         text = f"A refund of {money(record, refund.amount_cents)} was not made. The payment is disputed."
     stock = "restocked" if refund.restocked else "being restocked" if refund.restock else "not restocked"
-    items = [item for item in items_of(record.order) if item.title in refund.copies]
+    items = [item for item in record.items if item.title in refund.copies]
     books = [f"{refund.copies[item.title]} × {item.display_title}: {stock}" for item in items]
     why_owed = refund.detail if refund.state in OWED and not bill.is_disputed else ""
     return _event(text, refund.requested_at_ms, refund.operator, refund.reason, *books, why_owed)

@@ -1,11 +1,8 @@
 """Looks up, lists and searches orders."""
 
-# Callers also import the names of exports.py and order_facts.py from here.
-# ruff: noqa: PLC0414
-
 import re
 import time
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from datetime import date
 from typing import Final
 
@@ -13,33 +10,17 @@ import msgspec
 
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, ShopError, UnavailableError
-from bookstore.shop.sales.exports import export_orders as export_orders, summary as summary
-from bookstore.shop.sales.order_facts import (
-    STATES as STATES,
-    State as State,
-    bill_of as bill_of,
-    currency_of as currency_of,
-    day_start_ms,
-    is_from_lab as is_from_lab,
-    is_overdue as is_overdue,
-    items_of as items_of,
-    local_time as local_time,
-    mails_of as mails_of,
-    method_of as method_of,
-    money as money,
-    problems as problems,
-    sandbox_warning as sandbox_warning,
-    state_of as state_of,
-    unshipped_leftovers as unshipped_leftovers,
-)
-from order_queue.records.order_filter import has_waiting_mail, needs_review
-from utils.domain import spelling
+from bookstore.shop.sales.order_facts import day_start_ms
+from utils.domain import order_filter, spelling
 from utils.domain.bill import BillState
 from utils.domain.order import LABEL_LENGTH_MAX, ORDER_ID
 from utils.domain.order_number import order_number, position_of
+from utils.domain.order_record import OrderRecord
+from utils.domain.order_status import Status
 from utils.pb.fulfilment_pb2 import ListOrdersRequest
-from utils.pb.order_queue_pb2 import GetOrderRequest, OrderRecord
+from utils.pb.order_queue_pb2 import GetOrderRequest
 from utils.rpc.convert import order_record_from_proto
+from utils.rpc.mirror import struct_from_proto
 
 FULFILMENT_TIMEOUT_S: Final = 15.0
 PAGE_SIZE_MAX: Final = 100
@@ -52,9 +33,9 @@ _POSITION_MAX: Final = 2**63 - 1
 class OrderFilter(msgspec.Struct, frozen=True):
     """An order must match every field that is set. `sent=False` selects the orders that are waiting to be shipped.
 
-    `state` is compared with `state_of`. `overdue` selects unpaid orders past their deadline, and `attention` the orders
-    that have `problems`. `first_day` and `last_day` are inclusive. `review` selects the orders that fraud detection
-    marked and that still await a decision, and `mail_waiting` those with an email that has not been sent yet.
+    `state` is compared with `status_of`. `overdue` selects unpaid orders past their deadline, and `attention` the
+    orders that have `problems`. `first_day` and `last_day` are inclusive. `review` selects the orders that fraud
+    detection marked and that still await a decision, and `mail_waiting` those with an email that has not been sent yet.
 
     `contact` is a whole email address or phone number. `customer` is one of these, a name or a postcode, so it can
     match several people.
@@ -62,7 +43,7 @@ class OrderFilter(msgspec.Struct, frozen=True):
     The lab's orders are left out, unless `id_prefix` names them. `lab=True` selects only them, and None includes them.
     """
 
-    state: State | None = None
+    state: Status | None = None
     sent: bool | None = None
     day: date | None = None
     title_part: str | None = None
@@ -116,14 +97,13 @@ def resolve_order_id(shop: Shop, reference: str) -> str:
     page = shop.run(shop.fulfilment.ListOrders, request, timeout=FULFILMENT_TIMEOUT_S)
     if not page.orders or page.orders[0].position != position:
         raise NotFoundError(f"no order has the number {order_number(position)}")
-    return str(page.orders[0].order_id)
+    return page.orders[0].order_id
 
 
 def get_order(shop: Shop, order_id: str) -> OrderRecord:
     """Returns the order with its encrypted delivery data. Raises NotFoundError."""
     request = GetOrderRequest(order_id=order_id, with_delivery=True)
-    record: OrderRecord = shop.run(shop.queue.GetOrder, request, timeout=TIMEOUT_S).record
-    return record
+    return shop.run_for_order(shop.queue.GetOrder, request, timeout=TIMEOUT_S)
 
 
 def iter_orders(
@@ -133,7 +113,7 @@ def iter_orders(
     request = ListOrdersRequest(to_be_sent=to_be_sent, packing_list=packing_list, bill_states=bill_states)
     if to_be_sent or packing_list:
         request.from_lab = False
-    return (record for record in _all(shop, request) if _has_wanted_origin(request, record))
+    return filter(_matcher(shop, request), _all(shop, request))
 
 
 def list_orders(shop: Shop, wanted: OrderFilter, time_zone: str = "") -> list[OrderRecord]:
@@ -148,7 +128,7 @@ def list_orders(shop: Shop, wanted: OrderFilter, time_zone: str = "") -> list[Or
 def iter_matching(shop: Shop, wanted: OrderFilter, time_zone: str = "") -> Iterator[OrderRecord]:
     """Yields the orders of `list_orders`, and keeps only one page of them in memory."""
     request = _request(shop, wanted, time_zone)
-    return (record for record in _all(shop, request) if _matches(shop, wanted, request, record))
+    return filter(_matcher(shop, request, wanted.contact, wanted.customer), _all(shop, request))
 
 
 def find_orders(shop: Shop, wanted: OrderFilter, *, time_zone: str = "", before: int = 0, count: int = 50) -> OrderPage:
@@ -156,6 +136,7 @@ def find_orders(shop: Shop, wanted: OrderFilter, *, time_zone: str = "", before:
     if not 1 <= count <= PAGE_SIZE_MAX or not 0 <= before <= _POSITION_MAX:
         raise InvalidInputError(f"there is no such page: a page has 1 to {PAGE_SIZE_MAX} orders")
     request = _request(shop, wanted, time_zone)
+    matches = _matcher(shop, request, wanted.contact, wanted.customer)
     # One more order than the page holds shows whether there is a next page.
     request.newest_first, request.before, request.count = True, before, 0 if request.or_with_address else count + 1
     found: list[OrderRecord] = []
@@ -166,7 +147,7 @@ def find_orders(shop: Shop, wanted: OrderFilter, *, time_zone: str = "", before:
             # The queue's leader is an older version, which lists only oldest first.
             everything = reversed(list_orders(shop, wanted, time_zone))
             return _page([record for record in everything if not before or record.position < before], count)
-        found += [record for record in page.orders if _matches(shop, wanted, request, record)]
+        found += filter(matches, map(order_record_from_proto, page.orders))
         if len(found) > count or not page.next:
             return _page(found, count, compared_to=compared_to, is_last=not page.next)
         if time.monotonic() > deadline:
@@ -193,7 +174,7 @@ def _page(found: list[OrderRecord], count: int, *, compared_to: int = 0, is_last
 def _all(shop: Shop, request: ListOrdersRequest) -> Iterator[OrderRecord]:
     while True:
         page = shop.run(shop.fulfilment.ListOrders, request, timeout=FULFILMENT_TIMEOUT_S)
-        yield from page.orders
+        yield from map(order_record_from_proto, page.orders)
         if not page.next:
             return
         request.after = page.next
@@ -226,26 +207,13 @@ def _request(shop: Shop, wanted: OrderFilter, time_zone: str) -> ListOrdersReque
     )
 
 
-def _has_wanted_origin(request: ListOrdersRequest, record: OrderRecord) -> bool:
-    """An older queue ignores `from_lab`."""
-    return not request.HasField("from_lab") or request.from_lab == is_from_lab(record)
-
-
-def _matches(shop: Shop, wanted: OrderFilter, request: ListOrdersRequest, record: OrderRecord) -> bool:
+def _matcher(
+    shop: Shop, request: ListOrdersRequest, contact: str | None = None, customer: str | None = None
+) -> Callable[[OrderRecord], bool]:
     """Checks the filter again, because an older queue ignores most of it, and no queue can read an address."""
-    placed_ms, title = record.order.accepted_at_ms, request.title_part
-    return (
-        _has_wanted_origin(request, record)
-        and (not wanted.state or state_of(record) == wanted.state)
-        and (not wanted.sent or record.HasField("sent"))
-        and placed_ms >= request.placed_from_ms
-        and (not request.placed_before_ms or 0 < placed_ms < request.placed_before_ms)
-        and (not title or any(title in spelling.key(item.display_title) for item in items_of(record.order)))
-        and record.order_id.startswith(request.id_prefix)
-        and (not wanted.contact or shop.require_customers().was_placed_by(record, wanted.contact))
-        and (not wanted.customer or shop.require_customers().mentions(record, wanted.customer))
-        and (not wanted.overdue or is_overdue(record))
-        and (not wanted.attention or bool(problems(record)))
-        and (not wanted.review or needs_review(order_record_from_proto(record)))
-        and (not wanted.mail_waiting or has_waiting_mail(order_record_from_proto(record)))
+    queried = struct_from_proto(request, order_filter.OrderFilter)
+    return lambda record: (
+        queried.includes(record)
+        and (not contact or shop.require_customers().was_placed_by(record, contact))
+        and (not customer or shop.require_customers().mentions(record, customer))
     )

@@ -11,12 +11,12 @@ from bookstore.shop.books.lookup import isbn_in
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.sales.bills import amount_in_currency_of, change_bill, require_bill
-from bookstore.shop.sales.orders import get_order, items_of
+from bookstore.shop.sales.orders import get_order
 from utils.domain import spelling
 from utils.domain.bill_events import Refund, refund_id_of
 from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, PricedItem
 from utils.domain.order_number import order_number
-from utils.pb.order_queue_pb2 import OrderRecord
+from utils.domain.order_record import OrderRecord, OrderState
 from utils.pb.refund_pb2 import RequestRefundRequest
 
 
@@ -42,13 +42,13 @@ def refund_order(
     request = RequestRefundRequest(
         order_id=order_id, operator=operator, reason=reason, restock=restock, wait_ms=max(0, int(wait_s * 1_000))
     )
-    record: OrderRecord = shop.run(shop.refunds.RequestRefund, request, timeout=wait_s + TIMEOUT_S).record
-    return record
+    return shop.run_for_order(shop.refunds.RequestRefund, request, timeout=wait_s + TIMEOUT_S)
 
 
 def _require_paid(record: OrderRecord) -> None:
     """A pending order counts as unpaid, because it can get its bill before the request arrives."""
-    if record.order.HasField("terms") and record.state != OrderRecord.STATE_REJECTED and not record.bill.is_paid:
+    is_billed = record.order is not None and record.order.terms is not None and record.state is not OrderState.REJECTED
+    if is_billed and not (record.bill and record.bill.is_paid):
         raise RefusedError(
             f"order {order_number(record.position)} was not paid, so it can only be cancelled, which always returns "
             "its copies to stock. Nothing was changed. To keep a copy off sale, cancel the order and then lower the "
@@ -75,7 +75,7 @@ def refund_part(
     key is derived from the amount, the copies and the reason, so repeating a call never refunds twice.
     """
     before = get_order(shop, order_id)
-    bill, items = require_bill(before), items_of(before.order)
+    bill, items = require_bill(before), before.items
     counts: dict[str, int] = {}
     for book, count in copies:
         if not 0 < count <= QUANTITY_MAX:

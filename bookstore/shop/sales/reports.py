@@ -14,9 +14,10 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, ShopError, UnavailableError
 from bookstore.shop.sales.order_facts import day_start_ms
 from bookstore.shop.sales.orders import FULFILMENT_TIMEOUT_S, PAGE_SIZE_MAX, OrderFilter, check_days, find_orders
+from utils.domain.bill import Bill
+from utils.domain.order_record import OrderRecord
 from utils.domain.sales import Sales
 from utils.pb.fulfilment_pb2 import SumSalesRequest
-from utils.pb.order_queue_pb2 import OrderRecord
 from utils.rpc.mirror import struct_from_proto
 
 DAYS_MAX: Final = 366
@@ -52,16 +53,14 @@ def orders_with_late_mail(shop: Shop) -> list[OrderRecord]:
 
 def _last_event_ms(record: OrderRecord, now_ms: int) -> int:
     """An email has no time of its own, so its age is estimated from the latest event that can have caused it."""
-    bill = record.bill
-    return int(
-        max(
-            record.order.accepted_at_ms,
-            record.sent.sent_at_ms,
-            record.refund.requested_at_ms,
-            bill.received_at_ms,
-            bill.due_at_ms if bill.closing and bill.due_at_ms < now_ms else 0,
-            *(refund.requested_at_ms for refund in bill.refunds),
-        )
+    bill = record.bill or Bill()
+    return max(
+        record.accepted_at_ms,
+        record.sent.sent_at_ms if record.sent else 0,
+        record.refund.requested_at_ms if record.refund else 0,
+        bill.received_at_ms,
+        bill.due_at_ms if bill.closing and bill.due_at_ms < now_ms else 0,
+        *(refund.requested_at_ms for refund in bill.refunds),
     )
 
 

@@ -19,7 +19,7 @@ from bookstore.shop import connection
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, UnavailableError
-from bookstore.shop.sales import orders, reports
+from bookstore.shop.sales import exports, orders, reports
 from bookstore.shop.sales.orders import OrderFilter
 from order_queue import commands
 from order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
@@ -321,7 +321,7 @@ def test_sums_follow_the_days_of_the_shop_and_equal_those_of_the_export(history:
     days = reports.daily_sales(history.shop, date(2030, 3, 19), 3, "GBP", "Asia/Tokyo")
     assert {day.day: sales.net_cents for day, sales in days.items()} == {17: 0, 18: 9_370, 19: 2_790}
     records = orders.list_orders(history.shop, OrderFilter(day=date(2030, 3, 18)), "Asia/Tokyo")
-    rows = list(csv.DictReader(orders.export_orders(records, ".csv").decode("utf-8-sig").splitlines()))
+    rows = list(csv.DictReader(exports.export_orders(records, ".csv").decode("utf-8-sig").splitlines()))
     columns = ("amount paid", "amount refunded", "net", "tax", "tax refunded")
     sums = [sum(Decimal(row[name]) * 100 for row in rows if row["currency"] == "GBP") for name in columns]
     assert sums == [12_160, 2_790, 9_370, 930, 465]

@@ -12,6 +12,7 @@ from typing import Any
 from unittest import mock
 
 import pytest
+from msgspec.structs import replace
 from openpyxl import load_workbook
 
 from bookstore.cli import orders as cli
@@ -21,26 +22,25 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
 from bookstore.shop.fulfilment import packing, slips
-from bookstore.shop.sales import orders
+from bookstore.shop.sales import exports, orders
 from bookstore.shop.sales.orders import OrderFilter, OrderOutcome
 from orchestrator.identity import Identities
 from order_queue import commands
 from tests.support.order_queue import MemoryQueue
 from utils.domain.delivery import Delivery
-from utils.domain.order import Address, Customer
-from utils.domain.order_record import Sent
+from utils.domain.order import Address, Customer, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
+from utils.domain.order_record import OrderRecord, OrderState, Sent
 from utils.pb import fulfilment_pb2 as pb
-from utils.pb.order_pb2 import PAYMENT_METHOD_CARD, PaymentInstrument, PricedItem
-from utils.pb.order_queue_pb2 import OrderRecord, QueuedOrder
-from utils.rpc.convert import queued_order_from_proto
 from utils.rpc.errors import Unavailable
 from utils.storage.sealing import Sealer
 
 KEY = "the key of this shop"
 CUSTOMERS = CustomerData(KEY)
 FIRST, SECOND, THIRD, UNKNOWN = (letter * 32 for letter in "abcd")
-CARD = PaymentInstrument(method=PAYMENT_METHOD_CARD)
-USED_COPY = PricedItem(title="Dune [0a1b2c3d]", quantity=1, label="Dune (Used - Good)", sku="U-17", location="A2")
+CARD = PaymentInstrument(PaymentMethod.CARD, "", "")
+USED_COPY = PricedItem(
+    title="Dune [0a1b2c3d]", quantity=1, unit_price_cents=0, label="Dune (Used - Good)", sku="U-17", location="A2"
+)
 
 
 def delivery(name: str, shipping_method: str = "Standard", contact: str = "ada@example.com", **gift: Any) -> Delivery:
@@ -50,12 +50,10 @@ def delivery(name: str, shipping_method: str = "Standard", contact: str = "ada@e
 
 def record(order_id: str, name: str = "Ada", shipping_method: str = "Standard", *, key: str = KEY) -> OrderRecord:
     sealed = Sealer([key]).seal(delivery(name, shipping_method).encoded(), order_id)
-    items = [PricedItem(title="=1+1", quantity=2, unit_price_cents=500)]
+    items = (PricedItem(title="=1+1", quantity=2, unit_price_cents=500),)
     customer = Identities(key).customer_hash("ada@example.com")
-    order = QueuedOrder(
-        order_id=order_id, items=items, instrument=CARD, amount_cents=1_000, accepted_at_ms=1, customer_hash=customer
-    )
-    return OrderRecord(order_id=order_id, state=OrderRecord.STATE_APPROVED, order=order, delivery=sealed)
+    order = QueuedOrder(order_id, items, 0, 1_000, CARD, accepted_at_ms=1, customer_hash=customer)
+    return OrderRecord(order_id, OrderState.APPROVED, 0, b"", order=order, delivery=sealed)
 
 
 class Queue(MemoryQueue):
@@ -77,7 +75,7 @@ class Queue(MemoryQueue):
 
     def sell(self, *sold: OrderRecord) -> None:
         for one in sold:
-            self.put(queued_order_from_proto(one.order), delivery=one.delivery)
+            self.put(one.order, delivery=one.delivery)
             self.execute(one.order_id)
 
     def ship(self, order_id: str) -> None:
@@ -221,7 +219,7 @@ def test_a_reprint_has_no_slip_for_a_refunded_order(shop: Shop, queue: Queue, tm
 )
 def test_a_customer_is_matched_by_a_phone_number_with_different_spacing(contact: str, is_theirs: bool) -> None:
     sealed = Sealer([KEY]).seal(delivery("Ada", contact="+372 5555 1234").encoded(), FIRST)
-    order = OrderRecord(order_id=FIRST, delivery=sealed)
+    order = OrderRecord(FIRST, OrderState.APPROVED, 0, b"", delivery=sealed)
     assert CUSTOMERS.was_placed_by(order, contact) is is_theirs
 
 
@@ -243,15 +241,22 @@ def test_a_slip_has_the_delivery_details_and_escapes_customer_input() -> None:
 
 
 def sold(*items: PricedItem, at_ms: int = 1) -> OrderRecord:
-    order = record(FIRST)
-    order.order.CopyFrom(QueuedOrder(order_id=FIRST, items=items, instrument=CARD, accepted_at_ms=at_ms))
-    return order
+    return replace(record(FIRST), order=QueuedOrder(FIRST, items, 0, 0, CARD, accepted_at_ms=at_ms))
 
 
 def test_the_pick_list_has_one_row_per_book_in_the_order_of_the_shelves() -> None:
-    later = sold(PricedItem(title="Dun", quantity=2, label="Dune", location="a10"), USED_COPY, at_ms=2)
-    earlier = sold(PricedItem(title="Dun", quantity=1, location="Z1"), PricedItem(title="Anna Karenina", quantity=1))
-    other_copy = sold(PricedItem(title="Dune [ffffffff]", quantity=1, label=USED_COPY.label, sku="U-9", location="A2"))
+    later = sold(
+        PricedItem(title="Dun", quantity=2, unit_price_cents=0, label="Dune", location="a10"), USED_COPY, at_ms=2
+    )
+    earlier = sold(
+        PricedItem(title="Dun", quantity=1, unit_price_cents=0, location="Z1"),
+        PricedItem(title="Anna Karenina", quantity=1, unit_price_cents=0),
+    )
+    other_copy = sold(
+        PricedItem(
+            title="Dune [ffffffff]", quantity=1, unit_price_cents=0, label=USED_COPY.label, sku="U-9", location="A2"
+        )
+    )
     rows = slips.pick_list(one.order for one in (later, earlier, other_copy))
     assert [(row.location, row.quantity, row.display_title, row.sku) for row in rows] == [
         ("A2", 1, "Dune (Used - Good)", "U-9"),
@@ -271,7 +276,7 @@ def test_every_sheet_shows_the_location_and_none_shows_the_key() -> None:
 def test_orders_are_listed_and_found_by_the_title_as_sold(shop: Shop, queue: Queue) -> None:
     queue.sell(sold(USED_COPY))
     (found,) = orders.list_orders(shop, OrderFilter(title_part="used - good"))
-    assert orders.summary(found)["books"] == "1 × Dune (Used - Good)"
+    assert exports.summary(found)["books"] == "1 × Dune (Used - Good)"
     assert orders.list_orders(shop, OrderFilter(title_part="0a1b2c3d")) == []
 
 
@@ -298,18 +303,16 @@ def test_the_command_leaves_the_list_open_if_the_path_cannot_be_flushed(
 
 
 def test_an_export_opens_as_text_in_a_spreadsheet() -> None:
-    order = record(FIRST)
-    order.confirmation_code = "=cmd()"
-    data = orders.export_orders([order], ".csv")
+    order = replace(record(FIRST), confirmation_code="=cmd()")
+    data = exports.export_orders([order], ".csv")
     assert data.startswith(b"\xef\xbb\xbf")
     (row,) = csv.DictReader(data.decode("utf-8-sig").splitlines())
     assert (row["books"], row["total"], row["confirmation code"]) == ("2 × =1+1", "10.00", "'=cmd()")
 
 
 def test_an_export_to_excel_is_a_workbook_with_numbers() -> None:
-    order = record(FIRST)
-    order.confirmation_code = "=cmd()"
-    data = orders.export_orders([order, OrderRecord(order_id="rejected", state=OrderRecord.STATE_REJECTED)], ".xlsx")
+    order = replace(record(FIRST), confirmation_code="=cmd()")
+    data = exports.export_orders([order, OrderRecord("rejected", OrderState.REJECTED, 0, b"")], ".xlsx")
     header, first, rejected = load_workbook(io.BytesIO(data)).active.values
     row = dict(zip(header, first, strict=True))
     assert (row["copies"], row["total"], row["confirmation code"]) == (2, 10, "=cmd()")

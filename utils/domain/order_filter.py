@@ -1,0 +1,65 @@
+"""Which orders a list includes. order_queue/records/record_search.py has the same conditions in SQL."""
+
+import msgspec
+
+from utils.domain import spelling
+from utils.domain.lab_orders import is_lab_order
+from utils.domain.order_record import OrderRecord
+from utils.domain.order_status import has_waiting_mail, is_due_before, needs_attention, needs_review, status_of
+
+
+class OrderFilter(msgspec.Struct, frozen=True):
+    """Matches orders whose position is above `after`. The other fields, if set, narrow the match further.
+
+    ListOrdersRequest in utils/pb/fulfilment.proto explains the fields.
+    """
+
+    after: int = 0
+    to_be_sent: bool = False
+    packing_list: str = ""
+    bill_states: list[str] = []
+    # See `QueueMachine.test_below`.
+    test_below: int = 0
+    newest_first: bool = False
+    before: int = 0
+    status: str = ""
+    is_sent: bool = False
+    placed_from_ms: int = 0
+    placed_before_ms: int = 0
+    # Normalized with `spelling.key`.
+    title_part: str = ""
+    id_prefix: str = ""
+    customer_hash: str = ""
+    or_with_address: bool = False
+    due_before_ms: int = 0
+    needs_attention: bool = False
+    needs_review: bool = False
+    has_waiting_mail: bool = False
+    from_lab: bool | None = None
+
+    def includes(self, record: OrderRecord) -> bool:
+        bill, placed_ms, is_from_lab = record.bill, record.accepted_at_ms, is_lab_order(record.order)
+        return (
+            (not self.after or record.position > self.after)
+            and (not self.before or record.position < self.before)
+            and self.from_lab in (None, is_from_lab)
+            and (not self.to_be_sent or (record.is_to_be_sent and not is_from_lab))
+            and (not self.packing_list or record.packing_list == self.packing_list)
+            and (not self.bill_states or (bill is not None and bill.state in self.bill_states))
+            and (not self.status or status_of(record) == self.status)
+            and (not self.is_sent or record.is_sent)
+            and placed_ms >= self.placed_from_ms
+            and (not self.placed_before_ms or 0 < placed_ms < self.placed_before_ms)
+            and (not self.title_part or self.title_part in titles_of(record))
+            and record.order_id.startswith(self.id_prefix)
+            and (self.customer_hash in ("", record.customer_hash) or (self.or_with_address and record.delivery != b""))
+            and (not self.due_before_ms or is_due_before(record, self.due_before_ms))
+            and (not self.needs_attention or needs_attention(record))
+            and (not self.needs_review or needs_review(record))
+            and (not self.has_waiting_mail or has_waiting_mail(record))
+        )
+
+
+def titles_of(record: OrderRecord) -> str:
+    """The normalized titles, separated by spaces. A normalized search has no space, so it never spans two titles."""
+    return " ".join(spelling.key(item.display_title) for item in record.items)
