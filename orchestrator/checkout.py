@@ -7,13 +7,10 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, Protocol
 
-from msgspec.structs import replace
-
 from orchestrator.billing import Billing, Client, too_many_unpaid
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.deadline import Deadline, ShutdownDeadline
 from orchestrator.identity import Identities
-from orchestrator.model.charges import charges_for
 from orchestrator.model.problems import (
     BookAmbiguous,
     ComponentUnavailable,
@@ -38,7 +35,7 @@ from orchestrator.status.order_lookup import (
 )
 from orchestrator.verification import Verdict
 from utils.clocks.history import EventHistory
-from utils.domain.lab_orders import is_lab_order
+from utils.domain.charges import charges_for
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import QueuedOrder, UnpaidLimits
 from utils.domain.order_record import OrderRecord, OrderState
@@ -198,8 +195,6 @@ class Checkout(OrderLookup):
         order = priced.accepted(
             verdict.instrument, verdict.books, verdict.risk_score, verdict.clock, verdict.review_reasons
         )
-        if order.notify and is_lab_order(order):
-            order = replace(order, notify=False)
         limits = None
         if not request.payment_method.is_simulated:
             assert self._billing is not None, "a live shop cannot write bills"
@@ -223,22 +218,21 @@ class Checkout(OrderLookup):
     def _price(self, order_id: str, request: CheckoutRequest, settings: ShopSettings) -> PricedCheckout:
         priced = price_items(request.items, self._books)
         check_currency(settings.currency, self._settings)
-        charges = charges_for(priced.items, request.option, request.country, settings)
-        if charges.total_cents > AMOUNT_CENTS_MAX:
+        amounts = charges_for(priced.items, request.option, request.country, settings)
+        if amounts.total_cents > AMOUNT_CENTS_MAX:
             raise RequestInvalid("The order total exceeds the limit for a single payment.")
+        from_lab = priced.is_lab_book and request.payment_method.is_simulated
         return PricedCheckout(
             order_id=order_id,
             request=request,
             requested=priced.requested,
             items=priced.items,
             unknown_titles=priced.unknown_titles,
-            shipping_cents=charges.shipping_cents,
-            amount_cents=charges.total_cents,
             customer_hash=self._identities.customer_hash(request.customer.contact),
             currency=settings.currency,
-            tax_cents=charges.tax_cents,
-            tax_percent=charges.tax_percent,
-            notify=self.sends_email or (self._awaits_mail_server and settings.is_live),
+            notify=not from_lab and (self.sends_email or (self._awaits_mail_server and settings.is_live)),
+            from_lab=from_lab,
+            **amounts.order_fields(),
         )
 
     def _enqueue(

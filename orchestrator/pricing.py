@@ -8,6 +8,7 @@ import msgspec
 from orchestrator.model.catalogue import Entry
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.model.schemas import RequestedItem, field_invalid
+from utils.domain.lab_orders import is_lab_key
 from utils.domain.order import (
     ATTRIBUTE_LENGTH_MAX,
     LABEL_LENGTH_MAX,
@@ -33,6 +34,8 @@ class PricedItems(msgspec.Struct, frozen=True):
     requested: tuple[OrderItem, ...]
     items: tuple[PricedItem, ...]
     unknown_titles: tuple[str, ...]
+    # Whether the only item is a book of the lab.
+    is_lab_book: bool = False
 
 
 def price_items(items: Sequence[RequestedItem], books: Books) -> PricedItems:
@@ -62,7 +65,9 @@ def price_items(items: Sequence[RequestedItem], books: Books) -> PricedItems:
     priced = tuple(_priced(entry, quantities[key], books) for key, entry in sold.items())
     labels = {item.title: item.label for item in priced}
     requested = tuple(OrderItem(name, quantity, labels.get(name, "")) for name, quantity in quantities.items())
-    return PricedItems(requested, priced, tuple(unknown))
+    # A book with details is the shop's own, even if an old version gave it one of the lab's keys.
+    is_lab_book = len(sold) == 1 and all(is_lab_key(key) and not entry.details for key, entry in sold.items())
+    return PricedItems(requested, priced, tuple(unknown), is_lab_book)
 
 
 def check_currency(currency: str, settings: Callable[[], ShopSettings]) -> None:

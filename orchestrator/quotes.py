@@ -3,10 +3,11 @@
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from orchestrator.model.charges import charges_for, items_cents
 from orchestrator.model.problems import RequestInvalid
 from orchestrator.model.schemas import parse_quote
 from orchestrator.pricing import Books, check_currency, price_items
+from orchestrator.responses import amounts_response
+from utils.domain.charges import charges_for, items_cents
 from utils.domain.order import Reason
 from utils.domain.settings import ShopSettings
 
@@ -22,15 +23,7 @@ def quote(body: Mapping[str, Any], books: Books, current_settings: Callable[[], 
         raise RequestInvalid(message, reasons=(Reason("book_unknown", message, "/items"),))
     options = []
     for option in request.options:
-        charges = charges_for(priced.items, option, request.country, settings)
-        options.append(
-            {
-                "name": option.name,
-                "collect": option.collect,
-                "shippingCents": charges.shipping_cents,
-                "totalCents": charges.total_cents,
-                "taxCents": charges.tax_cents,
-                "taxPercent": charges.tax_percent or "0",
-            }
-        )
+        amounts = charges_for(priced.items, option, request.country, settings)
+        totals = {"totalCents": amounts.total_cents, "taxPercent": amounts.tax_percent or "0"}
+        options.append({"name": option.name, "collect": option.collect, **amounts_response(amounts), **totals})
     return {"currency": settings.currency, "itemsCents": items_cents(priced.items), "options": options}

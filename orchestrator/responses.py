@@ -8,6 +8,7 @@ import msgspec
 from flask import Response
 
 from orchestrator.model.problems import BookAmbiguous, Problem, TotalRaised
+from utils.domain.amounts import Amounts
 from utils.domain.bill import Bill, BillState
 from utils.domain.money import decimals
 from utils.domain.order import Book, PaymentMethod, QueuedOrder, Reason
@@ -77,8 +78,7 @@ def order_response(record: OrderRecord, settings: ShopSettings | None = DEMONSTR
         body["currency"] = order.currency
         body["currencyDecimals"] = decimals(order.currency)
         body["amountCents"] = order.amount_cents
-        body["shippingCents"] = order.shipping_cents
-        body["taxCents"] = order.tax_cents
+        body |= amounts_response(order.amounts)
         if internals:
             body["clock"] = tracing.without_entry(order.clock)
         if record.bill is not None:
@@ -90,6 +90,12 @@ def order_response(record: OrderRecord, settings: ShopSettings | None = DEMONSTR
     if record.sent is not None:
         body["sentAt"] = _time(record.sent.sent_at_ms)
     return body
+
+
+def amounts_response(amounts: Amounts) -> dict[str, Any]:
+    """Returns the fields that an order and a quote have in common."""
+    body = {"shippingCents": amounts.shipping_cents, "taxCents": amounts.tax_cents}
+    return {**body, "adjustments": amounts.adjustments} if amounts.adjustments else body
 
 
 def _bill_response(bill: Bill, order: QueuedOrder, reference: str, settings: ShopSettings | None) -> dict[str, Any]:

@@ -9,8 +9,8 @@ import msgspec
 
 from utils.clocks.history import EventHistory
 from utils.domain.bill_events import BillEvent, Disputed, NotOpened, RefundReported
+from utils.domain.lab_orders import passes_for_lab_order
 from utils.domain.mail import MailState
-from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import QUEUE_VERSION, QueuedOrder, Reason, UnpaidLimits
 from utils.domain.order_record import OrderRecord, OrderResult, Sent
 from utils.storage.formats import Format
@@ -209,54 +209,65 @@ Command = (
 )
 
 COMMAND: Format[Command] = Format("a command of the order queue", Command, version=QUEUE_VERSION)
-# Items in this version have no label, SKU or location.
-_VERSION_WITHOUT_LABELS: Final = 6
-# Orders in this version have no bill, email, currency or tax.
-_VERSION_WITHOUT_BILLS: Final = 7
-_FIELDS_SINCE_BILLS: Final = ("currency", "tax_cents", "tax_percent", "notify", "terms")
-# Orders in this version have no fraud review or tracking link.
-_VERSION_WITHOUT_REVIEWS: Final = 8
-# In this version, no email is sent again, no contact is corrected, and no dispute is closed.
-_VERSION_WITHOUT_RESENDING: Final = 9
+# The format version that introduced each feature. docs/formats.md lists them.
+_OLDEST: Final = 6
+_LABELS: Final = 7
+_BILLS: Final = 8
+_REVIEWS: Final = 9
+_RESENDING: Final = 10
+_LAB_MARK: Final = 11
+# The version that introduced each newer field of an order. An order needs it unless the field has its default.
+_ORDER_FIELDS_SINCE: Final = {
+    **dict.fromkeys(("currency", "tax_cents", "tax_percent", "notify", "terms"), _BILLS),
+    "review_reasons": _REVIEWS,
+    "adjustments": 11,
+}
+_ORDER_DEFAULTS: Final = {field.name: field.default for field in msgspec.structs.fields(QueuedOrder)}
 
 
 def encode(command: Command) -> bytes:
     """Encodes in the oldest possible format version, so that nodes not yet upgraded can read the leader's commands."""
-    version = _version_for(command)
-    if version > _VERSION_WITHOUT_REVIEWS or not isinstance(command, Enqueue):
-        return COMMAND.encode(command, version=version)
+    if not isinstance(command, Enqueue):
+        return COMMAND.encode(command, version=_version_for(command))
     # Leave out the fields that this version lacks, which keeps the log's most frequent entry small.
+    version = _version_for_order(command.order)
     fields: Any = msgspec.to_builtins(command, builtin_types=(bytes,))
-    del fields["order"]["review_reasons"]
-    if version <= _VERSION_WITHOUT_BILLS:
-        del fields["unpaid_limits"]
-        for name in _FIELDS_SINCE_BILLS:
+    for name, since in _ORDER_FIELDS_SINCE.items():
+        if version < since:
             del fields["order"][name]
+    if version < _BILLS:
+        del fields["unpaid_limits"]
+    if command.order.from_lab is None:
+        del fields["order"]["from_lab"]
     return COMMAND.encode(fields, version=version)
+
+
+def _version_for_order(order: QueuedOrder) -> int:
+    needed = [since for name, since in _ORDER_FIELDS_SINCE.items() if getattr(order, name) != _ORDER_DEFAULTS[name]]
+    if any(item.label or item.sku or item.location for item in order.items):
+        needed.append(_LABELS)
+    # Every new order has a mark. An older node may ignore it as long as its own rule gives the same answer.
+    if order.from_lab not in (None, passes_for_lab_order(order)):
+        needed.append(_LAB_MARK)
+    return max(needed, default=_OLDEST)
 
 
 def _version_for(command: Command) -> int:
     archived = command.archived if isinstance(command, Change) else None
-    if isinstance(command, CorrectContact | SendMailAgain) or (archived and any(m.resent_as for m in archived.mails)):
-        return QUEUE_VERSION
-    if isinstance(command, ChangeBill) and _is_since_disputes(command.event):
-        return QUEUE_VERSION
-    order = command.order if isinstance(command, Enqueue) else archived.order if archived else None
     marks = (command.sent if isinstance(command, MarkSent) else None, archived.sent if archived else None)
     if (
-        isinstance(command, CorrectDelivery | EraseWithTexts)
-        or (order is not None and order.review_reasons)
-        or any(sent and sent.tracking_url for sent in marks)
+        isinstance(command, CorrectContact | SendMailAgain)
+        or (archived and any(mail.resent_as for mail in archived.mails))
+        or (isinstance(command, ChangeBill) and _is_since_disputes(command.event))
     ):
-        return _VERSION_WITHOUT_RESENDING
-    if isinstance(command, ChangeBill | FinishMail | SetLive | MarkEventsRead) or (archived and archived.is_test):
-        return _VERSION_WITHOUT_REVIEWS
-    if order is None:
-        return _VERSION_WITHOUT_LABELS
-    if order.terms or order.notify or order.currency != CURRENCY_CODE or order.tax_cents or order.tax_percent:
-        return _VERSION_WITHOUT_REVIEWS
-    needs_labels = any(item.label or item.sku or item.location for item in order.items)
-    return _VERSION_WITHOUT_BILLS if needs_labels else _VERSION_WITHOUT_LABELS
+        version = _RESENDING
+    elif isinstance(command, CorrectDelivery | EraseWithTexts) or any(sent and sent.tracking_url for sent in marks):
+        version = _REVIEWS
+    elif isinstance(command, ChangeBill | FinishMail | SetLive | MarkEventsRead) or (archived and archived.is_test):
+        version = _BILLS
+    else:
+        version = _OLDEST
+    return max(version, _version_for_order(archived.order)) if archived and archived.order else version
 
 
 def _is_since_disputes(event: BillEvent) -> bool:

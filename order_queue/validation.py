@@ -11,6 +11,7 @@ from typing import Final
 from google.protobuf.message import Message
 
 from utils.domain.bill_events import BillEvent
+from utils.domain.charges import items_cents
 from utils.domain.delivery import TRACKING_URL_LENGTH_MAX, is_tracking
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import (
@@ -30,7 +31,7 @@ from utils.domain.order_record import OrderResult
 from utils.pb import bill_pb2, order_pb2, order_queue_pb2
 from utils.rpc import convert
 from utils.rpc.errors import InvalidArgument
-from utils.rpc.mirror import event_from_proto
+from utils.rpc.mirror import event_from_proto, flat_from_proto
 
 # Together, ORDER_BYTES_MAX and HANDED_OUT_MAX ensure that a poll response never exceeds the message size limit.
 ORDER_BYTES_MAX: Final = 96 * 1024
@@ -44,6 +45,7 @@ _DELIVERY_BYTES_MAX: Final = 40 * 1024
 # Stripe's links have several hundred characters.
 _URL_LENGTH_MAX: Final = 4_000
 _SUGGESTED_BOOKS_MAX: Final = 50
+_ADJUSTMENTS_MAX: Final = 20
 _CLOCK_ENTRIES_MAX: Final = 16
 _NAME_LENGTH_MAX: Final = 100
 _RISK_SCORE_MAX: Final = 100
@@ -99,8 +101,9 @@ def queued_order(message: order_queue_pb2.QueuedOrder) -> QueuedOrder:
     last_four_ok = _LAST_FOUR.fullmatch(message.instrument.last_four) is not None
     _require(last_four_ok, "instrument.last_four must be at most four digits or letters")
     _bounded("suggested_books", message.suggested_books, 0, _SUGGESTED_BOOKS_MAX)
-    for book in message.suggested_books:
-        _storable(book)
+    _bounded("adjustments", message.adjustments, 0, _ADJUSTMENTS_MAX)
+    for part in (*message.suggested_books, *message.adjustments):
+        _storable(part)
     _require(len(message.clock.entries) <= _CLOCK_ENTRIES_MAX, "clock has too many entries")
     for node_id, events in message.clock.entries.items():
         _text("clock's node id", node_id, _NAME_LENGTH_MAX)
@@ -109,7 +112,10 @@ def queued_order(message: order_queue_pb2.QueuedOrder) -> QueuedOrder:
     customer_hash(message.customer_hash)
     order = convert.queued_order_from_proto(message)
     _require(re.fullmatch("[A-Z]{3}", order.currency) is not None, "currency must be an ISO 4217 code")
-    _require(order.tax_cents <= order.amount_cents, "tax_cents must not exceed amount_cents")
+    try:
+        order.amounts.check(items_cents(order.items))
+    except ValueError as error:
+        raise InvalidArgument(str(error)) from None
     is_simulated = order.instrument.method.is_simulated
     _require(is_simulated == (order.terms is None), "an order must have terms if its payment method is real, else not")
     if order.terms is not None:
@@ -122,10 +128,7 @@ def unpaid_limits(request: order_queue_pb2.EnqueueRequest) -> UnpaidLimits | Non
     """Returns None for an order that cannot stay unpaid."""
     if not request.order.HasField("terms") or not request.order.amount_cents:
         return None
-    if not request.HasField("unpaid_limits"):
-        return UnpaidLimits()
-    limits = request.unpaid_limits
-    return UnpaidLimits(limits.per_contact, limits.per_client_address, limits.in_total)
+    return flat_from_proto(request.unpaid_limits, UnpaidLimits) if request.HasField("unpaid_limits") else UnpaidLimits()
 
 
 def bill_event(message: bill_pb2.BillEvent) -> BillEvent | None:
@@ -177,16 +180,12 @@ def handed_out_max(name: str, value: int) -> int:
 
 def _items(message: order_queue_pb2.QueuedOrder) -> None:
     _bounded("items", message.items, 1, ITEMS_MAX)
-    amount_cents = message.shipping_cents
     for item in message.items:
         required_text("an item's title", item.title, TITLE_LENGTH_MAX)
         _text("an item's label", item.label, LABEL_LENGTH_MAX)
         _text("an item's SKU", item.sku, ATTRIBUTE_LENGTH_MAX)
         _text("an item's location", item.location, ATTRIBUTE_LENGTH_MAX)
         _require(1 <= item.quantity <= QUANTITY_MAX, f"an item's quantity must be from 1 to {QUANTITY_MAX}")
-        amount_cents += item.unit_price_cents * item.quantity
-    _require(message.amount_cents <= AMOUNT_CENTS_MAX, f"amount_cents must be at most {AMOUNT_CENTS_MAX}")
-    _require(message.amount_cents == amount_cents, "amount_cents must be the sum of the items and the shipping")
 
 
 def _result(message: order_queue_pb2.OrderResult) -> OrderResult:

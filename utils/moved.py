@@ -52,6 +52,7 @@ MOVED: Final = {
     "bookstore.protobuf": "utils.pb.generate",
     "utils.clocks.story": "utils.clocks.history",
     "order_queue.order_filter": "utils.domain.order_filter",
+    "orchestrator.model.charges": "utils.domain.charges",
     "utils.pb.convert": "utils.rpc.convert",
     "orchestrator.mail.mailbox": "utils.domain.mailbox",
 }
@@ -59,6 +60,7 @@ MOVED: Final = {
 MOVED_NAMES: Final = {
     "bookstore.system:TRIO": "utils.cluster.topology:VERIFICATION_SERVICES",
     "fraud_detection.detector:Instrument": "fraud_detection.rules:Instrument",
+    "orchestrator.model.charges:Charges": "utils.domain.amounts:Amounts",
     "payment.stripe_api:PROBE_PAUSE_S": "payment.stripe_health:PROBE_PAUSE_S",
     "payment.stripe_provider:LIFETIME_S_MAX": "payment.stripe_pages:LIFETIME_S_MAX",
     "payment.stripe_provider:LIFETIME_S_MIN": "payment.stripe_pages:LIFETIME_S_MIN",

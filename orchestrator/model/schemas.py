@@ -12,10 +12,11 @@ from typing import Any, Final
 
 import msgspec
 
-from orchestrator.model.charges import options_named, options_serving
 from orchestrator.model.problems import NotOffered, RequestInvalid
 from utils.clocks.vector_clock import VectorClock
 from utils.domain import spelling
+from utils.domain.amounts import AmountLine, HasAmounts
+from utils.domain.charges import options_named, options_serving
 from utils.domain.delivery import ADDRESS_SPELLING, Delivery
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import (
@@ -95,7 +96,7 @@ class QuoteRequest(msgspec.Struct, frozen=True):
     country: str
 
 
-class PricedCheckout(msgspec.Struct, frozen=True):
+class PricedCheckout(msgspec.Struct, HasAmounts, frozen=True):
     """A request with the prices of its items."""
 
     order_id: str
@@ -112,6 +113,8 @@ class PricedCheckout(msgspec.Struct, frozen=True):
     tax_cents: int = 0
     tax_percent: str = ""
     notify: bool = False
+    adjustments: tuple[AmountLine, ...] = ()
+    from_lab: bool = False
 
     def accepted(
         self,
@@ -127,8 +130,6 @@ class PricedCheckout(msgspec.Struct, frozen=True):
         return QueuedOrder(
             order_id=self.order_id,
             items=self.items,
-            shipping_cents=self.shipping_cents,
-            amount_cents=self.amount_cents,
             instrument=instrument,
             suggested_books=suggested_books,
             risk_score=risk_score,
@@ -137,10 +138,10 @@ class PricedCheckout(msgspec.Struct, frozen=True):
             accepted_at_ms=time.time_ns() // 1_000_000,
             customer_hash=self.customer_hash,
             currency=self.currency,
-            tax_cents=self.tax_cents,
-            tax_percent=self.tax_percent,
             notify=self.notify,
             review_reasons=review_reasons,
+            from_lab=self.from_lab,
+            **self.amounts.order_fields(),
         )
 
 

@@ -35,7 +35,8 @@ TIME_MS_MAX: Final = 222 * 10**12
 _NEARBY: Final = 2_000
 
 _IS_NO_TEST: Final = "(bill_state IS NOT NULL OR position >= %(test_below)s)"
-_IS_FROM_LAB: Final = "is_lab_order(items, terms)"
+# The indexes and the statistics have this exact expression.
+_IS_FROM_LAB: Final = "coalesce(from_lab, is_lab_order(items, terms))"
 # The SQL form of OrderRecord.is_to_be_sent, as the queue's state machine sees it.
 TO_BE_SENT: Final = (
     "state = 'approved' AND refund IS NULL AND sent IS NULL AND delivery <> '' AND is_to_be_sent IS NOT FALSE AND "

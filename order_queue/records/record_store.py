@@ -15,6 +15,7 @@ from psycopg.types.json import Jsonb
 
 from order_queue.records import record_search as search
 from order_queue.records.record_schema import COMPONENT as COMPONENT, STEPS as STEPS  # noqa: PLC0414
+from utils.domain.order import QueuedOrder
 from utils.domain.order_filter import OrderFilter as OrderFilter  # noqa: PLC0414
 from utils.domain.order_record import OrderRecord
 from utils.domain.sales import Sales
@@ -39,19 +40,17 @@ _DERIVE_BATCH: Final = 200
 # These columns hold the record's properties of the same names, but only if the order has a bill.
 _DERIVED: Final = ("is_to_be_sent", "needs_personal_data")
 
-# Each string or integer field of an order is stored in the column of the same name.
-_COLUMNS: Final = (
-    "order_id", "state", "position", "ended_index", "fingerprint", "risk_score", "reasons", "confirmation_code",
-    "items", "shipping_cents", "amount_cents", "payment_method", "payment_brand", "payment_last_four",
-    "suggested_books", "discount_code", "clock", "customer_hash", "accepted_at", "story", "refund", "changed_index",
-    "delivery", "sent", "erased_index", "currency", "tax_cents", "tax_percent", "notify", "mails", "revised_index",
-    "terms", "bill", "bill_state", *_DERIVED, "review_reasons", *search.COLUMNS, "derived_index",
-)  # fmt: skip
 # Only these columns change after an order is completed.
 _CHANGING: Final = (
     "refund", "story", "changed_index", "delivery", "customer_hash", "sent", "erased_index", "mails", "revised_index",
     "terms", "bill", "bill_state", *_DERIVED, "review_reasons", *search.COLUMNS, "derived_index",
 )  # fmt: skip
+# Each field of an order is stored in the column of the same name, except for these two.
+_ORDER_COLUMNS: Final = [name for name in QueuedOrder.__struct_fields__ if name not in ("instrument", "accepted_at_ms")]
+_COLUMNS: Final = sorted({
+    "state", "position", "ended_index", "fingerprint", "reasons", "confirmation_code", "payment_method",
+    "payment_brand", "payment_last_four", "accepted_at", *_ORDER_COLUMNS, *_CHANGING,
+})  # fmt: skip
 
 # The `changed_index` check stops a deposed leader from overwriting a newer record.
 _INSERT: Final = SQL("""
@@ -236,6 +235,7 @@ def _row(record: OrderRecord) -> dict[str, Any]:
             "accepted_at": datetime.fromtimestamp(order.accepted_at_ms / 1_000, UTC),
             "terms": order.terms and Jsonb(asdict(order.terms)),
             "review_reasons": _json_list(order.review_reasons) if order.review_reasons else None,
+            "adjustments": _json_list(order.adjustments) if order.adjustments else None,
         }
     if (bill := record.bill) is not None:
         row |= {"bill": Jsonb(msgspec.to_builtins(bill)), "bill_state": bill.state.value}

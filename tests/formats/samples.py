@@ -18,6 +18,7 @@ from utils.catalogue.details import BookDetails
 from utils.clocks.history import ORDER_EXECUTOR, ORDER_QUEUE, PAYMENT, HistoryEvent, pack, pack_clock
 from utils.clocks.vector_clock import VectorClock
 from utils.domain import bill_events
+from utils.domain.amounts import AmountLine
 from utils.domain.bill import DisputeState, RefundState
 from utils.domain.mail import MailState
 from utils.domain.order import (
@@ -101,6 +102,10 @@ _SUSPECT = QueuedOrder(
     terms=BillTerms(1_767_227_700_000),
     review_reasons=(Reason("random_name", "the name looks random", "/user/name"),),
 )
+_ADJUSTED = QueuedOrder(
+    "8" * 32, (PricedItem("Book C", 1, 900),), 0, 810, _CARD, adjustments=(AmountLine("discount", "Spring sale", -90),)
+)
+_MARKED = QueuedOrder("7" * 32, (PricedItem("Lab Edition 3fa9", 1, 700),), 0, 700, _CARD, from_lab=True)
 _TRACKED = Sent("ada", "2026-01-02-abcd", 1_767_226_100_000, tracking_url="https://post.example/track/1")
 _DECIDED = pack(HistoryEvent(ORDER_EXECUTOR, "committed", _CLOCK.tick(ORDER_QUEUE).tick(ORDER_EXECUTOR), 3, 1))
 _DECIDED_CLOCK = pack_clock(_CLOCK.tick(ORDER_QUEUE).tick(ORDER_EXECUTOR))
@@ -163,6 +168,8 @@ QUEUE_COMMANDS: Final[dict[str, queue.Command]] = {
             "disputed": bill_events.Disputed("dp_1", DisputeState.WON, 1_800),
         }.items()
     },
+    "Enqueue with an adjustment": queue.Enqueue(_ADJUSTED, b"\x08fingerprint", _BOUNDS),
+    "Enqueue from the lab": queue.Enqueue(_MARKED, b"\x09fingerprint", _BOUNDS),
 }
 
 _ATTEMPTS = tuple(Attempt(order_id, 3, 1) for order_id in (_FIRST, _SECOND, _THIRD))

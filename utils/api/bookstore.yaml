@@ -994,9 +994,20 @@ components:
               name: {type: string}
               collect: {type: boolean}
               shippingCents: {$ref: "#/components/schemas/Cents"}
+              adjustments: {$ref: "#/components/schemas/Adjustments"}
               totalCents: {$ref: "#/components/schemas/Cents"}
               taxCents: {description: The tax that the total includes., $ref: "#/components/schemas/Cents"}
               taxPercent: {$ref: "#/components/schemas/Percent"}
+    Adjustments:
+      description: The parts of the total other than the books and shipping. Absent if there are none.
+      type: array
+      items:
+        type: object
+        required: [kind, label, cents]
+        properties:
+          kind: {type: string}
+          label: {description: The text to show., type: string}
+          cents: {description: Negative if it lowers the total., type: integer}
     Line:
       description: Text of one line, without control characters.
       type: string
@@ -1097,8 +1108,8 @@ components:
           maximum: 100
         amountCents:
           description: |
-            The prices of all copies plus shipping, as they were when the order was accepted. Absent for an order that
-            was never accepted.
+            The prices of all copies plus adjustments and shipping, as they were when the order was accepted. Absent
+            for an order that was never accepted.
           type: integer
           minimum: 0
         orderNumber:
@@ -1108,6 +1119,7 @@ components:
         currencyDecimals: {$ref: "#/components/schemas/Shop/properties/currencyDecimals"}
         shippingCents: {$ref: "#/components/schemas/Cents"}
         taxCents: {description: The tax that `amountCents` includes., $ref: "#/components/schemas/Cents"}
+        adjustments: {$ref: "#/components/schemas/Adjustments"}
         bill: {$ref: "#/components/schemas/Bill"}
         clock:
           description: The final vector clock of verification. Absent in a live shop, and if the order was never accepted.

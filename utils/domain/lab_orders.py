@@ -1,8 +1,7 @@
 """Recognizes the lab's books and orders.
 
-Orders have no mark that says so, because those of earlier versions must be recognized too. The test is therefore as
-narrow as possible: hiding a real order would be far worse than showing one of the lab's. The SQL function
-`is_lab_order` in order_queue/records/record_schema.py makes the same test.
+The orchestrator marks an order as the lab's because of the book that it buys. Nothing else in the request counts, so a
+customer cannot hide an order for one of the shop's books.
 """
 
 import re
@@ -20,8 +19,17 @@ def is_lab_key(key: str) -> bool:
 
 
 def is_lab_order(order: QueuedOrder | None) -> bool:
-    """Whether the payment is simulated, and the only item is a lab's book, at the lab's price and without details."""
-    if order is None or order.terms is not None or len(order.items) != 1:
+    if order is None:
+        return False
+    return passes_for_lab_order(order) if order.from_lab is None else order.from_lab
+
+
+def passes_for_lab_order(order: QueuedOrder) -> bool:
+    """The rule of the versions that stored no mark. Never change it: a released migration has the same rule in SQL.
+
+    The payment is simulated, and the only item is a lab's book, at the lab's price and without details.
+    """
+    if order.terms is not None or len(order.items) != 1:
         return False
     (item,) = order.items
     return is_lab_key(item.title) and item == PricedItem(item.title, item.quantity, LAB_PRICE_CENTS)

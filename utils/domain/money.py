@@ -1,5 +1,6 @@
 """Money is an integer number of a currency's minor units. Names call them cents, also for pence, yen and fils."""
 
+from decimal import Decimal
 from typing import Final
 
 # The currency of a shop without settings, and of the orders that were stored without a currency.
@@ -27,5 +28,4 @@ def decimals(currency: str) -> int:
 def format_cents(amount_cents: int, currency: str = CURRENCY_CODE) -> str:
     """Returns the plain number, for files: 1234 is "12.34" in euros and "1234" in yen."""
     places = decimals(currency)
-    whole, fraction = divmod(amount_cents, 10**places)
-    return f"{whole}.{fraction:0{places}d}" if places else str(whole)
+    return f"{Decimal(amount_cents).scaleb(-places):.{places}f}"

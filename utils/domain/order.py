@@ -10,6 +10,7 @@ from typing import Final
 
 import msgspec
 
+from utils.domain.amounts import AmountLine, HasAmounts
 from utils.domain.money import CURRENCY_CODE
 
 ORDER_ID: Final = re.compile(r"[0-9a-f]{32}")
@@ -27,7 +28,7 @@ REASONS_MAX: Final = 50
 
 # The format version of the queue's commands and snapshots, which contain orders. Increment the version for every new
 # field.
-QUEUE_VERSION: Final = 10
+QUEUE_VERSION: Final = 11
 
 
 class PaymentMethod(enum.StrEnum):
@@ -162,7 +163,7 @@ class BillTerms(msgspec.Struct, frozen=True, omit_defaults=True):
     return_url: str = ""
 
 
-class QueuedOrder(msgspec.Struct, frozen=True):
+class QueuedOrder(msgspec.Struct, HasAmounts, frozen=True):
     """An accepted order, which is executed exactly as it was priced and verified."""
 
     order_id: str
@@ -177,7 +178,6 @@ class QueuedOrder(msgspec.Struct, frozen=True):
     accepted_at_ms: int = 0
     customer_hash: str = ""
     currency: str = CURRENCY_CODE
-    # The tax that `amount_cents` includes, and its rate as a decimal number. The rate is empty in a shop without tax.
     tax_cents: int = 0
     tax_percent: str = ""
     # True if email was switched on when the order was placed. No email is ever sent about any other order.
@@ -186,6 +186,9 @@ class QueuedOrder(msgspec.Struct, frozen=True):
     terms: BillTerms | None = None
     # Set if fraud detection passed the order but wants the owner to review it. Customers must never see these reasons.
     review_reasons: tuple[Reason, ...] = ()
+    adjustments: tuple[AmountLine, ...] = ()
+    # None if an earlier version accepted or stored the order, so read it with `lab_orders.is_lab_order`.
+    from_lab: bool | None = None
 
     @property
     def quantity(self) -> int:

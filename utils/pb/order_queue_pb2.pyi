@@ -45,10 +45,12 @@ class QueuedOrder(_message.Message):
     NOTIFY_FIELD_NUMBER: _builtins.int
     TERMS_FIELD_NUMBER: _builtins.int
     REVIEW_REASONS_FIELD_NUMBER: _builtins.int
+    ADJUSTMENTS_FIELD_NUMBER: _builtins.int
+    FROM_LAB_FIELD_NUMBER: _builtins.int
     order_id: _builtins.str
     shipping_cents: _builtins.int
     amount_cents: _builtins.int
-    """The sum of unit_price_cents * quantity, plus shipping."""
+    """The sum of unit_price_cents * quantity, plus the adjustments and shipping."""
     risk_score: _builtins.int
     discount_code: _builtins.str
     accepted_at_ms: _builtins.int
@@ -64,6 +66,8 @@ class QueuedOrder(_message.Message):
     tax_percent: _builtins.str
     notify: _builtins.bool
     """Whether email is sent about this order."""
+    from_lab: _builtins.bool
+    """Whether the lab placed the order. Not set if an earlier version accepted or stored the order."""
     @_builtins.property
     def items(self) -> _containers.RepeatedCompositeFieldContainer[_order_pb2.PricedItem]: ...
     @_builtins.property
@@ -79,6 +83,10 @@ class QueuedOrder(_message.Message):
     @_builtins.property
     def review_reasons(self) -> _containers.RepeatedCompositeFieldContainer[_order_pb2.Reason]:
         """Set if fraud detection passed the order but wants the owner to review it. Customers must never see these reasons."""
+
+    @_builtins.property
+    def adjustments(self) -> _containers.RepeatedCompositeFieldContainer[Global___AmountLine]:
+        """The parts of amount_cents other than the items and shipping."""
 
     def __init__(
         self,
@@ -100,14 +108,45 @@ class QueuedOrder(_message.Message):
         notify: _builtins.bool = ...,
         terms: _bill_pb2.BillTerms | None = ...,
         review_reasons: _abc.Iterable[_order_pb2.Reason] | None = ...,
+        adjustments: _abc.Iterable[Global___AmountLine] | None = ...,
+        from_lab: _builtins.bool | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["clock", b"clock", "instrument", b"instrument", "terms", b"terms"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_from_lab", b"_from_lab", "clock", b"clock", "from_lab", b"from_lab", "instrument", b"instrument", "terms", b"terms"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["accepted_at_ms", b"accepted_at_ms", "amount_cents", b"amount_cents", "clock", b"clock", "currency", b"currency", "customer_hash", b"customer_hash", "discount_code", b"discount_code", "instrument", b"instrument", "items", b"items", "notify", b"notify", "order_id", b"order_id", "review_reasons", b"review_reasons", "risk_score", b"risk_score", "shipping_cents", b"shipping_cents", "suggested_books", b"suggested_books", "tax_cents", b"tax_cents", "tax_percent", b"tax_percent", "terms", b"terms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_from_lab", b"_from_lab", "accepted_at_ms", b"accepted_at_ms", "adjustments", b"adjustments", "amount_cents", b"amount_cents", "clock", b"clock", "currency", b"currency", "customer_hash", b"customer_hash", "discount_code", b"discount_code", "from_lab", b"from_lab", "instrument", b"instrument", "items", b"items", "notify", b"notify", "order_id", b"order_id", "review_reasons", b"review_reasons", "risk_score", b"risk_score", "shipping_cents", b"shipping_cents", "suggested_books", b"suggested_books", "tax_cents", b"tax_cents", "tax_percent", b"tax_percent", "terms", b"terms"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__from_lab: _TypeAlias = _typing.Literal["from_lab"]  # noqa: Y015
+    _WhichOneofArgType__from_lab: _TypeAlias = _typing.Literal["_from_lab", b"_from_lab"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__from_lab) -> _WhichOneofReturnType__from_lab | None: ...
+
+Global___QueuedOrder: _TypeAlias = QueuedOrder  # noqa: Y015
+
+@_typing.final
+class AmountLine(_message.Message):
+    """See utils/domain/amounts.py."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    KIND_FIELD_NUMBER: _builtins.int
+    LABEL_FIELD_NUMBER: _builtins.int
+    CENTS_FIELD_NUMBER: _builtins.int
+    kind: _builtins.str
+    label: _builtins.str
+    cents: _builtins.int
+    def __init__(
+        self,
+        *,
+        kind: _builtins.str = ...,
+        label: _builtins.str = ...,
+        cents: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cents", b"cents", "kind", b"kind", "label", b"label"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-Global___QueuedOrder: _TypeAlias = QueuedOrder  # noqa: Y015
+Global___AmountLine: _TypeAlias = AmountLine  # noqa: Y015
 
 @_typing.final
 class Mail(_message.Message):

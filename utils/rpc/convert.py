@@ -7,6 +7,7 @@ from msgspec.structs import asdict, fields
 
 from utils.clocks.history import EventHistory, HistoryEvent, PackedClock, pack_clock, unpack, unpack_clock
 from utils.clocks.vector_clock import VectorClock
+from utils.domain.amounts import AmountLine
 from utils.domain.bill import RETURNED, Bill
 from utils.domain.bill_events import WHOLE, refund_id_of
 from utils.domain.lab_orders import is_lab_order
@@ -35,7 +36,7 @@ from utils.domain.order import (
 from utils.domain.order_record import OrderRecord, OrderState, Refund, Sent
 from utils.pb import order_pb2, order_queue_pb2, vector_clock_pb2
 from utils.rpc.errors import InvalidArgument
-from utils.rpc.mirror import fields_of, struct_from_proto
+from utils.rpc.mirror import fields_of, flat_from_proto, flat_to_proto, struct_from_proto
 
 _METHODS_TO_PROTO = {method: order_pb2.PaymentMethod.Value(f"PAYMENT_METHOD_{method.name}") for method in PaymentMethod}
 _METHODS_FROM_PROTO = {number: method for method, number in _METHODS_TO_PROTO.items()}
@@ -234,6 +235,8 @@ def queued_order_to_proto(order: QueuedOrder) -> order_queue_pb2.QueuedOrder:
         clock=clock_to_proto(order.clock),
         terms=fields_of(order.terms),
         review_reasons=[reason_to_proto(reason) for reason in order.review_reasons],
+        adjustments=[fields_of(line) for line in order.adjustments],
+        from_lab=order.from_lab,
         # An order in euros is sent exactly as earlier versions sent it.
         currency="" if order.currency == CURRENCY_CODE else order.currency,
         **{name: getattr(order, name) for name in _SAME_IN_MESSAGE},
@@ -250,12 +253,15 @@ def queued_order_from_proto(message: order_queue_pb2.QueuedOrder) -> QueuedOrder
         currency=message.currency or CURRENCY_CODE,
         terms=struct_from_proto(message.terms, BillTerms) if message.HasField("terms") else None,
         review_reasons=tuple(reason_from_proto(reason) for reason in message.review_reasons),
+        adjustments=tuple(flat_from_proto(line, AmountLine) for line in message.adjustments),
+        from_lab=message.from_lab if message.HasField("from_lab") else None,
         **{name: getattr(message, name) for name in _SAME_IN_MESSAGE},
     )
 
 
 def order_record_to_proto(record: OrderRecord, *, with_delivery: bool = False) -> order_queue_pb2.OrderRecord:
     """Omits the encrypted delivery details unless `with_delivery` is set, because only operators need them."""
+    refund = record.refund or _whole_refund(record)
     return order_queue_pb2.OrderRecord(
         order_id=record.order_id,
         state=_STATES_TO_PROTO[record.state],
@@ -265,8 +271,8 @@ def order_record_to_proto(record: OrderRecord, *, with_delivery: bool = False) -
         reasons=[reason_to_proto(reason) for reason in record.reasons],
         confirmation_code=record.confirmation_code,
         risk_score=record.risk_score,
-        refund=None if (refund := record.refund or _whole_refund(record)) is None else _refund_to_proto(refund),
-        sent=_sent_to_proto(record.sent) if record.sent is not None and record.is_sent else None,
+        refund=None if refund is None else flat_to_proto(refund, order_queue_pb2.Refund),
+        sent=flat_to_proto(record.sent, order_queue_pb2.Sent) if record.sent is not None and record.is_sent else None,
         erased=record.erased_index > 0,
         delivery=record.delivery if with_delivery else b"",
         bill=fields_of(record.bill),
@@ -288,8 +294,8 @@ def order_record_from_proto(message: order_queue_pb2.OrderRecord) -> OrderRecord
         reasons=tuple(reason_from_proto(reason) for reason in message.reasons),
         confirmation_code=message.confirmation_code,
         risk_score=message.risk_score,
-        refund=_refund_from_proto(message.refund) if message.HasField("refund") else None,
-        sent=_sent_from_proto(message.sent) if message.HasField("sent") else None,
+        refund=flat_from_proto(message.refund, Refund) if message.HasField("refund") else None,
+        sent=flat_from_proto(message.sent, Sent) if message.HasField("sent") else None,
         delivery=message.delivery,
         erased_index=int(message.erased),
         bill=struct_from_proto(message.bill, Bill) if message.HasField("bill") else None,
@@ -306,36 +312,3 @@ def _whole_refund(record: OrderRecord) -> Refund | None:
             code = (refund.provider_id or refund.refund_id) if is_done else ""
             return Refund(refund.operator, refund.reason, refund.restock, refund.requested_at_ms, refund_code=code)
     return None
-
-
-def _refund_to_proto(refund: Refund) -> order_queue_pb2.Refund:
-    return order_queue_pb2.Refund(
-        operator=refund.operator,
-        reason=refund.reason,
-        restock=refund.restock,
-        requested_at_ms=refund.requested_at_ms,
-        refund_code=refund.refund_code,
-    )
-
-
-def _refund_from_proto(message: order_queue_pb2.Refund) -> Refund:
-    return Refund(
-        operator=message.operator,
-        reason=message.reason,
-        restock=message.restock,
-        requested_at_ms=message.requested_at_ms,
-        refund_code=message.refund_code,
-    )
-
-
-def _sent_to_proto(sent: Sent) -> order_queue_pb2.Sent:
-    return order_queue_pb2.Sent(
-        operator=sent.operator,
-        packing_list=sent.packing_list,
-        sent_at_ms=sent.sent_at_ms,
-        tracking_url=sent.tracking_url,
-    )
-
-
-def _sent_from_proto(message: order_queue_pb2.Sent) -> Sent:
-    return Sent(message.operator, message.packing_list, message.sent_at_ms, tracking_url=message.tracking_url)

@@ -14,6 +14,7 @@ from utils.pb import bill_pb2
 from utils.rpc.errors import InvalidArgument
 
 _T = TypeVar("_T")
+_M = TypeVar("_M", bound=Message)
 
 
 def fields_of(struct: msgspec.Struct | None) -> Any:
@@ -24,6 +25,16 @@ def fields_of(struct: msgspec.Struct | None) -> Any:
 def struct_from_proto(message: Message, kind: type[_T]) -> _T:
     """Raises InvalidArgument if a required field is missing, or an enum value is unknown."""
     return _converted(_builtins(message), kind)  # type: ignore[no-any-return]
+
+
+def flat_to_proto(struct: msgspec.Struct, kind: type[_M]) -> _M:
+    """Fills a message that has only scalar fields. The struct may have more fields."""
+    return kind(**{name: getattr(struct, name) for name in kind.DESCRIPTOR.fields_by_name})
+
+
+def flat_from_proto(message: Message, kind: type[_T]) -> _T:
+    """Reads a message that has only scalar fields. It keeps zero values, so the struct's defaults do not matter."""
+    return kind(**{name: getattr(message, name) for name in message.DESCRIPTOR.fields_by_name})
 
 
 def event_to_proto(event: BillEvent) -> bill_pb2.BillEvent:

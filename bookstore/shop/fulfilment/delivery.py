@@ -8,9 +8,9 @@ from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.sales.orders import get_order
 from bookstore.shop.settings import read_settings
-from orchestrator.model.charges import charges_for, options_named, options_serving
 from transaction_verification.rules import check_address, is_contact
 from utils.domain import spelling
+from utils.domain.charges import charges_for, options_named, options_serving
 from utils.domain.delivery import ADDRESS_SPELLING, Delivery
 from utils.domain.mailbox import mailbox
 from utils.domain.order import TEXT_LENGTH_MAX, Address, QueuedOrder

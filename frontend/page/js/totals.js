@@ -3,6 +3,7 @@
 import { write } from "./cards.js";
 import { radios } from "./choices.js";
 import { summarise } from "./folds.js";
+import { element } from "./messages.js";
 import { checkCurrency, isDefaultShop, settings } from "./settings.js";
 import { getQuote } from "./shop.js";
 import { copies, countryName, money } from "./text.js";
@@ -19,6 +20,7 @@ export class Totals extends EventTarget {
   #request = null;
   #quote = null;
   #error = null;
+  #adjustmentRows = [];
 
   constructor(basket, books, form) {
     super();
@@ -106,8 +108,11 @@ export class Totals extends EventTarget {
       const missing = this.#quote && this.#form.country ? "not available" : "";
       write(radio.parentElement.querySelector(".price"), offered ? fee(offered.shippingCents) : missing);
     }
-    const { shippingCents, totalCents, taxCents, taxPercent } = this.#option ?? {};
+    const { adjustments = [], shippingCents, totalCents, taxCents, taxPercent } = this.#option ?? {};
     write($("total-books"), amount(this.#quote?.itemsCents));
+    this.#adjustmentRows.forEach((row) => row.remove());
+    this.#adjustmentRows = adjustments.map(({ label, cents }) => element("div", "", element("dt", "", label), element("dd", "", money(cents))));
+    $("total-books").parentElement.after(...this.#adjustmentRows);
     write($("total-shipping"), fee(shippingCents));
     write($("total"), amount(totalCents));
     const tax = taxCents ? `Includes ${money(taxCents)} tax (${Number(taxPercent).toLocaleString(settings.locale)}%).` : "Prices include tax.";

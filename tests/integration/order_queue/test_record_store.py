@@ -96,7 +96,7 @@ async def test_orders_are_stored_with_all_their_fields_and_can_be_read(
         "notify": False,
         "revised_index": 0,
         **dict.fromkeys(("mails", "terms", "bill", "bill_state", "is_to_be_sent", "needs_personal_data")),
-        "review_reasons": None,
+        **dict.fromkeys(("review_reasons", "adjustments", "from_lab")),
         "status": "approved",
         **dict.fromkeys(("needs_attention", "needs_review", "has_waiting_mail"), False),
         "titles": "booka",

@@ -316,6 +316,16 @@ def test_a_real_order_that_resembles_the_labs_is_listed_and_packed(history: Hist
     assert [order_number(record.position) for record in orders.list_orders(history.shop, wanted)] == numbers
 
 
+@pytest.mark.parametrize("where", ["queue", "PostgreSQL"])
+def test_the_mark_decides_whether_an_order_is_the_labs(history: History, where: str) -> None:
+    real = history.queue.order("card", items=(LAB_BOOK,), from_lab=False)
+    lab = history.queue.order("card", items=(replace(LAB_BOOK, unit_price_cents=700),), from_lab=True)
+    if where == "PostgreSQL":
+        history.record()
+    for wanted, newest in ((OrderFilter(lab=True), lab), (OrderFilter(), real), (OrderFilter(sent=False), real)):
+        assert order_number(orders.list_orders(history.shop, wanted)[-1].position) == newest
+
+
 def test_sums_follow_the_days_of_the_shop_and_equal_those_of_the_export(history: History) -> None:
     history.record()
     days = reports.daily_sales(history.shop, date(2030, 3, 19), 3, "GBP", "Asia/Tokyo")

@@ -14,12 +14,12 @@ from urllib.parse import parse_qs, urlsplit
 
 from flask import Flask
 
-from orchestrator.model.charges import charges_for, items_cents, options_serving
 from orchestrator.model.problems import BookNotFound
 from orchestrator.responses import shop_response
 from orchestrator.storefront.pages import Pages
 from utils.catalogue import CatalogueBook, load_catalogue
 from utils.catalogue.attributes import PUBLIC_FIELDS
+from utils.domain.charges import charges_for, items_cents, options_serving
 from utils.domain.order import PaymentMethod, PricedItem
 from utils.domain.settings import ShopSettings
 from utils.i18n.countries import country_code

@@ -139,6 +139,21 @@ def test_other_methods_are_offered_while_cards_are_unavailable(page: Page, shop:
     expect(transfer).to_be_checked()
 
 
+def test_the_adjustments_of_the_latest_quote_are_listed(page: Page) -> None:
+    def adjusted(route: Route) -> None:
+        quote = route.fetch().json()
+        for option in quote["options"]:
+            option["adjustments"] = [{"kind": "discount", "label": "<b>Sale</b>", "cents": -125}]
+        route.fulfill(json=quote)
+
+    expect(page.locator("#total")).to_contain_text("£")
+    page.route("**/quote", adjusted, times=1)
+    page.locator("#country").select_option("DE")
+    expect(page.locator(".totals div").nth(1)).to_have_text("<b>Sale</b>-£1.25")
+    page.locator("#country").select_option("FR")
+    expect(page.locator(".totals dt")).to_have_text(["Books", "Delivery", "Total"])
+
+
 def test_gift_is_priced_for_its_destination_and_a_late_quote_is_ignored(page: Page, shop: FakeOrchestrator) -> None:
     page.get_by_label("Ship to a different address").check()
     expect(page.locator("#country")).to_have_value("United Kingdom")

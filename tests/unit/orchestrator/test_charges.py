@@ -5,10 +5,11 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from orchestrator.model.charges import Charges, charges_for
 from orchestrator.model.problems import NotOffered
 from orchestrator.model.schemas import parse_checkout
 from tests.unit.orchestrator.fakes import body
+from utils.domain.amounts import Amounts
+from utils.domain.charges import charges_for
 from utils.domain.order import Address, PricedItem
 from utils.domain.settings import DeliveryOption, OnCollection, Prepayment, ShopSettings, Tax
 
@@ -35,17 +36,17 @@ def request(country: str = "UK", **changes: Any) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("quantity", "price_cents", "option", "country", "expected"),
     [
-        (1, 1000, HOME, "GB", Charges(290, 1290, 215, "20")),
-        (3, 1333, HOME, "GB", Charges(390, 4389, 732, "20")),
-        (4, 1000, HOME, "GB", Charges(0, 4000, 667, "20")),
-        (2, 1000, EUROPE, "DE", Charges(950, 2950, 193, "7")),
-        (1, 305, EUROPE, "FR", Charges(750, 1055, 55, "5.5")),
+        (1, 1000, HOME, "GB", Amounts(290, 1290, 215, "20")),
+        (3, 1333, HOME, "GB", Amounts(390, 4389, 732, "20")),
+        (4, 1000, HOME, "GB", Amounts(0, 4000, 667, "20")),
+        (2, 1000, EUROPE, "DE", Amounts(950, 2950, 193, "7")),
+        (1, 305, EUROPE, "FR", Amounts(750, 1055, 55, "5.5")),
         # The tax is exactly 2.5 cents.
-        (1, 15, COLLECTION, "DE", Charges(0, 15, 3, "20")),
+        (1, 15, COLLECTION, "DE", Amounts(0, 15, 3, "20")),
     ],
 )
 def test_the_total_includes_delivery_and_tax(
-    quantity: int, price_cents: int, option: DeliveryOption, country: str, expected: Charges
+    quantity: int, price_cents: int, option: DeliveryOption, country: str, expected: Amounts
 ) -> None:
     assert charges_for([PricedItem("Kelp", quantity, price_cents)], option, country, SETTINGS) == expected
 

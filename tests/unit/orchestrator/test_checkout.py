@@ -127,6 +127,15 @@ def test_the_labs_orders_send_no_email(title: str, notify: bool) -> None:
     assert shop.order(items=[{"name": title, "quantity": 1}]).order.notify is notify
 
 
+@pytest.mark.parametrize(
+    ("titles", "from_lab"), [(["Lab Edition 0a1b"], True), (["Emma"], False), (["Lab Edition 0a1b", "Emma"], False)]
+)
+def test_only_the_labs_book_gets_an_order_marked(titles: list[str], from_lab: bool) -> None:
+    shop = Shop()
+    shop.checkout._books = FakePrices(**dict.fromkeys(titles, 700))
+    assert shop.order(items=[{"name": title, "quantity": 1} for title in titles]).order.from_lab is from_lab
+
+
 def test_nothing_of_the_card_reaches_the_queue() -> None:
     shop = Shop()
     shop.order(discountCode="SPRING")

@@ -7,6 +7,7 @@ from order_queue.commands import COMMAND, Command, Enqueue, encode
 from tests.formats.samples import QUEUE_COMMANDS
 from tests.formats.written import GOLDEN, read
 from tests.unit.order_queue import words
+from utils.domain.amounts import AmountLine
 from utils.domain.order import PricedItem
 from utils.domain.order_record import OrderRecord, OrderState
 
@@ -37,3 +38,22 @@ def test_only_the_features_of_version_9_need_it() -> None:
     archived = words.request_refund(1, archived=True).archived
     for record in (replace(archived, order=flagged), replace(archived, sent=tracked)):
         assert encode(replace(words.request_refund(1), archived=record))[0] == 9
+
+
+@pytest.mark.parametrize(
+    ("price_cents", "fields", "version"),
+    [
+        (1_500, {"from_lab": True}, 6),
+        (700, {"from_lab": False}, 6),
+        (1_500, {"from_lab": False}, 11),
+        (700, {"from_lab": True}, 11),
+        (700, {"adjustments": (AmountLine("discount", "Sale", -70),)}, 11),
+    ],
+)
+def test_version_11_is_needed_only_if_an_older_node_would_misread_the_order(
+    price_cents: int, fields: dict[str, object], version: int
+) -> None:
+    order = replace(words.order_of(1, PricedItem("Lab Edition 3fa9", 1, price_cents)), **fields)
+    archived = OrderRecord(order.order_id, OrderState.APPROVED, 1, words.fingerprint(1), order=order)
+    for command in (replace(words.enqueue(1), order=order), replace(words.request_refund(1), archived=archived)):
+        assert (encode(command)[0], COMMAND.decode(encode(command))) == (version, command)

@@ -4,10 +4,12 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from order_queue import validation
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context, Harness, approved, enqueue_request, rejected, rejection_request
+from utils.domain.amounts import AmountLine, Amounts
 from utils.domain.order import (
     ATTRIBUTE_LENGTH_MAX,
     ITEMS_MAX,
@@ -33,6 +35,13 @@ def test_a_good_order_passes_unchanged() -> None:
 def test_an_item_keeps_its_label_sku_and_location() -> None:
     labelled = words.order_of(1, words.USED_COPY)
     assert validation.queued_order(queued_order_to_proto(labelled)) == labelled
+
+
+@pytest.mark.parametrize("from_lab", [None, False, True])
+def test_an_order_keeps_its_adjustments_and_its_mark(from_lab: bool | None) -> None:
+    amounts = Amounts.of(1_250, (AmountLine("discount", "Sale", -125), AmountLine("wrapping", "Gift", 0)), 499, "7")
+    adjusted = replace(words.order(1), from_lab=from_lab, **amounts.order_fields())
+    assert validation.queued_order(queued_order_to_proto(adjusted)) == adjusted
 
 
 def test_the_largest_order_passes() -> None:
@@ -92,6 +101,8 @@ def _unknown_method(message: pb.QueuedOrder) -> None:
         (_first_item(unit_price_cents=10**12), "amount_cents must be at most"),
         (_set(amount_cents=1), "amount_cents must be the sum"),
         (_set(shipping_cents=1), "amount_cents must be the sum"),
+        (_set(adjustments=[pb.AmountLine()] * 21), "adjustments"),
+        (_set(adjustments=[pb.AmountLine(label="\0")]), "label"),
         (_unknown_method, "payment_method"),
         (_set(instrument=order_pb2.PaymentInstrument(last_four="41111")), "last_four"),
         (_set(instrument=order_pb2.PaymentInstrument(brand="v" * 101)), "brand"),

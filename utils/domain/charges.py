@@ -1,23 +1,11 @@
 """Which delivery options serve a country, and what an order costs with one of them. All amounts include tax."""
 
-import math
 from collections.abc import Sequence
-from fractions import Fraction
 
-import msgspec
-
+from utils.domain.amounts import AmountLine, Amounts
 from utils.domain.order import PricedItem
 from utils.domain.settings import DeliveryOption, ShopSettings
 from utils.domain.spelling import key
-
-
-class Charges(msgspec.Struct, frozen=True):
-    shipping_cents: int
-    total_cents: int
-    # The tax that the total includes.
-    tax_cents: int
-    # Empty in a shop without tax.
-    tax_percent: str
 
 
 def options_named(options: Sequence[DeliveryOption], name: str) -> list[DeliveryOption]:
@@ -48,14 +36,18 @@ def items_cents(items: Sequence[PricedItem]) -> int:
     return sum(item.quantity * item.unit_price_cents for item in items)
 
 
-def charges_for(items: Sequence[PricedItem], option: DeliveryOption, country: str, settings: ShopSettings) -> Charges:
-    """Delivery is taxed at the rate of the books. The tax is rounded once, on the total, with halves rounded up."""
+def charges_for(
+    items: Sequence[PricedItem],
+    option: DeliveryOption,
+    country: str,
+    settings: ShopSettings,
+    adjustments: tuple[AmountLine, ...] = (),
+) -> Amounts:
+    """Whether delivery is free depends on the price of the books before any adjustments."""
     books_cents, further_books = items_cents(items), max(0, sum(item.quantity for item in items) - 1)
     is_free = option.free_from_cents is not None and books_cents >= option.free_from_cents
     shipping_cents = 0 if is_free else option.price_cents + further_books * option.each_further_book_cents
-    total_cents, tax = books_cents + shipping_cents, settings.tax
-    if tax.percent == "0" and not tax.by_country:
-        return Charges(shipping_cents, total_cents, 0, "")
+    tax = settings.tax
     percent = tax.percent if option.collect else tax.by_country.get(country, tax.percent)
-    rate = Fraction(percent)
-    return Charges(shipping_cents, total_cents, math.floor(total_cents * rate / (100 + rate) + Fraction(1, 2)), percent)
+    has_tax = tax.percent != "0" or tax.by_country
+    return Amounts.of(books_cents, adjustments, shipping_cents, percent if has_tax else "")
