@@ -5,11 +5,13 @@ import json
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cache, cached_property
 from urllib.parse import quote
 
 # Separators that may appear between the digits of a number.
 _SEPARATOR = rb"(?:[ .,_+-]|%20|\xc2\xa0|\\u00a0)?"
+# The bytes that `_skeleton` drops: all bytes of the separators, and the zeros that fill most of PostgreSQL's files.
+_DROPPED = b" .,_+-%20\xc2\xa0\\u00a0\0"
 # Shorter values would match by chance, because the search covers a lot of data.
 _LENGTH_MIN = 8
 # If a number has at least this many digits, the search also looks for its 64-bit binary encoding.
@@ -27,6 +29,14 @@ class Found:
 
 
 @dataclass(frozen=True)
+class Form:
+    """One encoding of a secret. Every match of `pattern` has `skeleton` in its own skeleton."""
+
+    pattern: re.Pattern[bytes]
+    skeleton: bytes
+
+
+@dataclass(frozen=True)
 class Mark:
     """A secret of at least eight characters that a test has sent."""
 
@@ -37,27 +47,27 @@ class Mark:
         assert len(self.value) >= _LENGTH_MIN, self.name
 
     @cached_property
-    def forms(self) -> dict[str, re.Pattern[bytes]]:
-        """Returns one pattern for each encoding of the value, keyed by the encoding's name."""
+    def forms(self) -> dict[str, Form]:
+        """Returns the encodings of the value, by name."""
         plain = self.value.encode()
         forms = {
-            "plain": _spaced(self.value) if self.value.isalnum() else re.escape(plain),
-            "reversed": _spaced(self.value[::-1]) if self.value.isalnum() else re.escape(plain[::-1]),
-            "hex": b"(?i:" + plain.hex().encode() + b")",
-            "URL": b"(?i:" + "".join(f"%{byte:02x}" for byte in plain).encode() + b")",
-            "quoted": re.escape(quote(self.value, safe="").encode()),
-            "JSON": b"(?i:" + re.escape("".join(f"\\u{ord(letter):04x}" for letter in self.value).encode()) + b")",
-            "JSON text": re.escape(json.dumps(self.value)[1:-1].replace("/", "\\/").encode()),
-            "UTF-16": re.escape(self.value.encode("utf-16-le")),
+            "plain": _spaced(self.value) if self.value.isalnum() else _exact(plain),
+            "reversed": _spaced(self.value[::-1]) if self.value.isalnum() else _exact(plain[::-1]),
+            "hex": _in_any_case(plain.hex()),
+            "URL": _in_any_case("".join(f"%{byte:02x}" for byte in plain)),
+            "quoted": _exact(quote(self.value, safe="").encode()),
+            "JSON": _in_any_case("".join(f"\\u{ord(letter):04x}" for letter in self.value)),
+            "JSON text": _exact(json.dumps(self.value)[1:-1].replace("/", "\\/").encode()),
+            "UTF-16": _exact(self.value.encode("utf-16-le")),
         }
         for offset in range(3):
             encoded = _base64_within(plain, offset)
-            forms[f"base64 at {offset}"] = re.escape(encoded)
-            forms[f"base64url at {offset}"] = re.escape(encoded.translate(bytes.maketrans(b"+/", b"-_")))
+            forms[f"base64 at {offset}"] = _exact(encoded)
+            forms[f"base64url at {offset}"] = _exact(encoded.translate(bytes.maketrans(b"+/", b"-_")))
         if self.value.isdigit() and len(self.value) >= _INTEGER_DIGITS_MIN and int(self.value) < _INTEGER_MAX:
-            forms["big-endian"] = re.escape(int(self.value).to_bytes(8, "big"))
-            forms["little-endian"] = re.escape(int(self.value).to_bytes(8, "little"))
-        return {name: re.compile(form) for name, form in forms.items()}
+            forms["big-endian"] = _exact(int(self.value).to_bytes(8, "big"))
+            forms["little-endian"] = _exact(int(self.value).to_bytes(8, "little"))
+        return forms
 
 
 @dataclass(frozen=True)
@@ -75,7 +85,7 @@ class ShortMark:
         assert len(self.value) > 3, self.name
 
     @cached_property
-    def forms(self) -> dict[str, re.Pattern[bytes]]:
+    def forms(self) -> dict[str, Form]:
         value = re.escape(self.value.encode()).replace(rb"/", rb"\\?/")
         # The value must follow a text delimiter, or a msgpack or protobuf length prefix.
         framed = rb"[\x%02x\x%02x" % (len(self.value), 0xA0 + len(self.value)) + rb"\"'=: ]"
@@ -83,9 +93,9 @@ class ShortMark:
         spelled = {"JSON": json.dumps(self.value).encode(), "protobuf": bytes([length]) + text}
         spelled["msgpack"] = bytes([0xA0 + length]) + text
         return {
-            "plain": re.compile(framed + value + rb"(?![0-9A-Za-z.:%/-])"),
+            "plain": Form(re.compile(framed + value + rb"(?![0-9A-Za-z.:%/-])"), _skeleton(text)),
             **{
-                f"base64 of {name} at {offset}": re.compile(re.escape(_base64_within(encoded, offset)))
+                f"base64 of {name} at {offset}": _exact(_base64_within(encoded, offset))
                 for name, encoded in spelled.items()
                 for offset in range(3)
             },
@@ -101,10 +111,16 @@ def card(name: str, number: str) -> Mark:
 
 
 def search(data: bytes, marks: Iterable[Mark | ShortMark], where: str) -> Iterator[Found]:
-    """Yields the first match in `data` of each mark in each encoding."""
+    """Yields the first match in `data` of each mark in each encoding.
+
+    Thousands of regular expressions would take minutes on a data directory. So a pattern runs only if a literal search
+    finds its skeleton, which many forms share.
+    """
+    skeleton = _skeleton(data)
+    may_match = cache(skeleton.__contains__)
     for mark in marks:
         for name, form in mark.forms.items():
-            if match := form.search(data):
+            if may_match(form.skeleton) and (match := form.pattern.search(data)):
                 around = data[max(0, match.start() - 60) : match.end() + 60]
                 yield Found(mark.name, name, where, around)
 
@@ -113,8 +129,22 @@ def report(found: Iterable[Found]) -> str:
     return "\n".join(f"{one.mark} ({one.form}) in {one.where}: {one.around!r}" for one in found)
 
 
-def _spaced(value: str) -> bytes:
-    return _SEPARATOR.join(re.escape(letter.encode()) for letter in value)
+def _skeleton(data: bytes) -> bytes:
+    """Drops case, separators and zeros. Each byte is treated alone, so a part's skeleton is part of the whole's."""
+    return data.lower().translate(None, _DROPPED)
+
+
+def _exact(text: bytes) -> Form:
+    return Form(re.compile(re.escape(text)), _skeleton(text))
+
+
+def _in_any_case(text: str) -> Form:
+    return Form(re.compile(re.escape(text.encode()), re.IGNORECASE), _skeleton(text.encode()))
+
+
+def _spaced(text: str) -> Form:
+    pattern = _SEPARATOR.join(re.escape(letter.encode()) for letter in text)
+    return Form(re.compile(pattern), _skeleton(text.encode()))
 
 
 def _base64_within(plain: bytes, offset: int) -> bytes:

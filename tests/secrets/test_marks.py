@@ -2,6 +2,7 @@
 
 import base64
 import json
+import random
 from urllib.parse import quote
 
 import msgspec
@@ -26,6 +27,7 @@ LEAKS = {
     "cut to what a receipt may not show": b"453957876362****",
     "in a URL": b"number=4539%205787%206362%201486",
     "no-break spaces": "4539\u00a05787\u00a06362\u00a01486".encode(),
+    "every separator": rb"4 5.3,9_5+7-8%207\u00a06" + "\u00a0362".encode(),
     "reversed": NUMBER[:-4][::-1].encode(),
     "hex": b"\\x" + NUMBER.encode().hex().encode(),
     "upper hex": PASSWORD.value.encode().hex().upper().encode(),
@@ -46,6 +48,17 @@ LEAKS = {
 @pytest.mark.parametrize("before", [b"", b"\xff\x00", b'{"a": 1}' * 1_000])
 def test_a_mark_is_found_in_every_form(leak: bytes, before: bytes) -> None:
     assert forms_in(before + leak + b"\x00 and more", CARD, PASSWORD)
+
+
+@pytest.mark.parametrize("leak", LEAKS.values(), ids=LEAKS)
+def test_the_prefilter_hides_no_secret_in_a_write_ahead_log(leak: bytes) -> None:
+    """A segment of the log has binary records, and then zeros. Every pattern that matches must be reported."""
+    records, zeros = random.Random(1).randbytes(8_192), bytes(8_192)
+    for segment in (leak + records + zeros, records + leak + zeros, records + zeros + leak):
+        matching = {
+            name for mark in (CARD, PASSWORD) for name, form in mark.forms.items() if form.pattern.search(segment)
+        }
+        assert forms_in(segment, CARD, PASSWORD) == matching != set()
 
 
 @pytest.mark.parametrize("encode", [base64.b64encode, base64.urlsafe_b64encode, base64.encodebytes])
