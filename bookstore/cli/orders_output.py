@@ -103,9 +103,10 @@ def show_order(record: OrderRecord, time_zone: str = "") -> None:
 
 
 def _show_contents(record: OrderRecord, order: QueuedOrder, time_zone: str) -> None:
-    is_billed, total = order.terms is not None, money(record, order.amount_cents)
+    amounts, is_billed = order.amounts, order.terms is not None
+    total = money(record, amounts.total_cents)
     if not is_billed and order.currency == CURRENCY_CODE:
-        total = f"{order.amount_cents} cents (€{format_cents(order.amount_cents)})"
+        total = f"{amounts.total_cents} cents (€{format_cents(amounts.total_cents)})"
     say(f"  {', '.join(f'{item.quantity} × {item.display_title}' for item in order.items)}: {total}")
     for number, item in enumerate(order.items, 1):
         known = [f"{name} {text}" for name, text in (("SKU", item.sku), ("shelf", item.location)) if text]
@@ -114,10 +115,11 @@ def _show_contents(record: OrderRecord, order: QueuedOrder, time_zone: str) -> N
             say(f"  line {number}: {item.display_title}: {details}")
         elif known:
             say(f"  {item.display_title}: {', '.join(known)}")
-    if is_billed:
-        print(f"  delivery: {money(record, order.shipping_cents)}")
-    if order.tax_percent:
-        print(f"  the total includes {money(record, order.tax_cents)} tax at {order.tax_percent} %")
+    for line in amounts.lines if is_billed else amounts.adjustments:
+        if line.kind != "books":
+            say(f"  {line.kind}: {money(record, line.cents)}")
+    if amounts.tax_percent:
+        print(f"  the total includes {money(record, amounts.tax_cents)} tax at {amounts.tax_percent} %")
     payment = order.instrument.method if is_billed else f"{order.instrument.brand} {order.instrument.last_four}"
     code = f", confirmation code {record.confirmation_code}" if record.confirmation_code else ""
     print(f"  placed at {local_time(order.accepted_at_ms, time_zone)}, {payment}{code}")

@@ -117,10 +117,11 @@ def _check_charges(shop: Shop, order: QueuedOrder, shipping_method: str, typed_c
     elif not options:
         problem = f"The shop does not offer {shipping_method} delivery to this country."
     else:
-        charges = charges_for(order.items, options[0], country, settings)
-        if (charges.shipping_cents, charges.tax_cents) == (order.shipping_cents, order.tax_cents):
+        old = order.amounts
+        new = charges_for(order.items, options[0], country, settings, old.adjustments)
+        if (new.total_cents, new.tax_cents) == (old.total_cents, old.tax_cents):
             return
-        differing = "delivery price" if charges.shipping_cents != order.shipping_cents else "tax"
+        differing = "delivery price" if new.total_cents != old.total_cents else "tax"
         problem = f"The {differing} is different for this country. Cancel or refund the order, and ask for a new one."
     raise InvalidInputError(problem, argument="country")
 

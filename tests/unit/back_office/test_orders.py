@@ -14,6 +14,7 @@ from tests.unit.bookstore.local_queue import ADA, LAB_BOOK, NOW_MS
 from utils.catalogue.details import BookDetails, encode
 from utils.db_client.keys import details_key
 from utils.domain import bill_events as events
+from utils.domain.amounts import AmountLine, Amounts
 from utils.domain.order import Address, Customer, PricedItem, Reason
 from utils.rpc.errors import Unavailable
 
@@ -49,6 +50,14 @@ def test_the_labs_orders_have_their_own_view_and_are_no_task(office: LocalOffice
     for page in (office.get("/office/"), office.get("/office/orders/slips")):
         assert "Emma" in page.text
         assert LAB_BOOK.title not in page.text
+
+
+def test_the_page_and_the_command_show_an_adjustment(office: LocalOffice) -> None:
+    amounts = Amounts.of(2_500, (AmountLine("discount", "Spring sale", -250),), 290, "")
+    billed, simulated = (office.queue.order(method, **amounts.order_fields()) for method in ("prepayment", "card"))
+    assert "Spring sale -£2.50 Delivery £2.90 Total £25.40" in office.get(f"/office/orders/{billed}").text
+    assert "\n  discount: -£2.50\n  delivery: £2.90\n" in office.queue.output("show", billed)
+    assert "\n  discount: -£2.50\n  placed at" in office.queue.output("show", simulated)
 
 
 def test_one_box_finds_numbers_ids_customers_and_titles(office: LocalOffice) -> None:

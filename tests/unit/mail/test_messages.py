@@ -8,6 +8,7 @@ from orchestrator.mail.message import SkippedError
 from tests.support.mail_server import ReceivedMail
 from tests.unit.mail.examples import DAY_MS, DELIVERY, ORDER_ID, ORDERED_AT_MS, SHOP, mail_about, record_of
 from utils.domain import bill_events as events
+from utils.domain.amounts import AmountLine, Amounts
 from utils.domain.bill import RefundState
 from utils.domain.mail import Mail, MailKind, MailState
 from utils.domain.order import Address, Customer, PaymentMethod, Reason
@@ -37,6 +38,12 @@ def expect(mail: ReceivedMail, *phrases: str, never: tuple[str, ...] = ()) -> No
         seen = " ".join(body.replace(": ", " ").split())
         assert [phrase for phrase in phrases if phrase not in seen] == [], seen
         assert [phrase for phrase in never if phrase in seen] == [], seen
+
+
+def test_a_receipt_lists_adjustments() -> None:
+    record, amounts = record_of(CARD), Amounts.of(3_300, (AmountLine("discount", "Spring sale", -330),), 290, "")
+    record = replace(record, order=replace(record.order, **amounts.order_fields()))
+    expect(mail_about(record, MailKind.RECEIPT), "£8.00 Spring sale -£3.30 Delivery (Standard) £2.90 Total £32.60")
 
 
 def test_a_receipt_states_the_order_and_the_shops_terms() -> None:
