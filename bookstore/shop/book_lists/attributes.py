@@ -30,7 +30,7 @@ def optional_text(record: Record, role: str) -> str:
     if role not in record.cells:
         return ""
     parse = texts.paragraphs if role == "description" else texts.line
-    return _limited(record, role, record.first(role, parse, is_optional=True))
+    return _limited(record, role, record.parse(record.cells[role][0], parse, is_optional=True))
 
 
 def subjects(record: Record) -> tuple[str, ...]:

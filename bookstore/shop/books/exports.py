@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from decimal import Decimal
+from operator import itemgetter
 from typing import Final
 
 from stdnum import isbn as isbn_numbers
@@ -25,7 +26,7 @@ def export_books(books: Sequence[ShopBook], suffix: str) -> bytes:
     # An export without a currency column is in euros, as it was before shops had other currencies.
     currency = ["Currency"] if any(book.currency != CURRENCY_CODE for book in books) else []
     columns = list(dict.fromkeys((*COLUMNS, *currency, *_HEADERS.values())))
-    rows = ([cells[column] for column in columns] for cells in map(_cells, books))
+    rows = map(itemgetter(*columns), map(_cells, books))
     match suffix.lower():
         case ".csv":
             return delimited(columns, rows, ",")
