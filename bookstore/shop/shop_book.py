@@ -57,7 +57,7 @@ class ShopBook(msgspec.Struct, frozen=True, gc=False):
         return replace(self, details=replace(self.details, **fields))
 
     def as_typed(self) -> dict[str, str]:
-        """Returns the title and every field of `catalogue.EDITABLE`, as a person would type them."""
+        """Returns the title and every field of `catalogue.BookFields`, as a person would type them."""
         return {name: getattr(self.details, name) for name in DETAIL_FIELDS} | {
             "title": self.title,
             "price": format_cents(self.price_cents, self.currency),

@@ -7,7 +7,7 @@ raises InvalidInputError, whose message lists them.
 import contextlib
 import re
 from collections.abc import Callable, Mapping, Sequence
-from typing import Final, TypedDict, TypeVar
+from typing import Final, TypedDict, TypeVar, Unpack
 
 from msgspec.structs import replace
 
@@ -33,13 +33,29 @@ __all__ = [
 
 # The sample books do not count towards this limit. Each book uses up to four of the database's 1,000,000 keys.
 BOOKS_MAX: Final = 200_000
-# The `fields` of `add_book` and `edit_book`. Their values are text as a person types it, such as price="12,50 €", and
-# are parsed like imported cells.
+# The fields of `add_book` and `edit_book`, in the order of the command's flags and output.
 EDITABLE: Final = ("price", "copies", "author", "isbn", "sku", *TEXT_FIELDS, "year", "subjects", "description")
-BookFields = TypedDict("BookFields", dict.fromkeys(EDITABLE, str), total=False)  # type: ignore[misc]
 _OWN_ID: Final = re.compile(r"own-[0-9a-f]{24}")
 _ATTEMPTS: Final = 5
 _T = TypeVar("_T")
+
+
+class BookFields(TypedDict, total=False):
+    """Holds values as a person types them, such as price="12,50 €". The values are parsed like imported cells."""
+
+    price: str
+    copies: str
+    author: str
+    isbn: str
+    sku: str
+    format: str
+    condition: str
+    publisher: str
+    language: str
+    location: str
+    year: str
+    subjects: str
+    description: str
 
 
 class StaleEditError(RefusedError):
@@ -63,7 +79,7 @@ def get_book(shop: Shop, name: str, *, include_removed: bool = False) -> ShopBoo
     return book if include_removed else _on_sale(book)
 
 
-def add_book(shop: Shop, title: str, **fields: str) -> ShopBook:
+def add_book(shop: Shop, title: str, **fields: Unpack[BookFields]) -> ShopBook:
     """Adds a book, which needs `price` and `copies`. Raises RefusedError if the shop already sells it."""
     currency, row = _read_fields(shop, {"title": title, **fields})
     # Default to the condition "New". Otherwise the book could match a used copy that is already in the catalogue.
@@ -91,7 +107,12 @@ def add_book(shop: Shop, title: str, **fields: str) -> ShopBook:
 
 
 def edit_book(
-    shop: Shop, name: str, *, title: str | None = None, seen: Mapping[str, str] | None = None, **fields: str
+    shop: Shop,
+    name: str,
+    *,
+    title: str | None = None,
+    seen: Mapping[str, str] | None = None,
+    **fields: Unpack[BookFields],
 ) -> Change:
     """Changes the given fields of a book. An empty value clears an optional field.
 

@@ -6,6 +6,7 @@ import pytest
 import yaml
 
 from bookstore.shop.book_lists.rows import BookRow
+from bookstore.shop.books.catalogue import EDITABLE, BookFields
 from utils.catalogue import CatalogueBook
 from utils.catalogue.attributes import ATTRIBUTES, PUBLIC_FIELDS, TEXT_FIELDS, AddedAttributes
 from utils.catalogue.details import BookDetails
@@ -15,6 +16,10 @@ from utils.catalogue.details import BookDetails
 def test_every_struct_that_holds_a_book_has_a_field_for_each_attribute(struct: type[AddedAttributes]) -> None:
     assert issubclass(struct, AddedAttributes)
     assert ATTRIBUTES.keys() <= set(struct.__struct_fields__)
+
+
+def test_the_type_checker_knows_every_editable_field() -> None:
+    assert BookFields.__annotations__.keys() == set(EDITABLE)
 
 
 def test_every_text_has_a_limit() -> None:
