@@ -124,8 +124,8 @@ def _status(data_directory: Path, _: argparse.Namespace) -> None:
             call_as(system.tls_dir)
         except ConfigError as error:
             sys.exit(str(error))
-        found = asyncio.run(warnings.current_warnings(system, fresh=True))
-        if found is None:
-            print("\nCard payments, email and backups could not be checked, because a service is unavailable.")
-        for text in found or ():
+        found, is_complete = asyncio.run(warnings.current_warnings(system, fresh=True))
+        if not is_complete:
+            print("\nCard payments, email or backups could not be checked, because a service is unavailable.")
+        for text in found:
             print(f"\nWarning: {text}")

@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from bookstore.launcher.state import SystemState
 from bookstore.launcher.system import HOST, PAYMENT
@@ -21,11 +21,14 @@ INTERVAL_S: Final = 5.0
 _TIMEOUT_S: Final = 3.0
 
 
-async def current_warnings(system: SystemState, *, fresh: bool) -> list[str] | None:
-    """Returns None if nothing was found but a service that knows is unavailable.
+class Warnings(NamedTuple):
+    found: list[str]
+    # False if a service that knows is unavailable.
+    is_complete: bool = True
 
-    Only a `fresh` check may cost a request to Stripe.
-    """
+
+async def current_warnings(system: SystemState, *, fresh: bool) -> Warnings:
+    """Only a `fresh` check may cost a request to Stripe."""
     found: list[str] = []
 
     def addresses(cluster: str) -> list[str]:
@@ -36,7 +39,7 @@ async def current_warnings(system: SystemState, *, fresh: bool) -> list[str] | N
             entries = await database.read_all(stored.PREFIX, timeout_s=_TIMEOUT_S)
         settings = stored.decode({entry.key: entry.value for entry in entries})
         if not settings.is_live:
-            return []
+            return Warnings([])
         request = providers.card_request(settings.currency, fresh=fresh)
         found += await providers.card_problems(addresses(PAYMENT), request) if settings.stripe else []
         queue: Any = ClusterChannel(addresses("order_queue"))
@@ -46,19 +49,19 @@ async def current_warnings(system: SystemState, *, fresh: bool) -> list[str] | N
             if problem := (await archive.CheckArchive(CheckArchiveRequest(), timeout=_TIMEOUT_S)).backup_problem:
                 found.append(problem)
     except (ServiceError, FormatTooNewError, ValueError):
-        return found or None
-    return found
+        return Warnings(found, is_complete=False)
+    return Warnings(found)
 
 
 async def news(system: SystemState) -> AsyncIterator[str]:
     """Yields each warning when it appears, and a line when the last one has gone."""
     shown: list[str] = []
     while True:
-        if (found := await current_warnings(system, fresh=False)) is not None:
-            for text in found:
-                if text not in shown:
-                    yield f"Warning: {text}"
-            if shown and not found:
-                yield "The problems above are resolved."
-            shown = found
+        found, is_complete = await current_warnings(system, fresh=False)
+        new = [text for text in found if text not in shown]
+        for text in new:
+            yield f"Warning: {text}"
+        if is_complete and shown and not found:
+            yield "The problems above are resolved."
+        shown = found if is_complete else shown + new
         await asyncio.sleep(INTERVAL_S)

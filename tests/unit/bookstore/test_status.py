@@ -13,16 +13,11 @@ from bookstore.launcher.ports import reserve_ports
 from utils.rpc.errors import Unavailable
 
 
-@pytest.mark.parametrize(
-    ("found", "line"), [(["SMTP_URL is not set."], "Warning: SMTP_URL is not set."), (None, "could not be checked")]
-)
-def test_status_prints_the_warnings_or_says_that_they_are_unknown(
-    tmp_path: Path,
-    monkeypatch: pytest.MonkeyPatch,
-    capsys: pytest.CaptureFixture[str],
-    found: list[str] | None,
-    line: str,
+@pytest.mark.parametrize("is_complete", [True, False])
+def test_status_prints_the_warnings_and_says_if_some_are_unknown(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], is_complete: bool
 ) -> None:
+    found = warnings.Warnings(["SMTP_URL is not set."], is_complete)
     monkeypatch.setattr(environment, "prepare", lambda: None)
     monkeypatch.setattr(warnings, "current_warnings", mock.AsyncMock(return_value=found))
     monkeypatch.setattr(sys, "argv", ["bookstore", "--data-dir", str(tmp_path), "status"])
@@ -30,15 +25,27 @@ def test_status_prints_the_warnings_or_says_that_they_are_unknown(
     with state.lock(tmp_path):
         state.write_state(tmp_path, state.SystemState(os.getpid(), ready=True, page="", processes=(process,)))
         main.main()
-    assert line in capsys.readouterr().out
+    printed = capsys.readouterr().out
+    assert "Warning: SMTP_URL is not set." in printed
+    assert ("could not be checked" not in printed) == is_complete
 
 
-@pytest.mark.parametrize(("mail_problems", "expected"), [(["SMTP_URL is not set."],) * 2, ([], None)])
-async def test_an_outage_of_postgresql_hides_no_other_warning(monkeypatch, mail_problems, expected):
+@pytest.mark.parametrize("mail_problems", [["SMTP_URL is not set."], []])
+async def test_an_outage_of_postgresql_hides_no_other_warning(monkeypatch, mail_problems):
     archive = mock.Mock(CheckArchive=mock.AsyncMock(side_effect=Unavailable("PostgreSQL is unavailable")))
     monkeypatch.setattr(warnings, "DatabaseClient", lambda _: mock.AsyncMock())
     monkeypatch.setattr(warnings.stored, "decode", lambda _: mock.Mock(is_live=True, stripe=False, currency="EUR"))
     monkeypatch.setattr(warnings.providers, "mail_problems", mock.AsyncMock(return_value=mail_problems))
     monkeypatch.setattr(warnings, "ArchiveServiceStub", lambda _: archive)
     system = mock.Mock(nodes=lambda cluster: [cluster], process=lambda _: mock.Mock(port=reserve_ports(1)[0]))
-    assert await warnings.current_warnings(system, fresh=False) == expected
+    assert await warnings.current_warnings(system, fresh=False) == (mail_problems, False)
+
+
+async def test_an_incomplete_check_neither_repeats_nor_resolves_a_warning(monkeypatch):
+    checks = [(["Backup."], True), (["Mail."], False), ([], False), (["Mail.", "Backup."], True), ([], True)]
+    monkeypatch.setattr(warnings, "current_warnings", mock.AsyncMock(side_effect=checks))
+    monkeypatch.setattr(warnings, "INTERVAL_S", 0)
+    news = warnings.news(mock.Mock())
+    lines = [await anext(news) for _ in range(3)]
+    assert lines == ["Warning: Backup.", "Warning: Mail.", "The problems above are resolved."]
+    assert warnings.current_warnings.await_count == len(checks)
