@@ -7,7 +7,7 @@ results converted. Nothing else may import this module.
 import copy
 import functools
 import inspect
-from collections.abc import Callable, Iterator, MutableSequence, ValuesView
+from collections.abc import Callable, Collection, Iterable, Mapping, Set as AbstractSet
 from types import ModuleType
 from typing import Any, Final
 
@@ -66,9 +66,11 @@ def _each(converter: Callable[[object], object], value: Any) -> Any:
             return type(value)(**{name: inner(field) for name, field in asdict(value).items()})
         case tuple():
             return getattr(value, "_make", tuple)(map(inner, value))
-        case MutableSequence() | ValuesView():
+        case str() | bytes() | bytearray() | Mapping() | AbstractSet():
+            return value
+        case Collection():
             return list(map(inner, value))
-        case Iterator():
+        case Iterable():
             return map(inner, value)
     return converter(value)
 

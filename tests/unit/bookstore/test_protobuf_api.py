@@ -55,6 +55,15 @@ def test_functions_accept_protobuf_records(shop: Shop, queue: LocalQueue) -> Non
     assert shop.require_customers().was_placed_by(record, ADA.customer.contact)
 
 
+def test_functions_accept_any_iterable(queue: LocalQueue, shop: Shop) -> None:
+    class Orders:
+        def __iter__(self) -> Iterator[QueuedOrder]:
+            return (record.order for record in orders.iter_orders(shop))
+
+    queue.order()
+    assert sorted(item.title for item in slips.pick_list(Orders())) == sorted(item.title for item in ITEMS)
+
+
 def test_an_absent_order_reads_as_an_empty_one() -> None:
     order = OrderRecord(state=OrderRecord.STATE_REJECTED).order
     assert (orders.items_of(order), orders.currency_of(order), orders.method_of(order)) == ([], "EUR", "")
