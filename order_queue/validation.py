@@ -118,6 +118,7 @@ def queued_order(message: order_queue_pb2.QueuedOrder) -> QueuedOrder:
         raise InvalidArgument(str(error)) from None
     is_simulated = order.instrument.method.is_simulated
     _require(is_simulated == (order.terms is None), "an order must have terms if its payment method is real, else not")
+    _require(is_simulated or not order.from_lab, "an order with a real payment method cannot be the lab's")
     if order.terms is not None:
         _storable(message.terms, _URL_LENGTH_MAX)
         _require(order.terms.due_at_ms <= _TIME_MS_MAX, "due_at_ms must be before the year 10000")

@@ -61,6 +61,10 @@ class Amounts(msgspec.Struct, frozen=True):
         """Raises ValueError unless these can be the amounts of an order whose items cost `items_cents`."""
         if self.total_cents > AMOUNT_CENTS_MAX:
             raise ValueError(f"amount_cents must be at most {AMOUNT_CENTS_MAX}")
+        if any(abs(line.cents) > AMOUNT_CENTS_MAX for line in self.adjustments):
+            raise ValueError(f"an adjustment must be at most {AMOUNT_CENTS_MAX}")
+        if any(line.kind in ("", "books", "delivery") for line in self.adjustments):
+            raise ValueError("an adjustment must have a kind of its own")
         if self.books_cents != items_cents:
             raise ValueError("amount_cents must be the sum of the items and the shipping")
         if self.tax_cents > self.total_cents:

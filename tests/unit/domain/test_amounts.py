@@ -22,7 +22,13 @@ def test_an_order_returns_the_amounts_that_it_was_given() -> None:
 
 
 @pytest.mark.parametrize(
-    ("wrong", "message"), [({"adjustments": ()}, "must be the sum"), ({"tax_cents": 2_401}, "must not exceed")]
+    ("wrong", "message"),
+    [
+        ({"adjustments": ()}, "must be the sum"),
+        ({"tax_cents": 2_401}, "must not exceed"),
+        ({"adjustments": (AmountLine("books", "Sale", -90),)}, "a kind of its own"),
+        ({"adjustments": (AmountLine("discount", "Sale", 400 - 2**62),), "shipping_cents": 2**62}, "must be at most"),
+    ],
 )
 def test_amounts_that_do_not_add_up_are_refused(wrong: dict[str, object], message: str) -> None:
     AMOUNTS.check(2_000)

@@ -44,6 +44,11 @@ def test_an_order_keeps_its_adjustments_and_its_mark(from_lab: bool | None) -> N
     assert validation.queued_order(queued_order_to_proto(adjusted)) == adjusted
 
 
+def test_a_billed_order_cannot_be_hidden_as_the_labs() -> None:
+    with pytest.raises(InvalidArgument, match="cannot be the lab's"):
+        validation.queued_order(queued_order_to_proto(replace(words.billed(1), from_lab=True)))
+
+
 def test_the_largest_order_passes() -> None:
     message = order()
     del message.items[:]
