@@ -24,7 +24,9 @@ class _Idioms(griffe.Extension):
 
     def on_class_members(self, *, cls: griffe.Class, **_: Any) -> None:
         # The constructor of these classes follows from their fields, as that of a dataclass does.
-        if {getattr(base, "canonical_path", "") for base in cls.bases} & {"msgspec.Struct", "typing.NamedTuple"}:
+        # A base in another module may not be loaded yet, so the subclass of a struct is known by its options.
+        bases = {getattr(base, "canonical_path", "") for base in cls.bases}
+        if bases & {"msgspec.Struct", "typing.NamedTuple"} or cls.keywords.keys() & {"frozen", "kw_only", "tag"}:
             options = [griffe.ExprKeyword(name, value) for name, value in cls.keywords.items()]
             call = griffe.ExprCall(griffe.ExprName("dataclasses.dataclass"), options)
             cls.decorators.append(griffe.Decorator(call, lineno=None, endlineno=None))

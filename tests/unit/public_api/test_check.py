@@ -85,6 +85,14 @@ def test_each_break_is_named(repository: Path) -> None:
     ]
 
 
+def test_the_constructor_of_a_structs_subclass_is_compared(repository: Path) -> None:
+    source = "from library.books import Book\nclass Copy(Book, frozen=True):\n    shelf: str\n"
+    write(repository, copies=source)
+    commit(repository)
+    write(repository, copies=source + "    condition: str\n")
+    assert breaks(repository) == ["library.copies.Copy.__init__(condition): Parameter was added as required"]
+
+
 def test_changes_that_break_nobody_pass(repository: Path) -> None:
     changed = BOOKS.replace("LIMIT = 1", "LIMIT = 2").replace("copies=1", "copies=2, shelf=0")
     changed = changed.replace("def clear(self): ...", "def empty(self): ...\n    clear = empty")
