@@ -113,6 +113,9 @@ class _WithMovedNames(SourceFileLoader):
         def moved(name: str) -> object:
             if new := _NAMES_BY_MODULE[self.name].get(name):
                 return pkgutil.resolve_name(new)
+            if name == "__all__":
+                # Without it, `from module import *` would leave out the moved names.
+                return [each for each in (*vars(module), *_NAMES_BY_MODULE[self.name]) if not each.startswith("_")]
             raise AttributeError(f"module {self.name!r} has no attribute {name!r}", name=name, obj=module)
 
         vars(module)["__getattr__"] = moved

@@ -12,6 +12,12 @@ import pytest
 from lab.faults.in_process import SLOW_DISK, arm, has_sprung
 from utils.moved import ADAPTED, MOVED, MOVED_NAMES
 
+# The old modules defined these names, and the new ones only import them.
+RELOCATED = {
+    "bookstore.system": "CLUSTER_NODES CLUSTER_NODES_MAX HOST ORCHESTRATOR PARTICIPANTS PAYMENT TRIO nodes_of",
+    "bookstore.inner_faults": "cluster_of",
+    "bookstore.shop_client": "expiration order_body",
+}
 SERVICE = """
 import sys
 from pathlib import Path
@@ -34,6 +40,18 @@ def test_an_old_path_imports_the_same_module(old: str, new: str) -> None:
 @pytest.mark.parametrize(("old", "new"), MOVED_NAMES.items())
 def test_an_old_name_imports_the_same_object(old: str, new: str) -> None:
     assert pkgutil.resolve_name(old) is pkgutil.resolve_name(new)
+
+
+@pytest.mark.parametrize(("old", "names"), RELOCATED.items())
+def test_a_star_import_of_an_old_path_has_the_relocated_names(old: str, names: str) -> None:
+    imported: dict[str, object] = {}
+    exec(f"from {old} import *", imported)
+    assert set(names.split()) <= imported.keys()
+
+
+@pytest.mark.parametrize("old", {old.partition(".")[0]: old for old in (*MOVED, *MOVED_NAMES)}.values())
+def test_each_package_registers_its_old_paths_in_a_fresh_interpreter(old: str) -> None:
+    subprocess.run([sys.executable, "-c", f"import pkgutil; pkgutil.resolve_name({old!r})"], check=True, timeout=60)
 
 
 def test_a_module_with_moved_names_still_refuses_an_unknown_name() -> None:
