@@ -16,7 +16,7 @@ from tests.chaos.inventory import PLENTIFUL
 from tests.chaos.live.journal import Account, Outcome
 from tests.support.fake_stripe import Entry
 from utils.domain import audit
-from utils.domain.bill import REVIEW, Bill, BillRefund, BillState, Closing, RefundState
+from utils.domain.bill import REVIEW, Bill, BillRefund, BillState, Closing, DisputeState, RefundState
 from utils.domain.bill_events import WHOLE, Refund, refund_id_of
 from utils.domain.bill_steps import next_step
 from utils.domain.mail import MailKind, MailState
@@ -39,7 +39,7 @@ class LiveRule(enum.StrEnum):
     REFUNDED_TWICE = "a refund was made more than once"
     REFUNDED_TOO_MUCH = audit.Rule.REFUNDED_TOO_MUCH
     UNSETTLED = "a bill has not settled"
-    DISPUTE_MISSED = "a dispute is not shown beside its order"
+    DISPUTE_MISSED = "a dispute or its outcome is not shown beside its order"
     MAIL_LOST = "an email never arrived"
     MAIL_UNEXPECTED = "an email was sent that should not have been"
 
@@ -169,12 +169,12 @@ def _matches(order: _Order, refund: BillRefund, request: Refund) -> bool:
 
 
 def _settled(order: _Order) -> Iterator[Violation]:
-    """At the end, every payment page has expired, every refund has ended, and the owner has repaid what was owed."""
+    """At the end, all pages have expired, all refunds and disputes have ended, and what was owed is repaid."""
     bill = order.bill
     is_page_due = order.purchase.means is PaymentMethod.STRIPE and bill.state is BillState.DUE
     if next_step(bill) is not None or bill.owed_cents or is_page_due:
         yield order.violation(LiveRule.UNSETTLED, f"{bill.state}, {next_step(bill)}")
-    if order.account.is_disputed and not any(notice.key.startswith("du_") for notice in bill.notices):
+    if order.account.dispute_id and bill.disputes.get(order.account.dispute_id) is not DisputeState.WON:
         yield order.violation(LiveRule.DISPUTE_MISSED)
 
 

@@ -43,7 +43,8 @@ class Account:
     accepted: set[str] = field(default_factory=set)
     # The money that had arrived when the order was packed, or None if it never was.
     paid_when_packed_cents: int | None = None
-    is_disputed: bool = False
+    # Empty unless the bank has disputed the payment.
+    dispute_id: str = ""
 
 
 @dataclass(frozen=True)

@@ -186,9 +186,8 @@ class Owner(Actor):
             self._stripe.settle_refund(refund["id"])
 
     def _dispute(self, record: OrderRecord, account: Account) -> None:
-        if not account.is_disputed:
-            self._stripe.dispute(record.bill.session_id)
-            account.is_disputed = True
+        if not account.dispute_id:
+            account.dispute_id = self._stripe.dispute(record.bill.session_id)
             self._deeds.add(Deed.DISPUTED)
 
     def _paid_at_stripe(self, order_id: str) -> int:

@@ -119,6 +119,12 @@ class World:
             if refund["status"] == "pending":
                 self._stripe.settle_refund(refund["id"])
 
+    def win_disputes(self) -> None:
+        """An open dispute suspends what the shop owes, so its refunds could never be checked."""
+        for account in self._accounts.values():
+            if account.dispute_id:
+                self._stripe.close_dispute(account.dispute_id, "won")
+
     def outcome(self) -> Outcome:
         records = {record.order_id: record for record in self._records()}
         for message in self._mail.messages[len(self._letters) :]:
@@ -165,6 +171,7 @@ def _linger(history: History, deeds: Deeds) -> None:
 def settle(stage: Stage, world: World, providers: Providers, owner: Owner) -> tuple[Outcome, list[Violation]]:
     """Ends what is still open outside the shop, until the shop has caught up or stops making progress."""
     fewest, deadline = None, 0.0
+    world.win_disputes()
     while True:
         # The network's proxies run in this process. Collecting the garbage of a long run would stall them for long
         # enough to start elections.

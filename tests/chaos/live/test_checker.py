@@ -127,7 +127,7 @@ MISTAKES: dict[str, tuple[Rule | LiveRule, Callable[[Run], object]]] = {
     "a step is left": (LiveRule.UNSETTLED, lambda run: run.change_bill("lapsed", restocked=False)),
     "a page is still due": (LiveRule.UNSETTLED, lambda run: run.change_bill("lapsed", closing=None)),
     "money is still owed": (LiveRule.UNSETTLED, lambda run: run.change_refund("paid late", state=RefundState.OWED)),
-    "no notice": (LiveRule.DISPUTE_MISSED, lambda run: run.change_account("sold", is_disputed=True)),
+    "no notice": (LiveRule.DISPUTE_MISSED, lambda run: run.change_account("sold", dispute_id="du_1")),
     "rejected with stock": (
         Rule.WRONGLY_REJECTED,
         lambda run: run.tell("due", REJECTED, reason_codes=("out_of_stock",)),
