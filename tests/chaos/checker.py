@@ -137,9 +137,17 @@ def _responses_are_valid(case: _Case) -> Iterator[Violation]:
     for key, exchanges in case.exchanges.items():
         means = case.history.purchases[key].means
         for exchange in exchanges:
-            if not _is_valid(exchange, means):
+            if not (_is_valid(exchange, means) or _was_cut_off(exchange, case.history)):
                 detail = f"{exchange.route}: {exchange.http_status} {exchange.error_code} {exchange.order_status}"
                 yield Violation(Rule.INVALID_RESPONSE, key, detail)
+
+
+def _was_cut_off(exchange: Exchange, history: History) -> bool:
+    """Whether a fault of the orchestrator can have come between a request's headers and its body."""
+    return exchange.error_code == "body_too_slow" and any(
+        "orchestrator" in fault.what and fault.from_s < exchange.answered_at_s and exchange.sent_at_s < fault.until_s
+        for fault in history.disturbances
+    )
 
 
 def _is_valid(exchange: Exchange, means: PaymentMethod) -> bool:

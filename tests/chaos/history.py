@@ -99,7 +99,7 @@ class Exchange(msgspec.Struct, frozen=True):
     @property
     def nothing_ordered(self) -> bool:
         """Whether the response guarantees that this request placed no order."""
-        return self.error_code in ("unavailable", "queue_full")
+        return self.error_code in ("unavailable", "queue_full", "body_too_slow")
 
 
 class Refund(msgspec.Struct):

@@ -74,7 +74,7 @@ class Shopper(Actor):
             responses += self._ask(purchase, route)
             if accepted := next((response for response in responses if response.accepted), None):
                 return accepted
-            if any(response.http_status not in (0, 503) for response in responses):
+            if any(response.http_status not in (0, 408, 503) for response in responses):
                 return None
             if all(response.nothing_ordered for response in responses) and self._random.random() < GIVE_UP_SHARE:
                 return None

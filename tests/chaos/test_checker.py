@@ -9,7 +9,18 @@ from msgspec.structs import replace
 
 from tests.chaos.checker import Rule, check
 from tests.chaos.evidence import Capture, Evidence, HandOut, Record, StockLevel
-from tests.chaos.history import APPROVED, PENDING, REJECTED, Exchange, History, PaymentMethod, Purchase, Refund, Route
+from tests.chaos.history import (
+    APPROVED,
+    PENDING,
+    REJECTED,
+    Disturbance,
+    Exchange,
+    History,
+    PaymentMethod,
+    Purchase,
+    Refund,
+    Route,
+)
 
 HEALED_AT_S = 100.0
 
@@ -413,3 +424,17 @@ def test_a_rejection_may_be_recorded_although_its_client_got_an_error_and_gave_u
     assert check(log.history, log.evidence) == []
     log.evidence.records.append(Record("order-of-nobody", "rejected", None, "", None))
     assert [violation.rule for violation in check(log.history, log.evidence)] == [Rule.UNKNOWN_RECORD]
+
+
+@pytest.mark.parametrize(
+    ("what", "from_s", "found"),
+    [
+        ("partition orchestrator", 20, []),
+        ("partition orchestrator", 23, [Rule.INVALID_RESPONSE]),
+        ("partition db_node", 20, [Rule.INVALID_RESPONSE]),
+    ],
+)
+def test_a_body_may_be_too_slow_only_during_a_fault_of_the_orchestrator(log: Log, what, from_s, found) -> None:
+    log.alter("given up", http_status=408, error_code="body_too_slow")
+    log.history.disturbances.append(Disturbance(what, False, from_s, from_s + 4))
+    assert [violation.rule for violation in check(log.history, log.evidence)] == found
