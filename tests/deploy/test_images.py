@@ -12,6 +12,9 @@ def test_every_service_has_its_image() -> None:
     if not docker_is_there():
         skip_without("docker", "no Docker engine answers here")
     compose = Compose("--profile", "chaos")
-    compose.build()
+    try:
+        compose.build()
+    finally:
+        compose.remove_everything()
     for image in ("services", "suggestions", "postgres", "frontend"):
         assert docker("image", "inspect", f"bookstore-{image}")
