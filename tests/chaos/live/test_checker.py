@@ -12,7 +12,7 @@ from tests.chaos.live.checker import OWNER_EMAIL, LiveRule, check_live
 from tests.chaos.live.journal import Account, Letter, Outcome, ProviderRefund
 from tests.support.fake_stripe import Entry
 from utils.domain import order as domain
-from utils.domain.bill import Bill, BillRefund, Closing, RefundState
+from utils.domain.bill import Bill, BillRefund, Closing, Notice, RefundState
 from utils.domain.bill_events import WHOLE, Refund, refund_id_of
 from utils.domain.mail import Mail, MailKind, MailState
 from utils.domain.order_record import OrderRecord, OrderState, Sent
@@ -95,6 +95,14 @@ def test_a_correct_run_passes_with_repeated_and_outdated_email() -> None:
     run.outcome.letters.append(run.outcome.letters[0])
     run.change_first_mail("paid late", MailState.SKIPPED)
     assert run.broken_rules() == set()
+
+
+@pytest.mark.parametrize(("keys", "is_missed"), [(["du_1"], True), (["du_1", "du_1 won"], False)])
+def test_the_shop_must_learn_that_it_won_a_dispute(keys: list[str], is_missed: bool) -> None:
+    run = Run()
+    run.change_account("sold", dispute_id="du_1")
+    run.change_bill("sold", notices=tuple(Notice(key, "") for key in keys))
+    assert (LiveRule.DISPUTE_MISSED in run.broken_rules()) == is_missed
 
 
 MISTAKES: dict[str, tuple[Rule | LiveRule, Callable[[Run], object]]] = {
