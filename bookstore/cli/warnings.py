@@ -23,7 +23,7 @@ _TIMEOUT_S: Final = 3.0
 
 class Warnings(NamedTuple):
     found: list[str]
-    # False if a service that knows is unavailable.
+    # False if a service was unavailable, so that warnings may be missing.
     is_complete: bool = True
 
 

@@ -143,7 +143,7 @@ def _responses_are_valid(case: _Case) -> Iterator[Violation]:
 
 
 def _was_cut_off(exchange: Exchange, history: History) -> bool:
-    """Whether a fault of the orchestrator can have come between a request's headers and its body."""
+    """Whether the request's body timed out during a fault of the orchestrator."""
     return exchange.error_code == "body_too_slow" and any(
         "orchestrator" in fault.what and fault.from_s < exchange.answered_at_s and exchange.sent_at_s < fault.until_s
         for fault in history.disturbances

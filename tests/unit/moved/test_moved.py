@@ -12,7 +12,7 @@ import pytest
 from lab.faults.in_process import SLOW_DISK, arm, has_sprung
 from utils.moved import ADAPTED, MOVED, MOVED_NAMES
 
-# The old modules defined these names, and the new ones only import them.
+# These names were released, and have since been renamed or moved to another module.
 RELOCATED = {
     "bookstore.system": "CLUSTER_NODES CLUSTER_NODES_MAX HOST ORCHESTRATOR PARTICIPANTS PAYMENT TRIO nodes_of",
     "bookstore.inner_faults": "cluster_of",
