@@ -10,16 +10,19 @@ from pathlib import Path
 import httpx
 import pytest
 
-from bookstore.launcher import state
-from bookstore.launcher.system import DB_NODES, PORTS, ports_in_use
-from bookstore.testing.shop_client import order_body
-from tests.e2e.shop_http import checked
+from bookstore.launcher.system import PORTS, ports_in_use
+from bookstore.testing.running import RunningSystem
+from bookstore.testing.shop_client import CLUSTERS, order_body
+from tests.e2e.customers_log import CustomersLog
+from tests.e2e.shop_http import checked, shop_http
+from tests.support.shop import kept_down, leader, raft_status
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.system
 
 ROOT = Path(__file__).resolve().parent.parent.parent
 READY_TIMEOUT_S = 240
+ORDERS = 5
 
 
 def commands() -> list[str]:
@@ -58,11 +61,10 @@ def running(clone: Path) -> Iterator[Path]:
         process.wait(60)
 
 
-def order() -> str:
-    response = httpx.post("http://localhost:8081/checkout", json=order_body(("Book A", 1)), timeout=60, trust_env=False)
-    checked(response)
-    status: str = response.json()["status"]
-    return status
+@pytest.fixture
+def shop(running: Path) -> RunningSystem:
+    """A handle on the shop that `make up` runs. It neither starts nor stops the shop."""
+    return RunningSystem(running / ".data")
 
 
 def test_every_command_exists() -> None:
@@ -79,8 +81,10 @@ def test_ci_calls_the_test_command_of_the_readme() -> None:
 
 def test_make_up_opens_the_shop_and_an_order_is_approved(running: Path) -> None:
     assert "submit-button" in httpx.get("http://localhost:8080", trust_env=False).text
-    # The simulated gateway declines one card in twenty, so five declines in a row are very unlikely.
-    assert "Order Approved" in {order() for _ in range(5)}
+    # The sample order has a test card that the simulated gateway never declines.
+    response = httpx.post("http://localhost:8081/checkout", json=order_body(("Book A", 1)), timeout=60, trust_env=False)
+    checked(response)
+    assert response.json().get("status") == "Order Approved", response.text
 
 
 def test_make_status_shows_every_process_and_the_memory(running: Path) -> None:
@@ -90,12 +94,29 @@ def test_make_status_shows_every_process_and_the_memory(running: Path) -> None:
     assert "PSS MB" in outcome.stdout
 
 
-def test_a_killed_node_is_survived_and_started_again(running: Path) -> None:
-    system = state.read_state(running / ".data")
-    assert system is not None
-    pids = {system.process(node).pid for node in DB_NODES}
-    for pid in pids - {None}:
-        assert pid is not None
-        os.kill(pid, signal.SIGKILL)
-        assert "Order Approved" in {order() for _ in range(5)}
-        break
+@pytest.mark.parametrize("cluster", CLUSTERS)
+def test_a_killed_node_is_survived_and_started_again(shop: RunningSystem, cluster: str) -> None:
+    log = CustomersLog(shop)
+    node = leader(shop, cluster)
+    before, old_term = shop.state.process(node), raft_status(shop, node).term
+    with kept_down(shop, [node]), shop_http(shop) as http:
+        log.order(http, ORDERS)
+        log.check(http)
+        successor = raft_status(shop, leader(shop, cluster))
+        assert successor.node_id != node
+        assert successor.term > old_term
+
+    def is_restarted() -> bool:
+        now = shop.state.process(node)
+        return now.pid not in (None, before.pid) and now.healthy
+
+    def has_caught_up() -> bool:
+        status = raft_status(shop, node)
+        return bool(status.leader_id) and status.last_applied >= successor.commit_index
+
+    eventually(is_restarted, f"{node} is healthy in a new process")
+    eventually(has_caught_up, f"{node} has applied the entries that were committed while it was down")
+    with shop_http(shop) as http:
+        log.order(http, ORDERS)
+        log.check(http)
+    assert shop.state.process(node).restarts == before.restarts + 1

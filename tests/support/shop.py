@@ -1,13 +1,16 @@
-"""Queries a running bookstore for its captures, refunds, stock and leaders."""
+"""Queries a running bookstore for its captures, refunds, stock and leaders, and kills its processes."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable, Iterator
+from contextlib import contextmanager
 from typing import Any
+
+import psutil
 
 from bookstore.launcher.system import PAYMENT
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import RPC_TIMEOUT_S, database_of, order_body, runtime, with_channel
-from tests.support.waiting import eventually_async
+from tests.support.waiting import eventually, eventually_async
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import STOCK_PREFIX
 from utils.pb import (
@@ -62,6 +65,33 @@ def stock(system: RunningSystem) -> dict[str, int]:
         return {entry.key.removeprefix(STOCK_PREFIX): int(entry.value) for entry in entries}
 
     return runtime().run(with_channel(lambda: database_of(system), read))
+
+
+@contextmanager
+def kept_down(system: RunningSystem, names: Iterable[str]) -> Iterator[None]:
+    """Kills the processes with SIGKILL, and pauses the supervisor so that it restarts them only after the block."""
+    supervisor = psutil.Process(system.state.pid)
+    victims = [psutil.Process(system.pid(name)) for name in names]
+    supervisor.suspend()
+    try:
+        eventually(lambda: supervisor.status() == psutil.STATUS_STOPPED, "the supervisor is paused")
+        for victim in victims:
+            victim.kill()
+        # The paused supervisor cannot reap its children, so they remain zombies.
+        eventually(lambda: all(victim.status() == psutil.STATUS_ZOMBIE for victim in victims), "the processes are dead")
+        yield
+    finally:
+        supervisor.resume()
+
+
+def raft_status(system: RunningSystem, node: str) -> raft_pb2.GetRaftStatusResponse:
+    """Raises ServiceError if the node is down."""
+
+    async def ask(channel: Any) -> raft_pb2.GetRaftStatusResponse:
+        stub = raft_pb2_grpc.RaftServiceStub(channel)
+        return await stub.GetRaftStatus(raft_pb2.GetRaftStatusRequest(), timeout=RPC_TIMEOUT_S)
+
+    return runtime().run(with_channel(lambda: Channel(system.address(node)), ask))
 
 
 def leader(system: RunningSystem, cluster: str) -> str:
