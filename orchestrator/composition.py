@@ -11,13 +11,12 @@ from orchestrator.catalogue.catalogue_cache import CatalogueCache
 from orchestrator.catalogue.catalogue_follower import CatalogueFollower
 from orchestrator.catalogue.discovery import Discovery
 from orchestrator.checkout import Checkout, CheckoutLimits
-from orchestrator.clients.book_guide import BookGuideClient
-from orchestrator.clients.covers import CoverClient
 from orchestrator.clients.database import BlockingDatabase
 from orchestrator.clients.history import HistoryClient
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.clients.probes import ReadinessProber
 from orchestrator.clients.provider import ProviderClient
+from orchestrator.clients.suggestions import SuggestionsClient
 from orchestrator.clients.verification import Service, VerificationClient
 from orchestrator.config import OrchestratorConfig
 from orchestrator.deadline import ShutdownDeadline
@@ -47,9 +46,8 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
     }
     clusters = {ORDER_QUEUE: config.order_queue, ORDER_EXECUTOR: config.order_executor, DATABASE: config.db_nodes}
     verification_client = stack.enter_context(closing(VerificationClient(runtime, verifiers)))
-    guide = stack.enter_context(closing(BookGuideClient(runtime, config.suggestions)))
-    queue = stack.enter_context(closing(BlockingOrderQueue(runtime, config.order_queue)))
-    database = stack.enter_context(closing(BlockingDatabase(runtime, config.db_nodes)))
+    suggestions = SuggestionsClient(runtime, config.suggestions)
+    database = BlockingDatabase(runtime, config.db_nodes)
     participants = dict(config.participants or {})
     if len(payment_nodes := split_addresses(config.payment_service)) > 1:
         clusters["payment"] = payment_nodes
@@ -57,7 +55,7 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         participants = {"payment": payment_nodes[0], **participants}
     # PostgreSQL needs no probe: the suggestions service is healthy only once PostgreSQL has the books.
     services = {str(name): address for name, address in verifiers.items()} | participants
-    prober = stack.enter_context(closing(ReadinessProber(runtime, clusters, services)))
+    prober = ReadinessProber(runtime, clusters, services)
     follower = CatalogueFollower(database, sample_books(), shop_url=config.shop_url)
     follower.start()
     stack.callback(follower.close)
@@ -65,13 +63,12 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
     verification = Verification(verification_client, node_id=config.node_id, timeout_s=config.verification_timeout_s)
     stack.callback(verification.close)
     identities, sealer = Identities(config.order_id_key), Sealer([*config.delivery_key.split(), config.order_id_key])
-    provider = stack.enter_context(closing(ProviderClient(runtime, config.payment_service)))
-    billing = Billing(identities, provider, Origins(config.cors_origins))
+    billing = Billing(identities, ProviderClient(runtime, config.payment_service), Origins(config.cors_origins))
     checkout = Checkout(
         identities=identities,
         books=finder,
         verifier=verification,
-        queue=queue,
+        queue=BlockingOrderQueue(runtime, config.order_queue),
         sealer=sealer,
         limits=CheckoutLimits(
             wait_s=config.checkout_wait_s,
@@ -94,19 +91,17 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         back_office_url=config.back_office_url,
     )
     stack.callback(mail.close)
-    histories = stack.enter_context(closing(HistoryClient(runtime, clusters, participants)))
     routes = Routes(
         checkout,
         catalogue,
-        Discovery(guide, finder),
-        histories,
+        Discovery(suggestions, finder),
+        HistoryClient(runtime, clusters, participants),
         prober,
         finder=finder,
         checkout_probe=prober.checkout,
         billing=billing,
     )
-    images = stack.enter_context(closing(CoverClient(runtime, config.suggestions)))
-    covers = Covers(images.image, catalogue.book)
+    covers = Covers(suggestions.image, catalogue.book)
     pages = Pages(catalogue, config.shop_url, catalogue.listed_settings)
     blueprints = covers.blueprint(), pages.blueprint()
     return create_app(routes, *blueprints, cors_origins=config.cors_origins, shop_url=catalogue.shop_url), stack

@@ -6,7 +6,7 @@ from typing import Final, TypeVar
 
 from orchestrator.catalogue.book_finder import BookFinder
 from orchestrator.catalogue.part import number_of
-from orchestrator.clients.book_guide import BookGuideClient, FoundBooks, RecommendedBooks
+from orchestrator.clients.suggestions import FoundBooks, RecommendedBooks, SuggestionsClient
 from orchestrator.model.problems import ComponentUnavailable, QueryInvalid
 from utils.domain.order import ITEMS_MAX, TITLE_LENGTH_MAX
 from utils.observe.logging import get_logger
@@ -28,9 +28,9 @@ _T = TypeVar("_T")
 class Discovery:
     """Thread-safe. The methods take raw query-string values and validate them."""
 
-    def __init__(self, guide: BookGuideClient, finder: BookFinder) -> None:
+    def __init__(self, suggestions: SuggestionsClient, finder: BookFinder) -> None:
         self._finder = finder
-        self._guide = guide
+        self._suggestions = suggestions
         self._slots = threading.BoundedSemaphore(CONCURRENT_QUERIES_MAX)
 
     def search(self, queries: Sequence[str], limits: Sequence[str]) -> FoundBooks:
@@ -40,7 +40,7 @@ class Discovery:
                 f"q should be one text of 1 to {QUERY_LENGTH_MAX} characters, without control characters."
             )
         limit = number_of("limit", limits, FOUND_DEFAULT, 1, FOUND_MAX)
-        return self._call(lambda: self._guide.search(query, limit))
+        return self._call(lambda: self._suggestions.search(query, limit))
 
     def recommend(self, book_ids: Sequence[str], titles: Sequence[str], limits: Sequence[str]) -> RecommendedBooks:
         """Recommends books for the books in a basket. Raises QueryInvalid, ComponentUnavailable."""
@@ -51,7 +51,7 @@ class Discovery:
             )
         limit = number_of("limit", limits, RECOMMENDED_DEFAULT, 1, RECOMMENDED_MAX)
         keys = self._finder.keys(book_ids, titles)
-        return self._call(lambda: self._guide.recommend(keys, limit))
+        return self._call(lambda: self._suggestions.recommend(keys, limit))
 
     def _call(self, request: Callable[[], _T]) -> _T:
         if not self._slots.acquire(blocking=False):

@@ -26,10 +26,7 @@ class BlockingDatabase:
 
     def __init__(self, runtime: BlockingRuntime, addresses: Sequence[str]) -> None:
         self._runtime = runtime
-        runtime.run(self._open(addresses))
-
-    async def _open(self, addresses: Sequence[str]) -> None:
-        self._client = DatabaseClient(addresses)
+        self._client = runtime.open(DatabaseClient, addresses)
         prefixes = (stored.PREFIX, DETAILS_CHANGED, DETAILS_PREFIX, PRICE_PREFIX, STOCK_PREFIX)
         self._watcher = Watcher(self._client, prefixes)
 
@@ -65,9 +62,6 @@ class BlockingDatabase:
         """Returns the current stock (linearizable), or None if there is no such book."""
         entry = self._read(stock_key(key))
         return None if entry is None else Stock(int(entry.value), entry.version, entry.reserved)
-
-    def close(self) -> None:
-        self._runtime.run(self._client.close())
 
     def _read(self, key: str) -> DatabaseEntry | None:
         try:

@@ -29,22 +29,15 @@ class HistoryClient:
         Although the database is a participant, pass it in `clusters`.
         """
         self._runtime = runtime
-        runtime.run(self._open(clusters, participants))
-
-    async def _open(self, clusters: Mapping[str, Sequence[str]], participants: Mapping[str, str]) -> None:
         self._others: dict[str, Channel | ClusterChannel] = {
-            **{name: ClusterChannel(addresses) for name, addresses in clusters.items()},
-            **{name: Channel(address) for name, address in participants.items()},
+            **{name: runtime.open(ClusterChannel, addresses) for name, addresses in clusters.items()},
+            **{name: runtime.open(Channel, address) for name, address in participants.items()},
         }
         self._queue = self._others.pop(ORDER_QUEUE)
 
     def history(self, order_id: str) -> OrderHistory:
         """Raises OrderNotFound and ComponentUnavailable."""
         return self._runtime.run(self._history(order_id))
-
-    def close(self) -> None:
-        for channel in (self._queue, *self._others.values()):
-            self._runtime.run(channel.close())
 
     async def _history(self, order_id: str) -> OrderHistory:
         # Query the queue first. Any event that happened before one of the queue's events is then already recorded by

@@ -27,12 +27,9 @@ class BlockingOrderQueue:
 
     def __init__(self, runtime: BlockingRuntime, addresses: Sequence[str]) -> None:
         self._runtime = runtime
-        runtime.run(self._open(addresses))
-
-    async def _open(self, addresses: Sequence[str]) -> None:
-        self._channel = ClusterChannel(addresses, linger_s=LINGER_S)
-        self._stub: Any = order_queue_pb2_grpc.OrderQueueServiceStub(self._channel)  # type: ignore[arg-type]
-        self._bills: Any = billing_pb2_grpc.BillServiceStub(self._channel)  # type: ignore[arg-type]
+        channel = runtime.open(ClusterChannel, addresses, linger_s=LINGER_S)
+        self._stub: Any = order_queue_pb2_grpc.OrderQueueServiceStub(channel)  # type: ignore[arg-type]
+        self._bills: Any = billing_pb2_grpc.BillServiceStub(channel)  # type: ignore[arg-type]
 
     def enqueue(
         self,
@@ -100,6 +97,3 @@ class BlockingOrderQueue:
         """Starts to close the order's Stripe bill, unless it is paid."""
         request = billing_pb2.WithdrawOrderRequest(order_id=order_id)
         return order_record_from_proto(self._runtime.run(self._bills.WithdrawOrder(request, timeout=timeout_s)).record)
-
-    def close(self) -> None:
-        self._runtime.run(self._channel.close())

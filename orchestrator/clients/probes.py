@@ -1,7 +1,6 @@
 """Probes the readiness of every node and service."""
 
 import asyncio
-import itertools
 from collections.abc import Awaitable, Coroutine, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any, Final, TypeVar
@@ -34,11 +33,8 @@ class ReadinessProber:
     ) -> None:
         """`clusters` maps each cluster to its nodes' addresses, and `services` each service to its address setting."""
         self._runtime = runtime
-        runtime.run(self._open(clusters, services))
-
-    async def _open(self, clusters: Mapping[str, Sequence[str]], services: Mapping[str, str]) -> None:
-        self._nodes = {name: [Channel(address) for address in addresses] for name, addresses in clusters.items()}
-        self._services = {name: ReplicaChannel(split_addresses(setting)) for name, setting in services.items()}
+        self._nodes = {name: [runtime.open(Channel, node) for node in nodes] for name, nodes in clusters.items()}
+        self._services = {name: runtime.open(ReplicaChannel, split_addresses(text)) for name, text in services.items()}
 
     def __call__(self) -> dict[str, Component]:
         """Probes every node and service."""
@@ -50,12 +46,6 @@ class ReadinessProber:
         """Probes only what accepting an order needs, and does not wait for a dead minority."""
         services = {str(name): _service(self._services[name]) for name in REQUIRED}
         return self._runtime.run(_gathered({ORDER_QUEUE: _quorum(self._nodes[ORDER_QUEUE]), **services}))
-
-    def close(self) -> None:
-        for replicas in self._services.values():
-            self._runtime.run(replicas.close())
-        for channel in itertools.chain(*self._nodes.values()):
-            self._runtime.run(channel.close())
 
 
 async def _gathered(probes: Mapping[str, Awaitable[Component]]) -> dict[str, Component]:

@@ -19,10 +19,7 @@ _PAGE_REFUSED: Final = "page_refused"
 class ProviderClient:
     def __init__(self, runtime: BlockingRuntime, address: str) -> None:
         self._runtime = runtime
-        runtime.run(self._open(address))
-
-    async def _open(self, address: str) -> None:
-        self._channel = ReplicaChannel(split_addresses(address), leaves_on_error=True)
+        self._channel = runtime.open(ReplicaChannel, split_addresses(address), leaves_on_error=True)
         self._stub: Any = billing_pb2_grpc.ProviderServiceStub(self._channel)  # type: ignore[arg-type]
 
     def check(self, method: PaymentMethod, currency: str, amount_cents: int, *, timeout_s: float) -> None:
@@ -35,9 +32,6 @@ class ProviderClient:
     def takes_cards(self, currency: str, *, timeout_s: float) -> bool | None:
         """Asks every node whether Stripe works. Returns None if the result depends on a node that is slow."""
         return self._runtime.run(self._takes_cards(currency, timeout_s))
-
-    def close(self) -> None:
-        self._runtime.run(self._channel.close())
 
     async def _takes_cards(self, currency: str, timeout_s: float) -> bool | None:
         try:

@@ -121,10 +121,7 @@ class VerificationClient:
         self._scheduled_flush: Future[None] | None = None
         # How many pairs of the required services' replicas have been left since a run last had both results.
         self._pairs_left = 0
-        runtime.run(self._open())
-
-    async def _open(self) -> None:
-        self._services = {service: ReplicaChannel(addresses) for service, addresses in self._addresses.items()}
+        self._services = {service: runtime.open(ReplicaChannel, each) for service, each in self._addresses.items()}
 
     def begin(self, service: Service, order: PricedCheckout, run: VerificationRun) -> "Future[Finding]":
         """Starts one service's part of a run. Cancelling the future cancels the RPC.
@@ -164,11 +161,7 @@ class VerificationClient:
     def close(self) -> None:
         if self._scheduled_flush is not None:
             self._scheduled_flush.cancel()
-        self._runtime.run(self._close())
-
-    async def _close(self) -> None:
-        await self._flush()
-        await asyncio.gather(*(replicas.close() for replicas in self._services.values()))
+        self._runtime.run(self._flush())
 
     async def _call(self, service: Service, order: PricedCheckout, run: VerificationRun) -> Finding:
         if not run.replicas:

@@ -20,26 +20,21 @@ _Loops = list[Coroutine[Any, Any, None]]
 class MailTasks:
     """Runs loops on the runtime's event loop until it is closed."""
 
-    def __init__(
-        self, runtime: BlockingRuntime, queue_addresses: Sequence[str], account: str, loops: Callable[[Outbox], _Loops]
-    ) -> None:
+    def __init__(self, runtime: BlockingRuntime, loops: Callable[[], _Loops]) -> None:
         self._runtime = runtime
-        runtime.run(self._start(queue_addresses, account, loops))
+        runtime.run(self._start(loops))
 
     def close(self) -> None:
         """Does not wait for the mail server. The queue hands an interrupted message out again."""
         self._runtime.run(self._stop())
 
-    async def _start(self, queue_addresses: Sequence[str], account: str, loops: Callable[[Outbox], _Loops]) -> None:
-        self._channel = ClusterChannel(queue_addresses)
-        outbox = Outbox(OutboxServiceStub(self._channel), account)  # type: ignore[arg-type]
-        self._tasks = [asyncio.create_task(loop) for loop in loops(outbox)]
+    async def _start(self, loops: Callable[[], _Loops]) -> None:
+        self._tasks = [asyncio.create_task(loop) for loop in loops()]
 
     async def _stop(self) -> None:
         # The timeouts in a library can swallow a cancellation that arrives together with a response.
         while running := [task for task in self._tasks if task.cancel()]:
             await asyncio.wait(running, timeout=0.1)
-        await self._channel.close()
 
 
 def start_mailer(
@@ -57,8 +52,10 @@ def start_mailer(
     `settings` must not block. It returns None while the settings are unknown, and no mail is sent meanwhile. `key` is a
     secret of all orchestrators. Without it, the queue could guess the password from the hash of `smtp_url`.
     """
+    account = hmac.new(key.encode(), f"mail account\0{smtp_url}".encode(), "sha256").hexdigest()[:32]
+    outbox = Outbox(OutboxServiceStub(runtime.open(ClusterChannel, queue_addresses)), account)  # type: ignore[arg-type]
 
-    def loops(outbox: Outbox) -> _Loops:
+    def loops() -> _Loops:
         if not smtp_url:
             return [no_server.keep_reporting(outbox, settings, no_server.NO_SERVER)]
         if is_off(smtp_url):
@@ -67,5 +64,4 @@ def start_mailer(
 
         return Mailer(outbox, parse_smtp_url(smtp_url), sealer, settings, back_office_url).loops()
 
-    account = hmac.new(key.encode(), f"mail account\0{smtp_url}".encode(), "sha256").hexdigest()[:32]
-    return MailTasks(runtime, queue_addresses, account, loops)
+    return MailTasks(runtime, loops)

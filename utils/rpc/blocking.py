@@ -2,12 +2,14 @@
 
 import asyncio
 import threading
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
-from typing import Any, TypeVar
+from contextlib import AsyncExitStack
+from typing import Any, ParamSpec, TypeVar
 
 import uvloop
 
+_P = ParamSpec("_P")
 _T = TypeVar("_T")
 
 
@@ -18,6 +20,17 @@ class BlockingRuntime:
         self._loop = uvloop.new_event_loop()
         self._thread = threading.Thread(target=self._loop.run_forever, name="rpc", daemon=True)
         self._thread.start()
+        self._opened = AsyncExitStack()
+
+    def open(self, kind: Callable[_P, _T], *arguments: _P.args, **options: _P.kwargs) -> _T:
+        """Creates a channel or a client on the loop, as gRPC requires. `close` calls its `close` method."""
+
+        async def create() -> _T:
+            opened = kind(*arguments, **options)
+            self._opened.push_async_callback(opened.close)  # type: ignore[attr-defined]
+            return opened
+
+        return self.run(create())
 
     def submit(self, coroutine: Coroutine[Any, Any, _T]) -> Future[_T]:
         """Starts a coroutine. Cancelling the returned future cancels the coroutine."""
@@ -28,7 +41,8 @@ class BlockingRuntime:
         return self.submit(coroutine).result()
 
     def close(self) -> None:
-        """Stops the loop. Close the channels first."""
+        """Closes what `open` has created, and stops the loop. Close any other channels first."""
+        self.run(self._opened.aclose())
         self._loop.call_soon_threadsafe(self._loop.stop)
         self._thread.join()
         self._loop.close()

@@ -17,7 +17,7 @@ from bookstore.shop.books import catalogue, covers
 from bookstore.shop.books.cover_images import encode_cover
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, UnavailableError
-from orchestrator.clients.covers import CoverClient
+from orchestrator.clients.suggestions import SuggestionsClient
 from suggestions.cover_servicer import CoverServicer
 from suggestions.cover_store import CoverStore
 from tests.integration.db_node.database_cluster import database_cluster
@@ -38,7 +38,7 @@ class Services:
     postgres: PostgresServer
     database_nodes: list[str]
     suggestions_node: str
-    reader: CoverClient
+    reader: SuggestionsClient
     shop: Shop
 
     def command(self, *arguments: object) -> None:
@@ -75,7 +75,7 @@ def services(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Services]:
         runtime = stack.enter_context(contextlib.closing(BlockingRuntime()))
         stack.callback(lambda: runtime.run(running.aclose()))
         nodes, address = runtime.run(start(postgres.dsn))
-        reader = stack.enter_context(contextlib.closing(CoverClient(runtime, address)))
+        reader = SuggestionsClient(runtime, address)
         shop = stack.enter_context(Shop(database_nodes=nodes, suggestions_node=address))
         yield Services(postgres, nodes, address, reader, shop)
 

@@ -6,11 +6,11 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from concurrent.futures import Future
 from typing import Any
 
-from orchestrator.clients.book_guide import BookGuideClient, FoundBooks, RecommendedBooks
 from orchestrator.clients.database import BlockingDatabase, Stock
 from orchestrator.clients.history import HistoryClient
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.clients.provider import ProviderClient
+from orchestrator.clients.suggestions import FoundBooks, RecommendedBooks, SuggestionsClient
 from orchestrator.clients.verification import Finding, Service, ServiceResult, VerificationClient, VerificationRun
 from orchestrator.model.catalogue import Entry
 from orchestrator.model.history import OrderHistory
@@ -251,7 +251,7 @@ def fail_first(count: int, method: str, error: ServiceError) -> Callable[[str, i
     return fail
 
 
-class FakeGuide(BookGuideClient):
+class FakeGuide(SuggestionsClient):
     """Always finds and recommends BOOK. If `failure` is set, every call raises it."""
 
     def __init__(self) -> None:

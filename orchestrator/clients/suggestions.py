@@ -1,4 +1,4 @@
-"""Book search and recommendations, from the suggestions service."""
+"""Book search, recommendations and cover images, from the suggestions service."""
 
 from collections.abc import Sequence
 from typing import Any, Final
@@ -7,7 +7,7 @@ import msgspec
 
 from utils.cluster.topology import split_addresses
 from utils.domain.order import Book
-from utils.pb import suggestions_pb2 as pb, suggestions_pb2_grpc
+from utils.pb import covers_pb2, covers_pb2_grpc, suggestions_pb2 as pb, suggestions_pb2_grpc
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.convert import book_from_proto
 from utils.rpc.replicas import ReplicaChannel
@@ -30,26 +30,29 @@ class RecommendedBooks(msgspec.Struct, frozen=True):
     source: str
 
 
-class BookGuideClient:
-    """Both calls block for a bounded time and raise `utils.rpc.errors.ServiceError`."""
+class SuggestionsClient:
+    """All calls block for a bounded time and raise `utils.rpc.errors.ServiceError`."""
 
     def __init__(self, runtime: BlockingRuntime, address: str) -> None:
         self._runtime = runtime
-        runtime.run(self._open(address))
-
-    async def _open(self, address: str) -> None:
-        self._channel = ReplicaChannel(split_addresses(address))
-        self._stub: Any = suggestions_pb2_grpc.DiscoveryServiceStub(self._channel)  # type: ignore[arg-type]
+        to_discovery = runtime.open(ReplicaChannel, split_addresses(address))
+        self._discovery: Any = suggestions_pb2_grpc.DiscoveryServiceStub(to_discovery)  # type: ignore[arg-type]
+        # Covers have their own gRPC connection, so that no other call waits behind an image download.
+        to_covers = runtime.open(ReplicaChannel, split_addresses(address))
+        self._covers: Any = covers_pb2_grpc.CoverServiceStub(to_covers)  # type: ignore[arg-type]
 
     def search(self, query: str, limit: int) -> FoundBooks:
         request = pb.SearchBooksRequest(query=query, limit=limit)
-        response = self._runtime.run(self._stub.SearchBooks(request, timeout=TIMEOUT_S))
+        response = self._runtime.run(self._discovery.SearchBooks(request, timeout=TIMEOUT_S))
         return FoundBooks(tuple(book_from_proto(book) for book in response.books), response.ranking)
 
     def recommend(self, keys: Sequence[str], limit: int) -> RecommendedBooks:
         request = pb.RecommendBooksRequest(titles=keys, limit=limit)
-        response = self._runtime.run(self._stub.RecommendBooks(request, timeout=TIMEOUT_S))
+        response = self._runtime.run(self._discovery.RecommendBooks(request, timeout=TIMEOUT_S))
         return RecommendedBooks(tuple(book_from_proto(book) for book in response.books), response.source)
 
-    def close(self) -> None:
-        self._runtime.run(self._channel.close())
+    def image(self, digest: str) -> bytes:
+        """Raises NotFound if no cover has this digest."""
+        request = covers_pb2.GetCoverRequest(digest=digest)
+        image: bytes = self._runtime.run(self._covers.GetCover(request, timeout=TIMEOUT_S)).image
+        return image
