@@ -58,6 +58,10 @@ MOVED: Final = {
 }
 # Names that have left a module that still exists, as "module:name". The old module may be given by either of its paths.
 MOVED_NAMES: Final = {
+    **{
+        f"bookstore.shop.settings_file.reading:{name}": f"utils.domain.settings:{name}"
+        for name in ("STRIPE_MINUTES_MAX", "STRIPE_MINUTES_MIN", "TEXT_LENGTH_MAX")
+    },
     "bookstore.system:TRIO": "utils.cluster.topology:VERIFICATION_SERVICES",
     "fraud_detection.detector:Instrument": "fraud_detection.rules:Instrument",
     "orchestrator.model.charges:Charges": "utils.domain.amounts:Amounts",

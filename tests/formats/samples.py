@@ -32,6 +32,7 @@ from utils.domain.order import (
     UnpaidLimits,
 )
 from utils.domain.order_record import OrderResult, Sent
+from utils.domain.settings import DeliveryOption, OnCollection, Prepayment, ShopSettings, Stripe, Tax, Texts
 from utils.etcd.layout import EtcdLeader, SnapshotPointer
 from utils.raft.core.configuration import Configuration
 from utils.raft.core.messages import EntryKind, LogEntry, RaftSnapshot
@@ -291,3 +292,21 @@ BOOK_DETAILS: Final = {
         counted=0,
     ),
 }
+
+SHOP_SETTINGS: Final = ShopSettings(
+    name="Bücher am Fluss",
+    email="post@fluss.example",
+    phone="+41 44 000 00 00",
+    address="Uferweg 3\n8001 Zürich",
+    url="https://fluss.example",
+    currency="CHF",
+    locale="de-CH",
+    time_zone="Europe/Zurich",
+    texts=Texts("Terms.\n\nMore terms.", "Returns.", "Privacy."),
+    tax=Tax("2.6", {"DE": "7"}),
+    delivery=(DeliveryOption("Post", ("CH", "LI"), 700, 50, 8000), DeliveryOption("Abholung", collect=True)),
+    stripe=Stripe(40),
+    prepayment=Prepayment("Bücher am Fluss", "CH9300762011623852957", "POFICHBEXXX", "Konto 1", 10),
+    on_collection=OnCollection(5),
+    unpaid_limits=UnpaidLimits(5, 10, 200),
+)

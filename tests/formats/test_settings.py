@@ -5,33 +5,11 @@ import json
 import pytest
 from msgspec.structs import replace
 
+from tests.formats.samples import SHOP_SETTINGS as SAMPLE
 from tests.formats.written import GOLDEN
-from utils.domain.order import UnpaidLimits
-from utils.domain.settings import DeliveryOption, OnCollection, Prepayment, ShopSettings, Stripe, Tax, Texts
+from utils.domain.settings import ShopSettings, Texts
 from utils.settings.stored import HEADER_KEY, VERSION, decode, encode
 from utils.storage.formats import FormatTooNewError
-
-SAMPLE = ShopSettings(
-    name="Bücher am Fluss",
-    email="post@fluss.example",
-    phone="+41 44 000 00 00",
-    address="Uferweg 3\n8001 Zürich",
-    url="https://fluss.example",
-    currency="CHF",
-    locale="de-CH",
-    time_zone="Europe/Zurich",
-    texts=Texts("Terms.\n\nMore terms.", "Returns.", "Privacy."),
-    tax=Tax("2.6", {"DE": "7"}),
-    delivery=(DeliveryOption("Post", ("CH", "LI"), 700, 50, 8000), DeliveryOption("Abholung", collect=True)),
-    stripe=Stripe(40),
-    prepayment=Prepayment("Bücher am Fluss", "CH9300762011623852957", "POFICHBEXXX", "Konto 1", 10),
-    on_collection=OnCollection(5),
-    unpaid_limits=UnpaidLimits(5, 10, 200),
-)
-
-
-def test_the_current_encoding_matches_its_golden_file() -> None:
-    assert encode(SAMPLE) == json.loads((GOLDEN / f"shop_settings-{VERSION}.json").read_bytes())
 
 
 @pytest.mark.parametrize("version", range(1, VERSION + 1))

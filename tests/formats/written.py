@@ -30,6 +30,7 @@ from utils.raft.io.files import OsFiles
 from utils.raft.io.log_file import FileHeader, LogFile
 from utils.raft.io.snapshot_file import write_snapshot
 from utils.raft.io.storage import LogRecord
+from utils.settings import stored
 from utils.storage.formats import Format
 from utils.two_phase_commit.decision_log import (
     COMMANDS as DECISION_COMMANDS,
@@ -140,6 +141,9 @@ def written(directory: Path) -> dict[str, bytes]:
         f"payment_journal-{len(payments.SCHEMA)}.sql": payment_journal(directory).encode(),
         **payment_log(),
         f"etcd_layout-{ETCD_LAYOUT}.json": _json(etcd_layout()),
+        f"shop_settings-{stored.VERSION}.json": (
+            json.dumps(stored.encode(samples.SHOP_SETTINGS), indent=1, ensure_ascii=False) + "\n"
+        ).encode(),
         f"book_details-{details.VERSION}.json": _json(
             {details_key(title): details.encode(book).encode() for title, book in samples.BOOK_DETAILS.items()}
         ),

@@ -1,11 +1,21 @@
-"""The shop's settings. The defaults describe the demonstration shop. Amounts include tax."""
+"""The shop's settings, and the table from which their file and their forms follow.
 
-from typing import Final
+The defaults describe the demonstration shop. Amounts include tax.
+"""
+
+from typing import Final, Literal
 
 import msgspec
 
 from utils.domain.money import CURRENCY_CODE, SHIPPING_CENTS
 from utils.domain.order import PaymentMethod, UnpaidLimits
+
+# The version of the stored settings. Every new field needs the next one (docs/formats.md).
+SETTINGS_VERSION: Final = 1
+TEXT_LENGTH_MAX: Final = 100_000
+# Stripe accepts a lifetime of 30 minutes to 24 hours. The margins allow for a slow request and a skewed clock.
+STRIPE_MINUTES_MIN: Final = 35
+STRIPE_MINUTES_MAX: Final = 23 * 60
 
 
 class Texts(msgspec.Struct, frozen=True):
@@ -95,3 +105,95 @@ class ShopSettings(msgspec.Struct, frozen=True):
 
 
 DEMONSTRATION: Final = ShopSettings()
+
+
+class Setting(msgspec.Struct, frozen=True):
+    label: str
+    # The kind selects the parser and the form control. Only a delivery option can have an amount.
+    kind: Literal[
+        "line", "lines", "email", "phone", "url", "currency", "locale", "time_zone", "countries", "amount", "percent",
+        "whole_number", "boolean", "iban", "bic", "table",
+    ] = "line"  # fmt: skip
+    hint: str = ""
+    # The range of a whole number. The maximum also limits the characters of a line or of lines.
+    minimum: int = 1
+    maximum: int = 100
+    # Whether its table is invalid without it.
+    is_required: bool = False
+    # In a form, neighbouring narrow fields share a row, and a field for lines is `rows` high.
+    is_narrow: bool = False
+    rows: int = 3
+
+
+# The keys are those of the file, in the order of the forms. The last part of a key names its field in a struct above.
+SETTINGS: Final = {
+    "name": Setting("Shop name"),
+    "email": Setting(
+        "Email address", "email", "Customers reply to it, and new orders are announced there.", is_narrow=True
+    ),
+    "phone": Setting("Phone", "phone", "Optional.", is_narrow=True),
+    "address": Setting("Postal address", "lines", maximum=500),
+    "url": Setting("Web address", "url", "Where customers find your shop, such as https://books.example.com."),
+    "currency": Setting("Currency", "currency", "Choose it before you add books, because prices are never converted."),
+    "locale": Setting(
+        "Number and date format", "locale", "A language code, such as en-GB, en-US, de or ja. It translates nothing."
+    ),
+    "time_zone": Setting("Time zone", "time_zone", "Type a large city near you, and pick it from the list."),
+    "texts.terms": Setting(
+        "Terms of sale",
+        "lines",
+        "Customers accept them when they order. You need them to go live.",
+        maximum=TEXT_LENGTH_MAX,
+        rows=10,
+    ),
+    "texts.returns": Setting("Returns policy", "lines", maximum=TEXT_LENGTH_MAX, rows=6),
+    "texts.privacy": Setting("Privacy policy", "lines", maximum=TEXT_LENGTH_MAX, rows=6),
+    "tax.percent": Setting("Standard rate (%)", "percent", "It applies to every country without a rate of its own."),
+    "delivery": Setting("Delivery", "table"),
+    "delivery.name": Setting("Name", is_required=True),
+    "delivery.countries": Setting(
+        "Countries", "countries", "Separate them with commas, such as: United Kingdom, Ireland"
+    ),
+    "delivery.price": Setting("Price", "amount", "Includes the first book.", is_narrow=True),
+    "delivery.each_further_book": Setting("Each further book", "amount", "Optional.", is_narrow=True),
+    "delivery.free_from": Setting("Free from", "amount", "Optional. The books’ total.", is_narrow=True),
+    "delivery.collect": Setting("Collection in the shop", "boolean"),
+    "payment.stripe": Setting(
+        "Card, through Stripe",
+        "table",
+        "Customers pay on Stripe’s page. Your Stripe key is set on the shop’s server, not here.",
+    ),
+    "payment.stripe.minutes": Setting(
+        "Minutes to pay",
+        "whole_number",
+        "The books are reserved for this long.",
+        STRIPE_MINUTES_MIN,
+        STRIPE_MINUTES_MAX,
+    ),
+    "payment.prepayment": Setting("Bank transfer", "table", "You mark an order as paid when the money arrives."),
+    "payment.prepayment.account_holder": Setting("Account holder", is_required=True),
+    "payment.prepayment.iban": Setting("IBAN", "iban", is_narrow=True),
+    "payment.prepayment.bic": Setting("BIC", "bic", "Optional.", is_narrow=True),
+    "payment.prepayment.account": Setting(
+        "Other account details",
+        "lines",
+        "Instead of an IBAN, such as a sort code and an account number.",
+        maximum=500,
+        rows=2,
+    ),
+    "payment.prepayment.days": Setting("Days to pay", "whole_number", maximum=365),
+    "payment.onCollection": Setting(
+        "Pay on collection", "table", "It needs a delivery option for collection in the shop."
+    ),
+    "payment.onCollection.days": Setting("Days to collect", "whole_number", maximum=365),
+    "limits.per_contact": Setting("For one customer", "whole_number", maximum=10**6, is_narrow=True),
+    "limits.per_client_address": Setting("For one network address", "whole_number", maximum=10**6, is_narrow=True),
+    "limits.in_total": Setting("For the whole shop", "whole_number", maximum=10**6, is_narrow=True),
+}
+NEEDED_LIVE: Final = ("name", "address", "email", "url", "delivery", "texts.terms")
+
+
+def settings_in(table: str) -> dict[str, Setting]:
+    """Returns the single values of one table, such as "texts", by their keys within it. The top level is ""."""
+    rows = ((*key.rpartition("."), setting) for key, setting in SETTINGS.items() if setting.kind != "table")
+    return {key: setting for parent, _, key, setting in rows if parent == table}

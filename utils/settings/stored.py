@@ -10,10 +10,10 @@ from typing import Final
 
 import msgspec
 
-from utils.domain.settings import ShopSettings
+from utils.domain.settings import SETTINGS_VERSION, ShopSettings
 from utils.storage.formats import FormatTooNewError
 
-VERSION: Final = 1
+VERSION: Final = SETTINGS_VERSION
 PREFIX: Final = "settings:"
 # Every import writes this key, so its version in the database is the version of the settings.
 HEADER_KEY: Final = PREFIX + "shop"

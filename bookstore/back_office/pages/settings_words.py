@@ -1,8 +1,9 @@
 """The labels, choices and messages of the settings pages."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from functools import cache
+from itertools import groupby
 from typing import Final
 
 import msgspec
@@ -12,12 +13,15 @@ from bookstore.shop.checks.settings_checklist import checklist, stripe_problem
 from bookstore.shop.connection import Shop
 from bookstore.shop.settings import SettingsPreview
 from bookstore.shop.settings_file import form, values
+from bookstore.shop.settings_file.problems import Problem
 from utils.domain import spelling
-from utils.domain.settings import OnCollection, Prepayment, ShopSettings, Stripe
+from utils.domain.settings import SETTINGS, OnCollection, Prepayment, Setting, ShopSettings, Stripe, settings_in
 from utils.i18n.countries import CODES, country_name
 
 # The values that a payment method's fields show before it is switched on.
-USUAL: Final = ShopSettings(stripe=Stripe(), prepayment=Prepayment(""), on_collection=OnCollection())
+USUAL: Final = form.fields_of(
+    ShopSettings(stripe=Stripe(), prepayment=Prepayment(""), on_collection=OnCollection()), "payments"
+)
 SECTIONS: Final = {
     "details": "Shop details",
     "delivery": "Currency and delivery",
@@ -33,58 +37,42 @@ STEPS: Final = {
     "email": "Check that email works",
     "backup": "Take a backup",
 }
-_LABELS: Final = {
-    "name": "Shop name",
-    "email": "Email address",
-    "phone": "Phone",
-    "address": "Postal address",
-    "url": "Web address",
-    "locale": "Number and date format",
-    "time_zone": "Time zone",
-    "currency": "Currency",
-    "delivery": "Delivery",
-    "delivery[].name": "Name",
-    "delivery[].kind": "Available for",
-    "delivery[].countries": "Countries",
-    "delivery[].price": "Price",
-    "delivery[].each_further_book": "Each further book",
-    "delivery[].free_from": "Free from",
-    "tax.percent": "Standard rate (%)",
-    "tax.new_country": "Add a country",
-    "tax.new_percent": "Its rate (%)",
-    "texts.terms": "Terms of sale",
-    "texts.returns": "Returns policy",
-    "texts.privacy": "Privacy policy",
-    "payment.stripe.minutes": "Minutes to pay",
-    "payment.prepayment.account_holder": "Account holder",
-    "payment.prepayment.iban": "IBAN",
-    "payment.prepayment.bic": "BIC",
-    "payment.prepayment.account": "Other account details",
-    "payment.prepayment.days": "Days to pay",
-    "payment.onCollection.days": "Days to collect",
-    "limits.per_contact": "For one customer",
-    "limits.per_client_address": "For one network address",
-    "limits.in_total": "For the whole shop",
+# These fields exist only in the forms.
+_FORM_FIELDS: Final = {
+    "delivery.kind": Setting("Available for"),
+    "tax.new_country": Setting("Add a country"),
+    "tax.new_percent": Setting("Its rate (%)", "percent"),
 }
 
 
-def label(field: str) -> str:
+def setting(field: str) -> Setting:
+    """Describes a field of a form, or a key of the file."""
     if field.startswith(form.RATE_PREFIX):
-        return f"{country_name(field.removeprefix(form.RATE_PREFIX))} (%)"
-    return _LABELS.get(re.sub(r"\[[0-9]+\]", "[]", field)) or re.sub(r"delivery\[(.*)\]", r"Delivery option \1", field)
+        return Setting(f"{country_name(field.removeprefix(form.RATE_PREFIX))} (%)", "percent")
+    if option := re.fullmatch(r"delivery\[([0-9]+)\]", field):
+        return Setting(f"Delivery option {option[1]}", "table")
+    return (SETTINGS | _FORM_FIELDS).get(re.sub(r"\[[0-9]+\]", "", field)) or Setting(field)
 
 
-def problem(field: str, cause: str, section: str) -> str:
+def rows(table: str, but: Collection[str] = ()) -> Iterator[list[str]]:
+    """Yields the fields of a table, such as "texts" or "delivery[2]", row by row."""
+    listed = settings_in(table.partition("[")[0])
+    for is_narrow, keys in groupby((key for key in listed if key not in but), lambda key: listed[key].is_narrow):
+        names = [f"{table}.{key}" if table else key for key in keys]
+        yield from [names] if is_narrow else ([name] for name in names)
+
+
+def problem(field: str, cause: Problem, section: str) -> str:
     """The message also appears at the top of the page, so it names its field, and its section if that is another."""
-    text = cause.replace("This ", f"“{label(field)}” ", 1) if re.match(r"This (is|has|must|looks) ", cause) else cause
-    home = form.section_of(field)
+    text, home = cause.in_form(f"“{setting(field).label}”"), form.section_of(field)
     return text if home == section else f"{text} See {SECTIONS[home]}."
 
 
 def saved(preview: SettingsPreview, section: str) -> str:
     if preview.before.is_live != preview.after.is_live:
         return "Your shop is live." if preview.after.is_live else "Your shop is in test mode again."
-    changed = ", ".join(label(change.key) for change in preview.changes[:10]) + "…" * (len(preview.changes) > 10)
+    labels = [setting(change.key).label for change in preview.changes]
+    changed = ", ".join(labels[:10]) + "…" * (len(labels) > 10)
     return f"Saved {SECTIONS[section]}" + (f": {changed}." if changed else ".")
 
 

@@ -2,50 +2,40 @@
 
 import re
 import tomllib
-from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Callable, Collection, Mapping
 from decimal import Decimal
-from functools import partial
+from functools import partial, reduce
 from typing import IO, Any, Final
 
 from bookstore.shop.book_lists.encodings import unicode_encoding
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.settings_file import values
-from bookstore.shop.settings_file.table import Table
+from bookstore.shop.settings_file.problems import Problem, problem, problem_of
+from bookstore.shop.settings_file.table import Parse, Table
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import UnpaidLimits
-from utils.domain.settings import DeliveryOption, OnCollection, Prepayment, ShopSettings, Stripe, Tax, Texts
+from utils.domain.settings import (
+    NEEDED_LIVE,
+    DeliveryOption,
+    OnCollection,
+    Prepayment,
+    Setting,
+    ShopSettings,
+    Stripe,
+    Tax,
+    Texts,
+    settings_in,
+)
 from utils.settings import stored
 
 FILE_BYTES_MAX: Final = 4 * 1024 * 1024
-TEXT_LENGTH_MAX: Final = 100_000
 DELIVERY_OPTIONS_MAX: Final = 500
-# Stripe accepts a lifetime of 30 minutes to 24 hours. The margins allow for a slow request and a skewed clock.
-STRIPE_MINUTES_MIN: Final = 35
-STRIPE_MINUTES_MAX: Final = 23 * 60
-_SHOP: Final = {
-    "name": values.line,
-    "email": values.email,
-    "phone": values.phone,
-    "address": values.lines,
-    "url": values.url,
-    "currency": values.currency,
-    "locale": values.locale,
-    "time_zone": values.time_zone,
-}
-_TEXTS: Final = dict.fromkeys(Texts.__struct_fields__, partial(values.lines, length_max=TEXT_LENGTH_MAX))
-_LIMITS: Final = dict.fromkeys(UnpaidLimits.__struct_fields__, partial(values.whole_number, minimum=1, maximum=10**6))
-_DAYS: Final = {"days": partial(values.whole_number, minimum=1, maximum=365)}
-_STRIPE: Final = {"minutes": partial(values.whole_number, minimum=STRIPE_MINUTES_MIN, maximum=STRIPE_MINUTES_MAX)}
-_BANK: Final = {"account_holder": values.line, "iban": values.iban, "bic": values.bic, "account": values.lines}
-_AMOUNTS: Final = ("price", "each_further_book", "free_from")
-_LIVE_NEEDS: Final = "is missing, and a shop that takes real payments needs it"
 
 
 class InvalidSettingsError(InvalidInputError):
-    """`problems` maps each wrong key, such as "delivery[2].price", to the cause."""
+    """`problems` maps each wrong key, such as "delivery[2].price", to the cause, which is a text with a `code`."""
 
-    def __init__(self, message: str, problems: Mapping[str, str]) -> None:
+    def __init__(self, message: str, problems: Mapping[str, Problem]) -> None:
         super().__init__(message)
         self.problems = problems
 
@@ -57,7 +47,7 @@ def read_file(file: IO[bytes]) -> ShopSettings:
 
 def read_document(document: Mapping[str, Any]) -> ShopSettings:
     """Validates the tables of a settings file, which may also come from a form. Raises InvalidSettingsError."""
-    problems: dict[str, str] = {}
+    problems: dict[str, Problem] = {}
     settings = _settings(Table(document, "", problems))
     if problems:
         count = "a problem" if len(problems) == 1 else f"{len(problems):,} problems"
@@ -66,7 +56,7 @@ def read_document(document: Mapping[str, Any]) -> ShopSettings:
     try:
         stored.encode(settings)
     except ValueError as error:
-        raise InvalidSettingsError(f"texts: {error}", {"texts": str(error)}) from None
+        raise InvalidSettingsError(f"texts: {error}", {"texts": problem("too_large", cause=error)}) from None
     return settings
 
 
@@ -104,41 +94,64 @@ def _syntax_hint(text: str, error: str) -> str:
 
 
 def _settings(root: Table) -> ShopSettings:
-    fields = root.read(_SHOP, tables=("texts", "tax", "delivery", "payment", "limits"))
+    fields = _fields(root, "", tables=("texts", "tax", "delivery", "payment", "limits"))
     # Amounts cannot be checked if the currency is invalid.
     currency = fields.get("currency", None if root.has("currency") else CURRENCY_CODE)
-    texts = root.table("texts")
-    fields |= {"texts": Texts(**texts.read(_TEXTS)), "tax": _tax(root.table("tax"))}
+    fields |= {"texts": Texts(**_fields(root.table("texts"), "texts")), "tax": _tax(root.table("tax"))}
     if root.has("delivery"):
         fields["delivery"] = _delivery(root, currency)
     elif currency not in (None, CURRENCY_CODE):
-        root.refuse("delivery", f"is missing: the default prices are in euros, so a shop in {currency} needs its own")
+        root.refuse("delivery", problem("euro_prices", currency=currency))
     payment = root.table("payment")
     fields |= _payment(payment)
-    settings = ShopSettings(**fields, unpaid_limits=UnpaidLimits(**root.table("limits").read(_LIMITS)))
+    settings = ShopSettings(**fields, unpaid_limits=UnpaidLimits(**_fields(root.table("limits"), "limits")))
     if settings.on_collection and not any(option.collect for option in settings.delivery):
-        payment.refuse("onCollection", "needs a [[delivery]] option with collect = true")
-    if settings.is_live:
-        for table, key in (*((root, key) for key in ("name", "address", "email", "url", "delivery")), (texts, "terms")):
-            if not table.has(key):
-                table.refuse(key, _LIVE_NEEDS)
+        payment.refuse("onCollection", problem("no_collection"))
+    for *parents, key in (name.split(".") for name in NEEDED_LIVE if settings.is_live):
+        if not (table := reduce(Table.table, parents, root)).has(key):
+            table.refuse(key, problem("needed_live"))
     return settings
 
 
+def _fields(table: Table, name: str, *, tables: Collection[str] = (), currency: str | None = None) -> dict[str, Any]:
+    """Reads the values that SETTINGS lists for the table `name`, and returns the arguments of the table's struct."""
+    settings = settings_in(name)
+    fields = table.read({key: _parser(setting, currency) for key, setting in settings.items()}, tables)
+    for key, setting in settings.items():
+        if setting.is_required and key not in fields:
+            table.refuse(key, problem("missing"))
+            # The struct is still built, so that the remaining problems are found.
+            fields[key] = ""
+    return {f"{key}_cents" if settings[key].kind == "amount" else key: value for key, value in fields.items()}
+
+
+def _parser(setting: Setting, currency: str | None) -> Parse:
+    """Each kind of setting has a function of its name in `values`."""
+    parse: Callable[..., object] = getattr(values, setting.kind)
+    match setting.kind:
+        case "line" | "lines":
+            return partial(parse, length_max=setting.maximum)
+        case "whole_number":
+            return partial(parse, minimum=setting.minimum, maximum=setting.maximum)
+        case "amount":
+            return partial(parse, currency_code=currency) if currency else lambda _: 0
+    return parse
+
+
 def _tax(table: Table) -> Tax:
-    fields = table.read({"percent": values.percent}, tables=("by_country",))
+    fields = _fields(table, "tax", tables=("by_country",))
     rates, by_country = table.table("by_country"), {}
     percents = rates.read(dict.fromkeys(rates.content, values.percent))
     for key in rates.content:
         try:
             country = values.country(key)
         except ValueError as error:
-            rates.refuse(key, str(error))
+            rates.refuse(key, problem_of(error))
             continue
         if country in by_country:
-            rates.refuse(key, f"is a second rate for {country}")
+            rates.refuse(key, problem("second_rate", country=country))
         elif key not in percents:
-            rates.refuse(key, "has no rate")
+            rates.refuse(key, problem("no_rate"))
         by_country[country] = percents.get(key, "")
     return Tax(**fields, by_country=by_country)
 
@@ -146,7 +159,7 @@ def _tax(table: Table) -> Tax:
 def _delivery(root: Table, currency: str | None) -> tuple[DeliveryOption, ...]:
     tables = root.tables("delivery")
     if not 1 <= len(tables) <= DELIVERY_OPTIONS_MAX:
-        root.refuse("delivery", f"must have from 1 to {DELIVERY_OPTIONS_MAX} options")
+        root.refuse("delivery", problem("option_count", maximum=DELIVERY_OPTIONS_MAX))
         return ()
     options = [(table, _option(table, currency)) for table in tables]
     # An option whose countries could not be read has none, which must not count as "everywhere else".
@@ -155,58 +168,35 @@ def _delivery(root: Table, currency: str | None) -> tuple[DeliveryOption, ...]:
         for other_table, other in valid[:index]:
             if not option.name or option.name.casefold() != other.name.casefold():
                 continue
-            both = f"{other_table.path} is also called {values.quoted(other.name)}"
+            clash = partial(problem, other=other_table.number, name=values.quoted(other.name))
             if option.collect or other.collect:
-                table.refuse("name", f"{both}, and a collection option needs a name of its own")
-            elif shared := set(option.countries or values.EVERYWHERE) & set(other.countries or values.EVERYWHERE):
-                table.refuse("countries", f"{both} and also serves {', '.join(sorted(shared))}")
+                table.refuse("name", clash("collection_name"))
+            elif not option.countries and not other.countries:
+                table.refuse("countries", clash("shared_elsewhere"))
+            elif shared := set(option.countries) & set(other.countries):
+                table.refuse("countries", clash("shared_countries", countries=", ".join(sorted(shared))))
     return tuple(option for _, option in options)
 
 
 def _option(table: Table, currency: str | None) -> DeliveryOption:
-    amounts = dict.fromkeys(_AMOUNTS, partial(values.amount, currency_code=currency) if currency else lambda _: 0)
-    fields = table.read({"name": values.line, "countries": _countries, **amounts, "collect": values.boolean})
-    if not table.has("name"):
-        table.refuse("name", "is missing")
-    if fields.get("collect") and fields.get("countries"):
-        table.refuse("countries", "cannot limit a collection option, because collection needs no address")
-    elif not fields.get("collect") and not table.has("countries"):
-        table.refuse("countries", 'is missing: list codes such as ["GB", "IE"], or write ["*"] for everywhere else')
-    return DeliveryOption(
-        **{"name": ""} | {f"{key}_cents" if key in _AMOUNTS else key: value for key, value in fields.items()}
-    )
-
-
-def _countries(value: object) -> tuple[str, ...]:
-    listed = value if isinstance(value, list) else [value]
-    if listed == [values.EVERYWHERE]:
-        return ()
-    if not listed or values.EVERYWHERE in listed:
-        raise ValueError('must be either country codes, or only ["*"] for everywhere else')
-    codes, causes = [], []
-    for each in listed:
-        try:
-            codes.append(values.country(each))
-        except ValueError as error:
-            causes.append(str(error))
-    causes += [f"{code} is listed twice" for code, count in Counter(codes).items() if count > 1]
-    if causes:
-        raise ValueError("; ".join(causes))
-    return tuple(codes)
+    option = DeliveryOption(**_fields(table, "delivery", currency=currency))
+    if option.collect and option.countries:
+        table.refuse("countries", problem("collection_countries"))
+    elif not option.collect and not table.has("countries"):
+        table.refuse("countries", problem("no_countries"))
+    return option
 
 
 def _payment(table: Table) -> dict[str, object]:
     table.read({}, tables=("stripe", "prepayment", "onCollection"))
     methods: dict[str, object] = {}
     if "stripe" in table.content:
-        methods["stripe"] = Stripe(**table.table("stripe").read(_STRIPE))
+        methods["stripe"] = Stripe(**_fields(table.table("stripe"), "payment.stripe"))
     if "prepayment" in table.content:
         bank = table.table("prepayment")
-        methods["prepayment"] = Prepayment(**{"account_holder": ""} | bank.read({**_BANK, **_DAYS}))
-        if not bank.has("account_holder"):
-            bank.refuse("account_holder", "is missing")
+        methods["prepayment"] = Prepayment(**_fields(bank, "payment.prepayment"))
         if not bank.has("iban") and not bank.has("account"):
-            bank.refuse("iban", "is missing: customers need an iban, or other details in `account`")
+            bank.refuse("iban", problem("no_account"))
     if "onCollection" in table.content:
-        methods["on_collection"] = OnCollection(**table.table("onCollection").read(_DAYS))
+        methods["on_collection"] = OnCollection(**_fields(table.table("onCollection"), "payment.onCollection"))
     return methods

@@ -5,6 +5,7 @@ import re
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, Final
 
+from bookstore.shop.settings_file.problems import Problem, problem, problem_of
 from bookstore.shop.settings_file.values import quoted
 from utils.domain import spelling
 
@@ -15,20 +16,21 @@ _SECRET_VALUE: Final = re.compile(
     r"\b[sr]k_(live|test)_\w|\bwhsec_\w|://[^\s/:]{0,200}:[^\s/]{1,200}@|PRIVATE KEY-----"
 )
 _SECRET_KEY: Final = re.compile(r"secret|password|token|smtp|(\b|_|api)key$", re.IGNORECASE)
-_NO_SECRETS: Final = (
-    "secrets do not belong in this file: store STRIPE_SECRET_KEY and SMTP_URL with `bookstore secrets set NAME`"
-)
 
 
 class Table:
-    """`path` is the table's name in messages. All tables of a file share `problems`, which maps keys to causes."""
+    """`path` is the table's name in messages, and `number` is its place in an array of tables.
 
-    def __init__(self, content: Mapping[str, Any], path: str, problems: dict[str, str]) -> None:
+    All tables of a file share `problems`, which maps keys to causes.
+    """
+
+    def __init__(self, content: Mapping[str, Any], path: str, problems: dict[str, Problem], number: int = 0) -> None:
         self.content = content
         self.path = path
+        self.number = number
         self._problems = problems
 
-    def refuse(self, key: str, cause: str) -> None:
+    def refuse(self, key: str, cause: Problem) -> None:
         """Keeps only a key's first problem, because later problems are usually its consequences."""
         self._problems.setdefault(self._name(key), cause)
 
@@ -48,30 +50,31 @@ class Table:
                 continue
             try:
                 if _SECRET_VALUE.search(f"{key} {value}") or _SECRET_KEY.search(key):
-                    self.refuse(key, _NO_SECRETS)
+                    self.refuse(key, problem("secret"))
                 elif key not in parsers:
                     self.refuse(key, self._unknown(key, [*parsers, *tables]))
                 elif self.has(key):
                     values[key] = parsers[key](value)
             except ValueError as error:
-                self.refuse(key, str(error))
+                self.refuse(key, problem_of(error))
         return values
 
     def table(self, key: str) -> "Table":
         """Returns an empty table if the key is absent."""
         content = self.content.get(key, {})
         if not isinstance(content, dict):
-            self.refuse(key, f"must be a table, which starts with the line [{self._name(key)}]")
+            self.refuse(key, problem("not_table", key=self._name(key)))
             content = {}
         return Table(content, self._name(key), self._problems)
 
     def tables(self, key: str) -> list["Table"]:
-        """Returns an array of tables. Messages count them from 1."""
+        """Returns an array of tables. Messages count them from 1. A None, which only a form has, skips a number."""
         content = self.content.get(key, [])
-        if not isinstance(content, list) or not all(isinstance(each, dict) for each in content):
-            self.refuse(key, f"each entry must start with the line [[{self._name(key)}]], in double brackets")
+        if not isinstance(content, list) or not all(isinstance(each, dict | None) for each in content):
+            self.refuse(key, problem("not_tables", key=self._name(key)))
             return []
-        return [Table(each, f"{self._name(key)}[{n}]", self._problems) for n, each in enumerate(content, 1)]
+        numbered = ((number, each) for number, each in enumerate(content, 1) if each is not None)
+        return [Table(each, f"{self._name(key)}[{number}]", self._problems, number) for number, each in numbered]
 
     def _name(self, key: str) -> str:
         if _SECRET_VALUE.search(key):
@@ -80,10 +83,10 @@ class Table:
             key = quoted(key)
         return f"{self.path}.{key}" if self.path else key
 
-    def _unknown(self, key: str, known: Collection[str]) -> str:
+    def _unknown(self, key: str, known: Collection[str]) -> Problem:
         by_lower_case = {name.lower(): name for name in known}
         if similar := difflib.get_close_matches(key.lower(), by_lower_case, 1):
-            return f"unknown key: did you mean {by_lower_case[similar[0]]}?"
+            return problem("misspelled_key", similar=by_lower_case[similar[0]])
         # In TOML, a key belongs to the nearest table header above it, whatever empty lines lie between.
         position = ". The shop's own keys go above the first [table]" if self.path else ""
-        return f"unknown key: the keys here are {', '.join(known)}{position}"
+        return problem("unknown_key", known=", ".join(known), hint=position)

@@ -1,9 +1,10 @@
-"""Parses single values of a settings file. Each function raises ValueError with the cause."""
+"""Parses single values of a settings file. Each function raises ValueError with a Problem."""
 
 import difflib
 import re
 import unicodedata
 import zoneinfo
+from collections import Counter
 from decimal import Decimal
 from typing import Final
 from urllib.parse import urlsplit
@@ -13,6 +14,7 @@ from babel import Locale, UnknownLocaleError
 from stdnum import bic as bic_numbers, iban as iban_numbers
 from stdnum.exceptions import InvalidChecksum, ValidationError
 
+from bookstore.shop.settings_file.problems import problem, problem_of
 from utils.domain import spelling
 from utils.i18n.countries import country_code
 from utils.i18n.money_text import parse_amount
@@ -48,45 +50,45 @@ def lines(value: object, length_max: int = 500) -> str:
 def email(value: object) -> str:
     address = spelling.code(line(value, 254))
     if not _EMAIL.fullmatch(address):
-        raise ValueError(f"{quoted(address)} is not one plain email address, such as orders@example.com")
+        raise ValueError(problem("email", value=quoted(address)))
     return address
 
 
 def phone(value: object) -> str:
     number = line(value, 50)
     if not any(map(str.isdigit, number)):
-        raise ValueError(f"{quoted(number)} is not a telephone number")
+        raise ValueError(problem("phone", value=quoted(number)))
     return number
 
 
 def url(value: object) -> str:
     address = line(value, 200)
     if not _URL.fullmatch(address):
-        raise ValueError(f"{quoted(address)} is not a web address such as https://shop.example.com, without ? or #")
+        raise ValueError(problem("url", value=quoted(address)))
     parts = urlsplit(address)
     if parts.port == 0:
-        raise ValueError("the port must be from 1 to 65535")
+        raise ValueError(problem("port"))
     return f"{parts.scheme}://{parts.netloc.lower()}{parts.path.rstrip('/')}"
 
 
 def currency(value: object) -> str:
     code = spelling.code(line(value)).upper()
     if code in NOT_SPENDABLE:
-        raise ValueError(f"{code} is not a currency in which customers can pay")
+        raise ValueError(problem("not_spendable", value=code))
     if pycountry.currencies.get(alpha_3=code) is None:
-        raise ValueError(f"{quoted(code)} is not a current ISO 4217 code, such as EUR, GBP, JPY or USD")
+        raise ValueError(problem("currency", value=quoted(code)))
     return code
 
 
 def locale(value: object) -> str:
     tag = spelling.code(line(value)).replace("_", "-")
-    problem = f"{quoted(tag)} is not a known language tag, such as en-GB, de or ja"
+    unknown = problem("locale", value=quoted(tag))
     if not _LANGUAGE_TAG.fullmatch(tag.lower()):
-        raise ValueError(problem)
+        raise ValueError(unknown)
     try:
         return str(Locale.parse(tag, sep="-")).replace("_", "-")
     except (UnknownLocaleError, ValueError):
-        raise ValueError(problem) from None
+        raise ValueError(unknown) from None
 
 
 def time_zones() -> set[str]:
@@ -102,7 +104,7 @@ def time_zone(value: object) -> str:
         return zones[key]
     similar = sorted(name for name in zones if name.endswith(f"/{key}")) or difflib.get_close_matches(key, zones, 1)
     hint = f": did you mean {zones[similar[0]]}?" if similar else ", such as Europe/London"
-    raise ValueError(f"{quoted(written)} is not an IANA time zone{hint}")
+    raise ValueError(problem("time_zone", value=quoted(written), hint=hint))
 
 
 def country(value: object) -> str:
@@ -110,39 +112,58 @@ def country(value: object) -> str:
     code = country_code(written)
     if code != written.upper():
         hint = f": write {code}" if code else ", such as GB or DE"
-        raise ValueError(f"{quoted(written)} is not a two-letter ISO 3166 country code{hint}")
+        raise ValueError(problem("country", value=quoted(written), hint=hint))
     return written.upper()
+
+
+def countries(value: object) -> tuple[str, ...]:
+    """Returns no codes for everywhere else."""
+    listed = value if isinstance(value, list) else [value]
+    if listed == [EVERYWHERE]:
+        return ()
+    if not listed or EVERYWHERE in listed:
+        raise ValueError(problem("countries"))
+    codes, problems = [], []
+    for each in listed:
+        try:
+            codes.append(country(each))
+        except ValueError as error:
+            problems.append(problem_of(error))
+    problems += [problem("country_twice", country=code) for code, count in Counter(codes).items() if count > 1]
+    if problems:
+        raise ValueError(problem("several", problems=problems) if problems[1:] else problems[0])
+    return tuple(codes)
 
 
 def amount(value: object, currency_code: str) -> int:
     written = _number(value)
     if written.startswith("-"):
-        raise ValueError("must not be negative")
+        raise ValueError(problem("negative"))
     try:
         return parse_amount(written, currency_code)
     except ValueError as error:
-        raise ValueError(f"{quoted(written)} cannot be used: {error}") from None
+        raise ValueError(problem("amount", value=quoted(written), cause=error)) from None
 
 
 def percent(value: object) -> str:
     written = _number(value)
     number = written.removesuffix("%").strip().replace(",", ".")
     if not re.fullmatch(r"[0-9]{1,3}(\.[0-9]{1,4})?", number) or Decimal(number) > 100:
-        raise ValueError(f"{quoted(written)} is not a percentage from 0 to 100 with at most 4 decimals, such as 5.5")
+        raise ValueError(problem("percent", value=quoted(written)))
     return f"{Decimal(number).normalize():f}"
 
 
 def whole_number(value: object, minimum: int, maximum: int) -> int:
     written = _number(value)
     if not re.fullmatch(r"[0-9]{1,9}", written) or not minimum <= int(written) <= maximum:
-        raise ValueError(f"{quoted(written)} is not a whole number from {minimum:,} to {maximum:,}")
+        raise ValueError(problem("whole_number", value=quoted(written), minimum=minimum, maximum=maximum))
     return int(written)
 
 
 def boolean(value: object) -> bool:
     if isinstance(value, bool):
         return value
-    raise ValueError("must be true or false, without quotation marks")
+    raise ValueError(problem("not_boolean"))
 
 
 def iban(value: object) -> str:
@@ -151,9 +172,9 @@ def iban(value: object) -> str:
     try:
         return str(iban_numbers.format(iban_numbers.validate(written)))
     except InvalidChecksum:
-        raise ValueError(f"the checksum of {quoted(written)} is wrong: look for a typing error") from None
+        raise ValueError(problem("iban_checksum", value=quoted(written))) from None
     except ValidationError:
-        raise ValueError(f"{quoted(written)} is not an IBAN: use `account` for other kinds of account number") from None
+        raise ValueError(problem("iban", value=quoted(written))) from None
 
 
 def bic(value: object) -> str:
@@ -161,7 +182,7 @@ def bic(value: object) -> str:
     try:
         return str(bic_numbers.validate(written))
     except ValidationError:
-        raise ValueError(f"{quoted(written)} is not a BIC of 8 or 11 characters, such as DEUTDEFF") from None
+        raise ValueError(problem("bic", value=quoted(written))) from None
 
 
 def _text(value: object, length_max: int, *, controls: str) -> str:
@@ -169,13 +190,13 @@ def _text(value: object, length_max: int, *, controls: str) -> str:
     if isinstance(value, str):
         text = value.replace("\r\n", "\n").strip()
         if len(text) > length_max:
-            raise ValueError(f"has {len(text):,} characters, and the limit is {length_max:,}")
+            raise ValueError(problem("too_long", length=len(text), maximum=length_max))
         for character in sorted(set(text).difference(controls)):
             if unicodedata.category(character) in ("Cc", "Zl", "Zp"):
-                rule = "must be one line" if character == "\n" else f"has the control character U+{ord(character):04X}"
-                raise ValueError(rule)
+                code = "several_lines" if character == "\n" else "control_character"
+                raise ValueError(problem(code, number=ord(character)))
         return text
-    raise ValueError("must be text in quotation marks")
+    raise ValueError(problem("not_text"))
 
 
 def _number(value: object) -> str:
@@ -184,4 +205,4 @@ def _number(value: object) -> str:
         return spelling.code(line(value))
     if isinstance(value, (int, Decimal)) and not isinstance(value, bool):
         return str(value)
-    raise ValueError("must be a number")
+    raise ValueError(problem("not_number"))

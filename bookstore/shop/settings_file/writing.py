@@ -1,17 +1,15 @@
 """Writes settings as a file that can be imported again, and compares settings in the file's terms."""
 
 from collections.abc import Iterator, Mapping
-from typing import Any, Final
+from typing import Any
 
 import msgspec
 import tomlkit
 
 from bookstore.shop.settings_file.values import EVERYWHERE
 from utils.domain.money import format_cents
-from utils.domain.settings import DeliveryOption, ShopSettings
+from utils.domain.settings import DeliveryOption, ShopSettings, settings_in
 from utils.i18n.money_text import display_amount
-
-_SHOP: Final = ("name", "email", "phone", "address", "url", "currency", "locale", "time_zone")
 
 
 class Difference(msgspec.Struct, frozen=True):
@@ -39,7 +37,7 @@ def as_document(settings: ShopSettings) -> dict[str, Any]:
     payment = {name: details for name, details in methods.items() if details is not None}
     document: dict[str, Any] = msgspec.to_builtins(
         {
-            **{key: getattr(settings, key) for key in _SHOP},
+            **{key: getattr(settings, key) for key in settings_in("")},
             "texts": settings.texts,
             "tax": settings.tax,
             "delivery": [_option(option, settings.currency) for option in settings.delivery],

@@ -8,8 +8,19 @@ from msgspec.structs import replace
 
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.settings import export_settings, read_file
-from tests.formats.test_settings import SAMPLE
-from utils.domain.settings import DeliveryOption, ShopSettings, Stripe, Tax, Texts
+from bookstore.shop.settings_file.reading import InvalidSettingsError
+from tests.formats.samples import SHOP_SETTINGS as SAMPLE
+from utils.domain.order import UnpaidLimits
+from utils.domain.settings import (
+    DeliveryOption,
+    OnCollection,
+    Prepayment,
+    ShopSettings,
+    Stripe,
+    Tax,
+    Texts,
+    settings_in,
+)
 
 EXAMPLE_FILE = Path(__file__).parents[3] / "docs" / "shop.example.toml"
 EXAMPLE = EXAMPLE_FILE.read_text(encoding="utf-8")
@@ -55,46 +66,66 @@ def test_values_are_read_as_people_type_them(usual: str, typed: str) -> None:
     assert read(EXAMPLE.replace(usual, typed)) == read(EXAMPLE)
 
 
-@pytest.mark.parametrize(
-    ("right", "wrong", "message"),
-    [
-        ('"GBP"', '"£"', "currency: “£” is not a current ISO 4217 code"),
-        ('"GBP"', '"XAU"', "currency: XAU is not a currency in which customers can pay"),
-        ('"GBP"', '"JPY"', "delivery[1].price: “3.20” cannot be used: write an amount in JPY like 1250"),
-        ('"GBP"', "GBP", "line 10, column 12). Hint: put text in quotation marks"),
-        ('"GBP"', "“GBP”", "use straight quotation marks"),
-        ("Europe/London", "London", "time_zone: “London” is not an IANA time zone: did you mean Europe/London?"),
-        ("en-GB", "xx", "locale: “xx” is not a known language tag"),
-        ("5555 55", "5555 56", "payment.prepayment.iban: the checksum"),
-        ("iban =", "bic =", "payment.prepayment.iban: is missing"),
-        ("days = 10", 'bic = "12"', "payment.prepayment.bic: “12” is not a BIC"),
-        ('["GB"]', '["UK"]', "delivery[1].countries: “UK” is not a two-letter ISO 3166 country code: write GB"),
-        ('["GB"]', "[]", "delivery[1].countries: must be either country codes"),
-        ('countries = ["GB"]', "", "delivery[1].countries: is missing"),
-        ('["GB"]', '["IE"]', "delivery[2].countries: delivery[1] is also called “Post” and also serves IE"),
-        ('["GB"]', '["*"]', "delivery[3].countries: delivery[1] is also called “Post” and also serves *"),
-        ("Collect in Ludlow", "post", "delivery[4].name: delivery[1] is also called “Post”"),
-        ("collect = true", 'countries = ["GB"]', "payment.onCollection: needs a [[delivery]] option"),
-        ("collect = true", 'collect = "no"', "delivery[4].collect: must be true or false"),
-        ('"3.20"', "3.205", "delivery[1].price: “3.205” cannot be used"),
-        ('"3.20"', "-3", "delivery[1].price: must not be negative"),
-        ('"3.20"', "true", "delivery[1].price: must be a number"),
-        ('"9"', '"101"', "tax.by_country.NL: “101” is not a percentage"),
-        ("BE = ", "nl = ", "tax.by_country.nl: is a second rate for NL"),
-        ("https://", "", "url: “heron-quill.example” is not a web address"),
-        ("orders@", "Shop <orders@", "email: “Shop <orders@heron-quill.example” is not one plain email address"),
-        ('"Heron & Quill"', '"Heron\\nQuill"', "name: must be one line"),
-        ("14 Mill", "\\u001b[2J", "address: has the control character U+001B"),
-        ("time_zone", "timezone", "timezone: unknown key: did you mean time_zone?"),
-        ("[tax]", '[tax]\nlocale = "de"', "The shop's own keys go above the first [table]"),
-        ("payment.onCollection", "payment.on_collection", "did you mean onCollection?"),
-        ("# [payment.stripe]", "[payment.stripe]\nminutes = 30", "minutes: “30” is not a whole number from 35"),
-        ("# [payment.stripe]", "[payment]\nstripe = false", "payment.stripe: must be a table"),
-        ("# [payment.stripe]", "[limits]\nin_total = 0", "limits.in_total: “0” is not a whole number"),
-    ],
-)  # fmt: skip
+MISTAKES = [
+    ('"GBP"', '"£"', "currency: “£” is not a current ISO 4217 code"),
+    ('"GBP"', '"XAU"', "currency: XAU is not a currency in which customers can pay"),
+    ('"GBP"', '"JPY"', "delivery[1].price: “3.20” cannot be used: write an amount in JPY like 1250"),
+    ('"GBP"', "GBP", "line 10, column 12). Hint: put text in quotation marks"),
+    ('"GBP"', "“GBP”", "use straight quotation marks"),
+    ("Europe/London", "London", "time_zone: “London” is not an IANA time zone: did you mean Europe/London?"),
+    ("en-GB", "xx", "locale: “xx” is not a known language tag"),
+    ("5555 55", "5555 56", "payment.prepayment.iban: the checksum"),
+    ("iban =", "bic =", "payment.prepayment.iban: is missing"),
+    ("days = 10", 'bic = "12"', "payment.prepayment.bic: “12” is not a BIC"),
+    ('["GB"]', '["UK"]', "delivery[1].countries: “UK” is not a two-letter ISO 3166 country code: write GB"),
+    ('["GB"]', "[]", "delivery[1].countries: must be either country codes"),
+    ('countries = ["GB"]', "", "delivery[1].countries: is missing"),
+    ('["GB"]', '["IE"]', "delivery[2].countries: delivery[1] is also called “Post” and also serves IE"),
+    ('["GB"]', '["*"]', "delivery[3].countries: delivery[1] is also called “Post” and also serves *"),
+    ("Collect in Ludlow", "post", "delivery[4].name: delivery[1] is also called “Post”"),
+    ("collect = true", 'countries = ["GB"]', "payment.onCollection: needs a [[delivery]] option"),
+    ("collect = true", 'collect = "no"', "delivery[4].collect: must be true or false"),
+    ('"3.20"', "3.205", "delivery[1].price: “3.205” cannot be used"),
+    ('"3.20"', "-3", "delivery[1].price: must not be negative"),
+    ('"3.20"', "true", "delivery[1].price: must be a number"),
+    ('"9"', '"101"', "tax.by_country.NL: “101” is not a percentage"),
+    ("BE = ", "nl = ", "tax.by_country.nl: is a second rate for NL"),
+    ("https://", "", "url: “heron-quill.example” is not a web address"),
+    ("orders@", "Shop <orders@", "email: “Shop <orders@heron-quill.example” is not one plain email address"),
+    ('"Heron & Quill"', '"Heron\\nQuill"', "name: must be one line"),
+    ("14 Mill", "\\u001b[2J", "address: has the control character U+001B"),
+    ("time_zone", "timezone", "timezone: unknown key: did you mean time_zone?"),
+    ("[tax]", '[tax]\nlocale = "de"', "The shop's own keys go above the first [table]"),
+    ("payment.onCollection", "payment.on_collection", "did you mean onCollection?"),
+    ("# [payment.stripe]", "[payment.stripe]\nminutes = 30", "minutes: “30” is not a whole number from 35"),
+    ("# [payment.stripe]", "[payment]\nstripe = false", "payment.stripe: must be a table"),
+    ("# [payment.stripe]", "[limits]\nin_total = 0", "limits.in_total: “0” is not a whole number"),
+    ("+44 1632 960123", "none", "phone: “none” is not a telephone number"),
+    ('quill.example"\ncurrency', 'quill.example:0"\ncurrency', "url: the port must be from 1 to 65535"),
+    ('quill.example"\ncurrency', 'quill.example:99999"\ncurrency', "url: Port out of range"),
+    ('"Heron & Quill"', "5", "name: must be text in quotation marks"),
+    ("Heron & Quill", "x" * 101, "name: has 101 characters, and the limit is 100"),
+    ('["GB"]', '["GB", "GB", "Oz"]', "code, such as GB or DE; GB is listed twice"),
+    ("collect = true", 'collect = true\ncountries = ["GB"]', "delivery[4].countries: cannot limit a collection option"),
+    ("account_holder =", "# ", "payment.prepayment.account_holder: is missing"),
+    ("5555 55", "5555 5!", "is not an IBAN: use `account`"),
+    (EXAMPLE, "[delivery]", "delivery: each entry must start with the line [[delivery]]"),
+    (EXAMPLE, "delivery = []", "delivery: must have from 1 to 500 options"),
+]  # fmt: skip
+
+
+@pytest.mark.parametrize(("right", "wrong", "message"), MISTAKES, ids=[message for _, _, message in MISTAKES])
 def test_a_wrong_value_is_refused_with_its_key_and_the_cause(right: str, wrong: str, message: str) -> None:
     assert message in refusal(EXAMPLE.replace(right, wrong))
+
+
+def test_a_problem_has_a_code_and_the_details_of_its_message() -> None:
+    with pytest.raises(InvalidSettingsError) as raised:
+        read('phone = "none"\n[limits]\nin_total = 0')
+    assert {key: (cause.code, cause.details) for key, cause in raised.value.problems.items()} == {
+        "phone": ("phone", {"value": "“none”"}),
+        "limits.in_total": ("whole_number", {"value": "“0”", "minimum": 1, "maximum": 1_000_000}),
+    }
 
 
 def test_a_live_shop_is_told_everything_that_it_lacks() -> None:
@@ -137,3 +168,15 @@ def test_an_export_can_be_imported_again() -> None:
     yen = ShopSettings(currency="JPY", delivery=(DeliveryOption("郵便", ("JP",), 500, 0, 0),))
     for settings in (ShopSettings(), complete, awkward, yen):
         assert read(export_settings(settings)) == settings
+
+
+def test_the_table_has_a_row_for_every_field_and_the_guide_names_it() -> None:
+    structs = {
+        "": ShopSettings, "texts": Texts, "tax": Tax, "delivery": DeliveryOption, "limits": UnpaidLimits,
+        "payment.stripe": Stripe, "payment.prepayment": Prepayment, "payment.onCollection": OnCollection,
+    }  # fmt: skip
+    tables = {"texts", "tax", "by_country", "delivery", "stripe", "prepayment", "on_collection", "unpaid_limits"}
+    guide = EXAMPLE_FILE.with_name("settings.md").read_text()
+    for table, struct in structs.items():
+        assert settings_in(table).keys() == {name.removesuffix("_cents") for name in struct.__struct_fields__} - tables
+        assert [key for key in settings_in(table) if f"`{key}`" not in guide] == []
