@@ -5,13 +5,11 @@ import contextlib
 from collections.abc import Callable, Iterator
 from typing import Any
 
-import psycopg
-
 from order_queue import commands
 from order_queue.claims import Claims
 from order_queue.queue_machine import QueueMachine
 from order_queue.records.archive_keeper import ArchiveKeeper
-from order_queue.records.record_store import RecordStore
+from order_queue.records.record_store import STORE_ERRORS, RecordStore
 from order_queue.wakeups import Wakeups, completion_of
 from utils.domain.bill_steps import StepKind
 from utils.domain.order_record import OrderRecord
@@ -132,7 +130,7 @@ class NodeServicer:
         """Logs `event`, and raises Unavailable with `message`. Callers retry, so not every failure is logged."""
         try:
             yield
-        except (psycopg.Error, OSError, TimeoutError) as error:
+        except STORE_ERRORS as error:
             if self._outage.should_log():
                 log.warning(event, error=str(error))
             raise Unavailable(message) from None

@@ -7,11 +7,9 @@ import asyncio
 import contextlib
 from typing import Final
 
-import psycopg
-
 from order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
 from order_queue.node_servicer import RecordLost
-from order_queue.records.record_store import RecordStore
+from order_queue.records.record_store import STORE_ERRORS, RecordStore
 from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus
 from utils.rpc.errors import ServiceError
@@ -39,7 +37,7 @@ class Eraser:
             if self._node.status.ready:
                 try:
                     await self.erase_old()
-                except (psycopg.Error, OSError, TimeoutError, ServiceError) as error:
+                except (*STORE_ERRORS, ServiceError) as error:
                     log.info("could not erase old personal data, will retry", error=str(error))
             await asyncio.sleep(_INTERVAL_S)
 

@@ -6,11 +6,9 @@ A message has no time of its own, but it is never newer than its order's latest 
 import asyncio
 from typing import Final
 
-import psycopg
-
 from order_queue.mail.mail_status import Job
 from order_queue.queue_machine import QueueMachine
-from order_queue.records.record_store import RecordStore
+from order_queue.records.record_store import STORE_ERRORS, RecordStore
 from utils.domain.mail import MailState
 from utils.observe.logging import get_logger
 
@@ -47,6 +45,6 @@ class MailExpiry:
     async def _old_index(self) -> int:
         try:
             return await self._store.recorded_before(WAIT_S_MAX) if self._store else 0
-        except (psycopg.Error, OSError, TimeoutError) as error:
+        except STORE_ERRORS as error:
             log.info("could not read the age of waiting email", error=str(error))
             return 0

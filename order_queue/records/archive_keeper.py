@@ -14,10 +14,9 @@ import asyncio
 from collections.abc import Sequence
 from typing import Final
 
-import psycopg
-
 from order_queue.queue_machine import QueueMachine
 from order_queue.records.archive_store import ArchiveStore, LastBackup
+from order_queue.records.record_store import STORE_ERRORS, is_cancelled
 from order_queue.wakeups import UNRECORDED, Wakeups
 from utils.domain.order_record import OrderRecord
 from utils.observe.logging import get_logger
@@ -33,7 +32,7 @@ _BATCH: Final = 200
 
 
 class ArchiveKeeper:
-    """Every method except `run` may raise psycopg.Error, OSError or TimeoutError."""
+    """Every method except `run` may raise one of STORE_ERRORS."""
 
     def __init__(self, node: Consensus, machine: QueueMachine, wakeups: Wakeups, store: ArchiveStore) -> None:
         self._node = node
@@ -57,17 +56,14 @@ class ArchiveKeeper:
 
     async def run(self) -> None:
         outage = Outage()
-        task = asyncio.current_task()
-        assert task is not None
         try:
-            # A PostgreSQL error that coincides with a cancellation hides the CancelledError, so check explicitly.
-            while not task.cancelling():
+            while not is_cancelled():
                 await asyncio.sleep(CHECK_INTERVAL_S)
                 try:
                     if self._node.status.ready:
                         await self.check()
                     outage.end()
-                except (psycopg.Error, OSError, TimeoutError) as error:
+                except STORE_ERRORS as error:
                     if outage.should_log():
                         log.warning("could not check the order records", error=str(error))
         finally:

@@ -87,20 +87,16 @@ class LostChange(msgspec.Struct, frozen=True):
 class ArchiveStore(RecordStore):
     async def incarnation(self) -> str:
         """Returns a value that changes with every restart or failover, or if the table is replaced or truncated."""
-        async with self._cursor() as cursor:
-            (row,) = await (await cursor.execute(_INCARNATION)).fetchall()
+        (row,) = await self._query(_INCARNATION)
         return str(row["incarnation"])
 
     async def changed_indexes(self, order_ids: Sequence[str]) -> dict[str, int]:
         """Returns the log index of the latest stored change, for each of these orders that PostgreSQL has."""
-        async with self._cursor() as cursor:
-            rows = await (await cursor.execute(_CHANGED, (list(order_ids),))).fetchall()
+        rows = await self._query(_CHANGED, (list(order_ids),))
         return {row["order_id"]: row["changed_index"] for row in rows}
 
     async def count_completed(self, up_to_index: int) -> int:
-        async with self._cursor() as cursor:
-            query = "SELECT count(*) FROM order_records WHERE ended_index <= %s"
-            (row,) = await (await cursor.execute(query, (up_to_index,))).fetchall()
+        (row,) = await self._query("SELECT count(*) FROM order_records WHERE ended_index <= %s", (up_to_index,))
         return int(row["count"])
 
     async def prepare_last_backup(self) -> None:
@@ -119,27 +115,20 @@ class ArchiveStore(RecordStore):
         return msgspec.convert(rows, list[LostChange])
 
     async def accept_lost_changes(self, order_ids: Sequence[str]) -> None:
-        async with self._cursor() as cursor:
-            query = "UPDATE lost_changes SET is_accepted = true WHERE order_id = ANY(%s)"
-            await cursor.execute(query, (list(order_ids),))
+        await self._query("UPDATE lost_changes SET is_accepted = true WHERE order_id = ANY(%s)", (list(order_ids),))
 
     async def last_backup(self) -> LastBackup:
-        async with self._cursor() as cursor:
-            row = await (await cursor.execute("SELECT * FROM last_backup")).fetchone()
-        return msgspec.convert(row or {}, LastBackup)
+        rows = await self._query("SELECT * FROM last_backup")
+        return msgspec.convert(rows[0] if rows else {}, LastBackup)
 
     async def record_backup(self, up_to_index: int, location: str = "") -> None:
-        async with self._cursor() as cursor:
-            await cursor.execute(_RECORD_BACKUP, (up_to_index, location))
+        await self._query(_RECORD_BACKUP, (up_to_index, location))
 
     async def set_backup_problem(self, problem: str) -> None:
-        async with self._cursor() as cursor:
-            await cursor.execute(_SET_PROBLEM, (problem,))
+        await self._query(_SET_PROBLEM, (problem,))
 
     async def set_accepted_loss(self, orders: int) -> None:
-        async with self._cursor() as cursor:
-            await cursor.execute(_ACCEPT_LOSS, (orders,))
+        await self._query(_ACCEPT_LOSS, (orders,))
 
     async def add_unprotected(self, orders: int) -> None:
-        async with self._cursor() as cursor:
-            await cursor.execute("UPDATE last_backup SET unprotected = unprotected + %s", (orders,))
+        await self._query("UPDATE last_backup SET unprotected = unprotected + %s", (orders,))

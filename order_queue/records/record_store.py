@@ -26,6 +26,7 @@ from utils.storage.schema import migrate
 
 log = get_logger()
 
+STORE_ERRORS: Final = (psycopg.Error, OSError, TimeoutError)
 CONNECT_TIMEOUT_S: Final = postgres.CONNECT_TIMEOUT_S
 TIMEOUT_S: Final = 10.0
 # A leader that freezes in a transaction must not keep the next leader from writing the same rows.
@@ -97,7 +98,7 @@ WHERE ended_index <= %s AND order_id <> ALL(%s) GROUP BY 1, 2
 class RecordStore:
     """Connects on first use, and reconnects after any failure. Calls are serialized on one connection.
 
-    Every method may raise psycopg.Error, OSError or TimeoutError.
+    Every method may raise one of STORE_ERRORS.
     """
 
     def __init__(self, dsn: str) -> None:
@@ -114,10 +115,8 @@ class RecordStore:
             await cursor.executemany(_INSERT, [_row(record) for record in records])
 
     async def read(self, order_id: str) -> OrderRecord | None:
-        async with self._cursor() as cursor:
-            found = await cursor.execute("SELECT * FROM order_records WHERE order_id = %s", (order_id,))
-            row = await found.fetchone()
-        return None if row is None else _record(row)
+        rows = await self._query("SELECT * FROM order_records WHERE order_id = %s", (order_id,))
+        return _record(rows[0]) if rows else None
 
     async def find(self, wanted: OrderFilter, count: int) -> list[OrderRecord]:
         """Returns the first `count` matching records by position, and any that tie with the last one.
@@ -143,9 +142,7 @@ class RecordStore:
 
         These orders are more than `age_s` seconds old, and the shop no longer needs their personal data.
         """
-        async with self._cursor() as cursor:
-            parameters = {"age_s": age_s, "count": count, "test_below": test_below}
-            rows = await (await cursor.execute(_ERASABLE, parameters)).fetchall()
+        rows = await self._query(_ERASABLE, {"age_s": age_s, "count": count, "test_below": test_below})
         return [row["order_id"] for row in rows]
 
     async def recorded_before(self, age_s: float) -> int:
@@ -153,14 +150,12 @@ class RecordStore:
 
         Returns 0 if no order is that old.
         """
-        async with self._cursor() as cursor:
-            row = await (await cursor.execute(_RECORDED_BEFORE, (age_s,))).fetchone()
-        return 0 if row is None else int(row["ended_index"])
+        rows = await self._query(_RECORDED_BEFORE, (age_s,))
+        return int(rows[0]["ended_index"]) if rows else 0
 
     async def outcomes(self, up_to_index: int, excluding: Sequence[str]) -> dict[tuple[str, str], int]:
         """Counts the orders that were completed up to a log index, by state and by the code of their first reason."""
-        async with self._cursor(_COUNT_TIMEOUT_S) as cursor:
-            rows = await (await cursor.execute(_OUTCOMES, (up_to_index, list(excluding)))).fetchall()
+        rows = await self._query(_OUTCOMES, (up_to_index, list(excluding)), _COUNT_TIMEOUT_S)
         return {(row["state"], row["reason"]): row["orders"] for row in rows}
 
     async def close(self) -> None:
@@ -182,7 +177,7 @@ class RecordStore:
         try:
             while not await self._derive_batch():
                 pass
-        except (psycopg.Error, OSError, TimeoutError) as error:
+        except STORE_ERRORS as error:
             log.warning("cannot prepare old orders for searches; the next search continues", error=str(error))
 
     async def _derive_batch(self) -> bool:
@@ -199,6 +194,12 @@ class RecordStore:
         connection, self._connection = self._connection, None
         if connection is not None:
             await connection.close()
+
+    async def _query(self, query: Any, parameters: Any = None, timeout_s: float | None = None) -> list[dict[str, Any]]:
+        """Runs one statement, and returns its rows, if it has any."""
+        async with self._cursor(timeout_s) as cursor:
+            await cursor.execute(query, parameters)
+            return await cursor.fetchall() if cursor.description else []
 
     @contextlib.asynccontextmanager
     async def _cursor(self, timeout_s: float | None = None) -> AsyncIterator[psycopg.AsyncCursor[dict[str, Any]]]:
@@ -219,6 +220,12 @@ class RecordStore:
             except BaseException:
                 await self._disconnect()
                 raise
+
+
+def is_cancelled() -> bool:
+    """A loop must check this, because a PostgreSQL error that coincides with a cancellation hides CancelledError."""
+    task = asyncio.current_task()
+    return task is not None and task.cancelling() > 0
 
 
 def _row(record: OrderRecord) -> dict[str, Any]:

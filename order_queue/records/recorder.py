@@ -15,12 +15,10 @@ age only what a backup has, and no order is evicted before the keeper has seen i
 import asyncio
 from typing import Final
 
-import psycopg
-
 from order_queue.commands import Evict, Evicted, MarkRecorded, encode
 from order_queue.queue_machine import QueueMachine
 from order_queue.records.archive_keeper import ArchiveKeeper
-from order_queue.records.record_store import RecordStore
+from order_queue.records.record_store import STORE_ERRORS, RecordStore, is_cancelled
 from order_queue.wakeups import UNRECORDED, Wakeups
 from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus
@@ -71,11 +69,8 @@ class OrderRecorder:
 
     async def run(self) -> None:
         backoff_s = self._interval_s
-        task = asyncio.current_task()
-        assert task is not None
         try:
-            # A PostgreSQL error that coincides with a cancellation hides the CancelledError, so check explicitly.
-            while not task.cancelling():
+            while not is_cancelled():
                 if not self._node.status.ready or self._wakeups.is_paused:
                     # Becoming the leader wakes all waiting tasks, and so does the end of a backup's pause.
                     await self._wakeups.wait(UNRECORDED)
@@ -104,7 +99,7 @@ class OrderRecorder:
                 self._keeper.note_write(self._store.server)
             up_to_index = records[-1].changed_index
             await self._node.propose(encode(MarkRecorded(up_to_index)), timeout_s=PROPOSE_TIMEOUT_S)
-        except (psycopg.Error, OSError, TimeoutError) as error:
+        except STORE_ERRORS as error:
             if self._outage.should_log():
                 unrecorded = self._machine.unrecorded_count
                 log.warning("order records were not written to PostgreSQL", error=str(error), unrecorded=unrecorded)
@@ -133,7 +128,7 @@ class OrderRecorder:
             if up_to_index:
                 command = encode(Evict(up_to_index, orders_max))
                 evicted = await self._node.propose(command, timeout_s=PROPOSE_TIMEOUT_S)
-        except (psycopg.Error, OSError, TimeoutError, RaftError) as error:
+        except (*STORE_ERRORS, RaftError) as error:
             log.info("could not evict old orders", error=str(error))
         if evicted.orders:
             log.info("orders evicted", count=evicted.orders, up_to_index=up_to_index)

@@ -11,11 +11,9 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Final
 
-import psycopg
-
 from order_queue.commands import CommandResult, Completed, Registered
 from order_queue.queue_machine import QueueMachine
-from order_queue.records.record_store import RecordStore
+from order_queue.records.record_store import STORE_ERRORS, RecordStore, is_cancelled
 from order_queue.wakeups import WakingMachine
 from utils.domain.order_record import OrderRecord
 from utils.observe.logging import get_logger
@@ -72,10 +70,7 @@ class CountingMachine:
     async def keep_complete(self, node: Consensus, queue: QueueMachine, store: RecordStore | None) -> None:
         """Recounts whenever this node leads with partial totals. Runs until it is cancelled."""
         retry_s = _RETRY_S_FIRST
-        task = asyncio.current_task()
-        assert task is not None
-        # A PostgreSQL error that coincides with a cancellation hides the CancelledError, so check explicitly.
-        while not task.cancelling():
+        while not is_cancelled():
             if not (self._is_partial and node.status.ready):
                 retry_s = _RETRY_S_FIRST
                 await node.changed()
@@ -92,7 +87,7 @@ class CountingMachine:
         if store is not None:
             try:
                 counts.update(await store.outcomes(last_applied, [record.order_id for record in unrecorded]))
-            except (psycopg.Error, OSError, TimeoutError) as error:
+            except STORE_ERRORS as error:
                 log.warning("cannot count the earlier orders for the metrics", error=str(error))
                 return False
             finally:
