@@ -2,10 +2,9 @@
 
 from typing import Any
 
-from order_queue.node_servicer import NodeServicer
+from order_queue.node_servicer import NodeServicer, known
 from utils.pb import story_pb2 as pb, story_pb2_grpc
 from utils.rpc.convert import history_to_proto, order_id_from_proto, order_record_to_proto
-from utils.rpc.errors import NotFound
 
 
 class HistoryServicer(NodeServicer, story_pb2_grpc.StoryServiceServicer):
@@ -13,9 +12,7 @@ class HistoryServicer(NodeServicer, story_pb2_grpc.StoryServiceServicer):
         """The history is read linearizably. The executor's name may be stale, because claims are not replicated."""
         order_id = order_id_from_proto(request.order_id)
         await self._confirm_leadership(context)
-        record = await self._read(order_id)
-        if record is None:
-            raise NotFound(f"order {order_id} is not known")
+        record = known(order_id, await self._read(order_id))
         response = pb.GetStoryResponse(events=history_to_proto(record.story), record=order_record_to_proto(record))
         if not record.ended_index and order_id in self._claims.held:
             response.claimed_by, response.claimed_in_epoch = self._claims.executor_id, self._claims.epoch

@@ -1,6 +1,5 @@
 """The base class of the queue's gRPC servicers."""
 
-import asyncio
 import contextlib
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -10,7 +9,7 @@ from order_queue.claims import Claims
 from order_queue.queue_machine import QueueMachine
 from order_queue.records.archive_keeper import ArchiveKeeper
 from order_queue.records.record_store import STORE_ERRORS, RecordStore
-from order_queue.wakeups import Wakeups, completion_of
+from order_queue.wakeups import Wakeups, completion_of, loop_time
 from utils.domain.bill_steps import StepKind
 from utils.domain.order_record import OrderRecord
 from utils.observe.logging import get_logger
@@ -18,7 +17,7 @@ from utils.raft.consensus import Consensus
 from utils.raft.errors import NotLeaderError
 from utils.raft.io.service_errors import raft_errors
 from utils.rpc.dispatch import CallContext
-from utils.rpc.errors import ResourceExhausted, Unavailable
+from utils.rpc.errors import NotFound, ResourceExhausted, Unavailable
 from utils.storage.postgres import Outage
 
 log = get_logger()
@@ -137,17 +136,24 @@ class NodeServicer:
         self._outage.end()
 
 
+def known(order_id: str, record: OrderRecord | None) -> OrderRecord:
+    """Returns the record, or raises NotFound if there is none."""
+    if record is None:
+        raise NotFound(f"order {order_id} is not known")
+    return record
+
+
 def queue_full(full: commands.Full) -> ResourceExhausted:
     return ResourceExhausted(f"the queue is full: {full.bound} {full.what}")
 
 
 def poll_deadline(wait_ms: int, context: CallContext) -> float:
     """Returns the time, on the event loop's clock, by which a long poll must respond."""
-    return asyncio.get_running_loop().time() + min(wait_ms / 1_000, context.time_remaining() - RESPONSE_RESERVE_S)
+    return loop_time() + min(wait_ms / 1_000, context.time_remaining() - RESPONSE_RESERVE_S)
 
 
 def remaining_s(deadline: float) -> float:
-    return deadline - asyncio.get_running_loop().time()
+    return deadline - loop_time()
 
 
 def _raft_timeout_s(context: CallContext | None) -> float:

@@ -4,14 +4,13 @@ The schedule is not replicated. A new leader hands out every job immediately, wh
 twice. The leases and pauses only avoid needless repeats.
 """
 
-import asyncio
 import heapq
 import math
 from collections.abc import Callable, Hashable, Iterable
 from dataclasses import dataclass
 from typing import Final, Generic, TypeVar
 
-from order_queue.wakeups import Wakeups
+from order_queue.wakeups import Wakeups, loop_time
 
 _Job = TypeVar("_Job", bound=Hashable)
 
@@ -41,7 +40,7 @@ class Schedule(Generic[_Job]):
         New jobs come first, and then those that have been due the longest, so slow jobs cannot starve the others.
         """
         while True:
-            now = _now()
+            now = loop_time()
             self._entries = {job: entry for job, entry in self._entries.items() if entry.due_at > now - _STALE_S}
             first = heapq.nsmallest(count, jobs(), key=self._due_at)
             if (taken := [job for job in first if self._due_at(job) <= now]) or now >= deadline:
@@ -53,12 +52,12 @@ class Schedule(Generic[_Job]):
 
     def pause(self, job: _Job, pause_s: float) -> None:
         """Schedules a job that must be repeated, although nothing went wrong."""
-        self._entries[job] = _Entry(_now() + pause_s)
+        self._entries[job] = _Entry(loop_time() + pause_s)
         self._wakeups.wake(self._topic)
 
     def back_off(self, job: _Job) -> None:
         entry = self._entries.setdefault(job, _Entry())
-        entry.due_at = _now() + min(self._backoff_s_max, _FIRST_BACKOFF_S * 2 ** min(entry.failures, 20))
+        entry.due_at = loop_time() + min(self._backoff_s_max, _FIRST_BACKOFF_S * 2 ** min(entry.failures, 20))
         entry.failures += 1
         self._wakeups.wake(self._topic)
 
@@ -71,7 +70,3 @@ class Schedule(Generic[_Job]):
 
     def _due_at(self, job: _Job) -> float:
         return entry.due_at if (entry := self._entries.get(job)) else -math.inf
-
-
-def _now() -> float:
-    return asyncio.get_running_loop().time()

@@ -7,7 +7,7 @@ from typing import Any
 
 from order_queue import commands, validation
 from order_queue.measures import measure
-from order_queue.node_servicer import NodeServicer, poll_deadline, queue_full, remaining_s
+from order_queue.node_servicer import NodeServicer, known, poll_deadline, queue_full, remaining_s
 from order_queue.wakeups import WORK, completion_of
 from utils.clocks.history import last_clock
 from utils.domain.order_record import OrderRecord, OrderState
@@ -17,7 +17,7 @@ from utils.observe.logging import get_logger
 from utils.pb import order_queue_pb2 as pb, order_queue_pb2_grpc
 from utils.rpc.convert import clock_to_proto, order_record_to_proto, packed_history_from_proto, queued_order_to_proto
 from utils.rpc.dispatch import CallContext
-from utils.rpc.errors import NotFound, NotLeader, ResourceExhausted
+from utils.rpc.errors import NotLeader, ResourceExhausted
 
 log = get_logger()
 
@@ -72,8 +72,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         if record is not None and (record.bill or not record.ended_index) and not request.may_be_stale:
             await self._confirm_leadership(context)
             record = await self._read(order_id)
-        if record is None:
-            raise NotFound(f"order {order_id} is not known")
+        record = known(order_id, record)
         response = pb.GetOrderResponse(record=order_record_to_proto(record, with_delivery=request.with_delivery))
         if not record.ended_index:
             held = self._claims.held

@@ -18,6 +18,11 @@ BILLS: Final = "bills"
 MAIL: Final = "mail"
 
 
+def loop_time() -> float:
+    """The clock of the queue's deadlines, leases and pauses."""
+    return asyncio.get_running_loop().time()
+
+
 def completion_of(order_id: str) -> str:
     """This topic is also woken when the order's bill changes."""
     return f"completion of {order_id}"

@@ -1,9 +1,9 @@
 """BillService: records what happens to bills, and hands out their steps to the executors' leader."""
 
-import asyncio
 import re
 import time
 from collections.abc import Iterable
+from functools import partial
 from typing import Any, Final
 
 import msgspec
@@ -11,9 +11,9 @@ import msgspec
 from order_queue import commands, validation
 from order_queue.bills.read_pace import ReadPace
 from order_queue.completed.changes import with_event
-from order_queue.node_servicer import NodeServicer, RecordLost, poll_deadline
+from order_queue.node_servicer import NodeServicer, RecordLost, known, poll_deadline
 from order_queue.schedule import Schedule
-from order_queue.wakeups import BILLS
+from order_queue.wakeups import BILLS, loop_time
 from utils.clocks.history import last_clock
 from utils.domain import bill_events
 from utils.domain.bill_events import BillEvent, BillRefusedError
@@ -128,7 +128,7 @@ class BillServicer(NodeServicer, billing_pb2_grpc.BillServiceServicer):
             self._schedule.pause((order_id, step), pause_s)
 
     def _is_repeat(self, order_id: str, reason: str) -> bool:
-        now = asyncio.get_running_loop().time()
+        now = loop_time()
         self._alerted = {key: alert for key, alert in self._alerted.items() if alert[1] > now - _ALERT_PAUSE_S}
         # A reason can quote the order's amount.
         return self._alerted.setdefault(re.sub(r"[\d.,]", "", reason), (order_id, now))[0] != order_id
@@ -155,9 +155,7 @@ class BillServicer(NodeServicer, billing_pb2_grpc.BillServiceServicer):
     async def _apply_if_new(self, order_id: str, event: BillEvent, context: Any) -> OrderRecord:
         """Keeps events without effect out of the log. The provider repeats them, and anybody can send a withdrawal."""
         await self._confirm_leadership(context)
-        record = await self._read(order_id)
-        if record is None:
-            raise NotFound(f"order {order_id} is not known")
+        record = known(order_id, await self._read(order_id))
         try:
             changed = with_event(record, event, 0, 0)
         except BillRefusedError as error:
@@ -172,17 +170,12 @@ class BillServicer(NodeServicer, billing_pb2_grpc.BillServiceServicer):
         return (await self._apply(order_id, event, context)).record
 
     async def _apply(self, order_id: str, event: BillEvent, context: Any, operator: str = "") -> commands.Changed:
-        now_ms = time.time_ns() // 1_000_000
-
-        def command(archived: OrderRecord | None) -> commands.Change:
-            return commands.ChangeBill(order_id, event, now_ms, archived)
-
+        command = partial(commands.ChangeBill, order_id, event, time.time_ns() // 1_000_000)
         result = await self._change(order_id, command, context)
-        if result.record is None:
-            raise NotFound(f"order {order_id} is not known")
+        record = known(order_id, result.record)
         if isinstance(result, commands.ChangeRefused):
-            raise _refusal(result.record, result.cause)
-        if result.is_new and (bill := result.record.bill) is not None:
+            raise _refusal(record, result.cause)
+        if result.is_new and (bill := record.bill) is not None:
             fields = {"order_id": order_id, "change": type(event).__name__, "state": bill.state, "operator": operator}
             log.info("bill changed", **fields)
             if not operator and (bill.open_notices or (bill.owed_cents and bill.session_id)):

@@ -4,13 +4,13 @@ The pause is a tenth of the time since something last happened: the page was ope
 arrived. Like the schedule, this state is not replicated, so a new leader begins with short pauses again.
 """
 
-import asyncio
 import math
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
+from order_queue.wakeups import loop_time
 from utils.domain.bill_steps import Step, StepKind
 
 _SHARE: Final = 0.1
@@ -53,7 +53,7 @@ class ReadPace:
     def pause_after_read(self, order_id: str, due_at_ms: int, steps: Mapping[str, Step]) -> float:
         """`steps` has the current step of every bill, and this order's is a read."""
         self._reads = {key: reads for key, reads in self._reads.items() if steps.get(key) == reads.step}
-        now, left_s = _now(), max(0.0, due_at_ms / 1_000 + _EXPIRY_MARGIN_S - time.time())
+        now, left_s = loop_time(), max(0.0, due_at_ms / 1_000 + _EXPIRY_MARGIN_S - time.time())
         reads = self._reads.setdefault(order_id, _Reads(steps[order_id], now, now + left_s))
         if reads.step.kind is StepKind.READ_REFUND:
             return max(self.interval_s * _PENDING_REFUND_FACTOR, self._share * (now - reads.began_at))
@@ -68,7 +68,7 @@ class ReadPace:
         """The customer looks at the order. Returns the time until its page is read, or None if that does not change."""
         if (reads := self._reads.get(order_id)) is None:
             return None
-        now = _now()
+        now = loop_time()
         is_quick = now - reads.looked_at < _QUICK_LOOK_S
         has_arrived = is_quick and not reads.was_quick_look and reads.arrivals < _ARRIVALS_MAX
         if reads.arrived_at is None or has_arrived:
@@ -82,7 +82,3 @@ class ReadPace:
             return None
         reads.pause = (read_at, max(now, sooner_at))
         return max(0.0, sooner_at - now)
-
-
-def _now() -> float:
-    return asyncio.get_running_loop().time()

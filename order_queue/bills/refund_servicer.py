@@ -8,10 +8,11 @@ if two executors carry out the same refund, each participant still acts once.
 """
 
 import time
+from functools import partial
 from typing import Any
 
 from order_queue import commands, validation
-from order_queue.node_servicer import NodeServicer, poll_deadline, remaining_s
+from order_queue.node_servicer import NodeServicer, known, poll_deadline, remaining_s
 from order_queue.wakeups import REFUNDS, refund_of
 from utils.clocks.history import last_clock
 from utils.domain.order import TEXT_LENGTH_MAX
@@ -20,7 +21,7 @@ from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import refund_pb2 as pb, refund_pb2_grpc
 from utils.rpc.convert import clock_to_proto, order_record_to_proto, packed_history_from_proto, priced_item_to_proto
-from utils.rpc.errors import FailedPrecondition, NotFound
+from utils.rpc.errors import FailedPrecondition
 
 log = get_logger()
 
@@ -77,18 +78,14 @@ class RefundServicer(NodeServicer, refund_pb2_grpc.RefundServiceServicer):
         operator = validation.required_text("operator", request.operator)
         reason = validation.required_text("reason", request.reason, TEXT_LENGTH_MAX)
         now_ms = time.time_ns() // 1_000_000
-
-        def command(archived: OrderRecord | None) -> commands.Change:
-            return commands.RequestRefund(order_id, operator, reason, request.restock, now_ms, self._bounds, archived)
-
+        command = partial(commands.RequestRefund, order_id, operator, reason, request.restock, now_ms, self._bounds)
         result = await self._change(order_id, command, context)
-        if result.record is None:
-            raise NotFound(f"order {order_id} is not known")
+        record = known(order_id, result.record)
         if isinstance(result, commands.ChangeRefused):
-            raise FailedPrecondition(f"order {order_id} is {result.record.state}: only an approved order is refunded")
+            raise FailedPrecondition(f"order {order_id} is {record.state}: only an approved order is refunded")
         if result.is_new:
             log.info("refund requested", order_id=order_id, operator=operator, restock=request.restock)
-        return result.record
+        return record
 
 
 def _unfinished(record: OrderRecord) -> pb.UnfinishedRefund:

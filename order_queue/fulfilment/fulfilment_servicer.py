@@ -5,6 +5,7 @@ Each change is a command in the queue's log, so the change stays idempotent acro
 
 import hashlib
 import time
+from functools import partial
 from typing import Any
 
 from msgspec.structs import replace
@@ -12,6 +13,7 @@ from msgspec.structs import replace
 from order_queue import commands, validation
 from order_queue.completed.changes import without_personal_data, without_texts
 from order_queue.fulfilment.listing_servicer import ListingServicer
+from order_queue.node_servicer import known
 from utils.domain.lab_orders import is_lab_order
 from utils.domain.order_record import OrderRecord, Sent
 from utils.domain.outbox import why_not_again
@@ -19,7 +21,7 @@ from utils.observe.logging import get_logger
 from utils.pb import fulfilment_pb2 as pb, fulfilment_pb2_grpc
 from utils.rpc.convert import order_record_to_proto
 from utils.rpc.dispatch import CallContext
-from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound
+from utils.rpc.errors import FailedPrecondition, InvalidArgument
 
 log = get_logger()
 
@@ -46,10 +48,7 @@ class FulfilmentServicer(ListingServicer, fulfilment_pb2_grpc.FulfilmentServiceS
         order_id = validation.order_id(request.order_id)
         operator = validation.required_text("operator", request.operator)
         packing_list = request.packing_list and validation.required_text("packing_list", request.packing_list)
-
-        def command(archived: OrderRecord | None) -> commands.Change:
-            return commands.TakeBackSent(order_id, self._bounds, archived, packing_list)
-
+        command = partial(commands.TakeBackSent, order_id, self._bounds, packing_list=packing_list)
         result = await self._change(order_id, command, context)
         changed = _accepted(order_id, result, "cannot be sent again: it was refunded, or its address is erased")
         if changed.is_new:
@@ -145,10 +144,9 @@ def _has_texts(record: OrderRecord) -> bool:
 
 
 def _accepted(order_id: str, result: commands.Changed | commands.ChangeRefused, refusal: str) -> commands.Changed:
-    if result.record is None:
-        raise NotFound(f"order {order_id} is not known")
+    record = known(order_id, result.record)
     if isinstance(result, commands.ChangeRefused):
-        raise FailedPrecondition(f"order {order_id} ({_state(result.record)}) {refusal}")
+        raise FailedPrecondition(f"order {order_id} ({_state(record)}) {refusal}")
     return result
 
 

@@ -3,12 +3,12 @@
 A message has no time of its own, but it is never newer than its order's latest change.
 """
 
-import asyncio
 from typing import Final
 
 from order_queue.mail.mail_status import Job
 from order_queue.queue_machine import QueueMachine
 from order_queue.records.record_store import STORE_ERRORS, RecordStore
+from order_queue.wakeups import loop_time
 from utils.domain.mail import MailState
 from utils.observe.logging import get_logger
 
@@ -30,7 +30,7 @@ class MailExpiry:
         the rest.
         """
         old_index = await self._old_index() if self._machine.work.orders_with_mail else 0
-        now, seen_at = asyncio.get_running_loop().time(), {}
+        now, seen_at = loop_time(), {}
         found: list[Job] = []
         for order_id in self._machine.work.ids_with_mail():
             record = self._machine.record(order_id)

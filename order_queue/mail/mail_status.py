@@ -4,11 +4,11 @@ Nothing here is replicated. Every orchestrator reports every two seconds, and a 
 messages immediately, so it soon knows as much as the old one.
 """
 
-import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
+from order_queue.wakeups import loop_time
 from utils.pb import outbox_pb2 as pb
 
 # An orchestrator that has not reported for this long has stopped.
@@ -46,7 +46,7 @@ class MailStatus:
     def note_mailer(self, status: pb.ReportMailerRequest) -> pb.ReportMailerResponse:
         """Lets one orchestrator at a time check an account, and none during the pause after a failed login."""
         self._drop_outdated()
-        now = _now()
+        now = loop_time()
         mailer = self._mailers.setdefault(status.mailer_id, _Mailer(status, now))
         earlier = self._failed_logins.get(status.account)
         # When a password is revoked, several orchestrators can fail before any has reported. Their pauses add up.
@@ -94,10 +94,6 @@ class MailStatus:
         return suspicious[-1].problem if len({refusal.recipient for refusal in suspicious}) > 1 else ""
 
     def _drop_outdated(self) -> None:
-        now = _now()
+        now = loop_time()
         self._mailers = {key: it for key, it in self._mailers.items() if now - it.reported_at < SILENCE_S_MAX}
         self._failed_logins = {account: it for account, it in self._failed_logins.items() if it[0] > now}
-
-
-def _now() -> float:
-    return asyncio.get_running_loop().time()

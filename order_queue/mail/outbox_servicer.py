@@ -9,7 +9,7 @@ from order_queue.mail.mail_expiry import MailExpiry
 from order_queue.mail.mail_status import Job, MailStatus
 from order_queue.node_servicer import NodeServicer, poll_deadline, remaining_s
 from order_queue.schedule import Schedule
-from order_queue.wakeups import MAIL
+from order_queue.wakeups import MAIL, loop_time
 from utils.domain.mail import Mail, MailState
 from utils.observe.logging import get_logger
 from utils.pb import outbox_pb2 as pb, outbox_pb2_grpc
@@ -101,7 +101,7 @@ class OutboxServicer(NodeServicer, outbox_pb2_grpc.OutboxServiceServicer):
         async with self._expiry_lock:
             if remaining_s(self._expire_at) > 0:
                 return
-            expire_at = asyncio.get_running_loop().time() + _EXPIRY_INTERVAL_S
+            expire_at = loop_time() + _EXPIRY_INTERVAL_S
             for job in await self._expiry.expired():
                 await self._finish(job, MailState.UNDELIVERABLE, None)
                 log.warning("email is undeliverable", order_id=job[0], mail=job[1], why="it has waited for seven days")

@@ -19,7 +19,7 @@ from order_queue.commands import Evict, Evicted, MarkRecorded, encode
 from order_queue.queue_machine import QueueMachine
 from order_queue.records.archive_keeper import ArchiveKeeper
 from order_queue.records.record_store import STORE_ERRORS, RecordStore, is_cancelled
-from order_queue.wakeups import UNRECORDED, Wakeups
+from order_queue.wakeups import UNRECORDED, Wakeups, loop_time
 from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus
 from utils.raft.errors import RaftError
@@ -113,7 +113,7 @@ class OrderRecorder:
 
     async def _evict(self) -> None:
         """Proposes the eviction of old orders, if any are due. A failed eviction is retried after a later batch."""
-        now = asyncio.get_running_loop().time()
+        now = loop_time()
         surplus = self._machine.remembered_count - self._remembered_max
         if now < self._evict_again_at and surplus <= 0:
             return
