@@ -3,13 +3,11 @@
 from collections.abc import Collection, Sequence
 from typing import Any, Final
 
-import psycopg
-
 from suggestions import queries
 from suggestions.book_rows import plain_sku, plain_title
 from suggestions.encoder import MODEL
 from suggestions.listings import Listing
-from suggestions.postgres import Postgres, StoreUnavailableError
+from suggestions.postgres import Postgres, TableMissingError
 from utils.domain.order import Book
 from utils.domain.spelling import without_accents
 
@@ -21,17 +19,11 @@ _PREFIX_LENGTH_MIN: Final = 3
 _PREFIX_LENGTH_MAX: Final = 8
 
 
-class BookStore:
+class BookStore(Postgres):
     """Use it from a single event loop. Every query can raise StoreUnavailableError."""
 
     def __init__(self, database_url: str) -> None:
-        self._postgres = Postgres(database_url, connections_max=2, session=queries.SESSION)
-
-    async def open(self) -> None:
-        await self._postgres.open()
-
-    async def close(self) -> None:
-        await self._postgres.close()
+        super().__init__(database_url, connections_max=2, session=queries.SESSION)
 
     async def nearest_to_taste(
         self, basket: Collection[str], bought: Collection[str], limit: int, *, timeout_s: float
@@ -74,7 +66,7 @@ class BookStore:
         """
         lengths = range(min(len(word), _PREFIX_LENGTH_MAX), _PREFIX_LENGTH_MIN - 1, -1)
         parameters = {"beginnings": [word[:length] for length in lengths], "word": word}
-        rows = await self._postgres.fetch(queries.NAMES_NEAR, parameters, timeout_s)
+        rows = await self.fetch(queries.NAMES_NEAR, parameters, timeout_s)
         return tuple(name for row in rows for name in row)
 
     async def bought(self, customer_hash: str, *, timeout_s: float) -> frozenset[str]:
@@ -84,15 +76,13 @@ class BookStore:
         """
         parameters = {"customer_hash": customer_hash, "orders": _ORDERS_MAX}
         try:
-            return frozenset(key for (key,) in await self._postgres.fetch(queries.BOUGHT, parameters, timeout_s))
-        except StoreUnavailableError as error:
-            if isinstance(error.__cause__, psycopg.errors.UndefinedTable):
-                # The table does not exist until the order queue records the shop's first completed order.
-                return frozenset()
-            raise
+            return frozenset(key for (key,) in await self.fetch(queries.BOUGHT, parameters, timeout_s))
+        except TableMissingError:
+            # The table does not exist until the order queue records the shop's first completed order.
+            return frozenset()
 
     async def _books(self, query: str, parameters: dict[str, Any], timeout_s: float) -> tuple[Book, ...]:
-        return tuple(Book(*row) for row in await self._postgres.fetch(query, parameters, timeout_s))
+        return tuple(Book(*row) for row in await self.fetch(query, parameters, timeout_s))
 
     async def _listings(self, query: str, parameters: dict[str, Any], timeout_s: float) -> tuple[Listing, ...]:
-        return tuple(Listing(*row) for row in await self._postgres.fetch(query, parameters, timeout_s))
+        return tuple(Listing(*row) for row in await self.fetch(query, parameters, timeout_s))

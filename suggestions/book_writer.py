@@ -5,11 +5,10 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 import msgspec
-import psycopg
 
 from suggestions.book_rows import BookRow, digest_of, row_of, text_of
 from suggestions.encoder import MODEL
-from suggestions.postgres import Postgres, StoreUnavailableError
+from suggestions.postgres import Postgres, TableMissingError
 from utils.catalogue import CatalogueBook
 from utils.domain.spelling import without_accents
 from utils.storage.schema import migrate
@@ -83,30 +82,22 @@ class Difference(NamedTuple):
     without_vector: list[str]
 
 
-class BookWriter:
+class BookWriter(Postgres):
     """Has its own connections, so that no search waits for a write. Every method can raise StoreUnavailableError."""
 
     def __init__(self, database_url: str) -> None:
         # One connection for each concurrent task: checking PostgreSQL, writing books and saving vectors.
-        self._postgres = Postgres(database_url, connections_max=3, session=_SESSION)
-
-    async def open(self) -> None:
-        await self._postgres.open()
-
-    async def close(self) -> None:
-        await self._postgres.close()
+        super().__init__(database_url, connections_max=3, session=_SESSION)
 
     async def create_tables(self) -> None:
-        await self._postgres.run(lambda connection: migrate(connection, COMPONENT, STEPS), WRITE_TIMEOUT_S)
+        await self.run(lambda connection: migrate(connection, COMPONENT, STEPS), WRITE_TIMEOUT_S)
 
     async def epoch(self) -> str | None:
         """Returns a value that changes whenever PostgreSQL may have lost books, or None if the tables are missing."""
         try:
-            rows = await self._postgres.fetch(_EPOCH, {}, CHECK_TIMEOUT_S)
-        except StoreUnavailableError as error:
-            if isinstance(error.__cause__, psycopg.errors.UndefinedTable):
-                return None
-            raise
+            rows = await self.fetch(_EPOCH, {}, CHECK_TIMEOUT_S)
+        except TableMissingError:
+            return None
         # If the table books_epoch is empty, the empty string serves as the epoch.
         return str(rows[0][0]) if rows else ""
 
@@ -137,19 +128,17 @@ class BookWriter:
 
         A page has up to IDS_PER_PAGE books, sorted by id.
         """
-        return dict(await self._postgres.fetch(_IDS, {"after": book_id, "limit": IDS_PER_PAGE}, WRITE_TIMEOUT_S))
+        return dict(await self.fetch(_IDS, {"after": book_id, "limit": IDS_PER_PAGE}, WRITE_TIMEOUT_S))
 
     async def absent_covers(self, digests: set[str]) -> set[str]:
         """Returns those of the digests whose image is not stored."""
         if not digests:
             return set()
         try:
-            rows = await self._postgres.fetch(_COVERS, {"digests": list(digests)}, WRITE_TIMEOUT_S)
-        except StoreUnavailableError as error:
+            rows = await self.fetch(_COVERS, {"digests": list(digests)}, WRITE_TIMEOUT_S)
+        except TableMissingError:
             # The table is created when a cover is first stored or requested.
-            if isinstance(error.__cause__, psycopg.errors.UndefinedTable):
-                return digests
-            raise
+            return digests
         return digests - {digest for (digest,) in rows}
 
     async def merge_pending_words(self) -> None:
@@ -173,11 +162,11 @@ class BookWriter:
         await self._execute(_UPSERT_VECTORS, parameters)
 
     async def _stored(self, book_ids: list[str]) -> dict[str, tuple[BookRow, bytes | None]]:
-        rows = await self._postgres.fetch(_STORED, {"model": MODEL, "book_ids": book_ids}, WRITE_TIMEOUT_S)
+        rows = await self.fetch(_STORED, {"model": MODEL, "book_ids": book_ids}, WRITE_TIMEOUT_S)
         return {row[0]: (BookRow(*row[:-1]), row[-1]) for row in rows}
 
     async def _execute(self, statement: str, parameters: dict[str, Any]) -> int:
-        cursor = await self._postgres.run(lambda connection: connection.execute(statement, parameters), WRITE_TIMEOUT_S)
+        cursor = await self.run(lambda connection: connection.execute(statement, parameters), WRITE_TIMEOUT_S)
         return cursor.rowcount
 
 

@@ -43,13 +43,7 @@ class Chooser:
     ) -> tuple[Book, ...]:
         """Returns `limit` candidates: the model's picks, then the rest in order. Raises GenerativeAiError."""
         by_id = {book.book_id: book for book in candidates}
-        data = {
-            "basket": list(titles[:_TITLES_MAX]),
-            "candidates": [
-                {"book_id": book.book_id, "title": book.title, "author": book.author} for book in candidates
-            ],
-            "choose": limit,
-        }
+        data = {"basket": titles[:_TITLES_MAX], "candidates": candidates, "choose": limit}
 
         def valid(choice: Choice) -> bool:
             return by_id.keys() >= set(choice.book_ids) and len(set(choice.book_ids)) == len(choice.book_ids)

@@ -4,7 +4,8 @@ from typing import Any, Final
 
 from psycopg.rows import TupleRow
 
-from suggestions.postgres import Connection, Postgres, StoreUnavailableError
+from suggestions.postgres import Postgres, StoreUnavailableError
+from utils.storage.postgres import Connection
 from utils.storage.schema import migrate
 
 COMPONENT: Final = "covers"
@@ -25,36 +26,32 @@ _INSERT: Final = "INSERT INTO covers (digest, image) VALUES (%(digest)s, %(image
 _SELECT: Final = "SELECT image FROM covers WHERE digest = %(digest)s"
 
 
-class CoverStore:
+class CoverStore(Postgres):
     """Has its own connections, so that covers never delay a search. Every query can raise StoreUnavailableError."""
 
     def __init__(self, database_url: str) -> None:
-        self._postgres = Postgres(database_url, connections_max=2, session="-c statement_timeout=5s")
+        super().__init__(database_url, connections_max=2, session="-c statement_timeout=5s")
         self._is_migrated = False
-
-    async def open(self) -> None:
-        await self._postgres.open()
-
-    async def close(self) -> None:
-        await self._postgres.close()
 
     async def put(self, digest: str, image: bytes, *, timeout_s: float) -> bool:
         """Returns False if the image was already stored."""
-        return bool(await self._fetch(_INSERT, {"digest": digest, "image": image}, timeout_s))
+        return bool(await self.fetch(_INSERT, {"digest": digest, "image": image}, timeout_s))
 
     async def get(self, digest: str, *, timeout_s: float) -> bytes | None:
-        rows = await self._fetch(_SELECT, {"digest": digest}, timeout_s)
+        rows = await self.fetch(_SELECT, {"digest": digest}, timeout_s)
         return bytes(rows[0][0]) if rows else None
 
-    async def _fetch(self, query: str, parameters: dict[str, Any], timeout_s: float) -> list[TupleRow]:
-        async def fetch(connection: Connection) -> list[TupleRow]:
+    async def fetch(self, query: str, parameters: dict[str, Any], timeout_s: float) -> list[TupleRow]:
+        """Also creates the table if necessary, and transfers the rows in binary form."""
+
+        async def run(connection: Connection) -> list[TupleRow]:
             if not self._is_migrated:
                 await migrate(connection, COMPONENT, STEPS)
                 self._is_migrated = True
             return await (await connection.execute(query, parameters, binary=True)).fetchall()
 
         try:
-            return await self._postgres.run(fetch, timeout_s)
+            return await self.run(run, timeout_s)
         except StoreUnavailableError:
             # PostgreSQL may recover with an empty disk or from an old backup, so check the schema again.
             self._is_migrated = False

@@ -11,6 +11,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import aclosing
+from dataclasses import dataclass
 from typing import Final
 
 from suggestions.backlog import Backlog
@@ -33,34 +34,24 @@ RETRY_INTERVAL_S: Final = 0.5
 BOOKS_PER_BATCH: Final = 200
 
 
+@dataclass
 class Indexer:
     """When idle, each interval costs only a one-row PostgreSQL query and one empty poll of the database cluster."""
 
-    def __init__(
-        self,
-        writer: BookWriter,
-        catalogue: LiveCatalogue,
-        backlog: Backlog,
-        *,
-        on_books: Callable[[bool], Awaitable[None]],
-        on_vectors: Callable[[bool], Awaitable[None]],
-        on_changes: Callable[[], None],
-        on_covers: Callable[[bool], Awaitable[None]] | None = None,
-    ) -> None:
-        """The callbacks report the indexer's state.
+    writer: BookWriter
+    catalogue: LiveCatalogue
+    backlog: Backlog
+    # Is told whether PostgreSQL can serve queries, which it can even during an import.
+    on_books: Callable[[bool], Awaitable[None]]
+    # Is told after each check whether PostgreSQL is available and has a vector for every book.
+    on_vectors: Callable[[bool], Awaitable[None]]
+    # Is told whether PostgreSQL has every cover.
+    on_covers: Callable[[bool], Awaitable[None]]
+    # Is called when books change, so that caches can be invalidated.
+    on_changes: Callable[[], None]
 
-        `on_books` is told whether PostgreSQL can serve queries, which it can even during an import. After each check of
-        PostgreSQL, `on_vectors` is told whether PostgreSQL is available and has a vector for every book. `on_changes`
-        is called when books change, so that caches can be invalidated. `on_covers` is told whether PostgreSQL has every
-        cover.
-        """
-        self._writer = writer
-        self._catalogue = catalogue
-        self._backlog = backlog
-        self._on_books = on_books
-        self._on_vectors = on_vectors
-        self._on_changes = on_changes
-        self._covers = LostCovers(writer, on_covers)
+    def __post_init__(self) -> None:
+        self._covers = LostCovers(self.writer, self.on_covers)
         self._outage = Outage()
         self._has_books: bool | None = None
         # The epoch is None until the tables are prepared, and is reset to None after a failed write.
@@ -91,7 +82,7 @@ class Indexer:
 
     async def _check_store(self) -> None:
         try:
-            if self._epoch is not None and await self._writer.epoch() != self._epoch:
+            if self._epoch is not None and await self.writer.epoch() != self._epoch:
                 await self._lose_store("PostgreSQL has restarted, or another program has changed its books")
             if self._epoch is None:
                 await self._prepare_store()
@@ -100,18 +91,18 @@ class Indexer:
         else:
             # Test the epoch again, because a write that failed during the check would have reset it to None.
             await self._report(self._epoch is not None)
-        await self._on_vectors(bool(self._has_books) and not self._backlog and not self._unqueued)
+        await self.on_vectors(bool(self._has_books) and not self.backlog and not self._unqueued)
 
     async def _prepare_store(self) -> None:
         """Raises StoreUnavailableError."""
-        await self._writer.create_tables()
-        epoch = await self._writer.epoch()
-        samples = self._catalogue.unedited_samples
+        await self.writer.create_tables()
+        epoch = await self.writer.epoch()
+        samples = self.catalogue.unedited_samples
         # Do not overwrite existing rows with sample books yet. The rows may hold edits that this process has not yet
         # read from the database cluster.
-        if await self._writer.keys_after(""):
-            lacking = await self._writer.texts_without_vector(sample.book_id for sample in samples)
-            self._backlog.add(sample.key for sample in samples if sample.book_id in lacking)
+        if await self.writer.keys_after(""):
+            lacking = await self.writer.texts_without_vector(sample.book_id for sample in samples)
+            self.backlog.add(sample.key for sample in samples if sample.book_id in lacking)
         else:
             await self._write(samples)
         self._epoch = epoch
@@ -129,14 +120,14 @@ class Indexer:
         if has_books:
             self._outage.end()
             log.info("PostgreSQL has the books")
-        await self._on_books(has_books)
+        await self.on_books(has_books)
 
     async def _follow_catalogue(self) -> None:
         if self._missed_updates and self._has_books:
             self._missed_updates = False
-            self._catalogue.read_again()
+            self.catalogue.read_again()
         try:
-            async with aclosing(self._catalogue.updates()) as updates:
+            async with aclosing(self.catalogue.updates()) as updates:
                 async for update in updates:
                     await self._apply(update)
             if self._has_books and not self._missed_updates:
@@ -152,52 +143,52 @@ class Indexer:
             self._reconciled = False
             self._covers.clear()
         if update.changes_listings:
-            self._on_changes()
+            self.on_changes()
         if self._missed_updates or not self._has_books:
             self._missed_updates = True
             return
         await self._write(update.books)
         await self._covers.update(update.books, update.removed)
         # Delete nothing until the whole catalogue has been read. Deleting a book by mistake would also lose its vector.
-        if self._catalogue.is_known:
-            await self._delete([self._catalogue.id_of(key) for key in update.removed])
+        if self.catalogue.is_known:
+            await self._delete([self.catalogue.id_of(key) for key in update.removed])
 
     async def _finish_writing(self) -> None:
         """Raises StoreUnavailableError."""
-        if self._catalogue.is_current and not self._reconciled:
-            await self._write(self._catalogue.unedited_samples)
+        if self.catalogue.is_current and not self._reconciled:
+            await self._write(self.catalogue.unedited_samples)
             await self._delete_unlisted()
             self._reconciled = True
-            log.info("PostgreSQL matches the catalogue", books=len(self._catalogue.listings))
+            log.info("PostgreSQL matches the catalogue", books=len(self.catalogue.listings))
         if self._has_pending_words:
             self._has_pending_words = False
-            await self._writer.merge_pending_words()
+            await self.writer.merge_pending_words()
         await self._covers.report()
 
     async def _delete_unlisted(self) -> None:
         after = ""
-        while keys := await self._writer.keys_after(after):
-            listed = {listing.book_id for listing in self._catalogue.listings.of(keys.values())}
+        while keys := await self.writer.keys_after(after):
+            listed = {listing.book_id for listing in self.catalogue.listings.of(keys.values())}
             await self._delete(keys.keys() - listed)
             after = next(reversed(keys))
 
     async def _write(self, books: Sequence[CatalogueBook]) -> None:
         for start in range(0, len(books), BOOKS_PER_BATCH):
-            changed, without_vector = await self._writer.compare(books[start : start + BOOKS_PER_BATCH])
+            changed, without_vector = await self.writer.compare(books[start : start + BOOKS_PER_BATCH])
             self._unqueued += len(without_vector)
             try:
                 # Report before the write. A search would miss the new rows if it assumed that every book has a vector.
                 if without_vector:
-                    await self._on_vectors(False)
+                    await self.on_vectors(False)
                 if changed:
-                    await self._writer.write_books(changed)
+                    await self.writer.write_books(changed)
                     self._has_pending_words = True
-                    self._on_changes()
+                    self.on_changes()
             finally:
                 # The books are queued after an error too, because a write that timed out may have been committed.
-                self._backlog.add(without_vector)
+                self.backlog.add(without_vector)
                 self._unqueued -= len(without_vector)
 
     async def _delete(self, book_ids: Collection[str]) -> None:
-        if book_ids and await self._writer.delete_books(book_ids):
-            self._on_changes()
+        if book_ids and await self.writer.delete_books(book_ids):
+            self.on_changes()

@@ -16,7 +16,7 @@ _RECHECKED_MAX: Final = 500
 class LostCovers:
     """An image is stored before its book refers to it, so an absent image is lost. May raise StoreUnavailableError."""
 
-    def __init__(self, writer: BookWriter, on_complete: Callable[[bool], Awaitable[None]] | None) -> None:
+    def __init__(self, writer: BookWriter, on_complete: Callable[[bool], Awaitable[None]]) -> None:
         self._writer = writer
         self._on_complete = on_complete
         # The digest of each lost image, by the key of its book.
@@ -41,5 +41,4 @@ class LostCovers:
         for key, digest in some.items():
             if digest not in absent:
                 del self._lost[key]
-        if self._on_complete is not None:
-            await self._on_complete(not self._lost)
+        await self._on_complete(not self._lost)

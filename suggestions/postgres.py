@@ -12,7 +12,7 @@ import psycopg
 from psycopg.rows import TupleRow
 
 from utils.observe import metrics
-from utils.storage.postgres import SILENCE_S, Connection as Connection, connect  # noqa: PLC0414
+from utils.storage.postgres import SILENCE_S, Connection, connect
 
 # When this many queries are in progress or waiting for a connection, further ones fail immediately.
 QUERIES_MAX: Final = 100
@@ -24,8 +24,12 @@ class StoreUnavailableError(Exception):
     """A PostgreSQL query timed out or failed."""
 
 
+class TableMissingError(StoreUnavailableError):
+    """A query named a table that does not exist."""
+
+
 class Postgres:
-    """A small connection pool for a single event loop. Every query can raise StoreUnavailableError."""
+    """The stores' base class: a connection pool for one event loop. A query can raise StoreUnavailableError."""
 
     def __init__(self, database_url: str, *, connections_max: int, session: str) -> None:
         """`session` holds the server options of each connection, and must set a statement_timeout."""
@@ -62,6 +66,8 @@ class Postgres:
             raise StoreUnavailableError(f"PostgreSQL did not respond within {timeout_s} s")
         try:
             return task.result()
+        except psycopg.errors.UndefinedTable as error:
+            raise TableMissingError(str(error)) from error
         except psycopg.Error as error:
             raise StoreUnavailableError(str(error)) from error
 

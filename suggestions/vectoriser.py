@@ -3,6 +3,7 @@
 import asyncio
 import itertools
 from collections.abc import Callable, Container, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Final
 
 from suggestions.backlog import Backlog
@@ -22,26 +23,17 @@ STORE_RETRY_S: Final = 1.0
 ENCODER_RETRY_S: Final = 60.0
 
 
+@dataclass
 class Vectoriser:
     """Runs independently of the indexer, so a change to the catalogue never interrupts a batch."""
 
-    def __init__(
-        self,
-        writer: BookWriter,
-        backlog: Backlog,
-        worker: VectorWorker,
-        *,
-        id_of: Callable[[str], str],
-        sold_out: Callable[[], Container[str]],
-        on_changes: Callable[[], None],
-    ) -> None:
-        """`on_changes` is called when the last missing vector has been stored, so that caches can be invalidated."""
-        self._writer = writer
-        self._backlog = backlog
-        self._worker = worker
-        self._id_of = id_of
-        self._sold_out = sold_out
-        self._on_changes = on_changes
+    writer: BookWriter
+    backlog: Backlog
+    worker: VectorWorker
+    id_of: Callable[[str], str]
+    sold_out: Callable[[], Container[str]]
+    # Called when the last missing vector has been stored, so that caches can be invalidated.
+    on_changes: Callable[[], None]
 
     async def run(self) -> None:
         """Runs until it is cancelled."""
@@ -49,25 +41,25 @@ class Vectoriser:
             while True:
                 await self._wait_for_books()
                 await self._empty_backlog()
-                self._on_changes()
+                self.on_changes()
         finally:
-            await self._worker.close()
+            await self.worker.close()
 
     async def _wait_for_books(self) -> None:
         try:
             async with asyncio.timeout(WORKER_IDLE_S_MAX):
-                await self._backlog.wait_for_books()
+                await self.backlog.wait_for_books()
         except TimeoutError:
-            await self._worker.close()
-            await self._backlog.wait_for_books()
+            await self.worker.close()
+            await self.backlog.wait_for_books()
 
     async def _empty_backlog(self) -> None:
         loop = asyncio.get_running_loop()
         started_at, computed = loop.time(), 0
-        log.info("computing vectors", books=len(self._backlog))
-        while self._backlog:
+        log.info("computing vectors", books=len(self.backlog))
+        while self.backlog:
             try:
-                with self._backlog.batch(VECTORS_PER_BATCH, self._sold_out()) as keys:
+                with self.backlog.batch(VECTORS_PER_BATCH, self.sold_out()) as keys:
                     computed += await self._compute(keys)
             except StoreUnavailableError:
                 # Nothing is logged here, because the indexer already logs the outage.
@@ -80,11 +72,11 @@ class Vectoriser:
     async def _compute(self, keys: Sequence[str]) -> int:
         """Returns the number of stored vectors. Raises StoreUnavailableError, EncoderError."""
         # Check the queued books again. Some may have been removed, or another replica may have stored their vectors.
-        texts = await self._writer.texts_without_vector(map(self._id_of, keys))
+        texts = await self.writer.texts_without_vector(map(self.id_of, keys))
         if texts:
             # Encode each distinct text once, because copies of the same book often have identical texts.
             distinct = list(dict.fromkeys(texts.values()))
-            vectors = dict(zip(distinct, await self._worker.encode(distinct), strict=True))
+            vectors = dict(zip(distinct, await self.worker.encode(distinct), strict=True))
             await self._save(texts, [vectors[text] for text in texts.values()])
         return len(texts)
 
@@ -92,7 +84,7 @@ class Vectoriser:
         """Retries until PostgreSQL is available, so that no computed vector is lost."""
         for attempt in itertools.count():
             try:
-                await self._writer.save_vectors(texts, vectors)
+                await self.writer.save_vectors(texts, vectors)
             except StoreUnavailableError as error:
                 if attempt == 0:
                     log.warning("vectors cannot be stored yet", cause=str(error))
