@@ -10,7 +10,7 @@ import asyncio
 import itertools
 import secrets
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from typing import TypeVar
+from typing import Any, TypeVar
 
 import msgspec
 
@@ -28,8 +28,6 @@ WRITES_IN_FLIGHT_MAX = 64
 _PAGE = 1_000
 # The request's `quantity` field is a uint32.
 _QUANTITY_MAX = 2**32 - 1
-
-_T = TypeVar("_T")
 
 
 class DatabaseEntry(msgspec.Struct, frozen=True, gc=False):
@@ -181,24 +179,14 @@ class DatabaseClient:
 
         Raises FailedPrecondition on a version mismatch, and InvalidArgument for a value that the key cannot hold.
         """
-
-        async def send(request_id: pb.RequestId, timeout: float) -> int:
-            request = pb.WriteRequest(
-                key=key, value=_value(value), expected_version=expected_version, request_id=request_id
-            )
-            version: int = (await self._primary.Write(request, timeout=timeout)).version
-            return version
-
-        return await self._send_once(send, timeout_s)
+        request = pb.WriteRequest(key=key, value=_value(value), expected_version=expected_version)
+        response: pb.WriteResponse = await self._send_once(self._primary.Write, request, timeout_s)
+        return response.version
 
     async def write_all(self, values: Mapping[str, int | str], *, timeout_s: float) -> None:
         """Writes all values (at most 1 MiB in total) atomically. Costs little more than a single write."""
-        kinds = {key: _value(value) for key, value in values.items()}
-
-        async def send(request_id: pb.RequestId, timeout: float) -> None:
-            await self._primary.WriteAll(pb.WriteAllRequest(values=kinds, request_id=request_id), timeout=timeout)
-
-        await self._send_once(send, timeout_s)
+        request = pb.WriteAllRequest(values={key: _value(value) for key, value in values.items()})
+        await self._send_once(self._primary.WriteAll, request, timeout_s)
 
     async def transact(self, operations: Sequence[Operation], *, timeout_s: float) -> None:
         """Applies all operations or none. Each key may appear once, and the limits are 1 MiB and 2,000 keys.
@@ -206,27 +194,18 @@ class DatabaseClient:
         Raises FailedPrecondition, whose metadata has the `key` and the `reason`: "version_conflict", "too_few_copies"
         or "too_many_copies". Raises NotFound for an addition to a key that was never written.
         """
-        messages = [_operation(operation) for operation in operations]
-
-        async def send(request_id: pb.RequestId, timeout: float) -> None:
-            request = pb.TransactRequest(operations=messages, request_id=request_id)
-            await self._primary.Transact(request, timeout=timeout)
-
-        await self._send_once(send, timeout_s)
+        request = pb.TransactRequest(operations=[_operation(operation) for operation in operations])
+        await self._send_once(self._primary.Transact, request, timeout_s)
 
     async def decrement_stock(self, title: str, quantity: int, *, timeout_s: float) -> int:
         """Returns how many copies are left. Raises FailedPrecondition if fewer than `quantity` are free."""
         if not 1 <= quantity <= _QUANTITY_MAX:
             raise InvalidArgument(f"the number of copies must be from 1 to {_QUANTITY_MAX:,}, not {quantity}")
+        request = pb.DecrementStockRequest(book=title, quantity=quantity)
+        response: pb.DecrementStockResponse = await self._send_once(self._primary.DecrementStock, request, timeout_s)
+        return response.stock
 
-        async def send(request_id: pb.RequestId, timeout: float) -> int:
-            request = pb.DecrementStockRequest(book=title, quantity=quantity, request_id=request_id)
-            stock: int = (await self._primary.DecrementStock(request, timeout=timeout)).stock
-            return stock
-
-        return await self._send_once(send, timeout_s)
-
-    async def _send_once(self, send: Callable[[pb.RequestId, float], Awaitable[_T]], timeout_s: float) -> _T:
+    async def _send_once(self, method: Any, request: Any, timeout_s: float) -> Any:
         """Sends a write, using the same request id for all its retries."""
         deadline = asyncio.get_running_loop().time() + timeout_s
         try:
@@ -235,8 +214,8 @@ class DatabaseClient:
         except TimeoutError:
             raise DeadlineExceeded(f"{WRITES_IN_FLIGHT_MAX} writes are in flight") from None
         try:
-            request_id = pb.RequestId(client_id=client_id, sequence=next(sequence))
-            return await send(request_id, deadline - asyncio.get_running_loop().time())
+            request.request_id.CopyFrom(pb.RequestId(client_id=client_id, sequence=next(sequence)))
+            return await method(request, timeout=deadline - asyncio.get_running_loop().time())
         finally:
             self._ids.put_nowait((client_id, sequence))
 
