@@ -16,7 +16,7 @@ from utils.storage.formats import Format
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import Command as DecisionCommand
 from utils.two_phase_commit.fenced_log import NO_EPOCH, Epoch, FencedLog
-from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decision, Vote
+from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decide, Vote
 from utils.two_phase_commit.participant import MemoryRecords, ParticipantCore, Phase, Record
 
 
@@ -66,10 +66,6 @@ class OrderedCopies(msgspec.Struct, frozen=True):
 class Prepare(msgspec.Struct, frozen=True, tag=True):
     orders: tuple[OrderedCopies, ...]
     finished_below: int
-
-
-class Decide(msgspec.Struct, frozen=True, tag=True):
-    decisions: tuple[Decision, ...]
 
 
 class Restock(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):

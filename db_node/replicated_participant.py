@@ -4,22 +4,14 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from db_node.database_machine import Command, DatabaseMachine, Decide, OrderedCopies, Prepare, Restock, encode
+from db_node.database_machine import Command, DatabaseMachine, OrderedCopies, Prepare, Restock, encode
 from db_node.keyspace import Quantities, Refusal
 from utils.clocks.history import EventHistory
 from utils.domain.order import PricedItem
 from utils.raft.consensus import Consensus
 from utils.rpc.errors import FailedPrecondition
-from utils.two_phase_commit.io.replica import TIMEOUT_S as TIMEOUT_S, ReplicatedRecords  # noqa: PLC0414
-from utils.two_phase_commit.messages import (
-    Acknowledgement,
-    Attempt,
-    Compensated,
-    Compensation,
-    Decision,
-    Transaction,
-    Vote,
-)
+from utils.two_phase_commit.io.replica import ReplicatedRecords
+from utils.two_phase_commit.messages import Attempt, Compensated, Compensation, Transaction, Vote
 from utils.two_phase_commit.participant import MemoryRecords
 
 
@@ -38,10 +30,6 @@ class ReplicatedParticipant(ReplicatedRecords[Quantities]):
         orders = tuple(OrderedCopies(one.attempt, one.position, _copies(one.items), one.clock) for one in transactions)
         votes: Sequence[Vote] = await self._propose(Prepare(orders, finished_below))
         return votes
-
-    async def decide(self, decisions: Sequence[Decision]) -> Sequence[Acknowledgement]:
-        acknowledgements: Sequence[Acknowledgement] = await self._propose(Decide(tuple(decisions)))
-        return acknowledgements
 
     async def compensate(self, compensation: Compensation) -> Compensated:
         quantities = _copies(compensation.items)

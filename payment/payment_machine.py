@@ -17,7 +17,7 @@ from utils.clocks.history import PAYMENT, PackedClock
 from utils.rpc.errors import FailedPrecondition
 from utils.storage.formats import Format
 from utils.two_phase_commit.io.journal import IN_MEMORY, StoredRecords
-from utils.two_phase_commit.messages import Acknowledgement, Attempt, Compensated, Compensation, Decision, Vote
+from utils.two_phase_commit.messages import Acknowledgement, Attempt, Compensated, Compensation, Decide, Vote
 from utils.two_phase_commit.participant import ParticipantCore, Record
 
 
@@ -33,10 +33,6 @@ class ChargedOrder(msgspec.Struct, frozen=True):
 class Prepare(msgspec.Struct, frozen=True, tag=True):
     orders: tuple[ChargedOrder, ...]
     finished_below: int
-
-
-class Decide(msgspec.Struct, frozen=True, tag=True):
-    decisions: tuple[Decision, ...]
 
 
 class Refund(msgspec.Struct, frozen=True, tag=True):

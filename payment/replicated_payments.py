@@ -11,7 +11,6 @@ from payment.payment_machine import (
     Change,
     ChargedOrder,
     Command,
-    Decide,
     FinishRebuild,
     PaymentMachine,
     Prepare,
@@ -28,15 +27,7 @@ from utils.rpc.errors import FailedPrecondition, ServiceError
 from utils.two_phase_commit.io.journal import StoredRecords
 from utils.two_phase_commit.io.journal_capture import STILL_REBUILDING
 from utils.two_phase_commit.io.replica import ReplicatedRecords
-from utils.two_phase_commit.messages import (
-    Acknowledgement,
-    Attempt,
-    Compensated,
-    Compensation,
-    Decision,
-    Transaction,
-    Vote,
-)
+from utils.two_phase_commit.messages import Attempt, Compensated, Compensation, Transaction, Vote
 
 log = get_logger()
 
@@ -61,10 +52,6 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
         orders = tuple(ChargedOrder(one.attempt, one.position, work(one), one.clock) for one in transactions)
         votes: Sequence[Vote] = await self._propose(Prepare(orders, finished_below))
         return votes
-
-    async def decide(self, decisions: Sequence[Decision]) -> Sequence[Acknowledgement]:
-        acknowledgements: Sequence[Acknowledgement] = await self._propose(Decide(tuple(decisions)))
-        return acknowledgements
 
     async def compensate(self, compensation: Compensation) -> Compensated:
         refund = Refund(compensation.order_id, compensation.amount_cents, compensation.clock)

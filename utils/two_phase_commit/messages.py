@@ -83,6 +83,12 @@ class Decision(msgspec.Struct, frozen=True):
     clock: PackedClock = b""
 
 
+class Decide(msgspec.Struct, frozen=True, tag=True):
+    """A batch of decisions, as a command in the log of a replicated participant. This is a stored format."""
+
+    decisions: tuple[Decision, ...]
+
+
 class Acknowledgement(msgspec.Struct, frozen=True):
     """A participant's response to a decision.
 

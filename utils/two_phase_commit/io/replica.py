@@ -19,7 +19,7 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.server import RpcServer
 from utils.two_phase_commit.io.inquiry import InDoubtInquiry
 from utils.two_phase_commit.io.participant_service import LocalParticipant, ParticipantServicer
-from utils.two_phase_commit.messages import Attempt
+from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decide, Decision
 from utils.two_phase_commit.participant import Records, Work
 
 TIMEOUT_S: Final = 5.0
@@ -28,7 +28,7 @@ _T = TypeVar("_T")
 
 
 class ReplicatedRecords(Generic[Work]):
-    """The base of a replicated LocalParticipant. A subclass adds the methods that propose commands.
+    """The base of a replicated LocalParticipant. A subclass adds `prepare` and `compensate`.
 
     Raises NotLeader on a follower, and Unavailable if a command's outcome is unknown.
     """
@@ -40,6 +40,10 @@ class ReplicatedRecords(Generic[Work]):
     def records(self) -> Records[Work]:
         """This node's copy, which may be stale outside `ask`."""
         raise NotImplementedError
+
+    async def decide(self, decisions: Sequence[Decision]) -> Sequence[Acknowledgement]:
+        acknowledgements: Sequence[Acknowledgement] = await self._propose(Decide(tuple(decisions)))
+        return acknowledgements
 
     async def in_doubt(self) -> Sequence[Attempt]:
         """A follower returns no attempts, because only the leader resolves them."""
@@ -56,6 +60,10 @@ class ReplicatedRecords(Generic[Work]):
         return question()
 
     def _prepared(self) -> Sequence[Attempt]:
+        raise NotImplementedError
+
+    async def _propose(self, command: Any, /) -> Any:
+        """Encodes the command in the participant's format, and passes it to `_replicate`."""
         raise NotImplementedError
 
     async def _replicate(self, command: bytes) -> Any:
