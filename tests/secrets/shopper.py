@@ -15,7 +15,7 @@ TIMEOUT_S = 60.0
 # An American Express CVV has four digits. 0979 cannot occur in a time of day, so no timestamp matches this CVV.
 CVV = ShortMark("security code", "0979")
 EXPIRY = ShortMark("expiry date", "11/39")
-# These personal details appear in no other test. All orders share the same details, to keep the search fast.
+# These personal details appear in no other test. Every order contains them, so a few marks cover all orders.
 USER = {"name": "Ottoline Vandermeer", "contact": "ottoline.vandermeer@example.com"}
 ADDRESS = {"street": "17 Larkspurgate", "city": "Wetherfordham", "state": "Kent", "zip": "SW1A 1AA", "country": "UK"}
 WORDS = {"giftMessage": "For my dear aunt Philippa", "userComment": "Leave it with the blacksmith"}
@@ -62,8 +62,12 @@ class Shopper:
         return {"iban": number}
 
     def order(self, name: str, **changes: Any) -> Order:
+        """Returns an order with a new card, contact and address. Many cards with one contact or address are fraud."""
+        serial = next(self._serials)
+        user = USER | {"contact": f"{serial}.{USER['contact']}"}
+        address = ADDRESS | {"street": f"Flat {serial}, {ADDRESS['street']}"}
         items = [{"name": "Book A", "quantity": 1}]
-        usual = {"creditCard": self.card(name), "user": USER, "billingAddress": ADDRESS, "items": items, **WORDS}
+        usual = {"creditCard": self.card(name), "user": user, "billingAddress": address, "items": items, **WORDS}
         return body(**{**usual, **changes})
 
     def send(self, name: str, method: str, path: str, **request: Any) -> httpx.Response:

@@ -21,7 +21,7 @@ from bookstore.launcher.system import ORCHESTRATOR, POSTGRES, VERIFICATION_SERVI
 from bookstore.testing.running import RunningSystem
 from orchestrator.web.edge import BODY_BYTES_MAX
 from tests.secrets.marks import Mark, ShortMark, card, report, search
-from tests.secrets.shopper import CVV, EXPIRY, TIMEOUT_S, Order, Shopper
+from tests.secrets.shopper import ADDRESS, CVV, EXPIRY, TIMEOUT_S, USER, Order, Shopper
 from tests.secrets.tables import tables_of
 from tests.support.fake_generative_ai import FakeGenerativeAi, says
 from tests.support.otlp import OtlpReceiver
@@ -54,13 +54,18 @@ def approved_and_retried(shop: Shopper) -> str:
     assert shop.checkout("another order with its key", other, **{"Idempotency-Key": key}).status_code == 422
     later = shop.checkout("an asynchronous order", shop.order("asynchronous card"), "/v2/checkout").json()["orderId"]
     read_history(shop, first.json()["orderId"])
-    eventually(
-        lambda: shop.send("its state", "GET", f"/v2/orders/{later}").json()["status"] != "PENDING",
-        "the order completes",
-    )
+    assert outcome_of(shop, later)["status"] == "Order Approved"
     read_history(shop, later)
     order_id: str = first.json()["orderId"]
     return order_id
+
+
+def outcome_of(shop: Shopper, order_id: str) -> dict[str, Any]:
+    def completed() -> dict[str, Any] | None:
+        state: dict[str, Any] = shop.send("its state", "GET", f"/v2/orders/{order_id}").json()
+        return None if state["status"] == "PENDING" else state
+
+    return eventually(completed, "the order completes")
 
 
 def read_history(shop: Shopper, order_id: str) -> None:
@@ -70,23 +75,42 @@ def read_history(shop: Shopper, order_id: str) -> None:
 
 def rejected(shop: Shopper) -> None:
     """Places orders that get rejected: some fail verification, some are out of stock, and the bank declines others."""
+    # Maps the reason for a rejection to the change that causes it.
     changes: dict[str, Order] = {
-        "A": {"items": []},
-        "an unknown book": {"items": [{"name": "No such book", "quantity": 1}]},
-        "B": {"user": {}},
-        "C, the number": {"creditCard": {**shop.card("card with a wrong digit"), "number": shop.text("no card")[:40]}},
-        "C, the date": {"creditCard": {**shop.card("card of no date"), "expirationDate": shop.text("no date")}},
-        "C, the code": {"creditCard": {**shop.card("card of no code"), "cvv": shop.text("no code")}},
-        "D": {"user": {"name": "Eve", "contact": "eve@suspicious.ru"}},
-        "E": {"items": [{"name": "Book A", "quantity": 100}]},
-        "lack of stock": {"items": [{"name": "Book F", "quantity": 2}]},
-        "the bank": {"paymentMethod": "bankTransfer", "bankAccount": shop.account("declined account")},
-        "C, the account": {"paymentMethod": "bankTransfer", "bankAccount": {"iban": shop.text("no account")}},
+        "items_missing": {"items": []},
+        "book_unknown": {"items": [{"name": "No such book", "quantity": 1}]},
+        "name_missing": {"user": {}},
+        "card_number_invalid": {"creditCard": {**shop.card("card of no number"), "number": shop.text("no card")[:40]}},
+        "card_expiry_invalid": {"creditCard": {**shop.card("card of no date"), "expirationDate": shop.text("no date")}},
+        "card_cvv_invalid": {"creditCard": {**shop.card("card of no code"), "cvv": shop.text("no code")}},
+        "fraud_suspicious_contact": {"user": {"name": "Eve", "contact": "eve@suspicious.ru"}},
+        "fraud_bulk_order": {"items": [{"name": "Book A", "quantity": 100}]},
+        "out_of_stock": {"items": [{"name": "Book F", "quantity": 2}]},
+        "payment_declined": {"paymentMethod": "bankTransfer", "bankAccount": shop.account("declined account")},
+        "iban_invalid": {"paymentMethod": "bankTransfer", "bankAccount": {"iban": shop.text("no account")}},
     }
-    for name, change in changes.items():
-        for path in ("/checkout", "/v2/checkout"):
-            response = shop.checkout(f"an order for {name}", shop.order(f"card for {name}", **change), path)
-            assert response.status_code in {200, 400}, (name, response.text)
+    for code, change in changes.items():
+        name = f"an order for {code}"
+        outcome = shop.checkout(name, shop.order(f"card for {code}", **change)).json()
+        assert outcome["status"] == "Order Rejected", outcome
+        assert code in codes_of(outcome), outcome
+        response = shop.checkout(name, shop.order(f"card for {code}", **change), "/v2/checkout")
+        # These two reasons come from the participants' votes, after the order has been accepted.
+        is_accepted = code in ("out_of_stock", "payment_declined")
+        assert response.status_code == (200 if is_accepted else 400), response.text
+        outcome = outcome_of(shop, response.json()["orderId"]) if is_accepted else response.json()["error"]
+        assert code in codes_of(outcome), outcome
+
+
+def rejected_for_many_cards(shop: Shopper) -> None:
+    """Pays with new cards from one contact and address, so that the payment check (event E) rejects the last order."""
+    orders = [shop.order("one of many cards", user=USER, billingAddress=ADDRESS) for _ in range(7)]
+    *_, last = (shop.checkout("an order with another card", order).json() for order in orders)
+    assert "fraud_many_cards" in codes_of(last), last
+
+
+def codes_of(outcome: dict[str, Any]) -> list[str]:
+    return [reason["code"] for reason in outcome["reasons"]]
 
 
 def malformed(shop: Shopper) -> None:
@@ -165,7 +189,10 @@ def while_services_fail(shop: Shopper, system: RunningSystem) -> None:
             orders = [shop.order(f"card while {service} ends by {number.name}") for _ in range(8)]
             responses = [clients.submit(shop.checkout, "an order as a service dies", order) for order in orders]
             os.kill(pid, number)
-            assert {response.result().status_code for response in responses} <= {200, 503}
+            for response in (future.result() for future in responses):
+                # A fault may make the shop unavailable, but it never causes a rejection.
+                if response.status_code != 503:
+                    assert response.json().get("status") == "Order Approved", response.text
         eventually(lambda pid=pid, service=service: system.pid(service) != pid, f"{service} is started again")
     key = shop.text("key of an order while the orchestrator dies")
     order = shop.order("card while the orchestrator dies")
@@ -173,12 +200,14 @@ def while_services_fail(shop: Shopper, system: RunningSystem) -> None:
     os.kill(pid, signal.SIGABRT)
     eventually(lambda: system.pid(ORCHESTRATOR) != pid, "the orchestrator is started again")
 
-    def is_approved() -> bool:
+    def definite_response() -> httpx.Response | None:
         with contextlib.suppress(httpx.TransportError):
-            return bool(shop.checkout("a retry", order, **{"Idempotency-Key": key}).is_success)
-        return False
+            response = shop.checkout("a retry", order, **{"Idempotency-Key": key})
+            return None if response.status_code in (503, 504) else response
+        return None
 
-    eventually(is_approved, "an order is taken again")
+    response = eventually(definite_response, "the order completes")
+    assert response.json().get("status") == "Order Approved", response.text
 
 
 def everything_of(system: RunningSystem, database: list[tuple[str, bytes]]) -> Iterator[tuple[str, bytes]]:
@@ -241,6 +270,7 @@ def test_no_secret_is_left_anywhere(tmp_path: Path) -> None:
             # Read the Raft logs now, before compaction discards their entries.
             earlier = list(logs_of(system))
             rejected(shop)
+            rejected_for_many_cards(shop)
             earlier += logs_of(system)
             malformed(shop)
             invalid_http(shop, system.page_url)
