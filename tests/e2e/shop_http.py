@@ -8,7 +8,9 @@ from typing import Any
 import httpx
 
 from bookstore.testing.running import RunningSystem
+from bookstore.testing.shop_client import order_body
 from tests.support.shiviz import LoggedEvent, parse
+from tests.support.shop import missed_suggestions
 from tests.support.waiting import eventually
 from utils.verification.events import CAUSAL_ORDER, OWNER, SERVICES, SUGGESTIONS, Event, events_of
 
@@ -34,6 +36,20 @@ def shop_http(system: RunningSystem) -> Iterator[httpx.Client]:
         yield http
         for order_id in accepted:
             assert_each_happened_before_the_next(exported(http, order_id))
+
+
+def order_with_suggestions(system: RunningSystem, http: httpx.Client, title: str) -> dict[str, Any]:
+    """Returns an approved order that has suggestions. Orders again only if `missed_suggestions` is true."""
+
+    def place() -> dict[str, Any] | None:
+        order: dict[str, Any] = http.post("/checkout", json=order_body((title, 1))).json()
+        assert order.get("status") == "Order Approved", order
+        if missed_suggestions(system, order["orderId"]):
+            return None
+        assert order["suggestedBooks"], order
+        return order
+
+    return eventually(place, "the suggestions meet their deadline")
 
 
 def exported(http: httpx.Client, order_id: str) -> list[LoggedEvent]:

@@ -11,6 +11,7 @@ from bookstore.launcher.postgres import database_url
 from bookstore.launcher.system import POSTGRES
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import expiration, order_body
+from tests.e2e.shop_http import order_with_suggestions
 from tests.support.shop import captures
 from tests.support.waiting import eventually
 
@@ -48,15 +49,8 @@ def test_order_is_approved_and_stock_payment_and_record_agree(system: RunningSys
     eventually(recorded, "the order's record is in PostgreSQL")
 
 
-def test_books_are_suggested_with_an_order(http: httpx.Client) -> None:
-    """Suggestions have a short timeout, so on a busy machine the first orders may get no suggestions."""
-    suggested: list[dict[str, str]] = []
-
-    def has_suggestions() -> bool:
-        suggested.extend(http.post("/checkout", json=order_body(("Book B", 1))).json()["suggestedBooks"])
-        return bool(suggested)
-
-    eventually(has_suggestions, "books are suggested")
+def test_books_are_suggested_with_an_order(system: RunningSystem, http: httpx.Client) -> None:
+    suggested = order_with_suggestions(system, http, "Book B")["suggestedBooks"]
     assert all({"bookId", "title", "author"} <= book.keys() for book in suggested)
 
 

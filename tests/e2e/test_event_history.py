@@ -11,7 +11,7 @@ import pytest
 from bookstore.launcher.system import PAYMENT
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body
-from tests.e2e.shop_http import exported
+from tests.e2e.shop_http import exported, order_with_suggestions
 from tests.support.shiviz import LoggedEvent
 from tests.support.shop import bank_transfer_body, leader
 from tests.support.waiting import eventually
@@ -85,15 +85,8 @@ def decided_attempt(history: dict[str, Any]) -> str:
     return f"{attempt['epoch']}.{attempt['number']}"
 
 
-def test_the_history_of_an_approved_order_covers_every_service(http: httpx.Client) -> None:
-    responses: list[dict[str, Any]] = []
-
-    def has_suggestions() -> bool:
-        responses.append(http.post("/checkout", json=order_body(("Harry Potter", 1))).json())
-        return "suggestions" in responses[-1]["clock"]
-
-    eventually(has_suggestions, "an order passes all services")
-    order_id = responses[-1]["orderId"]
+def test_the_history_of_an_approved_order_covers_every_service(system: RunningSystem, http: httpx.Client) -> None:
+    order_id = order_with_suggestions(system, http, "Harry Potter")["orderId"]
     events, history = exported(http, order_id), trace(http, order_id)
     assert {event.host for event in events} == HOSTS
     attempt = decided_attempt(history)

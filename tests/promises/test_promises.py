@@ -12,6 +12,7 @@ from typing import Any
 
 import httpx
 import pytest
+from playwright.sync_api import expect
 
 from bookstore.launcher.certificates import call_as
 from bookstore.launcher.postgres import database_url
@@ -25,7 +26,7 @@ from tests.secrets.marks import card, report, search
 from tests.secrets.shopper import CVV
 from tests.secrets.tables import tables_of
 from tests.support.chromium import hook, launched_chromium, needs_chromium
-from tests.support.shop import bank_transfer_body, captures, leader, stock
+from tests.support.shop import bank_transfer_body, captures, leader, missed_suggestions, stock
 from tests.support.waiting import eventually
 from utils.catalogue import load_catalogue
 from utils.rpc.channel import Channel
@@ -193,9 +194,12 @@ def test_the_page_sells_books(system: RunningSystem) -> None:
     def shows_suggestions() -> bool:
         page = open_shop(browser, system, {"Book A": 1, "Book B": 2})
         order(page)
-        assert expect_approved(page) in captures(system)
-        return hook(page, "suggested-books").locator("li").first.is_visible()
+        order_id = expect_approved(page)
+        assert order_id in captures(system)
+        if missed_suggestions(system, order_id):
+            return False
+        expect(hook(page, "suggested-books").locator("li").first).to_be_visible()
+        return True
 
-    # Suggestions have a short timeout, so on a busy machine an order may get no suggestions.
     with launched_chromium() as browser:
         eventually(shows_suggestions, "an approved order comes with suggestions", timeout_s=120)

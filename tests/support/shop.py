@@ -1,13 +1,14 @@
 """Queries a running bookstore for its captures, refunds, stock and leaders, and kills its processes."""
 
 import asyncio
+import json
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
 import psutil
 
-from bookstore.launcher.system import PAYMENT
+from bookstore.launcher.system import ORCHESTRATOR, PAYMENT
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import RPC_TIMEOUT_S, database_of, order_body, runtime, with_channel
 from tests.support.waiting import eventually, eventually_async
@@ -23,6 +24,7 @@ from utils.pb import (
 )
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
+from utils.verification.events import SUGGESTIONS
 
 
 def bank_transfer_body(*items: tuple[str, int]) -> dict[str, Any]:
@@ -65,6 +67,16 @@ def stock(system: RunningSystem) -> dict[str, int]:
         return {entry.key.removeprefix(STOCK_PREFIX): int(entry.value) for entry in entries}
 
     return runtime().run(with_channel(lambda: database_of(system), read))
+
+
+def missed_suggestions(system: RunningSystem, order_id: str) -> bool:
+    """Returns whether the orchestrator logged that the suggestions service failed to respond for this order.
+
+    The deadline is short and fixed, so a busy machine can miss it. Nothing else excuses an order without suggestions.
+    """
+    lines = (system.data_directory / "logs" / f"{ORCHESTRATOR}.log").read_text().splitlines()
+    logged = [json.loads(line) for line in lines if order_id in line and "did not respond" in line]
+    return any(line["peer"] == SUGGESTIONS for line in logged)
 
 
 @contextmanager
