@@ -214,6 +214,18 @@ async def test_a_stopping_server_lets_calls_in_flight_finish(double: PaymentDoub
     call = asyncio.ensure_future(stub_of(channel).GetPayment(Get(order_id=""), timeout=30))
     await asyncio.wait_for(double.entered.wait(), 5)
     stop = asyncio.ensure_future(server.stop(grace_s=60))
+
+    async def refuses_new_calls() -> bool:
+        async with contextlib.aclosing(Channel(f"127.0.0.1:{server.port}")) as other:
+            try:
+                await stub_of(other).GetPayment(Get(order_id="new"), timeout=5)
+            except errors.Unavailable:
+                return True
+        return False
+
+    # If the call were released earlier, it could finish before the shutdown begins.
+    await eventually_async(refuses_new_calls, "the shutdown has begun")
+    assert not stop.done()
     double.release()
     await asyncio.wait_for(call, 5)
     await asyncio.wait_for(stop, 10)
