@@ -40,7 +40,7 @@ def test_a_shopkeeper_sells_a_new_book_and_packs_it_from_the_host(
     books = ("books", "--nodes", DB_NODES)
     orders = ("--data-dir", str(tmp_path), "orders", "--nodes", ORDER_QUEUE)
     assert "1 new" in bookstore(*books, "import", str(tmp_path / "books.csv"), "--yes")
-    eventually(lambda: checkout("A New Book")["status"] == "Order Approved", "the new book is sold")
+    assert checkout("A New Book")["status"] == "Order Approved"
     assert "A New Book" in bookstore(*orders, "list", "--unsent", "--title", "new book")
     assert "packing slips are ready" in bookstore(*orders, "pack")
     bookstore(*orders, "export", str(tmp_path / "orders.csv"), "--sent")

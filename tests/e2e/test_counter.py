@@ -47,7 +47,10 @@ def test_exactly_one_of_them_sells_the_last_copy_while_database_nodes_die(tmp_pa
                 result = httpx.post(f"{system.orchestrator_url}/checkout", json=body, timeout=120, trust_env=False)
             finally:
                 is_over.set()
-            return bool(result.json()["status"] == "Order Approved")
+            if result.json().get("status") == "Order Approved":
+                return True
+            assert [reason["code"] for reason in result.json().get("reasons", ())] == ["out_of_stock"], result.text
+            return False
 
         link = system.back_office_link()
         browser.post(link, data={**csrf_token(link), "password": PASSWORD, "repeated": PASSWORD})

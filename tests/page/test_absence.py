@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 from urllib.parse import urlsplit
 
+import httpx
 import pytest
 from playwright.sync_api import Browser, Page, Route, expect
 
@@ -16,6 +17,7 @@ from tests.page.customer import Customer
 from tests.page.visit import Posted, expect_approved, order
 from tests.support.chromium import hook, launched_chromium, needs_chromium, new_page, press
 from tests.support.shop import captures
+from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.system, needs_chromium]
 
@@ -31,16 +33,8 @@ def browser() -> Iterator[Browser]:
         yield browser
 
 
-def press_until_approved(page: Page) -> str:
-    """Retries the order, as the page advises, until the orchestrator has recovered."""
-    success, alert = hook(page, "alert-success"), hook(page, "alert-error")
-    for _ in range(10):
-        press(page)
-        expect(success.or_(alert)).to_be_visible()
-        expect(hook(page, "submit-button")).to_be_enabled()
-        if success.is_visible():
-            break
-    return expect_approved(page)
+def is_ready(system: RunningSystem) -> bool:
+    return httpx.get(f"{system.orchestrator_url}/readyz", timeout=60, trust_env=False).is_success
 
 
 def test_unresponsive_orchestrator_is_reported_and_the_retry_makes_one_order(
@@ -63,7 +57,9 @@ def test_unresponsive_orchestrator_is_reported_and_the_retry_makes_one_order(
         expect(hook(page, "terms-accepted")).to_be_checked()
     finally:
         os.killpg(group, signal.SIGCONT)
-    order_id = press_until_approved(page)
+    eventually(lambda: is_ready(system), "the orchestrator has recovered")
+    press(page)
+    order_id = expect_approved(page)
     assert in_thread(lambda: captures(system)).keys() - before == {order_id}
     expect(page.locator("#catalogue-status")).to_contain_text("titles")
 

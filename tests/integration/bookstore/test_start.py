@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.launcher import postgres
+from bookstore.launcher import postgres, state
 from bookstore.launcher.system import HOST, free_ports, ports_in_use
 from bookstore.testing.running import RunningSystem
 from tests.support.waiting import eventually
@@ -40,9 +40,11 @@ def test_settings_for_other_programs_do_no_harm(tmp_path: Path) -> None:
 
 
 @pytest.mark.system
-def test_a_wrong_setting_is_named_and_nothing_starts(tmp_path: Path) -> None:
+def test_a_wrong_setting_is_named_and_the_start_is_abandoned(tmp_path: Path) -> None:
     with pytest.raises(RuntimeError, match="cannot start: configuration: LOG_LEVEL must be one of"):
         RunningSystem(tmp_path, {"CLUSTER_NODES": "1", "LOG_LEVEL": "loud"}).start()
+    assert not state.is_locked(tmp_path)
+    assert not list(tmp_path.rglob("postmaster.pid")), "PostgreSQL was not shut down"
 
 
 @pytest.mark.system

@@ -20,6 +20,7 @@ from tests.integration.verification.test_processes import is_serving, start_proc
 from tests.support.fake_generative_ai import FakeGenerativeAi, refuses
 from tests.support.waiting import eventually_async
 from utils.pb import suggestions_pb2, suggestions_pb2_grpc
+from utils.rpc.errors import DeadlineExceeded, Unavailable
 from utils.verification.events import FRAUD_DETECTION, SERVICES, SUGGESTIONS
 
 # Importing google-genai takes seconds with a cold disk cache.
@@ -60,8 +61,10 @@ async def test_both_services_call_the_model_and_fall_back_if_it_fails(fake: Fake
         async with asyncio.timeout(LOADED_WITHIN_S):
             while prompts != {"fraud", "suggestions"}:
                 responses = await shop.all_three(shop.start_message())
-                if any(isinstance(response, Exception) for response in responses):
-                    # Retry: on a busy machine, a service can miss the deadline while it imports google-genai.
+                if errors := [response for response in responses if isinstance(response, Exception)]:
+                    # On a busy machine, a service can miss the deadline while it imports google-genai. A peer that
+                    # waits for its event then reports it as unavailable.
+                    assert all(isinstance(error, DeadlineExceeded | Unavailable) for error in errors), errors
                     continue
                 verified, detected, suggested = responses
                 assert [len(part.outcome.events) for part in (verified, detected, suggested)] == [3, 2, 1]

@@ -326,14 +326,21 @@ def test_a_limit_on_unpaid_copies_says_what_to_do(shop: LiveShop, limit: str, qu
 
 
 @pytest.mark.parametrize(
-    "later", [ShopSettings(), replace(SETTINGS, delivery=SETTINGS.delivery[:1]), replace(SETTINGS, currency="JPY")]
+    ("later", "refusal"),
+    [
+        (ShopSettings(), (400, "request_invalid")),
+        (replace(SETTINGS, delivery=SETTINGS.delivery[:1]), (400, "request_invalid")),
+        (replace(SETTINGS, currency="JPY"), (409, "currency_changed")),
+    ],
 )
-def test_a_retry_returns_the_earlier_order_whatever_the_settings_are_now(shop: LiveShop, later: ShopSettings) -> None:
+def test_a_retry_returns_the_earlier_order_whatever_the_settings_are_now(
+    shop: LiveShop, later: ShopSettings, refusal: tuple[int, str]
+) -> None:
     first = shop.order(headers=KEY, shownCurrency="GBP").get_json()
     shop.import_settings(later)
     shop.queue.is_behind = True
     assert shop.order(headers=KEY, shownCurrency="GBP").get_json() == first
-    assert shop.order(headers={"Idempotency-Key": "second"}, shownCurrency="GBP").status_code in (400, 409)
+    assert error(shop.order(headers={"Idempotency-Key": "second"}, shownCurrency="GBP")) == refusal
 
 
 def test_card_data_that_a_client_sends_is_neither_passed_on_nor_hashed(shop: LiveShop) -> None:
