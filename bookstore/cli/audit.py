@@ -12,8 +12,7 @@ import sys
 from pathlib import Path
 from typing import Final, NoReturn
 
-from bookstore.cli import hints
-from bookstore.cli.nodes import Commands, addressed_nodes, error_text
+from bookstore.cli.nodes import Commands, add_described, addressed_nodes, error_text
 from bookstore.launcher.system import PAYMENT
 from bookstore.shop.checks import health
 from bookstore.shop.checks.audit import audit
@@ -25,12 +24,7 @@ _INCOMPLETE: Final = 2
 
 
 def add_parser(commands: Commands) -> None:
-    parser = commands.add_parser(
-        "audit",
-        help="check the orders against payments, refunds and reservations",
-        description=hints.description(__doc__),
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-    )
+    parser = add_described(commands, "audit", "check the orders against payments, refunds and reservations", __doc__)
     parser.add_argument(
         "--accept-lost-orders",
         type=_count,

@@ -10,7 +10,7 @@ from bookstore.back_office.config import BackOfficeConfig, SiteConfig, password_
 from bookstore.back_office.database_store import DatabaseStore
 from bookstore.back_office.store import FILE_NAME, LINK_LIFETIME_S, Store
 from bookstore.cli import hints
-from bookstore.cli.nodes import Commands, is_remote
+from bookstore.cli.nodes import Commands, exit_on, is_remote
 from bookstore.launcher.state import read_state
 from bookstore.launcher.system import BACK_OFFICE
 from bookstore.shop.connection import Shop
@@ -69,10 +69,8 @@ def _find(data_directory: Path) -> tuple[Path, str, str]:
         return data_directory / BACK_OFFICE, system.back_office, "file"
     # In the back office's container, its own variables describe it.
     if system is None and "DATA_DIR" in os.environ and data_directory == hints.DATA_DIRECTORY.resolve():
-        try:
+        with exit_on(ConfigError):
             site = from_environment(SiteConfig)
-        except ConfigError as error:
-            sys.exit(str(error))
         return site.directory, site.home, site.state
     if system:
         sys.exit("The bookstore is starting: try again in a moment.")

@@ -25,7 +25,7 @@ from bookstore.backup import create, keys, report, restore
 from bookstore.backup.schedule import MODES, REMOVED_MAX, Job, Schedule
 from bookstore.backup.target import Target
 from bookstore.cli import hints
-from bookstore.cli.nodes import Commands, addressed_nodes, error_text, is_remote
+from bookstore.cli.nodes import Commands, add_described, addressed_nodes, error_text, is_remote
 from bookstore.launcher import backups, postgres
 from bookstore.launcher.state import read_state
 from bookstore.launcher.system import POSTGRES
@@ -49,11 +49,7 @@ class _RemoteSettings:
 
 
 def add_parser(commands: Commands) -> None:
-    described: dict[str, Any] = {
-        "description": hints.description(__doc__),
-        "formatter_class": argparse.RawDescriptionHelpFormatter,
-    }
-    parser = commands.add_parser("backup", help="write the running shop into one file", **described)
+    parser = add_described(commands, "backup", "write the running shop into one file", __doc__)
     parser.set_defaults(run=_back_up)
     parser.add_argument("file", type=Path)
     parser.add_argument("--encrypt-to", metavar="KEY", help="public keys from `backup-key`, separated by commas")
@@ -65,7 +61,7 @@ def add_parser(commands: Commands) -> None:
     parser = commands.add_parser("backup-key", help="make a key for encrypted backups")
     parser.set_defaults(run=_make_key, uses_shop=False)
     parser.add_argument("file", type=Path, help="the new file for the secret key")
-    parser = commands.add_parser("restore", help="make a new shop from a backup", **described)
+    parser = add_described(commands, "restore", "make a new shop from a backup", __doc__)
     parser.set_defaults(run=_restore)
     parser.add_argument("file", type=Path)
     parser.add_argument(

@@ -16,7 +16,7 @@ import sys
 from collections.abc import Iterable
 from pathlib import Path
 
-from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text
+from bookstore.cli.nodes import Commands, add_command, addressed_nodes, exit_on
 from bookstore.cli.table import print_table, table_of
 from bookstore.shop.books import catalogue
 from bookstore.shop.connection import TIMEOUT_S, Shop
@@ -47,11 +47,8 @@ def add_parser(commands: Commands) -> None:
 
 
 def run(data_directory: Path, arguments: argparse.Namespace) -> None:
-    try:
-        with Shop(database_nodes=addressed_nodes(data_directory, arguments, "db_node")) as shop:
-            _act(shop, arguments)
-    except ShopError as error:
-        sys.exit(error_text(error))
+    with exit_on(ShopError), Shop(database_nodes=addressed_nodes(data_directory, arguments, "db_node")) as shop:
+        _act(shop, arguments)
 
 
 def _act(shop: Shop, arguments: argparse.Namespace) -> None:

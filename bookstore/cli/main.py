@@ -26,7 +26,7 @@ from bookstore.cli import (
     up,
     warnings,
 )
-from bookstore.cli.nodes import is_remote
+from bookstore.cli.nodes import exit_on, is_remote
 from bookstore.cli.table import process_table
 from bookstore.launcher import environment, lifecycle, state
 from bookstore.launcher.certificates import call_as
@@ -93,10 +93,8 @@ def _version() -> str:
 
 
 def _down(data_directory: Path, _: argparse.Namespace) -> None:
-    try:
+    with exit_on(TimeoutError):
         print("Stopped." if lifecycle.stop(data_directory) else "No bookstore runs.")
-    except TimeoutError as error:
-        sys.exit(str(error))
 
 
 def _reset(data_directory: Path, arguments: argparse.Namespace) -> None:
@@ -120,10 +118,8 @@ def _status(data_directory: Path, _: argparse.Namespace) -> None:
     if disk_is_full(data_directory):
         print(f"\nThe disk with {data_directory} is full: orders will resume when you free some space.")
     if system.ready:
-        try:
+        with exit_on(ConfigError):
             call_as(system.tls_dir)
-        except ConfigError as error:
-            sys.exit(str(error))
         found, is_complete = asyncio.run(warnings.current_warnings(system, fresh=True))
         if not is_complete:
             print("\nCard payments, email or backups could not be checked, because a service is unavailable.")

@@ -1,9 +1,10 @@
 """Provides the --nodes option and the error reporting for all commands that call a cluster."""
 
 import argparse
+import contextlib
 import os
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, TypeAlias
@@ -33,20 +34,23 @@ _ADDRESS_VARIABLES: Final = {"db_node": "DB_NODES", PAYMENT: "PAYMENT_SERVICE"}
 
 def is_remote() -> bool:
     """Returns whether the shop's addresses and secrets come from the environment instead of the data directory."""
-    try:
+    with exit_on(ConfigError):
         return from_environment(_Remote).switch == "on"
-    except ConfigError as error:
-        sys.exit(str(error))
 
 
-def add_command(commands: Commands, name: str, summary: str, description: str | None, run: Run) -> Commands:
-    """Registers a command, which calls `run(data_directory, arguments)`. Returns the subparsers for its actions."""
-    parser = commands.add_parser(
+def add_described(commands: Commands, name: str, summary: str, description: str | None) -> argparse.ArgumentParser:
+    """Registers a command whose --help shows `description`, a module's docstring, with its layout intact."""
+    return commands.add_parser(
         name,
         help=summary,
         description=hints.description(description),
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
+
+
+def add_command(commands: Commands, name: str, summary: str, description: str | None, run: Run) -> Commands:
+    """Registers a command, which calls `run(data_directory, arguments)`. Returns the subparsers for its actions."""
+    parser = add_described(commands, name, summary, description)
     parser.add_argument(
         "--nodes", "--address", type=parse_addresses, metavar="HOST:PORT", help="the nodes to call, separated by commas"
     )
@@ -59,7 +63,7 @@ def addressed_nodes(data_directory: Path, arguments: argparse.Namespace, cluster
 
     Also loads the operator's certificate: from the local shop if that is the one to call, else from TLS_DIR.
     """
-    try:
+    with exit_on(ConfigError):
         if (given := getattr(arguments, "nodes", None)) or is_remote():
             use_credentials(credentials_from(from_environment(TlsConfig)))
             return list(given or _remote_addresses(cluster))
@@ -70,8 +74,6 @@ def addressed_nodes(data_directory: Path, arguments: argparse.Namespace, cluster
         if not system.processes:
             sys.exit("The bookstore is starting: try again in a moment.")
         call_as(system.tls_dir)
-    except ConfigError as error:
-        sys.exit(str(error))
     return [f"{HOST}:{system.process(node).port}" for node in system.nodes(cluster)]
 
 
@@ -90,6 +92,15 @@ def error_text(error: ShopError) -> str:
     """
     detail = f"--{error.argument.replace('_', '-')}" if error.argument else error.code
     return f"{error} ({detail})" if detail else str(error)
+
+
+@contextlib.contextmanager
+def exit_on(*kinds: type[Exception], prefix: str = "") -> Iterator[None]:
+    """Ends the command with the error's message, instead of a traceback, if the block raises one of `kinds`."""
+    try:
+        yield
+    except kinds as error:
+        sys.exit(prefix + (error_text(error) if isinstance(error, ShopError) else str(error)))
 
 
 def write_export(path: Path, content: bytes) -> None:

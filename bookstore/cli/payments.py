@@ -16,7 +16,7 @@ import structlog
 from babel.numbers import is_currency
 
 from bookstore.cli import hints
-from bookstore.cli.nodes import Commands
+from bookstore.cli.nodes import Commands, add_described, exit_on
 from bookstore.launcher.owner_secrets import STRIPE_SECRET_KEY
 from payment.config import StripeConfig
 from utils.config import ConfigError, from_environment
@@ -24,12 +24,7 @@ from utils.rpc.errors import ServiceError
 
 
 def add_parser(commands: Commands) -> None:
-    parser = commands.add_parser(
-        "payments",
-        help="try Stripe payments in a sandbox",
-        description=hints.description(__doc__),
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-    )
+    parser = add_described(commands, "payments", "try Stripe payments in a sandbox", __doc__)
     parser.set_defaults(run=run, uses_shop=False)
     actions = parser.add_subparsers(required=True, metavar="action")
     check = actions.add_parser("check", help="pay, expire and refund with the sandbox key in STRIPE_SECRET_KEY")
@@ -38,10 +33,8 @@ def add_parser(commands: Commands) -> None:
 
 
 def run(data_directory: Path, arguments: argparse.Namespace) -> None:
-    try:
+    with exit_on(ConfigError):
         config = from_environment(StripeConfig, STRIPE_SECRET_KEY.added_to(os.environ, data_directory))
-    except ConfigError as error:
-        sys.exit(str(error))
     if not config.key:
         store = hints.command(data_directory, "secrets", "set", STRIPE_SECRET_KEY.name)
         sys.exit(f"Run `{store}`, and paste the secret key of a Stripe sandbox, which starts with sk_test_.")
@@ -52,16 +45,12 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
         )
     from payment import sandbox_check  # noqa: PLC0415 - Stripe's SDK would slow down every other command
 
-    try:
+    with exit_on(ValueError, prefix="--amount: "):
         amount_cents = sandbox_check.amount_to_pay(arguments.amount, arguments.currency)
-    except ValueError as error:
-        sys.exit(f"--amount: {error}")
     # The command prints each failure itself, so the service's log lines would only repeat it.
     structlog.configure(logger_factory=structlog.ReturnLoggerFactory())
-    try:
+    with exit_on(sandbox_check.CheckFailedError, ServiceError, prefix="FAILED: "):
         asyncio.run(sandbox_check.run(config, amount_cents, arguments.currency, lambda line: print(line, flush=True)))
-    except (sandbox_check.CheckFailedError, ServiceError) as error:
-        sys.exit(f"FAILED: {error}")
     print("All checks passed.")
 
 

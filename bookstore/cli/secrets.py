@@ -23,7 +23,7 @@ from typing import Final
 import psutil
 
 from bookstore.cli import hints
-from bookstore.cli.nodes import Commands, is_remote
+from bookstore.cli.nodes import Commands, add_described, is_remote
 from bookstore.launcher.owner_secrets import OWNER_SECRETS, OwnerSecret
 from bookstore.launcher.state import SystemState, read_state
 from utils.config import ConfigError
@@ -39,12 +39,7 @@ _USAGE: Final = (
 
 
 def add_parser(commands: Commands) -> None:
-    parser = commands.add_parser(
-        "secrets",
-        help="store the Stripe key and the mail server's login",
-        description=hints.description(__doc__),
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-    )
+    parser = add_described(commands, "secrets", "store the Stripe key and the mail server's login", __doc__)
     # argparse would repeat an invalid choice or a surplus argument, which may be the secret itself.
     parser.add_argument("action", metavar="|".join(_ACTIONS))
     parser.add_argument("name", nargs="?", metavar="NAME", help=", ".join(OWNER_SECRETS))
