@@ -1,4 +1,4 @@
-"""The filters and functions that every template can use."""
+"""The filters, functions and macros that every template can use."""
 
 from datetime import UTC, datetime
 from typing import Final
@@ -38,6 +38,8 @@ def install(app: Flask) -> None:
     app.jinja_env.tests.update(one_off=is_one_off, tracking_url=is_tracking_url)
     app.jinja_env.globals.update(menu=_menu, settings=display_settings, shop_url=shop_url, url_with=url_with)
     app.jinja_env.globals.update(book_attributes=ATTRIBUTES, text_fields=TEXT_FIELDS, per_copy_fields=PER_COPY_FIELDS)
+    # The macros see only the globals that exist when they are loaded, so this comes last.
+    app.jinja_env.globals["ui"] = app.jinja_env.get_template("macros.html").module
 
 
 def money(amount_cents: int, currency: str = "") -> str:
