@@ -22,9 +22,8 @@ from weakref import WeakValueDictionary
 from flask import abort, flash, g, redirect, request
 from werkzeug import Response
 
-from bookstore.back_office.context import office, record, settings
+from bookstore.back_office.context import office, record
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, ShopError, UnavailableError
-from utils.i18n.money_text import parse_amount
 
 UNAVAILABLE: Final = "A part of the shop is not responding."
 _UNCERTAIN: Final = f"{UNAVAILABLE} Your change may not have been saved. Try again: it will not be made twice."
@@ -81,14 +80,6 @@ def whole_number(name: str, minimum: int = 0, maximum: int = 1_000_000) -> int:
     if not re.fullmatch(r"[+-]?[0-9]{1,18}", text(name)) or not minimum <= int(text(name)) <= maximum:
         raise InvalidInputError(f"enter a whole number from {minimum:,} to {maximum:,}", argument=name)
     return int(text(name))
-
-
-def amount_cents(name: str, currency: str = "") -> int:
-    """Returns a posted amount, by default in the shop's currency. Raises InvalidInputError for the field."""
-    try:
-        return parse_amount(text(name), currency or settings().currency)
-    except ValueError as error:
-        raise InvalidInputError(str(error), argument=name) from None
 
 
 def upload_limit(bytes_max: int) -> Callable[[_View], _View]:

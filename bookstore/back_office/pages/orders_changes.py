@@ -12,12 +12,12 @@ from flask import flash, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from bookstore.back_office import forms
-from bookstore.back_office.context import operator, record, shop
+from bookstore.back_office.context import operator, record, settings, shop
 from bookstore.back_office.display import count, money
 from bookstore.back_office.pages.orders import SLIPS_MAX, Order, blueprint, load, new_link, print_slips, show
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.fulfilment import delivery, packing, privacy
-from bookstore.shop.sales import bills, refunds
+from bookstore.shop.sales import bills, emails, refunds
 from utils.domain.bill import RETURNED, REVIEW
 from utils.domain.bill_events import WHOLE, refund_id_of
 from utils.domain.order import QUANTITY_MAX, TEXT_LENGTH_MAX, Address
@@ -159,6 +159,23 @@ def correct_address(order: Order) -> str:
     recipient, before = forms.text("recipient"), order.record.delivery
     delivery.correct_address(shop(), order.id, recipient, address, before=before, operator=operator())
     return f"Corrected the address of order {order.number}."
+
+
+@blueprint.get("/<order_id>/contact")
+def contact_form(order_id: str) -> str:
+    return render_template("orders/contact.html", order=load(order_id))
+
+
+@_change("contact", contact_form)
+def correct_contact(order: Order) -> str:
+    delivery.correct_contact(shop(), order.id, forms.text("contact"), operator=operator())
+    return f"Corrected the contact of order {order.number}."
+
+
+@_change("resend")
+def send_again(order: Order) -> str:
+    copy = emails.send_again(shop(), order.id, forms.whole_number("message"), operator=operator(), settings=settings())
+    return f"Queued the email “{copy.name}” of order {order.number} again."
 
 
 @blueprint.get("/<order_id>/refund")
