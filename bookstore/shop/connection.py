@@ -67,6 +67,10 @@ def _missing(argument: str) -> Any:
     return MissingClient()
 
 
+def _stub(kind: Callable[[Any], _T], channel: Any, argument: str) -> _T:
+    return kind(channel) if channel else _missing(argument)
+
+
 class Shop:
     """A connection to a shop, which every operation needs. Create one per process, after any fork. Thread-safe.
 
@@ -90,21 +94,29 @@ class Shop:
     ) -> None:
         self.customers = customers
         self.credentials = credentials
-        # These are placeholders. `_connect` creates a real client for each service whose address was given.
-        self.database: DatabaseClient = _missing("database_nodes")
-        self.queue: order_queue_pb2_grpc.OrderQueueServiceStub = _missing("queue_nodes")
-        self.fulfilment: fulfilment_pb2_grpc.FulfilmentServiceStub = _missing("queue_nodes")
-        self.refunds: refund_pb2_grpc.RefundServiceStub = _missing("queue_nodes")
-        self.bills: billing_pb2_grpc.BillServiceStub = _missing("queue_nodes")
-        self.archive: archive_pb2_grpc.ArchiveServiceStub = _missing("queue_nodes")
-        self.outbox: outbox_pb2_grpc.OutboxServiceStub = _missing("queue_nodes")
-        self.payments: payment_pb2_grpc.PaymentServiceStub = _missing("payment_node")
-        self.provider: billing_pb2_grpc.ProviderServiceStub = _missing("payment_node")
-        self.suggestions: introspection_pb2_grpc.IntrospectionServiceStub = _missing("suggestions_node")
-        self.covers: covers_pb2_grpc.CoverServiceStub = _missing("suggestions_node")
         self._runtime = BlockingRuntime()
         self._clients = contextlib.AsyncExitStack()
-        self._runtime.run(self._connect(database_nodes, queue_nodes, suggestions_node, payment_node))
+
+        self.database: DatabaseClient = self._open(DatabaseClient, database_nodes) or _missing("database_nodes")
+
+        queue = self._open(ClusterChannel, queue_nodes)
+        self.queue = _stub(order_queue_pb2_grpc.OrderQueueServiceStub, queue, "queue_nodes")
+        self.fulfilment = _stub(fulfilment_pb2_grpc.FulfilmentServiceStub, queue, "queue_nodes")
+        self.refunds = _stub(refund_pb2_grpc.RefundServiceStub, queue, "queue_nodes")
+        self.bills = _stub(billing_pb2_grpc.BillServiceStub, queue, "queue_nodes")
+        self.archive = _stub(archive_pb2_grpc.ArchiveServiceStub, queue, "queue_nodes")
+        self.outbox = _stub(outbox_pb2_grpc.OutboxServiceStub, queue, "queue_nodes")
+
+        payment_nodes = split_addresses(payment_node)
+        payment = self._open(ReplicaChannel, payment_nodes)
+        self.provider = _stub(billing_pb2_grpc.ProviderServiceStub, payment, "payment_node")
+        # A single process has no leader to wait for, so a call to it fails as soon as it is unreachable.
+        leader = self._open(ClusterChannel, payment_nodes) if len(payment_nodes) > 1 else payment
+        self.payments = _stub(payment_pb2_grpc.PaymentServiceStub, leader, "payment_node")
+
+        suggestions = self._open(ReplicaChannel, split_addresses(suggestions_node))
+        self.suggestions = _stub(introspection_pb2_grpc.IntrospectionServiceStub, suggestions, "suggestions_node")
+        self.covers = _stub(covers_pb2_grpc.CoverServiceStub, suggestions, "suggestions_node")
 
     def __enter__(self) -> Self:
         return self
@@ -138,34 +150,14 @@ class Shop:
             raise _not_configured("customers")
         return self.customers
 
-    async def _connect(self, database: Sequence[str], queue: Sequence[str], suggestions: str, payment: str) -> None:
-        credentials = self.credentials
-        if database:
-            self.database = DatabaseClient(database, credentials=credentials)
-            self._clients.push_async_callback(self.database.aclose)
-        if queue:
-            channel: Any = ClusterChannel(queue, credentials)
-            self._clients.push_async_callback(channel.aclose)
-            self.queue = order_queue_pb2_grpc.OrderQueueServiceStub(channel)
-            self.fulfilment = fulfilment_pb2_grpc.FulfilmentServiceStub(channel)
-            self.refunds = refund_pb2_grpc.RefundServiceStub(channel)
-            self.bills = billing_pb2_grpc.BillServiceStub(channel)
-            self.archive = archive_pb2_grpc.ArchiveServiceStub(channel)
-            self.outbox = outbox_pb2_grpc.OutboxServiceStub(channel)
-        if nodes := split_addresses(payment):
-            channel = ReplicaChannel(nodes, credentials)
-            self._clients.push_async_callback(channel.aclose)
-            self.provider = billing_pb2_grpc.ProviderServiceStub(channel)
-            # A single process has no leader to wait for, so a call to it fails as soon as it is unreachable.
-            if len(nodes) > 1:
-                channel = ClusterChannel(nodes, credentials)
-                self._clients.push_async_callback(channel.aclose)
-            self.payments = payment_pb2_grpc.PaymentServiceStub(channel)
-        if nodes := split_addresses(suggestions):
-            channel = ReplicaChannel(nodes, credentials)
-            self._clients.push_async_callback(channel.aclose)
-            self.suggestions = introspection_pb2_grpc.IntrospectionServiceStub(channel)
-            self.covers = covers_pb2_grpc.CoverServiceStub(channel)
+    def _open(self, kind: Callable[..., Any], addresses: Sequence[str]) -> Any:
+        """Opens a channel or client on the event loop, until `close`. Returns None if there are no addresses."""
+
+        async def on_loop() -> Any:
+            client = kind(addresses, credentials=self.credentials)
+            return await self._clients.enter_async_context(contextlib.aclosing(client))
+
+        return self._runtime.run(on_loop()) if addresses else None
 
     async def _disconnect(self) -> None:
         # Cancel any calls that are still in flight, as after Ctrl-C. Otherwise they would retry on closed channels.
