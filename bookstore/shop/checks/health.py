@@ -171,7 +171,8 @@ async def _cover_problems(shop: Shop, entries: tuple[str, ...]) -> list[Problem]
 async def _service_problems(shop: Shop, entries: tuple[str, ...], name: str, effect: str) -> list[Problem]:
     addresses = await _addresses(entries)
     # A node of a cluster is healthy only while it knows a leader, so one healthy node means that the cluster works.
-    healthy = await asyncio.gather(*(_is_healthy(shop, address) for address in addresses))
+    statuses = await asyncio.gather(*(_status(shop, address) for address in addresses))
+    healthy = [status == health_pb2.HealthCheckResponse.SERVING for status in statuses]
     down = [address for address, is_healthy in zip(addresses, healthy, strict=True) if not is_healthy]
     if not down:
         return []
@@ -193,10 +194,6 @@ async def _replicas(entry: str) -> list[str]:
             async with asyncio.timeout(_PROBE_TIMEOUT_S):
                 return await resolve(entry.removeprefix(DNS_PREFIX))
     return [entry]
-
-
-async def _is_healthy(shop: Shop, address: str) -> bool:
-    return bool(await _status(shop, address) == health_pb2.HealthCheckResponse.SERVING)
 
 
 async def _status(shop: Shop, address: str, part: str = "") -> int | None:
