@@ -1,6 +1,7 @@
 """The lab's web application: static files, the event stream, and the HTTP API."""
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
@@ -46,31 +47,19 @@ class SameSiteOnly:
         await self._app(scope, receive, send)
 
 
+@dataclass(frozen=True)
 class Views:
     """The HTTP handlers. They raise ValueError (status 400) for an unknown process, action or experiment."""
 
-    def __init__(
-        self,
-        board: Board,
-        faults: Faults,
-        customers: Customers,
-        experiments: Experiments,
-        shop: httpx.AsyncClient,
-    ) -> None:
-        self._board = board
-        self._faults = faults
-        self._experiments = experiments
-        self._shop = shop
-        self._customers: Mapping[str, Callable[[], Any]] = {
-            "order": customers.order,
-            "contest": customers.contest,
-            "stream": customers.stream,
-            "stop": customers.stop_stream,
-        }
+    board: Board
+    faults: Faults
+    customers: Customers
+    experiments: Experiments
+    shop: httpx.AsyncClient
 
     async def events(self, request: Request) -> Response:
         async def parts() -> AsyncIterator[dict[str, str]]:
-            async for changes in self._board.changes():
+            async for changes in self.board.changes():
                 yield {"data": msgspec.json.encode(changes).decode()}
 
         return EventSourceResponse(parts(), ping=5)
@@ -78,25 +67,31 @@ class Views:
     async def fault(self, request: Request) -> Response:
         fault = msgspec.json.decode(await _body(request), type=Fault)
         self._check_limits()
-        if fault.process not in self._faults.processes:
+        if fault.process not in self.faults.processes:
             raise ValueError(f"there is no process {fault.process!r}")
         check(fault)
-        self._faults.begin(fault)
+        self.faults.begin(fault)
         return Response(status_code=202)
 
     def _check_limits(self) -> None:
-        if self._faults.limits:
-            raise ValueError(self._faults.limits)
+        if self.faults.limits:
+            raise ValueError(self.faults.limits)
 
     async def heal(self, request: Request) -> Response:
-        self._experiments.stop()
-        self._faults.heal()
+        self.experiments.stop()
+        self.faults.heal()
         return Response(status_code=202)
 
-    async def customers(self, request: Request) -> Response:
-        action = self._customers.get(request.path_params["action"])
+    async def customer_action(self, request: Request) -> Response:
+        actions: Mapping[str, Callable[[], Any]] = {
+            "order": self.customers.order,
+            "contest": self.customers.contest,
+            "stream": self.customers.stream,
+            "stop": self.customers.stop_stream,
+        }
+        action = actions.get(request.path_params["action"])
         if action is None:
-            raise ValueError(f"the customer actions are: {', '.join(self._customers)}")
+            raise ValueError(f"the customer actions are: {', '.join(actions)}")
         done = action()
         if isinstance(done, Awaitable):
             await done
@@ -104,10 +99,10 @@ class Views:
 
     async def experiment(self, request: Request) -> Response:
         name = request.path_params["name"]
-        if name not in self._experiments.actions:
+        if name not in self.experiments.actions:
             raise ValueError(f"there is no experiment {name!r}")
         self._check_limits()
-        self._experiments.start(name)
+        self.experiments.start(name)
         return Response(status_code=202)
 
     async def order_history(self, request: Request) -> Response:
@@ -116,13 +111,13 @@ class Views:
         if not order_id.replace("-", "").isalnum():
             raise ValueError("this is not an order id")
         what = "clock?format=shiviz" if request.query_params.get("format") == "shiviz" else "trace"
-        response = await self._shop.get(f"/v2/orders/{order_id}/{what}")
+        response = await self.shop.get(f"/v2/orders/{order_id}/{what}")
         return Response(response.content, response.status_code, media_type=response.headers["Content-Type"])
 
     async def order_events(self, request: Request) -> Response:
         """Returns an order's recorded events, with the faults, restarts and new leaders among them."""
-        self._board.timeline.catch_up()
-        return JSONResponse({"events": self._board.timeline.orders.of(request.path_params["order_id"])})
+        self.board.timeline.catch_up()
+        return JSONResponse({"events": self.board.timeline.orders.of(request.path_params["order_id"])})
 
 
 def lab_app(token: str, port: int, views: Views) -> Starlette:
@@ -131,7 +126,7 @@ def lab_app(token: str, port: int, views: Views) -> Starlette:
         Route("/events", views.events),
         Route("/faults", views.fault, methods=["POST"]),
         Route("/heal", views.heal, methods=["POST"]),
-        Route("/customers/{action}", views.customers, methods=["POST"]),
+        Route("/customers/{action}", views.customer_action, methods=["POST"]),
         Route("/experiments/{name}", views.experiment, methods=["POST"]),
         Route("/orders/{order_id}", views.order_history),
         Route("/orders/{order_id}/recorded", views.order_events),

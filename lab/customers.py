@@ -22,7 +22,6 @@ STREAM_INTERVAL_S: Final = 0.2
 # The order stream pauses while this many orders are pending.
 WAITING_MAX: Final = 40
 COPIES: Final = 1_000_000
-PRICE_CENTS: Final = LAB_PRICE_CENTS
 LATEST_SHOWN: Final = 12
 _RETRY_S: Final = 0.3
 _RESPONSE_TIMEOUT_S: Final = 30.0
@@ -128,7 +127,7 @@ class Customers:
     async def _stock(self, title: str, copies: int) -> str:
         async with self._stocking:
             if title not in self.stocked:
-                await self._database.write(price_key(title), PRICE_CENTS, timeout_s=10)
+                await self._database.write(price_key(title), LAB_PRICE_CENTS, timeout_s=10)
                 await self._database.write(stock_key(title), copies, timeout_s=10)
                 self.stocked[title] = copies
         return title

@@ -39,10 +39,6 @@ export class Recording {
   #timer = null;
   #finishPlaying = null;
 
-  get events() {
-    return this.entries.map((entry) => entry.event);
-  }
-
   get newest() {
     return this.entries.at(-1);
   }
