@@ -1,12 +1,11 @@
 // The billing address and the optional delivery address. The ids of the delivery address's fields start with "ship-".
 
-import { element } from "./messages.js";
+import { $, element } from "./messages.js";
 import { settings } from "./settings.js";
 import { countryName } from "./text.js";
 
 const PARTS = ["street", "city", "state", "zip", "country"];
 
-const $ = (id) => document.getElementById(id);
 const shippingFields = $("shipping-template").content.firstElementChild.cloneNode(true);
 
 // Shows the delivery address if the customer wants one, and limits the destination to the countries that are served.

@@ -2,14 +2,13 @@
 
 import { Card, showOffer, write } from "./cards.js";
 import { showCover } from "./covers.js";
+import { $ } from "./messages.js";
 import { settingsLoaded } from "./settings.js";
 import { recommendBooks } from "./shop.js";
 
 const SIMILAR_MAX = 4;
 // More books are requested than shown, because other editions of the same book are left out.
 const SIMILAR_REQUESTED = 12;
-
-const $ = (id) => document.getElementById(id);
 
 export class BookPage {
   #basket;
@@ -42,16 +41,12 @@ export class BookPage {
   }
 
   #showOffers() {
-    for (const offer of this.#offers) {
-      const book = this.#books.get(offer.dataset.bookId);
+    const offers = this.#offers.map((offer) => [offer, offer.dataset.bookId]);
+    const similar = this.#similar.map((card) => [card.element, card.book.bookId]);
+    for (const [element, bookId] of [...offers, ...similar]) {
+      const book = this.#books.get(bookId);
       if (book !== undefined) {
-        showOffer(offer, book);
-      }
-    }
-    for (const card of this.#similar) {
-      const book = this.#books.get(card.book.bookId);
-      if (book !== undefined) {
-        showOffer(card.element, book);
+        showOffer(element, book);
       }
     }
   }

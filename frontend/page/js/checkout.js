@@ -2,7 +2,7 @@
 
 import { describeDevice } from "./device.js";
 import { clearErrors, clearErrorsOnInput, showError } from "./form_errors.js";
-import { approvedParts, button, element, NOT_CHARGED, orderLine, reasonItem, WAITING } from "./messages.js";
+import { $, approvedParts, button, element, NOT_CHARGED, orderLine, reasonItem, WAITING } from "./messages.js";
 import { follow, removeOrder, keepShown, keptOrders, shownOrder, stateOf, submit } from "./order.js";
 import { isDefaultShop, refreshSettings, settings } from "./settings.js";
 import { ShopError } from "./shop.js";
@@ -11,7 +11,6 @@ import { money } from "./text.js";
 // After an order completes, the basket and the recommendations may change the page's height for this long.
 const AT_REST_AFTER_MS = 2_000;
 
-const $ = (id) => document.getElementById(id);
 // Consumer law in the EU and the UK requires the button to say that the order obliges the customer to pay.
 const orderLabel = () => (settings.live ? "Order with obligation to pay" : "Place order");
 

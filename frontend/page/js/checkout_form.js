@@ -4,7 +4,7 @@ import { addresses, destination, showAddresses } from "./addresses.js";
 import { chosen, offer, radios } from "./choices.js";
 import { addDemoFields, demoPayment, showDemoPayment } from "./demo.js";
 import { summarise } from "./folds.js";
-import { element } from "./messages.js";
+import { $, element } from "./messages.js";
 import { isDefaultShop, settings, withSettings } from "./settings.js";
 import { read, write } from "./storage.js";
 
@@ -18,8 +18,6 @@ const METHODS = {
   prepayment: "Bank transfer in advance",
   onCollection: "Pay on collection",
 };
-
-const $ = (id) => document.getElementById(id);
 
 // Dispatches "change" when the delivery option or the destination may have changed.
 export class CheckoutForm extends EventTarget {

@@ -1,5 +1,6 @@
 // The test data and the simulated payment methods of a shop that is not live. None of it is in a live shop's HTML.
 
+import { $ } from "./messages.js";
 import { expiryAhead, withoutSeparators, withSlash } from "./text.js";
 
 const CUSTOMER = {
@@ -35,8 +36,6 @@ const PAYMENT_FIELDS = `
     </div>
   </div>`;
 const HINT = `<p class="hint">This is a demo shop: the form has test data, and nothing is really charged.</p>`;
-
-const $ = (id) => document.getElementById(id);
 
 export function addDemoFields() {
   for (const [id, value] of Object.entries(CUSTOMER)) {

@@ -47,14 +47,13 @@ function mark(input, message) {
   const known = input.hasAttribute("aria-invalid") ? `${error.textContent} ` : "";
   showText(error, known + message);
   input.setAttribute("aria-invalid", "true");
-  describe(input, error.id, true);
+  input.setAttribute("aria-describedby", error.id);
 }
 
 function clear(input) {
-  const error = errorOf(input);
-  showText(error, "");
+  showText(errorOf(input), "");
   input.removeAttribute("aria-invalid");
-  describe(input, error.id, false);
+  input.removeAttribute("aria-describedby");
 }
 
 function errorOf(input) {
@@ -71,16 +70,6 @@ function errorOf(input) {
     (input.closest(".field, .choices") ?? form).append(error);
   }
   return error;
-}
-
-function describe(input, id, wanted) {
-  const ids = new Set((input.getAttribute("aria-describedby") ?? "").split(" ").filter(Boolean));
-  ids[wanted ? "add" : "delete"](id);
-  if (ids.size) {
-    input.setAttribute("aria-describedby", [...ids].join(" "));
-  } else {
-    input.removeAttribute("aria-describedby");
-  }
 }
 
 function showText(element, text) {

@@ -1,4 +1,4 @@
-// The status messages that a customer sees about an order.
+// The status messages that a customer sees about an order, and the DOM helpers that the whole page shares.
 
 import { showError } from "./form_errors.js";
 import { settings } from "./settings.js";
@@ -11,6 +11,8 @@ export const WAITING = {
   unknown: "The shop is temporarily unavailable. We will keep checking whether your order was received.",
 };
 export const NOT_CHARGED = "You have not been charged.";
+
+export const $ = (id) => document.getElementById(id);
 
 // `children` may be strings or elements.
 export function element(name, className = "", ...children) {

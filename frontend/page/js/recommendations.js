@@ -1,13 +1,11 @@
 // Shows recommendations for the basket and, after a checkout, the suggestions in the order's response.
 
 import { showCover } from "./covers.js";
-import { button, element } from "./messages.js";
+import { $, button, element, link } from "./messages.js";
 import { recommendBooks } from "./shop.js";
 import { bookPath, edition, nameOf } from "./text.js";
 
 const LIMIT = 3;
-
-const $ = (id) => document.getElementById(id);
 
 export class Recommendations {
   #basket;
@@ -73,9 +71,8 @@ export class Recommendations {
     add.setAttribute("aria-label", `Add ${nameOf(book)} to the basket`);
     const cover = element("div", "small-cover");
     showCover(cover, book);
-    const link = Object.assign(element("a", "", book.title), { href: bookPath(book.bookId) });
     const about = [book.author, edition(book)].filter(Boolean).join(" · ");
-    const text = element("div", "", element("strong", "", link), element("span", "", about));
+    const text = element("div", "", element("strong", "", link(book.title, bookPath(book.bookId))), element("span", "", about));
     return element("li", "", cover, text, add);
   }
 }

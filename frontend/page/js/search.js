@@ -22,8 +22,10 @@ const TITLE = document.title;
 const input = document.getElementById("search");
 
 export class Search extends EventTarget {
-  #found = [];
-  #state = "idle";
+  // The ids of the books that the server found for the text, best first.
+  found = [];
+  // "idle", "searching", "semantic", "full-text" or "unavailable".
+  state = "idle";
   #request = null;
   // While the customer keeps typing, the search updates one browser history entry instead of adding an entry per
   // letter.
@@ -68,16 +70,6 @@ export class Search extends EventTarget {
     return input.value.trim();
   }
 
-  // The ids of the books that the server found for the text, best first.
-  get found() {
-    return this.#found;
-  }
-
-  // "idle", "searching", "semantic", "full-text" or "unavailable".
-  get state() {
-    return this.#state;
-  }
-
   set(text) {
     input.value = text;
     this.#isTyping = false;
@@ -101,7 +93,7 @@ export class Search extends EventTarget {
     const text = this.text;
     this.#showTitle();
     // Keep showing the previous results until the new response arrives.
-    this.#update(text ? "searching" : "idle", text ? this.#found : []);
+    this.#update(text ? "searching" : "idle", text ? this.found : []);
     if (!text) {
       return;
     }
@@ -123,8 +115,8 @@ export class Search extends EventTarget {
   }
 
   #update(state, found) {
-    this.#state = state;
-    this.#found = found;
+    this.state = state;
+    this.found = found;
     this.dispatchEvent(new Event("change"));
   }
 }

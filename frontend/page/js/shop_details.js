@@ -1,11 +1,9 @@
 // Shows the shop's name, its contact details and its legal texts. All of them are inserted as text, never as HTML.
 
-import { button, element, link } from "./messages.js";
+import { $, button, element, link } from "./messages.js";
 import { isDefaultShop, settings } from "./settings.js";
 
 const TEXTS = { terms: "Terms and conditions", returns: "Returns", privacy: "Privacy" };
-
-const $ = (id) => document.getElementById(id);
 
 export function showShopDetails() {
   const { name, address, email, phone, texts } = settings;

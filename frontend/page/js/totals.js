@@ -3,12 +3,10 @@
 import { write } from "./cards.js";
 import { radios } from "./choices.js";
 import { summarise } from "./folds.js";
-import { element } from "./messages.js";
+import { $, element } from "./messages.js";
 import { checkCurrency, isDefaultShop, settings } from "./settings.js";
 import { getQuote } from "./shop.js";
 import { copies, countryName, money } from "./text.js";
-
-const $ = (id) => document.getElementById(id);
 
 // Dispatches "change" when the displayed total may have changed.
 export class Totals extends EventTarget {
