@@ -1,6 +1,5 @@
 """Implements tracing, metrics and log export with OpenTelemetry's SDK. Import this module only if telemetry is on."""
 
-import resource
 import shutil
 import time
 from collections import defaultdict, deque
@@ -204,15 +203,10 @@ def _measure_process(config: TelemetryConfig) -> None:
     metrics.watch("bookstore.report.expiry", lambda: time.time() + valid_s)
     started_at = time.monotonic()
     metrics.watch("process.uptime", lambda: time.monotonic() - started_at)
-    metrics.watch("process.cpu.time", _cpu_s)
+    metrics.watch("process.cpu.time", time.process_time)
     metrics.watch("process.memory.usage", _memory_bytes)
     if config.data_dir:
         metrics.watch_all("system.filesystem.usage", partial(_disk, Path(config.data_dir)))
-
-
-def _cpu_s() -> float:
-    usage = resource.getrusage(resource.RUSAGE_SELF)
-    return usage.ru_utime + usage.ru_stime
 
 
 def _memory_bytes() -> float:

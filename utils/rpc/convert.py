@@ -40,11 +40,7 @@ from utils.rpc.mirror import fields_of, flat_from_proto, flat_to_proto, struct_f
 
 _METHODS_TO_PROTO = {method: order_pb2.PaymentMethod.Value(f"PAYMENT_METHOD_{method.name}") for method in PaymentMethod}
 _METHODS_FROM_PROTO = {number: method for method, number in _METHODS_TO_PROTO.items()}
-_STATES_TO_PROTO = {
-    OrderState.PENDING: order_queue_pb2.OrderRecord.STATE_PENDING,
-    OrderState.APPROVED: order_queue_pb2.OrderRecord.STATE_APPROVED,
-    OrderState.REJECTED: order_queue_pb2.OrderRecord.STATE_REJECTED,
-}
+_STATES_TO_PROTO = {state: order_queue_pb2.OrderRecord.State.Value(f"STATE_{state.name}") for state in OrderState}
 _STATES_FROM_PROTO = {number: state for state, number in _STATES_TO_PROTO.items()}
 # The scalar fields of QueuedOrder, which have the same names in the protobuf message.
 _SAME_IN_MESSAGE = [
