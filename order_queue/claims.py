@@ -25,14 +25,10 @@ class Claims:
     def __init__(self) -> None:
         self.epoch = 0
         self.executor_id = ""
-        self._held: set[str] = set()
-        self._poll = 0
+        # The ids of the claimed orders. Some of these orders may already be completed.
+        self.held: set[str] = set()
+        self.latest_poll = 0
         self._confirmed_poll = 0
-
-    @property
-    def held(self) -> Collection[str]:
-        """The ids of the claimed orders. Some of these orders may already be completed."""
-        return self._held
 
     def begin(self, executor_id: str, epoch: int, held: Collection[str]) -> int:
         """Registers a poll as the latest one, and returns its number.
@@ -51,13 +47,9 @@ class Claims:
             raise FailedPrecondition(f"{executor_id} polls in epoch {epoch}, which {self.executor_id} leads")
         self.epoch = epoch
         self.executor_id = executor_id
-        self._held = set(held)
-        self._poll += 1
-        return self._poll
-
-    @property
-    def latest_poll(self) -> int:
-        return self._poll
+        self.held = set(held)
+        self.latest_poll += 1
+        return self.latest_poll
 
     def confirm(self, poll: int) -> None:
         """Records that a majority has accepted this node as its leader since the poll arrived."""
@@ -67,17 +59,17 @@ class Claims:
         return poll == self._confirmed_poll
 
     def is_latest(self, poll: int) -> bool:
-        return poll == self._poll
+        return poll == self.latest_poll
 
     def hand_out(self, poll: int, order_ids: Iterable[str]) -> None:
         """Marks orders as claimed by the executor that will receive them in the current poll's response."""
         assert self.is_latest(poll), "only the latest poll hands out"
-        self._held.update(order_ids)
+        self.held.update(order_ids)
 
     def release_all(self) -> None:
         """Releases all claims and invalidates waiting polls.
 
         Call this method when the node is not the queue's leader.
         """
-        self._held = set()
-        self._poll += 1
+        self.held = set()
+        self.latest_poll += 1

@@ -5,6 +5,7 @@ An order's age is measured by PostgreSQL's clock, from the time when the complet
 
 import asyncio
 import contextlib
+from dataclasses import dataclass
 from typing import Final
 
 from order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
@@ -23,18 +24,16 @@ _INTERVAL_S: Final = 60.0
 _ORDERS_MAX: Final = 500
 
 
+@dataclass
 class Eraser:
-    def __init__(
-        self, node: Consensus, store: RecordStore, fulfilment: FulfilmentServicer, *, after_days: float
-    ) -> None:
-        self._node = node
-        self._store = store
-        self._fulfilment = fulfilment
-        self._age_s = after_days * _DAY_S
+    node: Consensus
+    store: RecordStore
+    fulfilment: FulfilmentServicer
+    after_days: float
 
     async def run(self) -> None:
         while True:
-            if self._node.status.ready:
+            if self.node.status.ready:
                 try:
                     await self.erase_old()
                 except (*STORE_ERRORS, ServiceError) as error:
@@ -42,7 +41,7 @@ class Eraser:
             await asyncio.sleep(_INTERVAL_S)
 
     async def erase_old(self) -> None:
-        for order_id in await self._store.erasable(self._age_s, _ORDERS_MAX, self._fulfilment.test_below):
+        for order_id in await self.store.erasable(self.after_days * _DAY_S, _ORDERS_MAX, self.fulfilment.test_below):
             # The keeper reports a lost record. It must not hold up the erasure of other orders.
             with contextlib.suppress(RecordLost):
-                await self._fulfilment.erase(order_id)
+                await self.fulfilment.erase(order_id)

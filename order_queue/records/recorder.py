@@ -13,6 +13,7 @@ age only what a backup has, and no order is evicted before the keeper has seen i
 """
 
 import asyncio
+from dataclasses import dataclass
 from typing import Final
 
 from order_queue.commands import Evict, Evicted, MarkRecorded, encode
@@ -35,73 +36,63 @@ EVICT_BATCH_MAX: Final = 500
 _EVICT_INTERVAL_S: Final = 60.0
 
 
+@dataclass
 class OrderRecorder:
     """Collects completed orders for `interval_s`, then writes them in one transaction and marks them in one log entry.
 
     If PostgreSQL fails, the recorder retries with exponential backoff from `interval_s` up to `backoff_s_max`.
     """
 
-    def __init__(
-        self,
-        node: Consensus,
-        machine: QueueMachine,
-        wakeups: Wakeups,
-        store: RecordStore,
-        *,
-        interval_s: float,
-        backoff_s_max: float,
-        keys_remembered_s: float,
-        remembered_max: int,
-        keeper: ArchiveKeeper | None = None,
-    ) -> None:
-        self._node = node
-        self._machine = machine
-        self._wakeups = wakeups
-        self._store = store
-        self._interval_s = interval_s
-        self._backoff_s_max = backoff_s_max
-        self._keys_remembered_s = keys_remembered_s
-        self._remembered_max = remembered_max
-        self._keeper = keeper
+    node: Consensus
+    machine: QueueMachine
+    wakeups: Wakeups
+    store: RecordStore
+    interval_s: float
+    backoff_s_max: float
+    keys_remembered_s: float
+    remembered_max: int
+    keeper: ArchiveKeeper | None = None
+
+    def __post_init__(self) -> None:
         self._evict_again_at = 0.0
         self._recorded_up_to = 0
         self._outage = Outage()
 
     async def run(self) -> None:
-        backoff_s = self._interval_s
+        backoff_s = self.interval_s
         try:
             while not is_cancelled():
-                if not self._node.status.ready or self._wakeups.is_paused:
+                if not self.node.status.ready or self.wakeups.is_paused:
                     # Becoming the leader wakes all waiting tasks, and so does the end of a backup's pause.
-                    await self._wakeups.wait(UNRECORDED)
-                elif not self._machine.unrecorded_count:
-                    await self._wakeups.wait(UNRECORDED)
-                    await asyncio.sleep(self._interval_s)
+                    await self.wakeups.wait(UNRECORDED)
+                elif not self.machine.unrecorded_count:
+                    await self.wakeups.wait(UNRECORDED)
+                    await asyncio.sleep(self.interval_s)
                 elif await self._record():
-                    backoff_s = self._interval_s
+                    backoff_s = self.interval_s
                     await self._evict()
-                    if self._machine.unrecorded_count < BATCH_MAX:
+                    if self.machine.unrecorded_count < BATCH_MAX:
                         # Let a batch build up. Otherwise a busy queue would write its orders one by one.
-                        await asyncio.sleep(self._interval_s)
+                        await asyncio.sleep(self.interval_s)
                 else:
                     await asyncio.sleep(backoff_s)
-                    backoff_s = min(backoff_s * 2, self._backoff_s_max)
+                    backoff_s = min(backoff_s * 2, self.backoff_s_max)
         finally:
-            await self._store.close()
+            await self.store.close()
 
     async def _record(self) -> bool:
         """Writes one batch to PostgreSQL and marks it as recorded. Returns whether both steps succeeded."""
-        records = self._machine.first_unrecorded(BATCH_MAX)
+        records = self.machine.first_unrecorded(BATCH_MAX)
         try:
-            await self._store.write(records)
+            await self.store.write(records)
             self._outage.end()
-            if self._keeper is not None:
-                self._keeper.note_write(self._store.server)
+            if self.keeper is not None:
+                self.keeper.note_write(self.store.server)
             up_to_index = records[-1].changed_index
-            await self._node.propose(encode(MarkRecorded(up_to_index)), timeout_s=PROPOSE_TIMEOUT_S)
+            await self.node.propose(encode(MarkRecorded(up_to_index)), timeout_s=PROPOSE_TIMEOUT_S)
         except STORE_ERRORS as error:
             if self._outage.should_log():
-                unrecorded = self._machine.unrecorded_count
+                unrecorded = self.machine.unrecorded_count
                 log.warning("order records were not written to PostgreSQL", error=str(error), unrecorded=unrecorded)
             return False
         except RaftError as error:
@@ -114,7 +105,7 @@ class OrderRecorder:
     async def _evict(self) -> None:
         """Proposes the eviction of old orders, if any are due. A failed eviction is retried after a later batch."""
         now = loop_time()
-        surplus = self._machine.remembered_count - self._remembered_max
+        surplus = self.machine.remembered_count - self.remembered_max
         if now < self._evict_again_at and surplus <= 0:
             return
         evicted = Evicted(0)
@@ -122,15 +113,15 @@ class OrderRecorder:
             if surplus > 0:
                 up_to_index, orders_max = self._recorded_up_to, min(surplus, EVICT_BATCH_MAX)
             else:
-                up_to_index, orders_max = await self._store.recorded_before(self._keys_remembered_s), EVICT_BATCH_MAX
-            if up_to_index and self._keeper is not None:
-                up_to_index = await self._keeper.clear_for_eviction(up_to_index, orders_max, is_forced=surplus > 0)
+                up_to_index, orders_max = await self.store.recorded_before(self.keys_remembered_s), EVICT_BATCH_MAX
+            if up_to_index and self.keeper is not None:
+                up_to_index = await self.keeper.clear_for_eviction(up_to_index, orders_max, is_forced=surplus > 0)
             if up_to_index:
                 command = encode(Evict(up_to_index, orders_max))
-                evicted = await self._node.propose(command, timeout_s=PROPOSE_TIMEOUT_S)
+                evicted = await self.node.propose(command, timeout_s=PROPOSE_TIMEOUT_S)
         except (*STORE_ERRORS, RaftError) as error:
             log.info("could not evict old orders", error=str(error))
         if evicted.orders:
             log.info("orders evicted", count=evicted.orders, up_to_index=up_to_index)
         if evicted.orders < EVICT_BATCH_MAX and surplus <= 0:
-            self._evict_again_at = now + min(_EVICT_INTERVAL_S, self._keys_remembered_s)
+            self._evict_again_at = now + min(_EVICT_INTERVAL_S, self.keys_remembered_s)

@@ -111,10 +111,10 @@ def marks_before_it_writes(patch: pytest.MonkeyPatch) -> None:
     """Mutant: an order is marked as recorded before it is written, so a PostgreSQL outage loses its record."""
 
     async def hasty(self: OrderRecorder) -> bool:
-        records = self._machine.first_unrecorded(BATCH_MAX)
-        await self._node.propose(encode(MarkRecorded(records[-1].changed_index)), timeout_s=1)
+        records = self.machine.first_unrecorded(BATCH_MAX)
+        await self.node.propose(encode(MarkRecorded(records[-1].changed_index)), timeout_s=1)
         with contextlib.suppress(Exception):
-            await self._store.write(records)
+            await self.store.write(records)
         return True
 
     patch.setattr(OrderRecorder, "_record", hasty)
