@@ -20,7 +20,10 @@ from utils.domain.money import format_cents
 from utils.domain.order import Confidential
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
-from utils.domain.outbox import refund_of
+from utils.domain.outbox import (
+    is_true as is_true,  # noqa: PLC0414 - it was released under this module's name
+    refund_of,
+)
 from utils.domain.settings import ShopSettings
 from utils.i18n.addresses import address_lines
 from utils.i18n.money_text import display_amount

@@ -270,6 +270,12 @@ def parse_quote(body: Mapping[str, Any], settings: ShopSettings) -> QuoteRequest
     return QuoteRequest(_items(quote.array("items", ITEMS_MAX)), tuple(options), country or "")
 
 
+def parse_shipping_address(fields: Mapping[str, Any]) -> tuple[str, Address]:
+    """Returns the recipient and the address of a `shippingAddress` object. Only other programs call this."""
+    shipping = _Object(fields)
+    return shipping.line("name"), _address(shipping) or _NO_ADDRESS
+
+
 def payment_method_of(body: Mapping[str, Any]) -> PaymentMethod | None:
     """Returns None if the body names an unknown method."""
     written = body.get("paymentMethod", "")
