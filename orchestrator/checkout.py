@@ -11,18 +11,7 @@ from orchestrator.billing import Billing, Client, too_many_unpaid
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.deadline import Deadline, ShutdownDeadline
 from orchestrator.identity import Identities
-from orchestrator.model.problems import (
-    BookAmbiguous,
-    ComponentUnavailable,
-    CurrencyChanged,
-    KeyReused,
-    NotOffered,
-    OrderUnconfirmed,
-    QueueFull,
-    RequestInvalid,
-    TooManyUnpaid,
-    TotalRaised,
-)
+from orchestrator.model import problems
 from orchestrator.model.schemas import CheckoutRequest, PricedCheckout, parse_checkout
 from orchestrator.pricing import Books, check_currency, price_items
 from orchestrator.status.order_lookup import (
@@ -55,7 +44,8 @@ _BEST_EFFORT_TIMEOUT_S: Final = 1.0
 # How long Enqueue waits for the order to complete. Nearly all orders complete in this time and need no second call.
 _ENQUEUE_WAIT_S: Final = 1.0
 _NOTHING_ORDERED: Final = (
-    RequestInvalid, BookAmbiguous, TotalRaised, CurrencyChanged, ComponentUnavailable, QueueFull, TooManyUnpaid,
+    problems.RequestInvalid, problems.BookAmbiguous, problems.TotalRaised, problems.CurrencyChanged,
+    problems.ComponentUnavailable, problems.QueueFull, problems.TooManyUnpaid,
 )  # fmt: skip
 _NO_CLIENT: Final = Client()
 
@@ -132,7 +122,7 @@ class Checkout(OrderLookup):
         try:
             settings = self._settings()
             request = parse_checkout(body, settings)
-        except (NotOffered, ComponentUnavailable):
+        except (problems.NotOffered, problems.ComponentUnavailable):
             # An earlier request with this idempotency key may have placed its order under other settings.
             self._flights.wait_for(ticket.order_id, timeout_s=ticket.accept_by.remaining_s(POLL_S))
             if ticket.keyed and (earlier := self._earlier(ticket, may_be_stale=False)):
@@ -172,18 +162,20 @@ class Checkout(OrderLookup):
                 return None
             except TRANSIENT as error:
                 if ticket.accept_by.remaining_s() <= _RETRY_DELAY_S + CALL_TIMEOUT_S:
-                    raise ComponentUnavailable("Ordering is temporarily unavailable. Please try again.") from error
+                    raise problems.ComponentUnavailable(
+                        "Ordering is temporarily unavailable. Please try again."
+                    ) from error
                 self._sleep(_RETRY_DELAY_S)
 
     def _run(self, ticket: Ticket, request: CheckoutRequest, settings: ShopSettings, fingerprint: bytes) -> OrderRecord:
         order_id = ticket.order_id
         if request.shown_currency not in ("", settings.currency):
-            raise CurrencyChanged(
+            raise problems.CurrencyChanged(
                 f"The shop's prices are in {settings.currency}; nothing was ordered. Please reload them."
             )
         priced = self._price(order_id, request, settings)
         if request.shown_total_cents is not None and priced.amount_cents > request.shown_total_cents:
-            raise TotalRaised(
+            raise problems.TotalRaised(
                 "The order total is higher than the one shown; nothing was ordered.", total_cents=priced.amount_cents
             )
         verdict = self._verify(ticket, priced)
@@ -209,7 +201,7 @@ class Checkout(OrderLookup):
         while True:
             try:
                 return self._verifier.verify(priced, timeout_s=ticket.accept_by.remaining_s())
-            except ComponentUnavailable:
+            except problems.ComponentUnavailable:
                 # Leave enough time for one call to the queue.
                 if ticket.accept_by.remaining_s() <= _RETRY_DELAY_S + CALL_TIMEOUT_S:
                     raise
@@ -220,7 +212,7 @@ class Checkout(OrderLookup):
         check_currency(settings.currency, self._settings)
         amounts = charges_for(priced.items, request.option, request.country, settings)
         if amounts.total_cents > AMOUNT_CENTS_MAX:
-            raise RequestInvalid("The order total exceeds the limit for a single payment.")
+            raise problems.RequestInvalid("The order total exceeds the limit for a single payment.")
         from_lab = priced.is_lab_book and request.payment_method.is_simulated
         return PricedCheckout(
             order_id=order_id,
@@ -260,7 +252,7 @@ class Checkout(OrderLookup):
                     if attempt == 0 and limits and (limit := error.metadata.get("unpaid")):
                         raise too_many_unpaid(limit, order, limits) from error
                     if attempt == 0:
-                        raise QueueFull(
+                        raise problems.QueueFull(
                             "We have too many orders right now; nothing was ordered. Please try again later."
                         ) from error
                     failure: ServiceError = error
@@ -269,7 +261,7 @@ class Checkout(OrderLookup):
                 attempt += 1
                 log.warning("enqueue outcome is unknown", order_id=order.order_id, error=failure.message)
                 self._sleep(min(backoff_s(attempt), ticket.accept_by.remaining_s()))
-        raise OrderUnconfirmed(
+        raise problems.OrderUnconfirmed(
             "We do not know yet whether your order was accepted. Please check its status, or repeat the request with "
             "the same Idempotency-Key, before you order again.",
             order_id=order.order_id,
@@ -285,7 +277,7 @@ class Checkout(OrderLookup):
         except (*TRANSIENT, ResourceExhausted) as error:
             log.warning("a rejection could not be recorded", order_id=ticket.order_id, error=error.message)
             if ticket.keyed:
-                raise ComponentUnavailable("Ordering is temporarily unavailable. Please try again.") from error
+                raise problems.ComponentUnavailable("Ordering is temporarily unavailable. Please try again.") from error
             return OrderRecord(
                 ticket.order_id,
                 OrderState.REJECTED,
@@ -299,5 +291,5 @@ class Checkout(OrderLookup):
 
 def _same_body(record: OrderRecord, fingerprint: bytes) -> OrderRecord:
     if record.fingerprint != fingerprint:
-        raise KeyReused("This Idempotency-Key was used for another order; use a new one.")
+        raise problems.KeyReused("This Idempotency-Key was used for another order; use a new one.")
     return record

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from flask import Blueprint, Response, g, request
 
+from orchestrator import responses
 from orchestrator.billing import Billing, Client
 from orchestrator.catalogue.book_finder import BookFinder
 from orchestrator.catalogue.catalogue_cache import CatalogueCache
@@ -14,30 +15,11 @@ from orchestrator.catalogue.discovery import Discovery
 from orchestrator.catalogue.part import part_of
 from orchestrator.checkout import Checkout, Ticket
 from orchestrator.clients.history import HistoryClient
+from orchestrator.model import problems
 from orchestrator.model.history import OrderHistory
-from orchestrator.model.problems import (
-    ComponentUnavailable,
-    KeyInvalid,
-    NotPublic,
-    OrderNotFound,
-    OrderPending,
-    OrderRejected,
-    RequestInvalid,
-    UnsupportedMediaType,
-)
 from orchestrator.model.readiness import Component
 from orchestrator.quotes import quote
-from orchestrator.responses import (
-    STATUSES,
-    books_response,
-    error_response,
-    json_response,
-    order_location,
-    order_response,
-    reasons_response,
-    shop_response,
-    shows_internals,
-)
+from orchestrator.responses import json_response
 from orchestrator.status.history import clock_response, shiviz_response, trace_response
 from orchestrator.web.json_body import decode_object
 from orchestrator.web.origins import ALIAS
@@ -125,7 +107,7 @@ class Routes:
     def get_shop(self) -> Response:
         settings, version = self._cache.versioned_settings()
         unavailable = self._billing.unavailable_methods(settings) if self._billing else []
-        body = shop_response(settings, sends_email=self._checkout.sends_email, unavailable=unavailable)
+        body = responses.shop_response(settings, sends_email=self._checkout.sends_email, unavailable=unavailable)
         return json_response(body, headers={"Settings-Version": str(version)})
 
     def get_quote(self) -> Response:
@@ -135,7 +117,7 @@ class Routes:
         ticket, record = self._accepted(waits=True)
         record = self._checkout.wait_for_completion(record, ticket.wait_until)
         if record.is_in_progress:
-            raise OrderPending(
+            raise problems.OrderPending(
                 "Your order is accepted and still being processed; you do not need to order again.",
                 order_id=record.order_id,
             )
@@ -144,23 +126,23 @@ class Routes:
     def checkout_async(self) -> Response:
         _, record = self._accepted(waits=False)
         if record.order is None:
-            reasons = reasons_response(record, self._cache.known_settings(_SETTINGS_WAIT_S))
+            reasons = responses.reasons_response(record, self._cache.known_settings(_SETTINGS_WAIT_S))
             causes = " ".join(reason.message for reason in reasons)
-            raise OrderRejected(f"Order Rejected: {causes}", reasons=reasons, order_id=record.order_id)
-        headers = {"Location": order_location(record.order_id)}
+            raise problems.OrderRejected(f"Order Rejected: {causes}", reasons=reasons, order_id=record.order_id)
+        headers = {"Location": responses.order_location(record.order_id)}
         status = 200
         if "respond-async" in _preferences():
             status = 202
             headers["Preference-Applied"] = "respond-async"
         # A retry gets the same response as the first request, even if the order has completed since then.
-        body = {"orderId": record.order_id, "status": STATUSES[OrderState.PENDING]}
+        body = {"orderId": record.order_id, "status": responses.STATUSES[OrderState.PENDING]}
         return json_response(body, status=status, headers=headers)
 
     def get_outcome(self) -> Response:
         """Returns the outcome of an earlier checkout to a client that never received the response."""
         key = request.headers.get("Idempotency-Key")
         if key is None:
-            raise KeyInvalid("Idempotency-Key is required: send the key of the checkout to look up.")
+            raise problems.KeyInvalid("Idempotency-Key is required: send the key of the checkout to look up.")
         record = self._checkout.outcome(key)
         g.order_id = record.order_id
         return self._order(record)
@@ -179,13 +161,15 @@ class Routes:
     def get_clock(self, order_id: str) -> Response:
         wanted = request.args.get("format", "json")
         if wanted not in _CLOCK_FORMATS:
-            raise RequestInvalid(f"format should be one of {', '.join(_CLOCK_FORMATS)}.")
+            raise problems.RequestInvalid(f"format should be one of {', '.join(_CLOCK_FORMATS)}.")
         history = self._history(order_id)
         if wanted == "json":
             return json_response(clock_response(history))
         if history.missing:
             # The ShiViz log format has no way to say that some events are missing.
-            raise ComponentUnavailable(f"Temporarily unavailable: {', '.join(history.missing)}. Please try again.")
+            raise problems.ComponentUnavailable(
+                f"Temporarily unavailable: {', '.join(history.missing)}. Please try again."
+            )
         return Response(shiviz_response(history), mimetype="text/plain")
 
     def list_books(self) -> Response:
@@ -199,11 +183,11 @@ class Routes:
 
     def search_books(self) -> Response:
         found = self._discovery.search(request.args.getlist("q"), request.args.getlist("limit"))
-        return json_response({"books": books_response(found.books), "ranking": found.ranking})
+        return json_response({"books": responses.books_response(found.books), "ranking": found.ranking})
 
     def recommend_books(self) -> Response:
         recommended = self._discovery.recommend(*(request.args.getlist(name) for name in ("id", "title", "limit")))
-        return json_response({"books": books_response(recommended.books), "source": recommended.source})
+        return json_response({"books": responses.books_response(recommended.books), "source": recommended.source})
 
     def get_stock(self, book: str) -> Response:
         stock = self._finder.stock(book)
@@ -222,13 +206,13 @@ class Routes:
     def _readiness(self, probe: Probe) -> Response:
         # The response calls the catalogue cache "shelf", because that name is part of the released API.
         components = {**probe(), "shelf": self._cache.component()}
-        if not shows_internals(self._cache.known_settings()):
+        if not responses.shows_internals(self._cache.known_settings()):
             components = {name: component.without_node_name() for name, component in components.items()}
         unready = [name for name, component in components.items() if not component.ready]
         body: dict[str, Any] = {"ready": not unready, "components": components}
         if not unready:
             return json_response(body)
-        body |= error_response("not_ready", f"not ready: {', '.join(unready)}")
+        body |= responses.error_response("not_ready", f"not ready: {', '.join(unready)}")
         return json_response(body, status=503, headers={"Retry-After": "1"})
 
     def _accepted(self, *, waits: bool) -> tuple[Ticket, OrderRecord]:
@@ -246,18 +230,18 @@ class Routes:
 
     def _order(self, record: OrderRecord) -> Response:
         _trace_outcome(record)
-        return json_response(order_response(record, self._cache.known_settings(_SETTINGS_WAIT_S)))
+        return json_response(responses.order_response(record, self._cache.known_settings(_SETTINGS_WAIT_S)))
 
     def _history(self, order_id: str) -> OrderHistory:
         if not ORDER_ID.fullmatch(order_id):
-            raise OrderNotFound("This is not a valid order id.")
+            raise problems.OrderNotFound("This is not a valid order id.")
         g.order_id = order_id
         settings = self._cache.settings()
-        if shows_internals(settings) and shows_internals(
+        if responses.shows_internals(settings) and responses.shows_internals(
             settings, (history := self._histories.history(order_id)).record
         ):
             return history
-        raise NotPublic("This shop does not publish the event history of this order.")
+        raise problems.NotPublic("This shop does not publish the event history of this order.")
 
 
 def _trace_outcome(record: OrderRecord) -> None:
@@ -267,11 +251,11 @@ def _trace_outcome(record: OrderRecord) -> None:
 def _body() -> dict[str, Any]:
     """Raises UnsupportedMediaType, BodyInvalid."""
     if request.mimetype not in _MEDIA_TYPES:
-        raise UnsupportedMediaType("The body should be application/json (or text/plain that holds JSON).")
+        raise problems.UnsupportedMediaType("The body should be application/json (or text/plain that holds JSON).")
     if request.mimetype_params.get("charset", "utf-8").lower() not in _CHARSETS:
-        raise UnsupportedMediaType("The body should be in UTF-8.")
+        raise problems.UnsupportedMediaType("The body should be in UTF-8.")
     if request.headers.get("Content-Encoding", "identity").lower() != "identity":
-        raise UnsupportedMediaType("The body should not be compressed.")
+        raise problems.UnsupportedMediaType("The body should not be compressed.")
     return decode_object(request.get_data())
 
 

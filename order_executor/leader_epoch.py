@@ -28,19 +28,8 @@ from utils.observe.logging import get_logger
 from utils.rpc.batching import Batcher
 from utils.rpc.errors import ServiceError, Unavailable
 from utils.rpc.transport import backoff_s
-from utils.two_phase_commit.actions import (
-    Action,
-    Alarm,
-    Complete,
-    ConfirmFinished,
-    OrderDecision,
-    Propose,
-    RecordAsFinished,
-    Request,
-    SendDecision,
-    SendPrepare,
-    TryAgain,
-)
+from utils.two_phase_commit import actions
+from utils.two_phase_commit.actions import Action, OrderDecision
 from utils.two_phase_commit.coordinator import Coordinator
 from utils.two_phase_commit.decision_log import Command, PublishFinished, RecordDecision, RecordFinished
 from utils.two_phase_commit.io.participant_service import Participant
@@ -238,13 +227,13 @@ class LeaderEpoch:
             with tracing.consumed("take order", {"bookstore.order_id": order_id, "bookstore.epoch": self.epoch}):
                 self._perform(taken, coordinator.start())
 
-    def _perform(self, order: _Order, actions: Sequence[Action]) -> None:
+    def _perform(self, order: _Order, following: Sequence[Action]) -> None:
         coordinator = order.coordinator
         if self._orders.get(coordinator.order_id) is not order:
             # Ignore a late response if all participants have already acknowledged the order's decision.
             return
-        for action in actions:
-            if isinstance(action, Alarm):
+        for action in following:
+            if isinstance(action, actions.Alarm):
                 count("executor.alarms")
                 what = "alarm: the order cannot be completed"
                 log.error(what, order_id=action.order_id, epoch=self.epoch, why=action.what)
@@ -261,19 +250,20 @@ class LeaderEpoch:
         else:
             self._has_room.clear()
 
-    async def _carry_out(self, order: _Order, action: Request | TryAgain) -> None:
+    async def _carry_out(self, order: _Order, action: actions.Request | actions.TryAgain) -> None:
         """Executes the action, passes the response to the coordinator, and schedules the resulting actions."""
-        if isinstance(action, TryAgain):
+        if isinstance(action, actions.TryAgain):
             log.info("attempt abandoned", **action.attempt.log_fields, why=action.why)
         if action.tries:
             await asyncio.sleep(backoff_s(action.tries, PAUSE_S_MAX))
         try:
             with tracing.span(
-                type(action).__name__, is_client=isinstance(action, SendPrepare | SendDecision | Complete)
+                type(action).__name__,
+                is_client=isinstance(action, actions.SendPrepare | actions.SendDecision | actions.Complete),
             ):
                 following = await self._send(order, action)
         except ServiceError as error:
-            assert not isinstance(action, TryAgain)
+            assert not isinstance(action, actions.TryAgain)
             tries = action.tries + 1
             if is_worth_a_line(tries):
                 fields = order.coordinator.attempt.log_fields | {"participant": getattr(action, "participant", None)}
@@ -291,24 +281,24 @@ class LeaderEpoch:
                 record_decision("decision refused", decision)
             raise
 
-    async def _send(self, order: _Order, action: Request | TryAgain) -> list[Action]:
+    async def _send(self, order: _Order, action: actions.Request | actions.TryAgain) -> list[Action]:
         """Sends the action's request, and passes the response to the coordinator."""
         coordinator, clock = order.coordinator, order.clock
         match action:
-            case SendPrepare(participant, attempt):
+            case actions.SendPrepare(participant, attempt):
                 tracing.annotate({"bookstore.participant": participant})
                 vote = await self._prepares[participant].submit(order.transaction(attempt))
                 clock.voted(vote.clock)
                 annotate_vote(vote)
                 return coordinator.voted(participant, vote)
-            case Propose(decision):
+            case actions.Propose(decision):
                 recorded = await self._propose(clock.decide(decision))
                 if recorded is None:
                     return coordinator.confirmed(self._decisions.finished_below)
                 log.info("decided", **recorded.attempt.log_fields, commit=recorded.commit)
                 annotate_decision(recorded.attempt, commit=recorded.commit)
                 return coordinator.recorded(recorded)
-            case SendDecision(participant, message):
+            case actions.SendDecision(participant, message):
                 tracing.annotate({"bookstore.participant": participant})
                 annotate_decision(message.attempt, commit=message.commit)
                 if participant not in self._deliveries:
@@ -319,25 +309,25 @@ class LeaderEpoch:
                 acknowledgement = await self._deliveries[participant].submit(message)
                 clock.acknowledged(participant, acknowledgement.story)
                 return coordinator.acknowledged(action, acknowledgement)
-            case Complete(order_id, approved, confirmation_code, reasons):
+            case actions.Complete(order_id, approved, confirmation_code, reasons):
                 result = OrderResult(
                     order_id, self.epoch, approved, confirmation_code, reasons, clock.history, clock.now
                 )
                 tracing.annotate_outcome(result.state.value, (reason.code for reason in reasons))
                 await self._results.submit(result)
                 return coordinator.completed()
-            case RecordAsFinished(order_id):
+            case actions.RecordAsFinished(order_id):
                 await self._records.submit(RecordFinished(order_id), delay_s=FINISHED_DELAY_S)
                 count("executor.orders_finished")
                 return coordinator.finished()
-            case ConfirmFinished():
+            case actions.ConfirmFinished():
                 # Only the current leader may raise an alarm, so first submit a no-op to confirm that this node is still
                 # the leader.
                 await self._records.submit(PublishFinished(0))
                 following = coordinator.confirmed(self._decisions.finished_below)
                 if coordinator.is_finished:
                     why = "the queue returned a fully acknowledged order: it has lost its data or was replaced"
-                    following.append(Alarm(coordinator.order_id, why))
+                    following.append(actions.Alarm(coordinator.order_id, why))
                 return following
-            case TryAgain(attempt):
+            case actions.TryAgain(attempt):
                 return coordinator.try_again(attempt)

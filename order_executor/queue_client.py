@@ -9,14 +9,8 @@ from utils.domain.order_record import OrderResult
 from utils.pb import order_queue_pb2, refund_pb2
 from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
 from utils.pb.refund_pb2_grpc import RefundServiceStub
+from utils.rpc import convert
 from utils.rpc.cluster import ClusterChannel
-from utils.rpc.convert import (
-    packed_clock_from_proto,
-    packed_clock_to_proto,
-    priced_item_from_proto,
-    queued_order_from_proto,
-    reason_to_proto,
-)
 from utils.two_phase_commit.messages import Compensation
 
 
@@ -36,7 +30,9 @@ class OrderQueueClient:
         )
         response = await self._queue.Dequeue(request, timeout=wait_s + OPERATION_TIMEOUT_S)
         orders = [
-            ClaimedOrder(queued_order_from_proto(one.order), one.position, packed_clock_from_proto(one.clock))
+            ClaimedOrder(
+                convert.queued_order_from_proto(one.order), one.position, convert.packed_clock_from_proto(one.clock)
+            )
             for one in response.orders
         ]
         return Claimed(orders, response.ended_below)
@@ -48,9 +44,9 @@ class OrderQueueClient:
                 epoch=result.epoch,
                 approved=result.approved,
                 confirmation_code=result.confirmation_code,
-                reasons=[reason_to_proto(reason) for reason in result.reasons],
+                reasons=[convert.reason_to_proto(reason) for reason in result.reasons],
                 story=result.story,
-                clock=packed_clock_to_proto(result.clock),
+                clock=convert.packed_clock_to_proto(result.clock),
             )
             for result in results
         ]
@@ -72,7 +68,7 @@ class OrderQueueClient:
 
 
 def _refund_from_proto(message: refund_pb2.UnfinishedRefund) -> UnfinishedRefund:
-    items = tuple(priced_item_from_proto(item) for item in message.items)
-    clock = packed_clock_from_proto(message.clock)
+    items = tuple(convert.priced_item_from_proto(item) for item in message.items)
+    clock = convert.packed_clock_from_proto(message.clock)
     compensation = Compensation(message.order_id, message.position, items, message.amount_cents, clock)
     return UnfinishedRefund(compensation, message.restock)

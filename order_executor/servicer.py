@@ -11,12 +11,7 @@ from utils.pb.story_pb2_grpc import StoryServiceServicer
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceServicer
 from utils.rpc.convert import history_to_proto, order_id_from_proto
 from utils.rpc.errors import InvalidArgument
-from utils.two_phase_commit.convert import (
-    attempt_from_proto,
-    attempt_to_proto,
-    position_from_proto,
-    resolution_to_proto,
-)
+from utils.two_phase_commit import convert
 from utils.two_phase_commit.io.recorder import record_received, record_sent
 
 # The maximum number of two-phase commit attempts in one Resolve request. Participants send smaller batches.
@@ -36,18 +31,18 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
         """Responds to a participant that voted but does not know the decision. Raises InvalidArgument or NotLeader."""
         if len(request.attempts) > ATTEMPTS_MAX:
             raise InvalidArgument(f"a request must have at most {ATTEMPTS_MAX} attempts")
-        attempts = [attempt_from_proto(message) for message in request.attempts]
+        attempts = [convert.attempt_from_proto(message) for message in request.attempts]
         self._check_leads()
         record_received(request.participant, attempts)
         resolutions = [self._executor.resolve(attempt) for attempt in attempts]
         record_sent(request.participant, resolutions)
-        return two_phase_commit_pb2.ResolveResponse(resolutions=map(resolution_to_proto, resolutions))
+        return two_phase_commit_pb2.ResolveResponse(resolutions=map(convert.resolution_to_proto, resolutions))
 
     async def ListCommits(
         self, request: two_phase_commit_pb2.ListCommitsRequest, context: Any
     ) -> two_phase_commit_pb2.ListCommitsResponse:
         self._check_leads()
-        return await list_commits(self._archive, self._election, position_from_proto(request.after))
+        return await list_commits(self._archive, self._election, convert.position_from_proto(request.after))
 
     async def GetExecutorStatus(
         self, request: order_executor_pb2.GetExecutorStatusRequest, context: Any
@@ -72,7 +67,9 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
         leading = self._executor.leading
         if leading is not None and (in_flight := leading.history(order_id)) is not None:
             attempt, history = in_flight
-            return story_pb2.GetStoryResponse(events=history_to_proto(history), under_way=attempt_to_proto(attempt))
+            return story_pb2.GetStoryResponse(
+                events=history_to_proto(history), under_way=convert.attempt_to_proto(attempt)
+            )
         return story_pb2.GetStoryResponse()
 
     def _check_leads(self) -> None:

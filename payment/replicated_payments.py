@@ -5,18 +5,9 @@ import io
 from collections.abc import Sequence
 from typing import Any
 
+from payment import payment_machine
 from payment.commits import Commits
-from payment.payment_machine import (
-    COMMAND,
-    Change,
-    ChargedOrder,
-    Command,
-    FinishRebuild,
-    PaymentMachine,
-    Prepare,
-    Refund,
-    Restore,
-)
+from payment.payment_machine import ChargedOrder, PaymentMachine
 from payment.payments import JOURNAL_FILE, Charge, Payments
 from payment.rebuild import CommitReader
 from payment.simulated_gateway import SimulatedGateway
@@ -50,11 +41,11 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
     async def prepare(self, transactions: Sequence[Transaction], finished_below: int) -> Sequence[Vote]:
         work = self.payments.work
         orders = tuple(ChargedOrder(one.attempt, one.position, work(one), one.clock) for one in transactions)
-        votes: Sequence[Vote] = await self._propose(Prepare(orders, finished_below))
+        votes: Sequence[Vote] = await self._propose(payment_machine.Prepare(orders, finished_below))
         return votes
 
     async def compensate(self, compensation: Compensation) -> Compensated:
-        refund = Refund(compensation.order_id, compensation.amount_cents, compensation.clock)
+        refund = payment_machine.Refund(compensation.order_id, compensation.amount_cents, compensation.clock)
         result: Compensated | FailedPrecondition = await self._propose(refund)
         if isinstance(result, FailedPrecondition):
             raise result
@@ -82,12 +73,12 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
     async def _fill(self, coordinator: Any) -> None:
         await CommitReader(self._restore).run(coordinator)
         try:
-            await self._propose(FinishRebuild())
+            await self._propose(payment_machine.FinishRebuild())
         except ServiceError as error:
             log.warning("the end of the rebuild may not be recorded, so the leader repeats it", error=str(error))
 
     async def _restore(self, commits: Commits) -> int:
-        restored: int = await self._propose(Restore(commits))
+        restored: int = await self._propose(payment_machine.Restore(commits))
         return restored
 
     async def _until_deposed(self) -> None:
@@ -97,5 +88,5 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
     def _prepared(self) -> Sequence[Attempt]:
         return self.records.in_doubt()
 
-    async def _propose(self, change: Change) -> Any:
-        return await self._replicate(COMMAND.encode(Command(self._gateway, change)))
+    async def _propose(self, change: payment_machine.Change) -> Any:
+        return await self._replicate(payment_machine.COMMAND.encode(payment_machine.Command(self._gateway, change)))

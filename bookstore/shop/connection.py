@@ -5,15 +5,8 @@ import contextlib
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final, NoReturn, ParamSpec, Protocol, Self, TypeVar
 
+from bookstore.shop import errors
 from bookstore.shop.customers import CustomerData
-from bookstore.shop.errors import (
-    InvalidInputError,
-    NotConfiguredError,
-    NotFoundError,
-    RefusedError,
-    ShopError,
-    UnavailableError,
-)
 from utils.cluster.topology import split_addresses
 from utils.db_client.client import DatabaseClient
 from utils.domain.order_record import OrderRecord
@@ -38,11 +31,11 @@ from utils.rpc.transport import Credentials
 
 TIMEOUT_S: Final = 10.0
 _ERRORS: Final = {
-    "invalid_argument": InvalidInputError,
-    "not_found": NotFoundError,
-    "failed_precondition": RefusedError,
-    "unavailable": UnavailableError,
-    "deadline_exceeded": UnavailableError,
+    "invalid_argument": errors.InvalidInputError,
+    "not_found": errors.NotFoundError,
+    "failed_precondition": errors.RefusedError,
+    "unavailable": errors.UnavailableError,
+    "deadline_exceeded": errors.UnavailableError,
 }
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
@@ -53,8 +46,8 @@ class _OrderResponse(Protocol):
     def record(self) -> order_queue_pb2.OrderRecord: ...
 
 
-def _not_configured(argument: str) -> NotConfiguredError:
-    return NotConfiguredError(f"this operation needs a Shop that was created with {argument}", argument=argument)
+def _not_configured(argument: str) -> errors.NotConfiguredError:
+    return errors.NotConfiguredError(f"this operation needs a Shop that was created with {argument}", argument=argument)
 
 
 def _missing(argument: str) -> Any:
@@ -137,7 +130,7 @@ class Shop:
         try:
             return self._runtime.run(on_loop())
         except ServiceError as error:
-            raise _ERRORS.get(error.code, ShopError)(error.message, code=error.code) from error
+            raise _ERRORS.get(error.code, errors.ShopError)(error.message, code=error.code) from error
 
     def run_for_order(
         self, call: Callable[_P, Awaitable[_OrderResponse]], *arguments: _P.args, **options: _P.kwargs

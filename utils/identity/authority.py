@@ -15,14 +15,8 @@ from pathlib import Path
 
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature
-from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.hazmat.primitives.serialization import (
-    Encoding,
-    NoEncryption,
-    PrivateFormat,
-    load_pem_private_key,
-)
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from utils.identity.spiffe import TRUST_DOMAIN, Identity
@@ -137,7 +131,7 @@ class Authorities:
         path = self._directory / f"authority-{number}.pem"
         # Write the key first, because a CA is discovered as soon as its certificate file exists.
         write_file(path.with_suffix(".key"), _key_pem(key), mode=0o600)
-        write_file(path, certificate.public_bytes(Encoding.PEM), mode=0o644)
+        write_file(path, certificate.public_bytes(serialization.Encoding.PEM), mode=0o644)
 
     @property
     def signer(self) -> Authority:
@@ -151,7 +145,7 @@ class Authorities:
     @property
     def bundle(self) -> bytes:
         """The certificates of all trusted authorities, in PEM."""
-        return b"".join(authority.certificate.public_bytes(Encoding.PEM) for authority in self.trusted())
+        return b"".join(authority.certificate.public_bytes(serialization.Encoding.PEM) for authority in self.trusted())
 
     def issue(self, identity: Identity, hosts: Collection[str]) -> Issued:
         """Creates a key and its certificate. `hosts` are the host names and IP addresses of the owner."""
@@ -171,7 +165,7 @@ class Authorities:
             .add_extension(x509.SubjectAlternativeName(names), critical=False)
             .sign(signer.key, hashes.SHA256())
         )
-        return Issued(certificate.public_bytes(Encoding.PEM), _key_pem(key))
+        return Issued(certificate.public_bytes(serialization.Encoding.PEM), _key_pem(key))
 
     def trusted(self) -> list[Authority]:
         """Returns the trusted CAs, oldest first."""
@@ -185,7 +179,7 @@ class Authorities:
     def _all(self) -> list[Authority]:
         found = []
         for path in self._directory.glob("authority-*.pem"):
-            key = load_pem_private_key(path.with_suffix(".key").read_bytes(), password=None)
+            key = serialization.load_pem_private_key(path.with_suffix(".key").read_bytes(), password=None)
             assert isinstance(key, ec.EllipticCurvePrivateKey)
             found.append(Authority(path, x509.load_pem_x509_certificate(path.read_bytes()), key))
         return sorted(found, key=lambda each: each.number)
@@ -227,4 +221,6 @@ def _host_name(host: str) -> x509.GeneralName:
 
 
 def _key_pem(key: ec.EllipticCurvePrivateKey) -> bytes:
-    return key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+    return key.private_bytes(
+        serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
+    )

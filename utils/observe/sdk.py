@@ -18,12 +18,7 @@ from opentelemetry.logs import LogRecord, SeverityNumber
 from opentelemetry.metrics import CallbackOptions, Observation
 from opentelemetry.sdk.logs import LoggerProvider
 from opentelemetry.sdk.logs.export import BatchLogRecordProcessor
-from opentelemetry.sdk.metrics import MeterProvider
-from opentelemetry.sdk.metrics.export import (
-    ConsoleMetricExporter,
-    MetricReader,
-    PeriodicExportingMetricReader,
-)
+from opentelemetry.sdk.metrics import MeterProvider, export
 from opentelemetry.sdk.resources import OTELResourceDetector, Resource
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import BatchSpanProcessor, ConsoleSpanExporter
@@ -175,11 +170,11 @@ class SdkMeter:
         ).record
 
 
-def _metric_reader(exporter: str, config: TelemetryConfig) -> MetricReader:
+def _metric_reader(exporter: str, config: TelemetryConfig) -> export.MetricReader:
     if exporter == "console":
-        return PeriodicExportingMetricReader(ConsoleMetricExporter())
+        return export.PeriodicExportingMetricReader(export.ConsoleMetricExporter())
     if exporter == "otlp":
-        return PeriodicExportingMetricReader(_otlp("metric_exporter.OTLPMetricExporter", config))
+        return export.PeriodicExportingMetricReader(_otlp("metric_exporter.OTLPMetricExporter", config))
     try:
         start_http_server(config.prometheus_port, config.prometheus_host)
     except OSError as error:

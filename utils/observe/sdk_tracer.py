@@ -6,17 +6,9 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any, Final, Protocol, runtime_checkable
 
+from opentelemetry import trace
 from opentelemetry.context import Context
 from opentelemetry.sdk.trace import TracerProvider
-from opentelemetry.trace import (
-    NonRecordingSpan,
-    Span,
-    SpanContext,
-    SpanKind,
-    StatusCode,
-    TraceFlags,
-    set_span_in_context,
-)
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
 from utils.observe import tracing
@@ -25,7 +17,7 @@ SCOPE: Final = "bookstore"
 _CLIENTS_CONTEXT: Final = TraceContextTextMapPropagator()
 _RPC_STATUS: Final = "rpc.response.status_code"
 # The spans of the innermost block. A batched call has one for each order.
-_open: ContextVar[Sequence[Span]] = ContextVar("spans", default=())
+_open: ContextVar[Sequence[trace.Span]] = ContextVar("spans", default=())
 
 
 @runtime_checkable
@@ -43,7 +35,7 @@ class SdkTracer:
     @contextmanager
     def request(self, name: str, traceparent: str, attributes: dict[str, Any]) -> Iterator[None]:
         parent = _CLIENTS_CONTEXT.extract({"traceparent": traceparent}) if traceparent else None
-        span = self._tracer.start_span(name, parent, SpanKind.SERVER)
+        span = self._tracer.start_span(name, parent, trace.SpanKind.SERVER)
         if not span.is_recording():
             yield
             return
@@ -56,17 +48,19 @@ class SdkTracer:
     @contextmanager
     def call(self, method: str) -> Iterator[None]:
         name = method.lstrip("/")
-        spans = self._start(name, SpanKind.SERVER, {"rpc.system.name": "grpc", "rpc.method": name, _RPC_STATUS: "OK"})
+        spans = self._start(
+            name, trace.SpanKind.SERVER, {"rpc.system.name": "grpc", "rpc.method": name, _RPC_STATUS: "OK"}
+        )
         with _recorded(spans, is_rpc_server=True):
             yield
 
     @contextmanager
     def span(self, name: str, *, is_client: bool) -> Iterator[None]:
-        with _recorded(self._start(name, SpanKind.CLIENT if is_client else SpanKind.INTERNAL, {})):
+        with _recorded(self._start(name, trace.SpanKind.CLIENT if is_client else trace.SpanKind.INTERNAL, {})):
             yield
 
     def consumed(self, name: str, attributes: tracing.Attributes) -> list[str]:
-        spans = self._start(name, SpanKind.CONSUMER, attributes)
+        spans = self._start(name, trace.SpanKind.CONSUMER, attributes)
         for span in spans:
             span.end()
         return _sampled(spans)
@@ -83,18 +77,18 @@ class SdkTracer:
         if len(spans) == 1:
             spans[0].set_attributes(attributes)
 
-    def _start(self, name: str, kind: SpanKind, attributes: tracing.Attributes) -> list[Span]:
+    def _start(self, name: str, kind: trace.SpanKind, attributes: tracing.Attributes) -> list[trace.Span]:
         return [self._tracer.start_span(name, context_of(parent), kind, attributes) for parent in tracing.here()]
 
 
 def context_of(traceparent: str) -> Context:
     _, trace_id, span_id, _ = traceparent.split("-")
-    parent = SpanContext(int(trace_id, 16), int(span_id, 16), is_remote=True, trace_flags=TraceFlags(1))
-    return set_span_in_context(NonRecordingSpan(parent))
+    parent = trace.SpanContext(int(trace_id, 16), int(span_id, 16), is_remote=True, trace_flags=trace.TraceFlags(1))
+    return trace.set_span_in_context(trace.NonRecordingSpan(parent))
 
 
 @contextmanager
-def _recorded(spans: Sequence[Span], *, is_rpc_server: bool = False) -> Iterator[None]:
+def _recorded(spans: Sequence[trace.Span], *, is_rpc_server: bool = False) -> Iterator[None]:
     """Makes the spans the parents within the block, and ends them when it exits."""
     token = _open.set(spans)
     with tracing.within(_sampled(spans)) as present:
@@ -112,7 +106,7 @@ def _recorded(spans: Sequence[Span], *, is_rpc_server: bool = False) -> Iterator
                 span.end()
 
 
-def _record_exception(span: Span, error: BaseException, *, is_rpc_server: bool) -> None:
+def _record_exception(span: trace.Span, error: BaseException, *, is_rpc_server: bool) -> None:
     """The error's message is not recorded, because it might contain secrets."""
     if isinstance(error, asyncio.CancelledError):
         # The result is no longer needed, for example because another service has rejected the order.
@@ -127,11 +121,11 @@ def _record_exception(span: Span, error: BaseException, *, is_rpc_server: bool) 
         _fail(span, type(error).__name__)
 
 
-def _fail(span: Span, error_type: str) -> None:
+def _fail(span: trace.Span, error_type: str) -> None:
     span.set_attribute("error.type", error_type)
-    span.set_status(StatusCode.ERROR)
+    span.set_status(trace.StatusCode.ERROR)
 
 
-def _sampled(spans: Iterable[Span]) -> list[str]:
+def _sampled(spans: Iterable[trace.Span]) -> list[str]:
     contexts = [span.get_span_context() for span in spans]
     return [f"00-{one.trace_id:032x}-{one.span_id:016x}-01" for one in contexts if one.trace_flags.sampled]

@@ -16,16 +16,8 @@ from utils.observe import tracing
 from utils.observe.counters import count, counters
 from utils.observe.logging import get_logger
 from utils.pb import introspection_pb2, introspection_pb2_grpc, multiplex_pb2, multiplex_pb2_grpc
+from utils.rpc import errors
 from utils.rpc.dispatch import run_unary
-from utils.rpc.errors import (
-    STOPPING,
-    InvalidArgument,
-    ResourceExhausted,
-    ServiceError,
-    Unavailable,
-    Unimplemented,
-    to_status,
-)
 from utils.rpc.gate import certificate_of, check_caller
 from utils.rpc.outbox import Outbox
 from utils.rpc.probes import ProbeConfig, ProbeServer
@@ -133,11 +125,11 @@ class RpcServer:
         check_caller(self._identity, caller, method)
         handler = self._handlers.get(method)
         if handler is None:
-            raise Unimplemented(f"{method} is not served here")
+            raise errors.Unimplemented(f"{method} is not served here")
         try:
             request = handler.request_deserializer(data)
         except Exception as error:
-            raise InvalidArgument(f"{method}: the request cannot be decoded") from error
+            raise errors.InvalidArgument(f"{method}: the request cannot be decoded") from error
         identity = caller.identity if caller is not None else None
         response: bytes = handler.response_serializer(
             await run_unary(method, handler.unary_unary, request, timeout_s, identity)
@@ -152,7 +144,7 @@ class RpcServer:
                 parents = [value for name, value in context.invocation_metadata() if name == "traceparent"]
                 with tracing.received(parents, method):
                     return await self._respond(method, data, certificate_of(context), timeout_s)
-            except ServiceError as error:
+            except errors.ServiceError as error:
                 await _abort(context, error)
 
         return handle
@@ -161,7 +153,7 @@ class RpcServer:
         async def check(context: Any) -> None:
             try:
                 check_caller(self._identity, certificate_of(context), method)
-            except ServiceError as error:
+            except errors.ServiceError as error:
                 await _abort(context, error)
 
         async def generate(request: Any, context: Any) -> Any:
@@ -177,8 +169,8 @@ class RpcServer:
         return generate if inspect.isasyncgenfunction(behaviour) else handle
 
 
-async def _abort(context: Any, error: ServiceError) -> NoReturn:
-    status = to_status(error)
+async def _abort(context: Any, error: errors.ServiceError) -> NoReturn:
+    status = errors.to_status(error)
     context.set_trailing_metadata((("grpc-status-details-bin", status.SerializeToString()),))
     code = next(code for code in grpc.StatusCode if code.value[0] == status.code)
     await context.abort(code, status.message)
@@ -266,14 +258,14 @@ class _StreamCalls:
         outcome = multiplex_pb2.Outcome(id=call.id)
         try:
             if self._stopping.is_set():
-                raise Unavailable(STOPPING)
+                raise errors.Unavailable(errors.STOPPING)
             if len(self._running) > CALLS_RUNNING_MAX:
-                raise ResourceExhausted(f"{CALLS_RUNNING_MAX} calls are running on this stream")
+                raise errors.ResourceExhausted(f"{CALLS_RUNNING_MAX} calls are running on this stream")
             timeout_s = call.timeout_ms / 1_000 if call.timeout_ms else TIMEOUT_S_DEFAULT
             with tracing.received(call.traceparents, call.method):
                 outcome.response = await self._respond(call.method, call.request, self._caller, timeout_s)
-        except ServiceError as error:
-            outcome.status = to_status(error).SerializeToString()
+        except errors.ServiceError as error:
+            outcome.status = errors.to_status(error).SerializeToString()
         except asyncio.CancelledError:
             # The caller cancelled the call. Swallow the exception: if it were re-raised, its traceback would keep the
             # request in memory until the next cancellation.

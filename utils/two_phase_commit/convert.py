@@ -8,18 +8,7 @@ from collections.abc import Sequence
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import ITEMS_MAX, ORDER_ID, QUANTITY_MAX, TITLE_LENGTH_MAX, PricedItem
 from utils.pb import order_pb2, two_phase_commit_pb2 as pb
-from utils.rpc.convert import (
-    instrument_from_proto,
-    instrument_to_proto,
-    order_id_from_proto,
-    packed_clock_from_proto,
-    packed_clock_to_proto,
-    packed_history_from_proto,
-    priced_item_from_proto,
-    priced_item_to_proto,
-    reason_from_proto,
-    reason_to_proto,
-)
+from utils.rpc import convert
 from utils.rpc.errors import InvalidArgument
 from utils.two_phase_commit.messages import (
     Acknowledgement,
@@ -65,10 +54,10 @@ def transaction_to_proto(transaction: Transaction) -> pb.Transaction:
     return pb.Transaction(
         attempt=attempt_to_proto(transaction.attempt),
         position=transaction.position,
-        items=[priced_item_to_proto(item) for item in transaction.items],
+        items=[convert.priced_item_to_proto(item) for item in transaction.items],
         amount_cents=transaction.amount_cents,
-        instrument=instrument_to_proto(transaction.instrument),
-        clock=packed_clock_to_proto(transaction.clock),
+        instrument=convert.instrument_to_proto(transaction.instrument),
+        clock=convert.packed_clock_to_proto(transaction.clock),
         customer_hash=transaction.customer_hash,
     )
 
@@ -79,8 +68,8 @@ def transaction_from_proto(message: pb.Transaction) -> Transaction:
         position_from_proto(message.position),
         _items_from_proto(message.items),
         _amount_cents_from_proto(message.amount_cents),
-        instrument_from_proto(message.instrument),
-        packed_clock_from_proto(message.clock),
+        convert.instrument_from_proto(message.instrument),
+        convert.packed_clock_from_proto(message.clock),
         message.customer_hash,
     )
 
@@ -93,7 +82,7 @@ def _items_from_proto(messages: Sequence[order_pb2.PricedItem]) -> tuple[PricedI
             raise InvalidArgument(
                 f"an item must have a title of 1 to {TITLE_LENGTH_MAX} characters and a quantity of 1 to {QUANTITY_MAX}"
             )
-    return tuple(priced_item_from_proto(item) for item in messages)
+    return tuple(convert.priced_item_from_proto(item) for item in messages)
 
 
 def _amount_cents_from_proto(amount_cents: int) -> int:
@@ -106,9 +95,9 @@ def vote_to_proto(vote: Vote) -> pb.Vote:
     return pb.Vote(
         attempt=attempt_to_proto(vote.attempt),
         kind=_VOTES_TO_PROTO[vote.kind],
-        reasons=[reason_to_proto(reason) for reason in vote.reasons],
+        reasons=[convert.reason_to_proto(reason) for reason in vote.reasons],
         other_attempt=attempt_to_proto(vote.other_attempt) if vote.other_attempt else None,
-        clock=packed_clock_to_proto(vote.clock),
+        clock=convert.packed_clock_to_proto(vote.clock),
     )
 
 
@@ -119,9 +108,9 @@ def vote_from_proto(message: pb.Vote) -> Vote:
     return Vote(
         attempt_from_proto(message.attempt),
         kind,
-        tuple(reason_from_proto(reason) for reason in message.reasons),
+        tuple(convert.reason_from_proto(reason) for reason in message.reasons),
         attempt_from_proto(message.other_attempt) if message.HasField("other_attempt") else None,
-        packed_clock_from_proto(message.clock),
+        convert.packed_clock_from_proto(message.clock),
     )
 
 
@@ -130,7 +119,7 @@ def decision_to_proto(decision: Decision) -> pb.Decision:
         attempt=attempt_to_proto(decision.attempt),
         commit=decision.commit,
         position=decision.position,
-        clock=packed_clock_to_proto(decision.clock),
+        clock=convert.packed_clock_to_proto(decision.clock),
     )
 
 
@@ -139,7 +128,7 @@ def decision_from_proto(message: pb.Decision) -> Decision:
         attempt_from_proto(message.attempt),
         message.commit,
         position_from_proto(message.position),
-        packed_clock_from_proto(message.clock),
+        convert.packed_clock_from_proto(message.clock),
     )
 
 
@@ -159,7 +148,7 @@ def acknowledgement_from_proto(message: pb.Acknowledgement) -> Acknowledgement:
         message.done,
         message.confirmation_code,
         message.finished,
-        packed_history_from_proto(message.story),
+        convert.packed_history_from_proto(message.story),
     )
 
 
@@ -167,21 +156,21 @@ def compensation_to_proto(compensation: Compensation) -> pb.CompensateRequest:
     return pb.CompensateRequest(
         order_id=compensation.order_id,
         position=compensation.position,
-        items=[priced_item_to_proto(item) for item in compensation.items],
+        items=[convert.priced_item_to_proto(item) for item in compensation.items],
         amount_cents=compensation.amount_cents,
-        clock=packed_clock_to_proto(compensation.clock),
+        clock=convert.packed_clock_to_proto(compensation.clock),
         refund_id=compensation.refund_id,
     )
 
 
 def compensation_from_proto(message: pb.CompensateRequest) -> Compensation:
     return Compensation(
-        order_id_from_proto(message.order_id),
+        convert.order_id_from_proto(message.order_id),
         position_from_proto(message.position),
         _items_from_proto(message.items),
         _amount_cents_from_proto(message.amount_cents),
-        packed_clock_from_proto(message.clock),
-        message.refund_id and order_id_from_proto(message.refund_id),
+        convert.packed_clock_from_proto(message.clock),
+        message.refund_id and convert.order_id_from_proto(message.refund_id),
     )
 
 
@@ -189,7 +178,7 @@ def resolution_to_proto(resolution: Resolution) -> pb.Resolution:
     return pb.Resolution(
         attempt=attempt_to_proto(resolution.attempt),
         kind=_RESOLUTIONS_TO_PROTO[resolution.kind],
-        clock=packed_clock_to_proto(resolution.clock),
+        clock=convert.packed_clock_to_proto(resolution.clock),
     )
 
 
@@ -197,4 +186,4 @@ def resolution_from_proto(message: pb.Resolution) -> Resolution:
     kind = _RESOLUTIONS_FROM_PROTO.get(message.kind)
     if kind is None:
         raise InvalidArgument(f"unknown resolution kind {message.kind}")
-    return Resolution(attempt_from_proto(message.attempt), kind, packed_clock_from_proto(message.clock))
+    return Resolution(attempt_from_proto(message.attempt), kind, convert.packed_clock_from_proto(message.clock))

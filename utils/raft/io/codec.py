@@ -10,18 +10,6 @@ from typing import Any
 from utils.pb import raft_pb2
 from utils.raft.core import messages
 from utils.raft.core.configuration import configuration_of
-from utils.raft.core.messages import (
-    AppendEntriesRequest,
-    AppendEntriesResponse,
-    Body,
-    EntryKind,
-    InstallSnapshotRequest,
-    LogEntry,
-    PreVoteRequest,
-    PreVoteResponse,
-    RaftMessage,
-    RequestVoteRequest,
-)
 
 # The largest allowed term, index or offset. Other components store these numbers as signed 64-bit integers.
 NUMBER_MAX = 2**63 - 1
@@ -39,10 +27,10 @@ _BODIES: dict[str, type[Any]] = {
 _NAMES = {body_type: name for name, body_type in _BODIES.items()}
 
 
-def message_to_proto(message: RaftMessage) -> raft_pb2.Message:
+def message_to_proto(message: messages.RaftMessage) -> raft_pb2.Message:
     body = message.body
     fields: Any = {field: getattr(body, field) for field in body.__struct_fields__}
-    if isinstance(body, AppendEntriesRequest):
+    if isinstance(body, messages.AppendEntriesRequest):
         fields["entries"] = [
             raft_pb2.Entry(index=entry.index, term=entry.term, kind=entry.kind.value, data=entry.data)  # type: ignore[arg-type]
             for entry in body.entries
@@ -50,7 +38,7 @@ def message_to_proto(message: RaftMessage) -> raft_pb2.Message:
     return raft_pb2.Message(sender=message.sender, recipient=message.recipient, **{_NAMES[type(body)]: fields})
 
 
-def message_from_proto(proto: raft_pb2.Message) -> RaftMessage:
+def message_from_proto(proto: raft_pb2.Message) -> messages.RaftMessage:
     """Raises ValueError for a missing body or an unknown entry kind. `check_message` does all other validation."""
     name = proto.WhichOneof("body")
     if name is None:
@@ -59,12 +47,13 @@ def message_from_proto(proto: raft_pb2.Message) -> RaftMessage:
     fields = {field: getattr(body, field) for field in body_type.__struct_fields__}
     if name == "append_entries_request":
         fields["entries"] = tuple(
-            LogEntry(entry.index, entry.term, EntryKind(entry.kind), entry.data) for entry in body.entries
+            messages.LogEntry(entry.index, entry.term, messages.EntryKind(entry.kind), entry.data)
+            for entry in body.entries
         )
-    return RaftMessage(proto.sender, proto.recipient, body_type(**fields))
+    return messages.RaftMessage(proto.sender, proto.recipient, body_type(**fields))
 
 
-def check_message(message: RaftMessage) -> None:
+def check_message(message: messages.RaftMessage) -> None:
     """Raises ValueError if no correct node could have sent this message."""
     body = message.body
     name = type(body).__name__
@@ -78,19 +67,19 @@ def check_message(message: RaftMessage) -> None:
         raise ValueError(f"{name} of {message.sender!r}: {error}") from error
 
 
-def _check_body(body: Body) -> None:
+def _check_body(body: messages.Body) -> None:
     # The only valid message in term 0 is a pre-vote rejection from a node that has not seen an election yet.
-    if body.term == 0 and body != PreVoteResponse(0, granted=False):
+    if body.term == 0 and body != messages.PreVoteResponse(0, granted=False):
         raise ValueError("it has term 0")
     match body:
-        case PreVoteRequest() | RequestVoteRequest():
+        case messages.PreVoteRequest() | messages.RequestVoteRequest():
             _check_position("the last entry", body.last_log_index, body.last_log_term, term_max=body.term - 1)
-        case AppendEntriesRequest():
+        case messages.AppendEntriesRequest():
             _check_position("the previous entry", body.prev_log_index, body.prev_log_term, term_max=body.term)
             _check_entries(body.entries, body.prev_log_index, body.prev_log_term, term_max=body.term)
-        case AppendEntriesResponse() if body.conflict_term > body.term:
+        case messages.AppendEntriesResponse() if body.conflict_term > body.term:
             raise ValueError(f"an entry of term {body.conflict_term} in term {body.term}")
-        case InstallSnapshotRequest():
+        case messages.InstallSnapshotRequest():
             if body.last_included_index == 0:
                 raise ValueError("the snapshot covers no entries")
             _check_position("the last included entry", body.last_included_index, body.last_included_term, body.term)
@@ -107,7 +96,7 @@ def _check_position(what: str, index: int, term: int, term_max: int) -> None:
         raise ValueError(f"{what} is of term {term}, which is above {term_max}")
 
 
-def _check_entries(entries: Iterable[LogEntry], index: int, term: int, term_max: int) -> None:
+def _check_entries(entries: Iterable[messages.LogEntry], index: int, term: int, term_max: int) -> None:
     """`index` and `term` identify the entry just before `entries`."""
     for entry in entries:
         if entry.index != index + 1:
@@ -116,6 +105,6 @@ def _check_entries(entries: Iterable[LogEntry], index: int, term: int, term_max:
             raise ValueError(f"entry {entry.index} is of term {entry.term}, after {term} and in {term_max}")
         if len(entry.data) > ENTRY_BYTES_MAX:
             raise ValueError(f"entry {entry.index} has {len(entry.data)} bytes; the limit is {ENTRY_BYTES_MAX}")
-        if entry.kind is EntryKind.CONFIGURATION:
+        if entry.kind is messages.EntryKind.CONFIGURATION:
             configuration_of(entry.data)
         index, term = entry.index, entry.term

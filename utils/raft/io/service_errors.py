@@ -3,14 +3,7 @@
 import contextlib
 from collections.abc import Iterator
 
-from utils.raft.errors import (
-    MembershipRefusedError,
-    NotLeaderError,
-    OutcomeUnknownError,
-    ProposalDroppedError,
-    ProposalRefusedError,
-    TransferFailedError,
-)
+from utils.raft import errors
 from utils.rpc.errors import FailedPrecondition, NotLeader, ResourceExhausted, Unavailable
 
 
@@ -19,13 +12,13 @@ def raft_errors() -> Iterator[None]:
     """Turns a RaftError into an error of utils.rpc.errors, for servicers."""
     try:
         yield
-    except NotLeaderError as error:
+    except errors.NotLeaderError as error:
         raise NotLeader(
             str(error), leader_id=error.leader_id or "", leader_address=error.leader_address or ""
         ) from error
-    except (ProposalDroppedError, OutcomeUnknownError) as error:
+    except (errors.ProposalDroppedError, errors.OutcomeUnknownError) as error:
         raise Unavailable(str(error)) from error
-    except (MembershipRefusedError, TransferFailedError) as error:
+    except (errors.MembershipRefusedError, errors.TransferFailedError) as error:
         raise FailedPrecondition(str(error)) from error
-    except ProposalRefusedError as error:
+    except errors.ProposalRefusedError as error:
         raise ResourceExhausted(str(error)) from error
