@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping
+from dataclasses import dataclass
 from typing import Final
 
 import msgspec
@@ -44,23 +45,18 @@ class ExperimentProgress(msgspec.Struct, frozen=True):
     failure: str = ""
 
 
+@dataclass
 class Experiments:
     """Runs one experiment at a time, at full speed, and publishes its progress on the board."""
 
-    def __init__(
-        self,
-        board: Board,
-        faults: Faults,
-        customers: Customers,
-        clusters: Mapping[str, Collection[str]],
-        promises: Promises,
-    ) -> None:
-        self._board = board
-        self._faults = faults
-        self._customers = customers
-        self._clusters = clusters
-        self._promises = promises
-        self._timeline = board.timeline
+    board: Board
+    faults: Faults
+    customers: Customers
+    clusters: Mapping[str, Collection[str]]
+    promises: Promises
+
+    def __post_init__(self) -> None:
+        self._timeline = self.board.timeline
         self._task: asyncio.Task[None] | None = None
         self._progress = ExperimentProgress("", "done", 0)
         self.actions = dict(SCENARIOS)
@@ -77,7 +73,7 @@ class Experiments:
     def stop(self) -> None:
         if self._task is not None and not self._task.done():
             self._task.cancel()
-            self._faults.heal()
+            self.faults.heal()
             self._show(state="failed", failure="The experiment was stopped.")
 
     async def _run(self, name: str) -> None:
@@ -89,7 +85,7 @@ class Experiments:
                     self._show(failure=str(error))
             await self._run_once(name)
         except (NotObserved, ServiceError) as error:
-            self._faults.heal()
+            self.faults.heal()
             self._show(state="failed", failure=str(error))
 
     async def _run_once(self, name: str) -> None:
@@ -99,9 +95,9 @@ class Experiments:
         self._show(started_ms=now_ms(), first_event=run.began_after + 1)
         await self.actions[name](run)
         await run.heal_all()
-        self._customers.stop_stream()
+        self.customers.stop_stream()
         now = {"number": self._timeline.number}
-        self._promises.note_next_check()
+        self.promises.note_next_check()
         checked = await run.expect("a check of the promises for every order", happened("promises checked"), after=now)
         if broken := checked["fields"]["broken"]:
             raise NotObserved(f"Expected all promises to be kept, but the check of {listed(broken)} failed.")
@@ -110,8 +106,8 @@ class Experiments:
 
     async def _settle(self) -> None:
         """Ends all faults and orders, because another order could trigger a crash point."""
-        self._customers.stop_stream()
-        await self._faults.end()
+        self.customers.stop_stream()
+        await self.faults.end()
         run = self._new_run()
         is_restart = either(happened("exited"), happened("started"))
         for event in filter(is_restart, self._timeline.present()):
@@ -119,16 +115,16 @@ class Experiments:
             if node in self._timeline.states and self._timeline.states[node]["number"] < event["number"]:
                 await run.expect(f"{node} to recover", state(node), after=event)
         # This order shows that the shop works. It also stocks the lab's title, which is a write to the database.
-        await self._customers.order()
-        for purchase in list(self._customers.open):
+        await self.customers.order()
+        for purchase in list(self.customers.open):
             await run.outcome(purchase)
 
     def _new_run(self) -> Run:
         def show(run: Run) -> None:
             self._show(steps=tuple(run.steps), order_id=run.order_id)
 
-        return Run(self._timeline, self._faults, self._customers, self._clusters, show)
+        return Run(self._timeline, self.faults, self.customers, self.clusters, show)
 
     def _show(self, **changes: object) -> None:
         self._progress = msgspec.structs.replace(self._progress, **changes)
-        self._board.put("experiment", self._progress)
+        self.board.put("experiment", self._progress)

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Callable
+from dataclasses import KW_ONLY, dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
@@ -42,31 +43,21 @@ _SETTINGS_WAIT_S: Final = 1.0
 Probe = Callable[[], dict[str, Component]]
 
 
+@dataclass
 class Routes:
     """The Flask views. They set `g.order_id` for the request's log line and span."""
 
-    def __init__(
-        self,
-        checkout: Checkout,
-        cache: CatalogueCache,
-        discovery: Discovery,
-        histories: HistoryClient,
-        probe: Probe,
-        *,
-        finder: BookFinder,
-        checkout_probe: Probe | None = None,
-        billing: Billing | None = None,
-    ) -> None:
-        """`checkout_probe` covers only what accepting an order needs. It defaults to `probe`."""
-        self._checkout = checkout
-        self._cache = cache
-        self._finder = finder
-        self._discovery = discovery
-        self._histories = histories
-        self._probe = probe
-        self._checkout_probe = checkout_probe or probe
-        self._billing = billing
-        self._api = API_FILE.read_bytes()
+    checkout: Checkout
+    cache: CatalogueCache
+    discovery: Discovery
+    histories: HistoryClient
+    probe: Probe
+    _: KW_ONLY
+    finder: BookFinder
+    # Covers only what accepting an order needs. It defaults to `probe`.
+    checkout_probe: Probe | None = None
+    billing: Billing | None = None
+    _api: bytes = field(default_factory=API_FILE.read_bytes, init=False, repr=False)
 
     def blueprint(self) -> Blueprint:
         routes = Blueprint("bookstore", __name__)
@@ -76,7 +67,7 @@ class Routes:
         for prefix in ("", "/v2"):
             routes.get(f"{prefix}/shop")(self.get_shop)
             routes.post(f"{prefix}/quote")(self.get_quote)
-        routes.post("/checkout")(self.checkout)
+        routes.post("/checkout")(self.checkout_and_wait)
         routes.post("/v2/checkout")(self.checkout_async)
         routes.post("/v2/checkout/outcome")(self.get_outcome)
         routes.get("/v2/orders/<order_id>")(self.get_order)
@@ -105,17 +96,17 @@ class Routes:
         return Response(self._api, mimetype="application/yaml", headers={"Cache-Control": "no-cache"})
 
     def get_shop(self) -> Response:
-        settings, version = self._cache.versioned_settings()
-        unavailable = self._billing.unavailable_methods(settings) if self._billing else []
-        body = responses.shop_response(settings, sends_email=self._checkout.sends_email, unavailable=unavailable)
+        settings, version = self.cache.versioned_settings()
+        unavailable = self.billing.unavailable_methods(settings) if self.billing else []
+        body = responses.shop_response(settings, sends_email=self.checkout.sends_email, unavailable=unavailable)
         return json_response(body, headers={"Settings-Version": str(version)})
 
     def get_quote(self) -> Response:
-        return json_response(quote(_body(), self._finder, self._cache.settings))
+        return json_response(quote(_body(), self.finder, self.cache.settings))
 
-    def checkout(self) -> Response:
+    def checkout_and_wait(self) -> Response:
         ticket, record = self._accepted(waits=True)
-        record = self._checkout.wait_for_completion(record, ticket.wait_until)
+        record = self.checkout.wait_for_completion(record, ticket.wait_until)
         if record.is_in_progress:
             raise problems.OrderPending(
                 "Your order is accepted and still being processed; you do not need to order again.",
@@ -126,7 +117,7 @@ class Routes:
     def checkout_async(self) -> Response:
         _, record = self._accepted(waits=False)
         if record.order is None:
-            reasons = responses.reasons_response(record, self._cache.known_settings(_SETTINGS_WAIT_S))
+            reasons = responses.reasons_response(record, self.cache.known_settings(_SETTINGS_WAIT_S))
             causes = " ".join(reason.message for reason in reasons)
             raise problems.OrderRejected(f"Order Rejected: {causes}", reasons=reasons, order_id=record.order_id)
         headers = {"Location": responses.order_location(record.order_id)}
@@ -143,15 +134,15 @@ class Routes:
         key = request.headers.get("Idempotency-Key")
         if key is None:
             raise problems.KeyInvalid("Idempotency-Key is required: send the key of the checkout to look up.")
-        record = self._checkout.outcome(key)
+        record = self.checkout.outcome(key)
         g.order_id = record.order_id
         return self._order(record)
 
     def get_order(self, order_id: str) -> Response:
-        return self._order(self._checkout.order(order_id, wait_s=_wait_s()))
+        return self._order(self.checkout.order(order_id, wait_s=_wait_s()))
 
     def cancel_order(self, order_id: str) -> Response:
-        record = self._checkout.cancel(order_id)
+        record = self.checkout.cancel(order_id)
         g.order_id = record.order_id
         return self._order(record)
 
@@ -175,22 +166,22 @@ class Routes:
     def list_books(self) -> Response:
         part = part_of(*(request.args.getlist(name) for name in ("offset", "limit", "title", "id", "originalTitle")))
         if part is None:
-            return Response(self._cache.all_books(), mimetype="application/json")
-        return json_response(self._cache.books(part))
+            return Response(self.cache.all_books(), mimetype="application/json")
+        return json_response(self.cache.books(part))
 
     def get_book(self, book_id: str) -> Response:
-        return json_response(self._cache.book(book_id))
+        return json_response(self.cache.book(book_id))
 
     def search_books(self) -> Response:
-        found = self._discovery.search(request.args.getlist("q"), request.args.getlist("limit"))
+        found = self.discovery.search(request.args.getlist("q"), request.args.getlist("limit"))
         return json_response({"books": responses.books_response(found.books), "ranking": found.ranking})
 
     def recommend_books(self) -> Response:
-        recommended = self._discovery.recommend(*(request.args.getlist(name) for name in ("id", "title", "limit")))
+        recommended = self.discovery.recommend(*(request.args.getlist(name) for name in ("id", "title", "limit")))
         return json_response({"books": responses.books_response(recommended.books), "source": recommended.source})
 
     def get_stock(self, book: str) -> Response:
-        stock = self._finder.stock(book)
+        stock = self.finder.stock(book)
         body = {"book": book, "stock": stock.stock, "version": stock.version, "reserved": stock.reserved}
         return json_response(body)
 
@@ -198,15 +189,15 @@ class Routes:
         return json_response({"status": "ok"})
 
     def get_readiness(self) -> Response:
-        return self._readiness(self._probe)
+        return self._readiness(self.probe)
 
     def get_checkout_readiness(self) -> Response:
-        return self._readiness(self._checkout_probe)
+        return self._readiness(self.checkout_probe or self.probe)
 
     def _readiness(self, probe: Probe) -> Response:
         # The response calls the catalogue cache "shelf", because that name is part of the released API.
-        components = {**probe(), "shelf": self._cache.component()}
-        if not responses.shows_internals(self._cache.known_settings()):
+        components = {**probe(), "shelf": self.cache.component()}
+        if not responses.shows_internals(self.cache.known_settings()):
             components = {name: component.without_node_name() for name, component in components.items()}
         unready = [name for name, component in components.items() if not component.ready]
         body: dict[str, Any] = {"ready": not unready, "components": components}
@@ -222,23 +213,23 @@ class Routes:
             origin=environ.get(ALIAS) or environ.get("HTTP_ORIGIN", ""),
             host=environ.get("HTTP_HOST", ""),
         )
-        ticket = self._checkout.begin(request.headers.get("Idempotency-Key"), waits=waits, client=client)
+        ticket = self.checkout.begin(request.headers.get("Idempotency-Key"), waits=waits, client=client)
         g.order_id = ticket.order_id
-        record = self._checkout.accept(ticket, _body())
+        record = self.checkout.accept(ticket, _body())
         _trace_outcome(record)
         return ticket, record
 
     def _order(self, record: OrderRecord) -> Response:
         _trace_outcome(record)
-        return json_response(responses.order_response(record, self._cache.known_settings(_SETTINGS_WAIT_S)))
+        return json_response(responses.order_response(record, self.cache.known_settings(_SETTINGS_WAIT_S)))
 
     def _history(self, order_id: str) -> OrderHistory:
         if not ORDER_ID.fullmatch(order_id):
             raise problems.OrderNotFound("This is not a valid order id.")
         g.order_id = order_id
-        settings = self._cache.settings()
+        settings = self.cache.settings()
         if responses.shows_internals(settings) and responses.shows_internals(
-            settings, (history := self._histories.history(order_id)).record
+            settings, (history := self.histories.history(order_id)).record
         ):
             return history
         raise problems.NotPublic("This shop does not publish the event history of this order.")

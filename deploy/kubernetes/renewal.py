@@ -15,6 +15,7 @@ back what changed.
 
 import tempfile
 from collections.abc import Callable, Iterable, Mapping
+from dataclasses import KW_ONLY, dataclass, field
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Final
@@ -53,59 +54,53 @@ class _ObservedAuthorities(Authorities):
         return next(accepted, newest_first[0])
 
 
+@dataclass
 class Renewer:
-    def __init__(
-        self,
-        store: SecretStore,
-        seed: Path,
-        *,
-        lifetime: timedelta,
-        overlap: timedelta,
-        now: Callable[[], datetime] = lambda: datetime.now(UTC),
-    ) -> None:
-        """`seed` is a directory with the first CA. `overlap` is the time that kubelets get to deliver a new CA."""
-        self._store = store
-        self._seed = seed
-        self._lifetime = lifetime
-        self._overlap = overlap
-        self._now = now
-        # The newest CA, and since when all rounds have left it in every Secret.
-        self._published: tuple[Authority, datetime] | None = None
+    """`seed` is a directory with the first CA. `overlap` is the time that kubelets get to deliver a new CA."""
+
+    store: SecretStore
+    seed: Path
+    _: KW_ONLY
+    lifetime: timedelta
+    overlap: timedelta
+    now: Callable[[], datetime] = lambda: datetime.now(UTC)
+    # The newest CA, and since when all rounds have left it in every Secret.
+    _published: tuple[Authority, datetime] | None = field(default=None, init=False)
 
     def renew(self) -> None:
         """Runs one round. Raises ApiError, ConfigError, OSError, or ValueError if the CA's Secret is damaged."""
         # A round that fails restarts the overlap, because kubelets may not have reached the API server either.
         published, self._published = self._published, None
         # The CA is read last. If another instance rotates it afterwards, its writes make those of this round conflict.
-        secrets = [self._store.read(name) for name in TLS_SECRETS]
-        ca = self._store.read(CA_SECRET)
+        secrets = [self.store.read(name) for name in TLS_SECRETS]
+        ca = self.store.read(CA_SECRET)
         with tempfile.TemporaryDirectory() as temporary:
             ca_directory, tls_directory = Path(temporary, "ca"), Path(temporary, "tls")
             _write(ca_directory, ca.data or self._read_seed())
             # With this overlap, an old CA stays trusted until it expires.
             authorities = _ObservedAuthorities(
-                ca_directory, lifetime=self._lifetime, overlap=AUTHORITY_LIFETIME, now=self._now
+                ca_directory, lifetime=self.lifetime, overlap=AUTHORITY_LIFETIME, now=self.now
             )
             authorities.in_use = [
                 pem for each in secrets for key, pem in each.data.items() if key.endswith(CERTIFICATE)
             ]
-            if published and self._now() - published[1] >= self._overlap:
+            if published and self.now() - published[1] >= self.overlap:
                 authorities.distributed = published[0]
             renewed = [(secret, _renewed(secret, authorities, tls_directory)) for secret in secrets]
             changes = [(ca, _read_authorities(ca_directory)), *renewed]
             newest = authorities.trusted()[-1]
         for secret, data in changes:
             if data != secret.data:
-                self._store.replace(secret, data)
+                self.store.replace(secret, data)
                 changed = sorted(key for key in data if data[key] != secret.data.get(key))
                 log.info("a Secret was renewed", name=secret.name, files=changed)
         is_same = published and published[0].certificate == newest.certificate
-        self._published = published if is_same else (newest, self._now())
+        self._published = published if is_same else (newest, self.now())
 
     def _read_seed(self) -> dict[str, bytes]:
         # A CA of our own would lock out the pods that already have certificates from the seed.
-        if not (seed := _read_authorities(self._seed)):
-            raise ConfigError(f"{self._seed} has no certificate authority: run `python -m deploy.kubernetes.secrets`")
+        if not (seed := _read_authorities(self.seed)):
+            raise ConfigError(f"{self.seed} has no certificate authority: run `python -m deploy.kubernetes.secrets`")
         return seed
 
 

@@ -3,6 +3,7 @@
 import asyncio
 import bisect
 from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import dataclass
 from typing import Final
 
 import msgspec
@@ -32,26 +33,21 @@ class Disturbed(NotObserved):
     """The run took another course, for example because of an election on a busy machine. A new run may succeed."""
 
 
+@dataclass
 class Run:
     """Calls `on_change` when `steps` or `order_id` changes. A `what` argument completes the sentence "Expected …"."""
 
-    def __init__(
-        self,
-        timeline: Timeline,
-        faults: Faults,
-        customers: Customers,
-        clusters: Mapping[str, Collection[str]],
-        on_change: Callable[["Run"], None],
-    ) -> None:
-        self.customers = customers
-        self.clusters = clusters
+    timeline: Timeline
+    faults: Faults
+    customers: Customers
+    clusters: Mapping[str, Collection[str]]
+    on_change: Callable[["Run"], None]
+
+    def __post_init__(self) -> None:
         self.steps: list[Step] = []
         # The order whose event history illustrates the experiment.
         self.order_id = ""
-        self.began_after = timeline.number
-        self._timeline = timeline
-        self._faults = faults
-        self._on_change = on_change
+        self.began_after = self.timeline.number
         # For each process whose fault must last: the number of the last event before the fault.
         self._faulty: dict[str, int] = {}
 
@@ -59,7 +55,7 @@ class Run:
         """Adds a step. Steps are in the order of their last events, so that the recording only moves forward."""
         step = Step(text, tuple(sorted({event["number"] for event in (first, *others)})))
         bisect.insort(self.steps, step, key=lambda each: each.events[-1])
-        self._on_change(self)
+        self.on_change(self)
 
     async def expect(self, what: str, condition: Condition, *, after: Event | None = None) -> Event:
         """Waits for the first matching event of this run, or the first one past `after`. Raises NotObserved."""
@@ -69,7 +65,7 @@ class Run:
 
         try:
             async with asyncio.timeout(WAIT_S_MAX):
-                event = await self._timeline.first(either(condition, ends_a_fault), after=self._number(after))
+                event = await self.timeline.first(either(condition, ends_a_fault), after=self._number(after))
         except TimeoutError:
             raise NotObserved(f"Expected {what}, but it did not happen within {WAIT_S_MAX:.0f} s.") from None
         if not condition(event):
@@ -79,10 +75,10 @@ class Run:
 
     def seen(self, condition: Condition, *, after: Event | None = None, before: Event | None = None) -> list[Event]:
         """Returns the matching events that this run has recorded so far."""
-        low, high = self._number(after), before["number"] if before else self._timeline.number + 1
+        low, high = self._number(after), before["number"] if before else self.timeline.number + 1
         # An empty result must mean that nothing happened, and not that the timeline has dropped the events.
-        self.require("the recording to hold the whole run", self._timeline.events[0]["number"] <= low + 1)
-        return [event for event in self._timeline.events if low < event["number"] < high and condition(event)]
+        self.require("the recording to hold the whole run", self.timeline.events[0]["number"] <= low + 1)
+        return [event for event in self.timeline.events if low < event["number"] < high and condition(event)]
 
     def last(
         self, what: str, condition: Condition, *, after: Event | None = None, before: Event | None = None
@@ -97,14 +93,14 @@ class Run:
             raise Disturbed(f"Expected {what}, but the recording shows otherwise.")
 
     def state_of(self, node: str) -> Event:
-        return self._timeline.states[node]
+        return self.timeline.states[node]
 
     async def leader(self, cluster: str) -> Event:
         """Returns the state of the cluster's leader. If two nodes claim to lead, the one with the higher term does."""
         leads = state(self.clusters[cluster], role="leader")
-        if leaders := [event for event in self._timeline.states.values() if leads(event)]:
+        if leaders := [event for event in self.timeline.states.values() if leads(event)]:
             return max(leaders, key=lambda event: event["term"])
-        return await self.expect(f"a leader of {cluster}", leads, after={"number": self._timeline.number})
+        return await self.expect(f"a leader of {cluster}", leads, after={"number": self.timeline.number})
 
     async def inject(self, kind: FaultKind, process: str, duration_s: float = DURATION_S_MAX) -> Event:
         """Returns when the fault has taken effect. It must last until `heal` or `let_expire` is called."""
@@ -123,7 +119,7 @@ class Run:
         return await self._begin(fault, f"{process} to restart with a crash point", "fault armed")
 
     async def heal(self, process: str) -> Event:
-        self._faults.heal(process)
+        self.faults.heal(process)
         return await self.let_expire(process)
 
     async def heal_all(self) -> None:
@@ -181,8 +177,8 @@ class Run:
         )
 
     async def _begin(self, fault: Fault, what: str, event: str) -> Event:
-        after = self._faulty[fault.process] = self._timeline.number
-        self._faults.begin(fault)
+        after = self._faulty[fault.process] = self.timeline.number
+        self.faults.begin(fault)
         return await self.expect(what, happened(event, fault.process), after={"number": after})
 
     def _number(self, after: Event | None) -> int:
