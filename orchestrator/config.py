@@ -1,8 +1,8 @@
 import re
 from dataclasses import dataclass
 
-from orchestrator.web.proxies import TrustedProxies
-from utils.api.web_page import HOST
+from orchestrator.web.origins import check_origin
+from orchestrator.web.proxies import check_trusted_proxies
 from utils.cluster.topology import split_addresses
 from utils.config import ConfigError, variable
 from utils.rpc.replicas import DNS_PREFIX
@@ -63,15 +63,9 @@ class OrchestratorConfig:
         """Raises ConfigError."""
         if len(self.order_id_key) < ORDER_ID_KEY_LENGTH_MIN:
             raise ConfigError(f"ORDER_ID_KEY must have at least {ORDER_ID_KEY_LENGTH_MIN} characters")
-        for name, url in (("SHOP_URL", self.shop_url), ("BACK_OFFICE_URL", self.back_office_url)):
-            if url and not re.fullmatch(f"https?://{HOST.pattern}/?", url):
-                raise ConfigError(f"{name} must be an address without a path, such as https://books.example.org")
-        try:
-            TrustedProxies(self.trusted_proxies)
-        except ValueError as error:
-            raise ConfigError(
-                f"TRUSTED_PROXIES must list addresses or networks, such as 10.0.0.0/24: {error}"
-            ) from None
+        check_origin("SHOP_URL", self.shop_url)
+        check_origin("BACK_OFFICE_URL", self.back_office_url)
+        check_trusted_proxies(self.trusted_proxies)
         for name, addresses in (
             ("ORDER_QUEUE", self.order_queue),
             ("ORDER_EXECUTOR", self.order_executor),

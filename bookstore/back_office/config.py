@@ -1,9 +1,9 @@
-import re
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from orchestrator.web.proxies import TrustedProxies
+from orchestrator.web.origins import check_origin
+from orchestrator.web.proxies import check_trusted_proxies
 from utils.api.web_page import HOST
 from utils.config import ConfigError, variable
 
@@ -25,7 +25,7 @@ class SiteConfig:
     state: str = variable("BACK_OFFICE_STATE", default="file", choices=("file", "database"))
 
     def __post_init__(self) -> None:
-        _check_origin("BACK_OFFICE_URL", self.url)
+        check_origin("BACK_OFFICE_URL", self.url)
 
     @property
     def origin(self) -> str:
@@ -63,14 +63,9 @@ class BackOfficeConfig(SiteConfig):
     def __post_init__(self) -> None:
         """Raises ConfigError."""
         super().__post_init__()
-        _check_origin("SHOP_URL", self.shop_url)
+        check_origin("SHOP_URL", self.shop_url)
         self._check_tls_proxy()
-        try:
-            TrustedProxies(self.trusted_proxies)
-        except ValueError as error:
-            raise ConfigError(
-                f"TRUSTED_PROXIES must list addresses or networks, such as 10.0.0.0/24: {error}"
-            ) from None
+        check_trusted_proxies(self.trusted_proxies)
 
     def _check_tls_proxy(self) -> None:
         if not self.tls_proxy:
@@ -84,8 +79,3 @@ class BackOfficeConfig(SiteConfig):
 
 def password_link(home: str, token: str) -> str:
     return f"{home}password/{token}"
-
-
-def _check_origin(name: str, url: str) -> None:
-    if url and not re.fullmatch(f"https?://{HOST.pattern}/?", url):
-        raise ConfigError(f"{name} must be an address without a path, such as https://books.example.org")

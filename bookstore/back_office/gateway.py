@@ -9,20 +9,18 @@ import contextlib
 import functools
 import io
 import threading
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Final
 from wsgiref.types import WSGIApplication, WSGIEnvironment
 
 from bookstore.back_office.config import LOGIN_BYTES_MAX, PREFIX
 from orchestrator.web.proxies import TrustedProxies
-from orchestrator.web.wsgi import WsgiResponse, environ, run_app
+from orchestrator.web.wsgi import Receive, Send, WsgiResponse, environ, run_app, send_beginning
 from utils.observe.logging import get_logger
 
 log = get_logger()
 
-Receive = Callable[[], Awaitable[dict[str, Any]]]
-Send = Callable[[dict[str, Any]], Awaitable[None]]
 
 THREADS: Final = 32
 BODY_TIMEOUT_S = 30.0
@@ -80,10 +78,7 @@ class Gateway:
 
     async def __call__(self, scope: dict[str, Any], receive: Receive, send: Send) -> None:
         body = _Body(receive)
-        response = await self._respond(scope, body)
-        headers = [(name.lower().encode("latin-1"), value.encode("latin-1")) for name, value in response.headers]
-        await send({"type": "http.response.start", "status": response.status, "headers": headers})
-        await send({"type": "http.response.body", "body": response.body})
+        await send_beginning(await self._respond(scope, body), send)
         await body.discard()
 
     async def _respond(self, scope: dict[str, Any], body: _Body) -> WsgiResponse:

@@ -8,7 +8,7 @@ separate threads (lanes.py).
 
 import asyncio
 from collections import Counter
-from collections.abc import Awaitable, Callable, Generator, Iterator, Sequence
+from collections.abc import Generator, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from typing import Any, Final
@@ -17,14 +17,12 @@ from wsgiref.types import WSGIApplication, WSGIEnvironment
 from orchestrator.model.problems import BodyInvalid, BodyTooLarge, BodyTooSlow, Overloaded, Problem, TooManyRequests
 from orchestrator.web.lanes import storefront_lanes
 from orchestrator.web.proxies import TrustedProxies
-from orchestrator.web.wsgi import WsgiResponse, environ, run_app
+from orchestrator.web.wsgi import Receive, Send, WsgiResponse, environ, run_app, send_beginning
 from utils.observe import metrics
 from utils.observe.logging import get_logger
 
 log = get_logger()
 
-Receive = Callable[[], Awaitable[dict[str, Any]]]
-Send = Callable[[dict[str, Any]], Awaitable[None]]
 
 BODY_BYTES_MAX: Final = 256 * 1024
 # How much of a refused request's body is read and discarded, so that the client can read the error response.
@@ -110,7 +108,7 @@ class Edge:
                     scope, Overloaded("There are too many large downloads right now. Please try again.")
                 )
             if response.rest is None:
-                await _send_beginning(response, send)
+                await send_beginning(response, send)
         finally:
             self._open -= 1
             if not self._open:
@@ -128,7 +126,7 @@ class Edge:
         # Watch for a disconnect, because the server silently discards data that is sent after one.
         disconnected = asyncio.create_task(_disconnect(receive))
         try:
-            await _send_beginning(response, send)
+            await send_beginning(response, send)
             while not (disconnected.done() or self._is_closed):
                 piece = await asyncio.get_running_loop().run_in_executor(self._stream_thread, next, rest, None)
                 await send({"type": "http.response.body", "body": piece or b"", "more_body": piece is not None})
@@ -240,13 +238,6 @@ class Edge:
         finally:
             if is_large:
                 self._large_bodies -= 1
-
-
-async def _send_beginning(response: WsgiResponse, send: Send) -> None:
-    """Sends the whole response, except for `response.rest`."""
-    headers = [(name.lower().encode("latin-1"), value.encode("latin-1")) for name, value in response.headers]
-    await send({"type": "http.response.start", "status": response.status, "headers": headers})
-    await send({"type": "http.response.body", "body": response.body, "more_body": response.rest is not None})
 
 
 async def _disconnect(receive: Receive) -> None:

@@ -13,6 +13,7 @@ from urllib.parse import SplitResult, urlsplit
 from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
 from utils.api.web_page import HOST
+from utils.config import ConfigError
 
 # The WSGI environ key that keeps the Origin header of a request whose origin is an alias.
 ALIAS: Final = "bookstore.origin"
@@ -43,6 +44,11 @@ class Origins:
         if is_allowed and _is_origin(origin):
             return origin
         return shop_url or next(filter(_is_origin, (*configured, f"http://{host}")), "http://localhost")
+
+
+def check_origin(name: str, url: str) -> None:
+    if url and not re.fullmatch(f"https?://{HOST.pattern}/?", url):
+        raise ConfigError(f"{name} must be an address without a path, such as https://books.example.org")
 
 
 def origin_patterns(origins: Sequence[str]) -> list[str | re.Pattern[str]]:

@@ -3,6 +3,8 @@
 from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 
+from utils.config import ConfigError
+
 
 class TrustedProxies:
     def __init__(self, networks: Iterable[str]) -> None:
@@ -32,3 +34,10 @@ def _address(text: str) -> IPv4Address | IPv6Address | None:
         return None
     # A socket that listens on "::" reports an IPv4 peer as ::ffff:192.0.2.1.
     return (isinstance(address, IPv6Address) and address.ipv4_mapped) or address
+
+
+def check_trusted_proxies(networks: Iterable[str]) -> None:
+    try:
+        TrustedProxies(networks)
+    except ValueError as error:
+        raise ConfigError(f"TRUSTED_PROXIES must list addresses or networks, such as 10.0.0.0/24: {error}") from None

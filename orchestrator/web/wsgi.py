@@ -1,12 +1,15 @@
 """Runs a WSGI application (PEP 3333) for an ASGI request whose body has been read."""
 
 import sys
-from collections.abc import Generator, Iterable
+from collections.abc import Awaitable, Callable, Generator, Iterable
 from dataclasses import dataclass
 from io import BytesIO
 from typing import Any, Final
 from urllib.parse import unquote_to_bytes
 from wsgiref.types import WSGIApplication, WSGIEnvironment
+
+Receive = Callable[[], Awaitable[dict[str, Any]]]
+Send = Callable[[dict[str, Any]], Awaitable[None]]
 
 _CONSTANT_VARIABLES: Final[WSGIEnvironment] = {
     "SCRIPT_NAME": "",
@@ -30,6 +33,13 @@ class WsgiResponse:
     body: bytes
     # The remaining pieces of a long body. The application computes each piece on demand.
     rest: Generator[bytes, None, None] | None = None
+
+
+async def send_beginning(response: WsgiResponse, send: Send) -> None:
+    """Sends the whole response, except for `response.rest`."""
+    headers = [(name.lower().encode("latin-1"), value.encode("latin-1")) for name, value in response.headers]
+    await send({"type": "http.response.start", "status": response.status, "headers": headers})
+    await send({"type": "http.response.body", "body": response.body, "more_body": response.rest is not None})
 
 
 def environ(scope: dict[str, Any], body: bytes) -> WSGIEnvironment:
