@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from lab.board import Board
 from lab.timeline import Timeline
-from utils.cluster.node_status import ask_status
+from utils.cluster.node_status import status_or_none
 from utils.observe.recording import NodeState
 from utils.pb import order_queue_pb2, order_queue_pb2_grpc, raft_pb2, raft_pb2_grpc
 from utils.rpc.channel import Channel
@@ -24,8 +24,7 @@ async def watch_unless_raft(timeline: Timeline, name: str, address: str) -> None
         if await _runs_raft(channel):
             return
         while True:
-            with contextlib.suppress(ServiceError):
-                status = await ask_status(channel, timeout_s=1)
+            if status := await status_or_none(channel, timeout_s=1):
                 timeline.add(NodeState(status.role, status.term, status.leader_id, node=name))
             await asyncio.sleep(SAMPLE_INTERVAL_S)
 

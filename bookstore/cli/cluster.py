@@ -25,7 +25,7 @@ from rich.console import Console
 
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, is_remote
 from bookstore.cli.table import print_table, table_of
-from utils.cluster.node_status import NodeStatus, ask_status
+from utils.cluster.node_status import status_or_none
 from utils.cluster.topology import PAYMENT
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.rpc.channel import Channel
@@ -230,14 +230,8 @@ async def _act_without_raft(
 
 async def _show_leader(cluster: _Cluster, addresses: Sequence[str]) -> None:
     """Prints each node's role and the current leader, for clusters that use Bully or etcd instead of Raft."""
-
-    async def status_of(address: str) -> NodeStatus | None:
-        try:
-            return await ask_status(cluster.channel(address), timeout_s=_STATUS_TIMEOUT_S)
-        except ServiceError:
-            return None
-
-    statuses = await asyncio.gather(*(status_of(address) for address in addresses))
+    channels = map(cluster.channel, addresses)
+    statuses = await asyncio.gather(*(status_or_none(channel, timeout_s=_STATUS_TIMEOUT_S) for channel in channels))
     table = table_of("node", "address", "role", numbers=())
     for address, status in zip(addresses, statuses, strict=True):
         if status is None:

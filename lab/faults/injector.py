@@ -20,7 +20,7 @@ from lab.process import Process
 from lab.timeline import Timeline
 from lab.timing import until
 from utils import portability
-from utils.cluster.node_status import ask_status
+from utils.cluster.node_status import status_or_none
 from utils.cluster.topology import HOST, cluster_of
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.rpc.channel import Channel
@@ -364,9 +364,8 @@ async def _restarted_with_hooks(
 
 async def _is_leader(process: Process) -> bool:
     async with contextlib.aclosing(Channel(f"{HOST}:{process.port}")) as channel:
-        with contextlib.suppress(ServiceError):
-            return (await ask_status(channel, timeout_s=1)).role == "leader"
-    return False
+        status = await status_or_none(channel, timeout_s=1)
+    return status is not None and status.role == "leader"
 
 
 async def _transfer_leadership(process: Process, others: list[Process]) -> None:

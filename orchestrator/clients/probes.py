@@ -10,7 +10,7 @@ from grpc_health.v1 import health_pb2, health_pb2_grpc
 from orchestrator.clients.verification import REQUIRED
 from orchestrator.model.readiness import Component, cluster_component
 from utils.clocks.history import ORDER_QUEUE
-from utils.cluster.node_status import NodeStatus, ask_status
+from utils.cluster.node_status import NodeStatus, status_or_none
 from utils.cluster.topology import split_addresses
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
@@ -64,7 +64,7 @@ def _as_completed(probes: Iterable[Coroutine[Any, Any, _T]]) -> Iterator[Iterato
 
 
 async def _cluster(channels: Sequence[Channel]) -> Component:
-    responses = await asyncio.gather(*(_status(channel) for channel in channels))
+    responses = await asyncio.gather(*(status_or_none(channel, timeout_s=_TIMEOUT_S) for channel in channels))
     return cluster_component([status for status in responses if status is not None], len(channels))
 
 
@@ -74,7 +74,7 @@ async def _quorum(channels: Sequence[Channel]) -> Component:
     deadline = loop.time() + ELECTION_S
     while True:
         statuses: list[NodeStatus] = []
-        with _as_completed(_status(channel) for channel in channels) as responses:
+        with _as_completed(status_or_none(channel, timeout_s=_TIMEOUT_S) for channel in channels) as responses:
             for response in responses:
                 if (status := await response) is not None:
                     statuses.append(status)
@@ -83,13 +83,6 @@ async def _quorum(channels: Sequence[Channel]) -> Component:
         if loop.time() + _RETRY_DELAY_S >= deadline:
             return component
         await asyncio.sleep(_RETRY_DELAY_S)
-
-
-async def _status(channel: Channel) -> NodeStatus | None:
-    try:
-        return await ask_status(channel, timeout_s=_TIMEOUT_S)
-    except ServiceError:
-        return None
 
 
 async def _service(replicas: ReplicaChannel) -> Component:

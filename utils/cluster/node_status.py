@@ -6,7 +6,7 @@ import msgspec
 
 from utils.pb import order_executor_pb2, order_executor_pb2_grpc, raft_pb2, raft_pb2_grpc
 from utils.rpc.channel import Channel
-from utils.rpc.errors import Unimplemented
+from utils.rpc.errors import ServiceError, Unimplemented
 
 
 class NodeStatus(msgspec.Struct, frozen=True):
@@ -32,3 +32,11 @@ async def ask_status(channel: Channel, *, timeout_s: float) -> NodeStatus:
         role = "leader" if executor.is_leader else "follower"
         return NodeStatus(executor.node_id, role, executor.epoch, executor.leader_id, executor.is_leader)
     return NodeStatus(status.node_id, status.role, status.term, status.leader_id, status.ready, status.storage_problem)
+
+
+async def status_or_none(channel: Channel, *, timeout_s: float) -> NodeStatus | None:
+    """Returns None if the call fails."""
+    try:
+        return await ask_status(channel, timeout_s=timeout_s)
+    except ServiceError:
+        return None
