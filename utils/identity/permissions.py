@@ -65,6 +65,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     "bookstore.v1.FulfilmentService": {
         "ListOrders": _OWNER,
         "SumSales": _OWNER,
+        "SumCommitted": _OWNER,
         "MarkSent": _OWNER,
         "TakeBackSent": _OWNER,
         "CorrectDelivery": _OWNER,
@@ -112,6 +113,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "ReadAll": (ORCHESTRATOR, SUGGESTIONS, OPERATOR, LAB, BACK_OFFICE),
         "ReadChanges": (ORCHESTRATOR, SUGGESTIONS, OPERATOR, BACK_OFFICE),
         "Transact": _OWNER,
+        "ReadStockHistories": _OWNER,
         "GetDatabaseStatus": (SAME, OPERATOR),
         "Write": (OPERATOR, LAB),
         "WriteAll": (OPERATOR,),

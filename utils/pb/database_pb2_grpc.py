@@ -69,6 +69,11 @@ class DatabaseServiceStub:
                 request_serializer=utils_dot_pb_dot_database__pb2.ReadChangesRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_database__pb2.ReadChangesResponse.FromString,
                 _registered_method=True)
+        self.ReadStockHistories = channel.unary_unary(
+                '/bookstore.v1.DatabaseService/ReadStockHistories',
+                request_serializer=utils_dot_pb_dot_database__pb2.ReadStockHistoriesRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_database__pb2.ReadStockHistoriesResponse.FromString,
+                _registered_method=True)
         self.GetDatabaseStatus = channel.unary_unary(
                 '/bookstore.v1.DatabaseService/GetDatabaseStatus',
                 request_serializer=utils_dot_pb_dot_database__pb2.GetDatabaseStatusRequest.SerializeToString,
@@ -129,6 +134,13 @@ class DatabaseServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ReadStockHistories(self, request, context):
+        """A linearizable read of each book's stock together with its history.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def GetDatabaseStatus(self, request, context):
         """Missing associated documentation comment in .proto file."""
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
@@ -172,6 +184,11 @@ def add_DatabaseServiceServicer_to_server(servicer, server):
                     servicer.ReadChanges,
                     request_deserializer=utils_dot_pb_dot_database__pb2.ReadChangesRequest.FromString,
                     response_serializer=utils_dot_pb_dot_database__pb2.ReadChangesResponse.SerializeToString,
+            ),
+            'ReadStockHistories': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReadStockHistories,
+                    request_deserializer=utils_dot_pb_dot_database__pb2.ReadStockHistoriesRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_database__pb2.ReadStockHistoriesResponse.SerializeToString,
             ),
             'GetDatabaseStatus': grpc.unary_unary_rpc_method_handler(
                     servicer.GetDatabaseStatus,
@@ -368,6 +385,33 @@ class DatabaseService:
             '/bookstore.v1.DatabaseService/ReadChanges',
             utils_dot_pb_dot_database__pb2.ReadChangesRequest.SerializeToString,
             utils_dot_pb_dot_database__pb2.ReadChangesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReadStockHistories(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.DatabaseService/ReadStockHistories',
+            utils_dot_pb_dot_database__pb2.ReadStockHistoriesRequest.SerializeToString,
+            utils_dot_pb_dot_database__pb2.ReadStockHistoriesResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -30,6 +30,8 @@ class DatabaseServiceStub:
     requested revision. The reason is "future_revision" if the database never had the requested revision. Fails with
     UNAVAILABLE if this node has not reached the requested revision yet.
     """
+    ReadStockHistories: _aio.UnaryUnaryMultiCallable[_database_pb2.ReadStockHistoriesRequest, _database_pb2.ReadStockHistoriesResponse]
+    """A linearizable read of each book's stock together with its history."""
     GetDatabaseStatus: _aio.UnaryUnaryMultiCallable[_database_pb2.GetDatabaseStatusRequest, _database_pb2.GetDatabaseStatusResponse]
 
 class DatabaseServiceServicer(metaclass=_abc_1.ABCMeta):
@@ -90,6 +92,14 @@ class DatabaseServiceServicer(metaclass=_abc_1.ABCMeta):
         requested revision. The reason is "future_revision" if the database never had the requested revision. Fails with
         UNAVAILABLE if this node has not reached the requested revision yet.
         """
+
+    @_abc_1.abstractmethod
+    def ReadStockHistories(
+        self,
+        request: _database_pb2.ReadStockHistoriesRequest,
+        context: _aio.ServicerContext[_database_pb2.ReadStockHistoriesRequest, _abc.Awaitable[_database_pb2.ReadStockHistoriesResponse]],
+    ) -> _abc.Awaitable[_database_pb2.ReadStockHistoriesResponse]:
+        """A linearizable read of each book's stock together with its history."""
 
     @_abc_1.abstractmethod
     def GetDatabaseStatus(

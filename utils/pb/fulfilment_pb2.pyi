@@ -48,6 +48,8 @@ class ListOrdersRequest(_message.Message):
     HAS_WAITING_MAIL_FIELD_NUMBER: _builtins.int
     FROM_LAB_FIELD_NUMBER: _builtins.int
     SOUGHT_POSITION_FIELD_NUMBER: _builtins.int
+    BOOK_KEY_FIELD_NUMBER: _builtins.int
+    HAS_COMMITTED_COPIES_FIELD_NUMBER: _builtins.int
     after: _builtins.int
     """The page starts after this index of the queue's log. Pass 0 for the first page. For later pages, pass `next` from
     the previous response.
@@ -89,6 +91,10 @@ class ListOrdersRequest(_message.Message):
     """If the queue still has the completed order at this position, the response is that order alone, whatever the other
     fields say. An order number can then be resolved while PostgreSQL is down.
     """
+    book_key: _builtins.str
+    """Lists only the orders that have an item with exactly this book key."""
+    has_committed_copies: _builtins.bool
+    """Lists only the orders that have committed copies (utils/domain/copies.py), of `book_key` if that is set."""
     @_builtins.property
     def bill_states(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """If set, lists only the orders whose bill has one of these states (utils/domain/bill.py)."""
@@ -117,10 +123,12 @@ class ListOrdersRequest(_message.Message):
         has_waiting_mail: _builtins.bool = ...,
         from_lab: _builtins.bool | None = ...,
         sought_position: _builtins.int = ...,
+        book_key: _builtins.str = ...,
+        has_committed_copies: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_from_lab", b"_from_lab", "from_lab", b"from_lab"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_from_lab", b"_from_lab", "after", b"after", "before", b"before", "bill_states", b"bill_states", "count", b"count", "customer_hash", b"customer_hash", "due_before_ms", b"due_before_ms", "from_lab", b"from_lab", "has_waiting_mail", b"has_waiting_mail", "id_prefix", b"id_prefix", "is_sent", b"is_sent", "needs_attention", b"needs_attention", "needs_review", b"needs_review", "newest_first", b"newest_first", "or_with_address", b"or_with_address", "packing_list", b"packing_list", "placed_before_ms", b"placed_before_ms", "placed_from_ms", b"placed_from_ms", "sought_position", b"sought_position", "status", b"status", "title_part", b"title_part", "to_be_sent", b"to_be_sent"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_from_lab", b"_from_lab", "after", b"after", "before", b"before", "bill_states", b"bill_states", "book_key", b"book_key", "count", b"count", "customer_hash", b"customer_hash", "due_before_ms", b"due_before_ms", "from_lab", b"from_lab", "has_committed_copies", b"has_committed_copies", "has_waiting_mail", b"has_waiting_mail", "id_prefix", b"id_prefix", "is_sent", b"is_sent", "needs_attention", b"needs_attention", "needs_review", b"needs_review", "newest_first", b"newest_first", "or_with_address", b"or_with_address", "packing_list", b"packing_list", "placed_before_ms", b"placed_before_ms", "placed_from_ms", b"placed_from_ms", "sought_position", b"sought_position", "status", b"status", "title_part", b"title_part", "to_be_sent", b"to_be_sent"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__from_lab: _TypeAlias = _typing.Literal["from_lab"]  # noqa: Y015
     _WhichOneofArgType__from_lab: _TypeAlias = _typing.Literal["_from_lab", b"_from_lab"]  # noqa: Y015
@@ -241,6 +249,85 @@ class SumSalesResponse(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___SumSalesResponse: _TypeAlias = SumSalesResponse  # noqa: Y015
+
+@_typing.final
+class SumCommittedRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    BOOK_KEYS_FIELD_NUMBER: _builtins.int
+    AFTER_KEY_FIELD_NUMBER: _builtins.int
+    after_key: _builtins.str
+    """The `next` of the previous page."""
+    @_builtins.property
+    def book_keys(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """At most 1,000 keys. Without any, the response covers all books."""
+
+    def __init__(
+        self,
+        *,
+        book_keys: _abc.Iterable[_builtins.str] | None = ...,
+        after_key: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after_key", b"after_key", "book_keys", b"book_keys"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SumCommittedRequest: _TypeAlias = SumCommittedRequest  # noqa: Y015
+
+@_typing.final
+class CommittedCopies(_message.Message):
+    """utils/domain/copies.py defines both numbers."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    BOOK_KEY_FIELD_NUMBER: _builtins.int
+    COMMITTED_FIELD_NUMBER: _builtins.int
+    CHANGING_FIELD_NUMBER: _builtins.int
+    book_key: _builtins.str
+    committed: _builtins.int
+    changing: _builtins.int
+    def __init__(
+        self,
+        *,
+        book_key: _builtins.str = ...,
+        committed: _builtins.int = ...,
+        changing: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["book_key", b"book_key", "changing", b"changing", "committed", b"committed"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CommittedCopies: _TypeAlias = CommittedCopies  # noqa: Y015
+
+@_typing.final
+class SumCommittedResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    BOOKS_FIELD_NUMBER: _builtins.int
+    NEXT_FIELD_NUMBER: _builtins.int
+    next: _builtins.str
+    """Empty on the last page."""
+    @_builtins.property
+    def books(self) -> _containers.RepeatedCompositeFieldContainer[Global___CommittedCopies]:
+        """A book for which both numbers are 0 is omitted. Each book's numbers are those of one moment during the call."""
+
+    def __init__(
+        self,
+        *,
+        books: _abc.Iterable[Global___CommittedCopies] | None = ...,
+        next: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["books", b"books", "next", b"next"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SumCommittedResponse: _TypeAlias = SumCommittedResponse  # noqa: Y015
 
 @_typing.final
 class MarkSentRequest(_message.Message):

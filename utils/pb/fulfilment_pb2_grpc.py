@@ -45,6 +45,11 @@ class FulfilmentServiceStub:
                 request_serializer=utils_dot_pb_dot_fulfilment__pb2.SumSalesRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_fulfilment__pb2.SumSalesResponse.FromString,
                 _registered_method=True)
+        self.SumCommitted = channel.unary_unary(
+                '/bookstore.v1.FulfilmentService/SumCommitted',
+                request_serializer=utils_dot_pb_dot_fulfilment__pb2.SumCommittedRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_fulfilment__pb2.SumCommittedResponse.FromString,
+                _registered_method=True)
         self.MarkSent = channel.unary_unary(
                 '/bookstore.v1.FulfilmentService/MarkSent',
                 request_serializer=utils_dot_pb_dot_fulfilment__pb2.MarkSentRequest.SerializeToString,
@@ -83,6 +88,12 @@ class FulfilmentServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def SumSales(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def SumCommitted(self, request, context):
         """Missing associated documentation comment in .proto file."""
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -137,6 +148,11 @@ def add_FulfilmentServiceServicer_to_server(servicer, server):
                     servicer.SumSales,
                     request_deserializer=utils_dot_pb_dot_fulfilment__pb2.SumSalesRequest.FromString,
                     response_serializer=utils_dot_pb_dot_fulfilment__pb2.SumSalesResponse.SerializeToString,
+            ),
+            'SumCommitted': grpc.unary_unary_rpc_method_handler(
+                    servicer.SumCommitted,
+                    request_deserializer=utils_dot_pb_dot_fulfilment__pb2.SumCommittedRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_fulfilment__pb2.SumCommittedResponse.SerializeToString,
             ),
             'MarkSent': grpc.unary_unary_rpc_method_handler(
                     servicer.MarkSent,
@@ -219,6 +235,33 @@ class FulfilmentService:
             '/bookstore.v1.FulfilmentService/SumSales',
             utils_dot_pb_dot_fulfilment__pb2.SumSalesRequest.SerializeToString,
             utils_dot_pb_dot_fulfilment__pb2.SumSalesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def SumCommitted(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.FulfilmentService/SumCommitted',
+            utils_dot_pb_dot_fulfilment__pb2.SumCommittedRequest.SerializeToString,
+            utils_dot_pb_dot_fulfilment__pb2.SumCommittedResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -18,6 +18,7 @@ class FulfilmentServiceStub:
     def __init__(self, channel: _aio.Channel) -> None: ...
     ListOrders: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.ListOrdersRequest, _fulfilment_pb2.ListOrdersResponse]
     SumSales: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.SumSalesRequest, _fulfilment_pb2.SumSalesResponse]
+    SumCommitted: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.SumCommittedRequest, _fulfilment_pb2.SumCommittedResponse]
     MarkSent: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.MarkSentRequest, _fulfilment_pb2.MarkSentResponse]
     """FAILED_PRECONDITION if the order cannot be shipped: it is pending, rejected, unpaid, refunded, held by a notice
     or a test order, or it has no address.
@@ -49,6 +50,13 @@ class FulfilmentServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _fulfilment_pb2.SumSalesRequest,
         context: _aio.ServicerContext[_fulfilment_pb2.SumSalesRequest, _abc.Awaitable[_fulfilment_pb2.SumSalesResponse]],
     ) -> _abc.Awaitable[_fulfilment_pb2.SumSalesResponse]: ...
+
+    @_abc_1.abstractmethod
+    def SumCommitted(
+        self,
+        request: _fulfilment_pb2.SumCommittedRequest,
+        context: _aio.ServicerContext[_fulfilment_pb2.SumCommittedRequest, _abc.Awaitable[_fulfilment_pb2.SumCommittedResponse]],
+    ) -> _abc.Awaitable[_fulfilment_pb2.SumCommittedResponse]: ...
 
     @_abc_1.abstractmethod
     def MarkSent(

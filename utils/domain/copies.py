@@ -1,0 +1,95 @@
+"""What an order does to a book's copies, and the movements that the shop records beside its orders.
+
+An approved order takes its copies from the available stock. They are committed to it until they leave the shop or
+return to the stock. docs/stock.md has the whole model.
+"""
+
+import enum
+from collections import Counter
+
+import msgspec
+
+from utils.domain.order_record import OrderRecord, OrderState
+
+
+class MovementKind(enum.StrEnum):
+    SALE = "sale"
+    RETURN = "return"
+    DELIVERY = "delivery"
+    COUNT = "count"
+    LOSS = "loss"
+    CORRECTION = "correction"
+
+
+class Cause(msgspec.Struct, frozen=True):
+    """Why a transaction changes the stock. The time is 0, and the author is empty, if they are unknown."""
+
+    kind: MovementKind = MovementKind.CORRECTION
+    at_ms: int = 0
+    author: str = ""
+
+
+class Movement(msgspec.Struct, frozen=True, array_like=True):
+    """A change of the stock that no order made. It is never edited: a correction is a new movement."""
+
+    kind: MovementKind
+    difference: int
+    at_ms: int
+    author: str
+
+
+class StockHistory(msgspec.Struct, frozen=True, array_like=True):
+    """Explains a book's stock: `total`, less the copies that the orders from `since_position` on have taken."""
+
+    # The stock before the first of `movements`, plus what orders before `since_position` have done to it since.
+    opening: int
+    since_position: int
+    movements: tuple[Movement, ...] = ()
+
+    @property
+    def total(self) -> int:
+        return self.opening + sum(movement.difference for movement in self.movements)
+
+
+def ordered_copies(record: OrderRecord) -> Counter[str]:
+    """Like the other functions, returns copies by book key."""
+    copies: Counter[str] = Counter()
+    for item in record.items:
+        copies[item.title] += item.quantity
+    return copies
+
+
+def taken_copies(record: OrderRecord) -> Counter[str]:
+    """The copies that the order has taken from the stock, and has not returned."""
+    if record.state is not OrderState.APPROVED:
+        return Counter()
+    return ordered_copies(record) - _restocks(record, is_done=True)
+
+
+def committed_copies(record: OrderRecord) -> Counter[str]:
+    """The taken copies that are in the shop: they wait for payment, for shipping, or for their return to the stock."""
+    if record.state is not OrderState.APPROVED:
+        return Counter()
+    # Without a bill or an address, an order can never be marked as shipped. Early releases stored all orders so.
+    has_left = record.is_sent or (record.bill is None and not record.delivery)
+    is_ended = record.refund is not None or (record.bill is not None and record.bill.closing is not None)
+    waiting = Counter[str]() if has_left or is_ended else ordered_copies(record)
+    for refund in record.bill.refunds if record.bill else ():
+        waiting -= Counter(refund.copies)
+    return waiting + _restocks(record, is_done=False)
+
+
+def changing_copies(record: OrderRecord) -> Counter[str]:
+    """The copies that the database may or may not have taken or restocked yet. The record cannot tell."""
+    return ordered_copies(record) if record.state is OrderState.PENDING else _restocks(record, is_done=False)
+
+
+def _restocks(record: OrderRecord, *, is_done: bool) -> Counter[str]:
+    """Returns the copies whose return to the stock is complete, or else those whose return is only requested."""
+    if (bill := record.bill) is None:
+        is_match = record.refund is not None and record.refund.restock and bool(record.refund.refund_code) == is_done
+        return ordered_copies(record) if is_match else Counter()
+    if bill.closing:
+        return ordered_copies(record) if bill.restocked == is_done else Counter()
+    matches = (refund for refund in bill.refunds if refund.restock and refund.restocked == is_done)
+    return sum((Counter(refund.copies) for refund in matches), Counter())
