@@ -5,6 +5,7 @@ is written to PostgreSQL in between is not missed. If an order is in both places
 """
 
 import bisect
+from collections import Counter
 from collections.abc import Awaitable
 from typing import Any, Final, TypeVar
 
@@ -12,6 +13,7 @@ from msgspec.structs import replace
 
 from order_queue.node_servicer import NodeServicer
 from utils.domain import spelling
+from utils.domain.copies import changing_copies, committed_copies
 from utils.domain.lab_orders import is_lab_order
 from utils.domain.order import TEXT_LENGTH_MAX
 from utils.domain.order_filter import OrderFilter
@@ -28,6 +30,9 @@ _LISTED_MAX: Final = 100
 # all of them, which blocks the event loop.
 _UNRECORDED_MAX: Final = 2_000
 _BOUNDARIES_MAX: Final = 1_000
+_BOOK_KEYS_MAX: Final = 1_000
+# The number of books on a page of sums. A key has at most 800 bytes, so a page has at most about 4 MB.
+_SUMMED_MAX: Final = 5_000
 _T = TypeVar("_T")
 
 
@@ -76,6 +81,27 @@ class ListingServicer(NodeServicer):
             )
         return pb.SumSalesResponse(sales=[fields_of(sale) for sale in summed(sales)])
 
+    async def SumCommitted(self, request: pb.SumCommittedRequest, context: Any) -> pb.SumCommittedResponse:
+        """Counts each order exactly once, in a state that it had during the call. Raises Unavailable if it cannot."""
+        wanted, after = set(request.book_keys), request.after_key
+        if len(request.book_keys) > _BOOK_KEYS_MAX:
+            raise InvalidArgument(f"book_keys can have at most {_BOOK_KEYS_MAX} keys")
+        if any(len(key) > TEXT_LENGTH_MAX or "\0" in key for key in (*wanted, after)):
+            raise InvalidArgument(f"a book key can have at most {TEXT_LENGTH_MAX} characters, and no NUL")
+        unarchived = await self._unarchived(context)
+        committed, changing = Counter[str](), Counter[str]()
+        if self._archive is not None:
+            raise Unavailable("the committed copies in PostgreSQL cannot be summed yet")
+        for record in unarchived.values():
+            committed.update(committed_copies(record))
+            changing.update(changing_copies(record))
+        keys = sorted(key for key in {*committed, *changing} if key > after and (not wanted or key in wanted))
+        page = keys[:_SUMMED_MAX]
+        return pb.SumCommittedResponse(
+            books=[pb.CommittedCopies(book_key=key, committed=committed[key], changing=changing[key]) for key in page],
+            next=page[-1] if len(keys) > len(page) else "",
+        )
+
     async def _from_postgres(self, query: Awaitable[_T]) -> _T:
         message = "PostgreSQL cannot list the orders now: try again later"
         with self._postgres_errors("cannot list orders from PostgreSQL", message):
@@ -91,6 +117,6 @@ class ListingServicer(NodeServicer):
 def _filter(request: pb.ListOrdersRequest) -> OrderFilter:
     texts = (request.packing_list, request.status, request.title_part, request.id_prefix, request.customer_hash)
     # PostgreSQL refuses a NUL, and that error would be reported as an outage.
-    if any(len(text) > TEXT_LENGTH_MAX or "\0" in text for text in (*texts, *request.bill_states)):
+    if any(len(text) > TEXT_LENGTH_MAX or "\0" in text for text in (*texts, request.book_key, *request.bill_states)):
         raise InvalidArgument(f"a search can have at most {TEXT_LENGTH_MAX} characters, and no NUL")
     return replace(struct_from_proto(request, OrderFilter), title_part=spelling.key(request.title_part))

@@ -3,6 +3,7 @@
 import msgspec
 
 from utils.domain import spelling
+from utils.domain.copies import committed_copies
 from utils.domain.lab_orders import is_lab_order
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_status import has_waiting_mail, is_due_before, needs_attention, needs_review, status_of
@@ -36,6 +37,8 @@ class OrderFilter(msgspec.Struct, frozen=True):
     needs_review: bool = False
     has_waiting_mail: bool = False
     from_lab: bool | None = None
+    book_key: str = ""
+    has_committed_copies: bool = False
 
     def includes(self, record: OrderRecord) -> bool:
         bill, placed_ms, is_from_lab = record.bill, record.accepted_at_ms, is_lab_order(record.order)
@@ -57,7 +60,13 @@ class OrderFilter(msgspec.Struct, frozen=True):
             and (not self.needs_attention or needs_attention(record))
             and (not self.needs_review or needs_review(record))
             and (not self.has_waiting_mail or has_waiting_mail(record))
+            and (not self.book_key or any(item.title == self.book_key for item in record.items))
+            and (not self.has_committed_copies or self._has_committed_copies(record))
         )
+
+    def _has_committed_copies(self, record: OrderRecord) -> bool:
+        copies = committed_copies(record)
+        return self.book_key in copies if self.book_key else bool(copies)
 
 
 def titles_of(record: OrderRecord) -> str:
