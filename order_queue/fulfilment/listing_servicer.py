@@ -6,12 +6,13 @@ is written to PostgreSQL in between is not missed. If an order is in both places
 
 import bisect
 from collections import Counter
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Collection, Sequence
 from typing import Any, Final, TypeVar
 
 from msgspec.structs import replace
 
 from order_queue.node_servicer import NodeServicer
+from order_queue.records.record_store import CommittedSums
 from utils.domain import spelling
 from utils.domain.copies import changing_copies, committed_copies
 from utils.domain.lab_orders import is_lab_order
@@ -89,9 +90,8 @@ class ListingServicer(NodeServicer):
         if any(len(key) > TEXT_LENGTH_MAX or "\0" in key for key in (*wanted, after)):
             raise InvalidArgument(f"a book key can have at most {TEXT_LENGTH_MAX} characters, and no NUL")
         unarchived = await self._unarchived(context)
-        committed, changing = Counter[str](), Counter[str]()
-        if self._archive is not None:
-            raise Unavailable("the committed copies in PostgreSQL cannot be summed yet")
+        archived = await self._archived_copies(wanted, after, list(unarchived))
+        committed, changing = Counter(archived.committed), Counter(archived.changing)
         for record in unarchived.values():
             committed.update(committed_copies(record))
             changing.update(changing_copies(record))
@@ -101,6 +101,23 @@ class ListingServicer(NodeServicer):
             books=[pb.CommittedCopies(book_key=key, committed=committed[key], changing=changing[key]) for key in page],
             next=page[-1] if len(keys) > len(page) else "",
         )
+
+    async def _archived_copies(self, wanted: Collection[str], after: str, excluding: Sequence[str]) -> CommittedSums:
+        """Returns PostgreSQL's sums for a page and one more book. A sum that is too low would oversell a book."""
+        if self._archive is None:
+            if self._machine.completed_count > self._machine.unrecorded_count:
+                raise Unavailable("some orders are in PostgreSQL, but the queue's DATABASE_URL is not set")
+            return CommittedSums({}, {}, "")
+        # The keeper first writes the orders in memory that a restarted or replaced PostgreSQL has lost.
+        checked = await self._from_postgres(self._keeper.complete_incarnation()) if self._keeper else ""
+        if checked is None:
+            raise Unavailable("PostgreSQL has lost order records: restore them from a backup, or accept their loss")
+        sums = await self._from_postgres(self._archive.committed(wanted, after, _SUMMED_MAX + 1, excluding))
+        if sums is None:
+            raise Unavailable("the orders of an earlier version are still being prepared: try again in a few minutes")
+        if checked and sums.incarnation != checked:
+            raise Unavailable("PostgreSQL has just been restarted or replaced: try again later")
+        return sums
 
     async def _from_postgres(self, query: Awaitable[_T]) -> _T:
         message = "PostgreSQL cannot list the orders now: try again later"

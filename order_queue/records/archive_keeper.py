@@ -98,6 +98,11 @@ class ArchiveKeeper:
         if self._compared is None or self._compared[0] != self._node.status.term:
             await self.check()
 
+    async def complete_incarnation(self) -> str | None:
+        """Returns PostgreSQL's incarnation if it has every recorded change whose loss is not accepted, or else None."""
+        await self.check()
+        return self._compared[1] if self._compared and not self.missing else None
+
     async def accept_loss(self, orders: int) -> None:
         """Stops counting the missing orders, if there are any. Raises FailedPrecondition unless they are `orders`."""
         await self.check(thorough=True)

@@ -5,7 +5,7 @@ from typing import Final
 
 import msgspec
 
-from order_queue.records.record_store import RecordStore
+from order_queue.records.record_store import INCARNATION, RecordStore
 
 # The table is lost together with the orders, after which the shop acts as if it had no backup and had accepted no
 # loss. That is the safe side, so the table needs neither a replica nor a place in a backup.
@@ -57,7 +57,6 @@ _ACCEPT_LOSS: Final = """
 INSERT INTO last_backup VALUES (true, 0, 0, 0, %s) ON CONFLICT (is_only_row) DO UPDATE
 SET accepted_loss = EXCLUDED.accepted_loss
 """
-_INCARNATION: Final = "SELECT concat(pg_postmaster_start_time(), pg_relation_filenode('order_records')) AS incarnation"
 _CHANGED: Final = """
 SELECT order_id, greatest(changed_index, ended_index) AS changed_index FROM order_records WHERE order_id = ANY(%s)
 """
@@ -87,7 +86,7 @@ class LostChange(msgspec.Struct, frozen=True):
 class ArchiveStore(RecordStore):
     async def incarnation(self) -> str:
         """Returns a value that changes with every restart or failover, or if the table is replaced or truncated."""
-        (row,) = await self._query(_INCARNATION)
+        (row,) = await self._query(INCARNATION)
         return str(row["incarnation"])
 
     async def changed_indexes(self, order_ids: Sequence[str]) -> dict[str, int]:

@@ -1,20 +1,22 @@
 """Searches and sums the orders in PostgreSQL. A page of results costs about the same for any number of orders.
 
 Each filter has an index that is sorted by position, so a search reads only the rows of its page. The exceptions are a
-range of days and a part of a title, which are explained below. Rules that SQL cannot easily express are evaluated when
-a row is written, and stored in `COLUMNS`.
+range of days, a part of a title and a book, which are explained below. Rules that SQL cannot easily express are
+evaluated when a row is written, and stored in `COLUMNS`.
 """
 
 # Queries are put together from the constants of this file. Values are always passed as parameters.
 # ruff: noqa: S608
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from datetime import UTC, date, datetime, timedelta
 from typing import Any, Final
 
 import msgspec
 import psycopg
+from psycopg.types.json import Jsonb
 
+from utils.domain.copies import changing_copies, committed_copies
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order_filter import OrderFilter, titles_of
 from utils.domain.order_record import OrderRecord
@@ -27,16 +29,20 @@ _Cursor = psycopg.AsyncCursor[_Row]
 # A new rule for one of these columns needs a migration that sets `derived_index` to NULL.
 COLUMNS: Final = (
     "status", "needs_attention", "needs_review", "has_waiting_mail", "titles", "title_trigrams", "paid_cents",
-    "refunded_cents", "tax_refunded_cents",
+    "refunded_cents", "tax_refunded_cents", "committed_copies", "changing_copies",
 )  # fmt: skip
 # The year 9000, which Python and PostgreSQL can both represent.
 TIME_MS_MAX: Final = 222 * 10**12
-# A search for a title reads this many orders before it uses the index of trigrams.
+# A search for a title or a book reads this many orders before it uses a GIN index.
 _NEARBY: Final = 2_000
+# A sum uses the index of books for at most this many. PostgreSQL compares each row that it finds there with every key.
+_INDEXED_KEYS_MAX: Final = 20
 
 _IS_NO_TEST: Final = "(bill_state IS NOT NULL OR position >= %(test_below)s)"
 # The indexes and the statistics have this exact expression.
 _IS_FROM_LAB: Final = "coalesce(from_lab, is_lab_order(items, terms))"
+# The index order_records_by_book has this exact expression.
+_BOOK_KEYS: Final = "jsonb_path_query_array(items, '$[*].title')"
 # The SQL form of OrderRecord.is_to_be_sent, as the queue's state machine sees it.
 TO_BE_SENT: Final = (
     "state = 'approved' AND refund IS NULL AND sent IS NULL AND delivery <> '' AND is_to_be_sent IS NOT FALSE AND "
@@ -61,6 +67,7 @@ _DERIVED_CONDITIONS: Final[dict[str, str]] = {
     "needs_attention": "needs_attention AND " + _IS_NO_TEST,
     "needs_review": "needs_review AND " + _IS_NO_TEST,
     "has_waiting_mail": "has_waiting_mail",
+    "has_committed_copies": "committed_copies IS NOT NULL",
 }
 
 _DAY: Final = "(accepted_at AT TIME ZONE 'UTC')::date"
@@ -92,12 +99,24 @@ WHERE {_DAY} BETWEEN %(first_day)s AND %(last_day)s AND accepted_at >= %(start)s
 GROUP BY 1, 2
 """
 
+# A completed order's changing copies are among its committed ones. The collation "C" sorts as Python does.
+_COMMITTED: Final = """
+SELECT key COLLATE "C" AS book_key, sum((committed_copies->key)::bigint)::bigint AS committed,
+    coalesce(sum((changing_copies->key)::bigint), 0)::bigint AS changing
+FROM (
+    SELECT jsonb_object_keys(committed_copies) AS key, committed_copies, changing_copies FROM order_records
+    WHERE committed_copies IS NOT NULL AND order_id <> ALL(%(excluding)s) AND {has_book}
+) AS copies
+WHERE key COLLATE "C" > %(after)s AND {is_wanted} GROUP BY 1 ORDER BY 1 LIMIT %(count)s
+"""
+
 
 def columns(record: OrderRecord) -> _Row:
     """Returns the values of `COLUMNS`."""
     titles, sale = titles_of(record), sale_of_record(record)
     # The last two "trigrams" of a title are shorter, so that every part of a title is the start of some trigram.
     trigrams = {title[start : start + 3] for title in titles.split() for start in range(len(title))}
+    committed, changing = committed_copies(record), changing_copies(record)
     return {
         "status": status_of(record),
         "needs_attention": needs_attention(record),
@@ -108,6 +127,8 @@ def columns(record: OrderRecord) -> _Row:
         "paid_cents": sale.paid_cents,
         "refunded_cents": sale.refunded_cents,
         "tax_refunded_cents": sale.tax_refunded_cents,
+        "committed_copies": Jsonb(committed) if committed else None,
+        "changing_copies": Jsonb(changing) if changing else None,
     }
 
 
@@ -118,7 +139,7 @@ async def find(cursor: _Cursor, wanted: OrderFilter, count: int, *, is_derived: 
     if wanted.from_lab is not None:
         conditions.append(_IS_FROM_LAB if wanted.from_lab else f"NOT {_IS_FROM_LAB}")
     values = msgspec.structs.asdict(wanted) | _period(wanted.placed_from_ms, wanted.placed_before_ms or TIME_MS_MAX)
-    values |= {"count": count, "nearby": _NEARBY}
+    values |= {"count": count, "nearby": _NEARBY, "trigrams": _trigram_query(wanted.title_part)}
     if wanted.placed_from_ms or wanted.placed_before_ms:
         values |= await _positions(cursor, values["first_day"], values["last_day"] + timedelta(1))
         conditions.append("position BETWEEN %(lowest)s AND %(highest)s")
@@ -126,11 +147,11 @@ async def find(cursor: _Cursor, wanted: OrderFilter, count: int, *, is_derived: 
     if wanted.customer_hash and wanted.or_with_address:
         # With OR, PostgreSQL could use neither index in order, so the two cases are searched separately.
         alternatives.append("delivery <> '' AND customer_hash <> %(customer_hash)s")
-    title = wanted.title_part if is_derived else ""
+    unsorted = _unsorted_conditions(wanted, is_derived=is_derived)
     order: str = "ORDER BY position DESC" if wanted.newest_first else "ORDER BY position"
     rows: list[_Row] = []
     for alternative in alternatives:
-        rows += await _first(cursor, " AND ".join([alternative, *conditions]), order, title, values)
+        rows += await _first(cursor, " AND ".join([alternative, *conditions]), order, unsorted, values)
     rows.sort(key=lambda row: row["position"], reverse=wanted.newest_first)
     return rows[:count] + [row for row in rows[count:] if row["position"] == rows[count - 1]["position"]]
 
@@ -145,6 +166,18 @@ async def sum_sales(
         "excluding": list(excluding),
     }
     return [Sales(**row) for row in await _rows(cursor, _SALES, values)]
+
+
+async def sum_committed(
+    cursor: _Cursor, book_keys: Collection[str], after: str, count: int, excluding: Sequence[str]
+) -> list[_Row]:
+    """Returns the sums of the first `count` books whose key is above `after`. No keys means all books."""
+    query = _COMMITTED.format(
+        has_book=f"{_BOOK_KEYS} ?| %(keys)s" if 0 < len(book_keys) <= _INDEXED_KEYS_MAX else "true",
+        is_wanted="key = ANY(%(keys)s)" if book_keys else "true",
+    )
+    values = {"keys": list(book_keys), "after": after, "count": count, "excluding": list(excluding)}
+    return await _rows(cursor, query, values)
 
 
 async def _positions(cursor: _Cursor, first: date, end: date) -> _Row:
@@ -164,23 +197,38 @@ async def _positions(cursor: _Cursor, first: date, end: date) -> _Row:
     return {"lowest": min(found, default=0), "highest": max(found, default=0)}
 
 
-async def _first(cursor: _Cursor, where: str, order: str, title: str, values: _Row) -> list[_Row]:
+def _unsorted_conditions(wanted: OrderFilter, *, is_derived: bool) -> dict[str, str]:
+    """Maps each condition that has no sorted index to a condition with which a GIN index finds its candidates."""
+    conditions: dict[str, str] = {}
+    if wanted.title_part and is_derived:
+        conditions["strpos(titles, %(title_part)s) > 0"] = "title_trigrams @@ %(trigrams)s"
+    if wanted.book_key:
+        has_book = f"{_BOOK_KEYS} ? %(book_key)s"
+        is_committed = wanted.has_committed_copies and is_derived
+        conditions["committed_copies ? %(book_key)s" if is_committed else has_book] = has_book
+    return conditions
+
+
+def _trigram_query(title: str) -> str:
+    return " & ".join(title[start : start + 3] for start in range(len(title) - 2)) or f"{title}:*"
+
+
+async def _first(cursor: _Cursor, where: str, order: str, unsorted: dict[str, str], values: _Row) -> list[_Row]:
     # Two orders can have the same position if the queue has lost its data and restarted its positions at 1.
     page = f"{order} FETCH FIRST %(count)s ROWS WITH TIES"
-    if not title:
+    if not unsorted:
         return await _rows(cursor, f"SELECT * FROM order_records WHERE {where} {page}", values)
-    # The index of trigrams returns all matches, unsorted. That is slow for a bestseller, but a bestseller fills the
+    # A GIN index returns all matches, unsorted. That is slow for a bestseller, but a bestseller fills the
     # page from the nearest orders. PostgreSQL's statistics cannot tell the two cases apart.
-    has_title = "strpos(titles, %(title_part)s) > 0"
-    nearby = f"SELECT position, titles FROM order_records WHERE {where} {order} LIMIT %(nearby)s"
-    indexed = f"SELECT position, titles FROM order_records WHERE {where} AND title_trigrams @@ %(trigrams)s OFFSET 0"
-    trigrams = " & ".join(title[start : start + 3] for start in range(len(title) - 2)) or f"{title}:*"
+    matches, is_candidate = " AND ".join(unsorted), " AND ".join(unsorted.values())
+    select = f"SELECT position, titles, items, committed_copies FROM order_records WHERE {where}"
+    nearby, indexed = f"{select} {order} LIMIT %(nearby)s", f"{select} AND {is_candidate} OFFSET 0"
     for candidates in (nearby, indexed):
-        query = f"SELECT position FROM ({candidates}) AS candidates WHERE {has_title} {order} LIMIT %(count)s"
-        positions = [row["position"] for row in await _rows(cursor, query, values | {"trigrams": trigrams})]
+        query = f"SELECT position FROM ({candidates}) AS candidates WHERE {matches} {order} LIMIT %(count)s"
+        positions = [row["position"] for row in await _rows(cursor, query, values)]
         if len(positions) == values["count"]:
             break
-    query = f"SELECT * FROM order_records WHERE position = ANY(%(positions)s) AND {where} AND {has_title}"
+    query = f"SELECT * FROM order_records WHERE position = ANY(%(positions)s) AND {where} AND {matches}"
     return await _rows(cursor, query, values | {"positions": positions})
 
 

@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Collection, Sequence
 from datetime import UTC, datetime
 from typing import Any, Final
 
@@ -44,7 +44,7 @@ _DERIVED: Final = ("is_to_be_sent", "needs_personal_data")
 # Only these columns change after an order is completed.
 _CHANGING: Final = (
     "refund", "story", "changed_index", "delivery", "customer_hash", "sent", "erased_index", "mails", "revised_index",
-    "terms", "bill", "bill_state", *_DERIVED, "review_reasons", *search.COLUMNS, "derived_index",
+    "terms", "bill", "bill_state", *_DERIVED, "review_reasons", *search.COLUMNS, "derived_index", "copies_index",
 )  # fmt: skip
 # Each field of an order is stored in the column of the same name, except for these two.
 _ORDER_COLUMNS: Final = [name for name in QueuedOrder.__struct_fields__ if name not in ("instrument", "accepted_at_ms")]
@@ -64,13 +64,18 @@ WHERE EXCLUDED.changed_index > EXCLUDED.ended_index AND order_records.changed_in
 )
 
 # Every search runs this query. PostgreSQL expects nearly all rows to match, and would scan the table if any index but
-# order_records_to_derive had this sort order.
+# those of the rows to derive had this sort order. The condition is that of order_records_to_derive_with_copies.
 _UNDERIVED: Final = """
-SELECT * FROM order_records WHERE derived_index IS DISTINCT FROM changed_index ORDER BY changed_index DESC LIMIT %s
+SELECT * FROM order_records
+WHERE derived_index IS DISTINCT FROM changed_index
+    OR copies_index IS DISTINCT FROM changed_index AND state = 'approved'
+    AND (sent IS NULL OR refund IS NOT NULL OR bill->'refunds'->0 IS NOT NULL OR committed_copies IS NOT NULL)
+ORDER BY changed_index DESC LIMIT %s
 """
 # The `changed_index` check skips a row that was changed after it was read.
 _DERIVE: Final = SQL("""
-UPDATE order_records SET {}, derived_index = changed_index WHERE order_id = %(order_id)s AND changed_index = %(read)s
+UPDATE order_records SET {}, derived_index = changed_index, copies_index = changed_index
+WHERE order_id = %(order_id)s AND changed_index = %(read)s
 """).format(SQL(", ").join(SQL("{} = {}").format(Identifier(name), Placeholder(name)) for name in search.COLUMNS))
 
 # Selects the orders whose personal data is due for erasure. An order qualifies `age_s` seconds after it was completed
@@ -93,6 +98,17 @@ _OUTCOMES: Final = """
 SELECT state, coalesce(reasons->0->>'code', '') AS reason, count(*) AS orders FROM order_records
 WHERE ended_index <= %s AND order_id <> ALL(%s) GROUP BY 1, 2
 """
+
+INCARNATION: Final = "SELECT concat(pg_postmaster_start_time(), pg_relation_filenode('order_records')) AS incarnation"
+
+
+class CommittedSums(msgspec.Struct, frozen=True):
+    """Copies by book key. See utils/domain/copies.py."""
+
+    committed: dict[str, int]
+    changing: dict[str, int]
+    # Identifies the table that was read. See `ArchiveStore.incarnation`.
+    incarnation: str
 
 
 class RecordStore:
@@ -136,6 +152,22 @@ class RecordStore:
                 raise TimeoutError("the rows of an earlier version are still being derived")
         async with self._cursor() as cursor:
             return await search.sum_sales(cursor, boundaries_ms, test_below, excluding)
+
+    async def committed(
+        self, book_keys: Collection[str], after: str, count: int, excluding: Sequence[str]
+    ) -> CommittedSums | None:
+        """Sums the first `count` books after the key `after`. Returns None while some rows are not derived."""
+        if not await self._is_derived() and self._deriving is not None:
+            await asyncio.wait([self._deriving], timeout=TIMEOUT_S / 2)
+        async with self._cursor() as cursor, cursor.connection.transaction():
+            # A restore or an earlier version can write a row at any time, so the check and the sum share a snapshot.
+            await cursor.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
+            if await (await cursor.execute(_UNDERIVED, (1,), prepare=False)).fetchall():
+                return None
+            rows = await search.sum_committed(cursor, book_keys, after, count, excluding)
+            (table,) = await (await cursor.execute(INCARNATION)).fetchall()
+        committed, changing = ({row["book_key"]: row[name] for row in rows} for name in ("committed", "changing"))
+        return CommittedSums(committed, changing, table["incarnation"])
 
     async def erasable(self, age_s: float, count: int, test_below: int = 0) -> list[str]:
         """Returns the ids of orders whose personal data is due for erasure.
@@ -255,6 +287,7 @@ def _row(record: OrderRecord) -> dict[str, Any]:
         "refund": None if record.refund is None else Jsonb(asdict(record.refund)),
         "changed_index": record.changed_index,
         "derived_index": record.changed_index,
+        "copies_index": record.changed_index,
         "sent": Jsonb(asdict(record.sent)) if record.sent is not None and record.is_sent else None,
     }
 

@@ -313,7 +313,7 @@ class SumCommittedResponse(_message.Message):
     """Empty on the last page."""
     @_builtins.property
     def books(self) -> _containers.RepeatedCompositeFieldContainer[Global___CommittedCopies]:
-        """A book for which both numbers are 0 is omitted. Each book's numbers are those of one moment during the call."""
+        """A book for which both numbers are 0 is omitted. Each order counts once, in a state it had during the call."""
 
     def __init__(
         self,

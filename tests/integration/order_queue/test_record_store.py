@@ -105,6 +105,8 @@ async def test_orders_are_stored_with_all_their_fields_and_can_be_read(
         "refunded_cents": 0,
         "tax_refunded_cents": 0,
         "derived_index": 3,
+        **dict.fromkeys(("committed_copies", "changing_copies")),
+        "copies_index": 3,
     }
     assert rejected["state"] == "rejected"
     assert [reason["code"] for reason in rejected["reasons"]] == ["out_of_stock"]
