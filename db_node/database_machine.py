@@ -11,6 +11,7 @@ from db_node.change_history import ChangeHistory
 from db_node.keyspace import Keyspace, Operation, Quantities, Refusal, RefusalReason, Stored, Value, WriteResult
 from db_node.remembered_requests import LastRequest, RememberedRequests, RequestId
 from utils.clocks.history import DATABASE, EventHistory, PackedClock, append_event, unpack_clock
+from utils.domain.copies import Cause
 from utils.domain.order_ids import OrderIds
 from utils.storage.formats import Format
 from utils.two_phase_commit.actions import OrderDecision
@@ -35,11 +36,12 @@ class WriteAll(msgspec.Struct, frozen=True, tag=True):
     request_id: RequestId
 
 
-class Transact(msgspec.Struct, frozen=True, tag=True):
-    """Applies all operations or none."""
+class Transact(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
+    """Applies all operations or none. With a `cause`, its changes of stock are recorded as movements."""
 
     operations: tuple[Operation, ...]
     request_id: RequestId
+    cause: Cause | None = None
 
 
 class DecrementStock(msgspec.Struct, frozen=True, tag=True):
@@ -99,14 +101,14 @@ Command = ClientWrite | Seed | Prepare | Decide | Restock | RaiseEpoch | RecordD
 Recorded = tuple[OrderDecision | None, ...]
 Result = WriteResult | None | tuple[Vote, ...] | tuple[Acknowledgement, ...] | EventHistory | Epoch | Recorded
 
-COMMAND: Format[Command] = Format("a command of the database", Command, version=6)
+COMMAND: Format[Command] = Format("a command of the database", Command, version=7)
 
 
 def encode(command: Command) -> bytes:
     """Encodes in the oldest possible format version, so that nodes not yet upgraded can read the primary's commands."""
-    if isinstance(command, Restock) and command.refund_id:
-        return COMMAND.encode(command)
-    return COMMAND.encode(command, version=5 if isinstance(command, Transact) else 4)
+    if isinstance(command, Transact):
+        return COMMAND.encode(command, version=7 if command.cause else 5)
+    return COMMAND.encode(command, version=6 if isinstance(command, Restock) and command.refund_id else 4)
 
 
 class _State(msgspec.Struct):
@@ -125,10 +127,10 @@ class _State(msgspec.Struct):
     restocked: bytes = b""
 
 
-SNAPSHOT: Format[_State] = Format("a snapshot of the database", _State, version=5)
+SNAPSHOT: Format[_State] = Format("a snapshot of the database", _State, version=6)
 # A version 5 snapshot is a sequence of parts. The first part is a version 4 snapshot that holds only the first batch of
-# keys. Each further part is a dictionary with the next batch.
-_IN_PARTS = bytes((5,))
+# keys. Each further part is a dictionary with the next batch. In version 6, some stock has a history.
+_IN_PARTS, _WITH_HISTORIES = bytes((5,)), bytes((6,))
 # Encoding a part holds the GIL, so parts are kept small.
 _PART_KEYS = 1_000
 _PART = msgspec.msgpack.Decoder(dict[str, Stored])
@@ -143,7 +145,7 @@ class DatabaseMachine:
 
     def _load(self, state: _State) -> None:
         held = [record.work for record in state.records.values() if record.work is not None]
-        self.keyspace = Keyspace(state.stored, held)
+        self.keyspace = Keyspace(state.stored, held, lambda attempt: state.records[attempt.order_id].position)
         self.records = MemoryRecords(state.records, state.finished_below)
         # The epoch and decision log of executors that elect their leader by Bully.
         self.executors = FencedLog(state.epoch, state.decisions)
@@ -176,15 +178,19 @@ class DatabaseMachine:
             items = iter(stored.items())
             state.stored = dict(islice(items, _PART_KEYS))
             first = SNAPSHOT.encode(state, version=4)
-            if len(stored) <= _PART_KEYS:
+            has_histories = any(each.history for each in stored.values())
+            if len(stored) <= _PART_KEYS and not has_histories:
                 return first
             others = map(msgspec.msgpack.encode, iter(lambda: dict(islice(items, _PART_KEYS)), {}))
-            return snapshot_parts.pack(_IN_PARTS, chain([first], others))
+            return snapshot_parts.pack(_WITH_HISTORIES if has_histories else _IN_PARTS, chain([first], others))
 
         return encode_state
 
     def restore(self, snapshot: bytes) -> None:
-        parts = snapshot_parts.unpack(_IN_PARTS, snapshot) if snapshot.startswith(_IN_PARTS) else iter([snapshot])
+        version = snapshot[:1]
+        parts = (
+            snapshot_parts.unpack(version, snapshot) if version in (_IN_PARTS, _WITH_HISTORIES) else iter([snapshot])
+        )
         state = SNAPSHOT.decode(next(parts))
         for part in parts:
             state.stored.update(_PART.decode(part))
@@ -233,7 +239,7 @@ class DatabaseMachine:
             case WriteAll():
                 result = self.keyspace.write_all(command.values)
             case Transact():
-                result = self.keyspace.transact(command.operations)
+                result = self.keyspace.transact(command.operations, command.cause, self._unseen_position())
             case DecrementStock():
                 result = self.keyspace.decrement(command.title, command.quantity)
         self._requests.remember(command.request_id, result)
@@ -245,10 +251,16 @@ class DatabaseMachine:
         if restock_id not in self._restocked:
             if not self._is_committed(order_id, command.position):
                 return Refusal(RefusalReason.NOT_COMMITTED, f"no copy was sold to order {order_id}")
-            if (refusal := self.keyspace.restock(command.quantities)) is not None:
+            if (refusal := self.keyspace.restock(command.quantities, command.position)) is not None:
                 return refusal
             self._restocked.add(restock_id)
         return append_event((), DATABASE, "restocked", unpack_clock(command.clock))
+
+    def _unseen_position(self) -> int:
+        """Returns a position of the queue's log from which no order has reached the database."""
+        return max(
+            [self.records.finished_below, *(record.position + 1 for record in self.records.by_order_id.values())]
+        )
 
     def _is_committed(self, order_id: str, position: int) -> bool:
         """Returns whether the order committed. A garbage-collected order is assumed to have committed."""

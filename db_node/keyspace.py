@@ -2,13 +2,15 @@
 
 import enum
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice, takewhile
 
 import msgspec
 from sortedcontainers import SortedList
 
+from db_node import stock_history
 from utils.db_client.keys import PRICE_PREFIX, STOCK_PREFIX, details_key, stock_key
+from utils.domain.copies import Cause, MovementKind
 from utils.domain.order import REASONS_MAX, TITLE_LENGTH_MAX, Reason
 from utils.two_phase_commit.messages import Attempt, VoteKind
 from utils.two_phase_commit.participant import HoldResult
@@ -33,12 +35,17 @@ class Entry(msgspec.Struct, frozen=True):
     value: Value
     version: int
     reserved: int = 0
+    # The copies that orders have reserved or taken, but that a count did not find.
+    missing: int = 0
 
 
-class Stored(msgspec.Struct, frozen=True, gc=False):
+class Stored(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    # A count can take a book's stock below its reserved copies, and below 0. The difference is missing, so copies that
+    # arrive or are restocked replace the missing ones before any can be sold.
     value: Value
     # The version is 1 after the key's first write, and grows by one with each further write.
     version: int
+    history: bytes = b""
 
 
 class Operation(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -90,10 +97,16 @@ WriteResult = Written | StockLeft | Refusal
 
 
 class Keyspace:
-    """The key-value store, which is also a two-phase commit ResourceManager. Keeps 0 <= reserved <= stock per book."""
+    """The key-value store, which is also a two-phase commit ResourceManager. Reserves only copies that are free."""
 
-    def __init__(self, stored: dict[str, Stored], held: Iterable[Quantities] = ()) -> None:
-        """`held` lists the copies that each undecided order has reserved."""
+    def __init__(
+        self,
+        stored: dict[str, Stored],
+        held: Iterable[Quantities] = (),
+        position_of: Callable[[Attempt], int] = lambda _: 0,
+    ) -> None:
+        """`held` lists the copies that each undecided order has reserved. `position_of` is in the queue's log."""
+        self._position_of = position_of
         # Callers must not modify this dictionary.
         self.stored = stored
         self._keys = SortedList(stored)
@@ -111,7 +124,7 @@ class Keyspace:
         """Yields (number of unreserved copies, key) for each book. Called from the metrics exporter's thread."""
         for key, stored in self.stored.copy().items():
             if key.startswith(STOCK_PREFIX):
-                yield int(stored.value) - self._reserved[key], key.removeprefix(STOCK_PREFIX)
+                yield max(0, int(stored.value) - self._reserved[key]), key.removeprefix(STOCK_PREFIX)
 
     def take_changed(self) -> list[str]:
         changed, self._changed = self._changed, {}
@@ -122,7 +135,10 @@ class Keyspace:
         stored = self.stored.get(key)
         if stored is None:
             return None
-        return Entry(key, stored.value, stored.version, self._reserved[key])
+        reserved = self._reserved[key]
+        if isinstance(stored.value, int) and stored.value < reserved:
+            return Entry(key, reserved, stored.version, reserved, missing=reserved - stored.value)
+        return Entry(key, stored.value, stored.version, reserved)
 
     def scan(self, prefix: str, after_key: str, entries_max: int) -> tuple[list[Entry], bool]:
         """Returns a page of the keys after `after_key` that begin with `prefix`, and whether there are more."""
@@ -134,7 +150,7 @@ class Keyspace:
     def write(self, key: str, value: Value, expected_version: int | None) -> Written | Refusal:
         stored = self.stored.get(key)
         refusal = _refuse_version(key, stored, expected_version) or self._refuse_value(key, value, stored)
-        return refusal or self._refuse_new(int(stored is None), RELEASED_KEYS_MAX) or self._put(key, value)
+        return refusal or self._refuse_new(int(stored is None), RELEASED_KEYS_MAX) or self._write(key, value)
 
     def write_all(self, values: Mapping[str, Value]) -> Written | Refusal:
         """Writes all values atomically. Returns the highest of the new versions."""
@@ -142,21 +158,28 @@ class Keyspace:
         refusal = next(filter(None, refusals), None) or self._refuse_new(
             sum(key not in self.stored for key in values), RELEASED_KEYS_MAX
         )
-        return refusal or Written(max(self._put(key, value).version for key, value in values.items()))
+        return refusal or Written(max(self._write(key, value).version for key, value in values.items()))
 
-    def transact(self, operations: Sequence[Operation]) -> Written | Refusal:
-        """Applies all operations or none. No two operations may have the same key."""
+    def transact(
+        self, operations: Sequence[Operation], cause: Cause | None = None, since_position: int = 0
+    ) -> Written | Refusal:
+        """Applies all operations or none. No two operations may have the same key.
+
+        A `cause` starts the history of each stock that it changes. No order from `since_position` on may have
+        committed yet.
+        """
         values: dict[str, Value] = {}
         for operation in operations:
-            outcome = self._outcome(operation)
+            outcome = self._outcome(operation, is_count=cause is not None and cause.kind is MovementKind.COUNT)
             if isinstance(outcome, Refusal):
                 return msgspec.structs.replace(outcome, key=operation.key)
             if outcome is not None:
                 values[operation.key] = outcome
         refusal = self._refuse_new(sum(key not in self.stored for key in values), KEYS_MAX)
-        return refusal or Written(max((self._put(key, value).version for key, value in values.items()), default=0))
+        writes = (self._write(key, value, cause, since_position) for key, value in values.items())
+        return refusal or Written(max((written.version for written in writes), default=0))
 
-    def _outcome(self, operation: Operation) -> Value | Refusal | None:
+    def _outcome(self, operation: Operation, *, is_count: bool) -> Value | Refusal | None:
         """Returns the key's new value, or None if the operation only checks the version."""
         key, value = operation.key, operation.put
         stored = self.stored.get(key)
@@ -168,11 +191,13 @@ class Keyspace:
             if not isinstance(stored.value, int):
                 return Refusal(RefusalReason.WRONG_VALUE, f"{key} holds a value of another type")
             value = stored.value + operation.add
-            if value < self._reserved[key]:
-                free = stored.value - self._reserved[key]
+            least = -COPIES_MAX // 2 if is_count and key.startswith(STOCK_PREFIX) else self._reserved[key]
+            if operation.add < 0 and value < least:
+                free = max(0, stored.value - self._reserved[key])
                 return Refusal(RefusalReason.TOO_FEW_COPIES, f"{free} of {key} are free, not {-operation.add}")
             if value > COPIES_MAX:
                 return Refusal(RefusalReason.TOO_MANY_COPIES, f"{key} would be {value}, beyond {COPIES_MAX}")
+            return value
         return None if value is None else self._refuse_value(key, value, stored) or value
 
     def decrement(self, title: str, quantity: int) -> StockLeft | Refusal:
@@ -185,21 +210,17 @@ class Keyspace:
         if quantity > free:
             return Refusal(RefusalReason.TOO_FEW_COPIES, f"{free} copies of {title} are free, not {quantity}")
         left = entry.value - quantity
-        return StockLeft(left, self._put(key, left).version)
+        return StockLeft(left, self._write(key, left).version)
 
-    def restock(self, quantities: Quantities) -> Refusal | None:
-        """Returns the copies to the inventory atomically."""
-        after: dict[str, int] = {}
+    def restock(self, quantities: Quantities, position: int = 0) -> Refusal | None:
+        """Returns the copies of the order at `position` to the inventory atomically."""
         for key, quantity in _by_key(quantities).items():
-            entry = self.get(key)
-            if entry is None:
+            if key not in self.stored:
                 return Refusal(RefusalReason.KEY_UNKNOWN, f"{key} was never written")
-            assert isinstance(entry.value, int)
-            after[key] = entry.value + quantity
-            if after[key] > COPIES_MAX:
-                return Refusal(RefusalReason.TOO_MANY_COPIES, f"{key} would be {after[key]}, beyond {COPIES_MAX}")
-        for key, stock in after.items():
-            self._put(key, stock)
+            if (after := int(self.stored[key].value) + quantity) > COPIES_MAX:
+                return Refusal(RefusalReason.TOO_MANY_COPIES, f"{key} would be {after}, beyond {COPIES_MAX}")
+        for key, quantity in _by_key(quantities).items():
+            self._move_for_order(key, quantity, position)
         return None
 
     def seed(self, integers: Quantities) -> None:
@@ -232,9 +253,8 @@ class Keyspace:
 
     def commit(self, attempt: Attempt, work: Quantities) -> str:
         self.release(attempt, work)
-        for title, quantity in work.items():
-            taken = self.decrement(title, quantity)
-            assert isinstance(taken, StockLeft), taken
+        for key, quantity in _by_key(work).items():
+            self._move_for_order(key, -quantity, self._position_of(attempt))
         return ""
 
     def release(self, attempt: Attempt, work: Quantities) -> None:
@@ -270,13 +290,28 @@ class Keyspace:
             )
         return None
 
-    def _put(self, key: str, value: Value) -> Written:
+    def _write(self, key: str, value: Value, cause: Cause | None = None, since_position: int = 0) -> Written:
+        """Writes for a client. Once a stock has a history, a change without a cause is recorded too."""
+        stored = self.stored.get(key, Stored(0, 0))
+        if not (stored.history or (cause and key.startswith(STOCK_PREFIX))):
+            return self._put(key, value)
+        history = stored.history or stock_history.start(int(stored.value), since_position)
+        return self._put(
+            key, value, stock_history.with_movement(history, int(value) - int(stored.value), cause or Cause())
+        )
+
+    def _move_for_order(self, key: str, difference: int, position: int) -> None:
+        stored = self.stored[key]
+        history = stored.history and stock_history.with_order(stored.history, difference, position)
+        self._put(key, int(stored.value) + difference, history)
+
+    def _put(self, key: str, value: Value, history: bytes = b"") -> Written:
         stored = self.stored.get(key)
         if stored is None:
             self._keys.add(key)
         self._changed[key] = None
         version = stored.version + 1 if stored else 1
-        self.stored[key] = Stored(value, version)
+        self.stored[key] = Stored(value, version, history)
         return Written(version)
 
 

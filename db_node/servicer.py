@@ -3,6 +3,7 @@
 from itertools import accumulate, takewhile
 from typing import Any
 
+from db_node import stock_history
 from db_node.database_machine import Command, DatabaseMachine, DecrementStock, Transact, Write, WriteAll, encode
 from db_node.freshness import Freshness
 from db_node.keyspace import (
@@ -18,6 +19,7 @@ from db_node.keyspace import (
 )
 from db_node.remembered_requests import RequestId
 from utils.db_client.keys import LAB_EDITION, OFFICE_PREFIX, STOCK_PREFIX, price_key, stock_key
+from utils.domain.copies import Cause
 from utils.domain.order import TITLE_LENGTH_MAX
 from utils.identity.permissions import BACK_OFFICE, LAB, OPERATOR
 from utils.identity.spiffe import Identity
@@ -33,6 +35,7 @@ from utils.rpc.errors import (
     ServiceError,
     Unavailable,
 )
+from utils.rpc.mirror import flat_to_proto, struct_from_proto
 
 KEY_LENGTH_MAX = len(STOCK_PREFIX) + TITLE_LENGTH_MAX
 TEXT_LENGTH_MAX = 16_384
@@ -43,8 +46,11 @@ PAGE_TEXT_MAX = 1_000_000
 OPERATIONS_MAX = 2_000
 RESERVATIONS_MAX = 1_000
 CLIENT_ID_LENGTH_MAX = 64
+AUTHOR_LENGTH_MAX = 200
 # A write may be at most this large, which is half of the size limit of a log entry.
 WRITTEN_BYTES_MAX = 1024 * 1024
+# Converting a page of histories blocks the event loop, so it is cut short at this size.
+_HISTORY_BYTES_MAX = 100_000
 _LAB_KEYS = (price_key(LAB_EDITION), stock_key(LAB_EDITION))
 # No key of the back office sorts after this one.
 _LAST_OFFICE_KEY = OFFICE_PREFIX.ljust(KEY_LENGTH_MAX, "\U0010ffff")
@@ -108,8 +114,30 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         operations = tuple(map(_operation, request.operations))
         if len({operation.key for operation in operations}) < len(operations):
             raise InvalidArgument("a transaction may name each key only once")
-        await self._write(Transact(operations, _request_id(request.request_id)), context)
+        cause = struct_from_proto(request.cause, Cause) if request.HasField("cause") else None
+        if cause and len(cause.author) > AUTHOR_LENGTH_MAX:
+            raise InvalidArgument(f"an author's name has at most {AUTHOR_LENGTH_MAX} characters")
+        await self._write(Transact(operations, _request_id(request.request_id), cause), context)
         return pb.TransactResponse()
+
+    async def ReadStockHistories(
+        self, request: pb.ReadStockHistoriesRequest, context: Any
+    ) -> pb.ReadStockHistoriesResponse:
+        await self._consistent(pb.CONSISTENCY_LINEARIZABLE, context)
+        keyspace = self._machine.keyspace
+        if request.book:
+            entries, more = list(filter(None, [keyspace.get(stock_key(request.book))])), False
+        else:
+            entries, more = keyspace.scan(STOCK_PREFIX, stock_key(request.after_book), ENTRIES_MAX)
+        response, size = pb.ReadStockHistoriesResponse(), 0
+        for entry in entries:
+            packed = keyspace.stored[entry.key].history
+            if (size := size + len(packed)) > _HISTORY_BYTES_MAX and response.books:
+                more = True
+                break
+            response.books.add(entry=_entry(entry), history=_history(packed))
+        response.next = response.books[-1].entry.key.removeprefix(STOCK_PREFIX) if more else ""
+        return response
 
     async def Write(self, request: pb.WriteRequest, context: Any) -> pb.WriteResponse:
         _check_key(request.key)
@@ -223,7 +251,14 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
 
 def _entry(entry: Entry) -> pb.Entry:
     value = pb.Value(integer=entry.value) if isinstance(entry.value, int) else pb.Value(text=entry.value)
-    return pb.Entry(key=entry.key, value=value, version=entry.version, reserved=entry.reserved)
+    return pb.Entry(key=entry.key, value=value, version=entry.version, reserved=entry.reserved, missing=entry.missing)
+
+
+def _history(packed: bytes) -> pb.StockHistory | None:
+    if (history := stock_history.unpack(packed)) is None:
+        return None
+    movements = [flat_to_proto(movement, pb.Movement) for movement in history.movements]
+    return pb.StockHistory(opening=history.opening, since_position=history.since_position, movements=movements)
 
 
 def _within_size(entries: list[Entry]) -> list[Entry]:

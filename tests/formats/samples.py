@@ -20,6 +20,7 @@ from utils.clocks.vector_clock import VectorClock
 from utils.domain import bill_events
 from utils.domain.amounts import AmountLine
 from utils.domain.bill import DisputeState, RefundState
+from utils.domain.copies import Cause, MovementKind
 from utils.domain.mail import MailState
 from utils.domain.order import (
     BillTerms,
@@ -212,6 +213,11 @@ DATABASE_COMMANDS: Final[dict[str, database.Command]] = {
         RequestId("client-1", 3),
     ),
     "Restock for one refund": database.Restock(_FIRST, 1, {"Book A": 1}, _DECIDED_CLOCK, _REFUND_ID),
+    "Transact with a cause": database.Transact(
+        (Operation("stock:Book B", add=-3),),
+        RequestId("client-1", 4),
+        Cause(MovementKind.COUNT, 1_800_000_000_000, "Ada"),
+    ),
 }
 
 _FOURTH = Attempt("d" * 32, 4, 2)

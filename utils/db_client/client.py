@@ -14,6 +14,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from utils.domain.copies import Cause, Movement, MovementKind, StockHistory
 from utils.pb import database_pb2 as pb, database_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
@@ -37,6 +38,15 @@ class DatabaseEntry(msgspec.Struct, frozen=True, gc=False):
     value: int | str
     version: int
     reserved: int = 0
+    # The copies that orders hold, but that a count did not find.
+    missing: int = 0
+
+
+class BookStock(msgspec.Struct, frozen=True):
+    """`history` is None until a transaction with a cause changes the stock."""
+
+    entry: DatabaseEntry
+    history: StockHistory | None
 
 
 class StaleEntries(msgspec.Struct, frozen=True):
@@ -116,6 +126,16 @@ class DatabaseClient:
         entries, _ = await _pages(self._primary, prefix, pb.CONSISTENCY_LINEARIZABLE, timeout_s)
         return entries
 
+    async def read_stock_histories(self, title: str = "", *, timeout_s: float) -> list[BookStock]:
+        """Returns the stock of the book with this key, or else of all books. `timeout_s` applies to each page."""
+        request, books = pb.ReadStockHistoriesRequest(book=title), []
+        while True:
+            page = await self._primary.ReadStockHistories(request, timeout=timeout_s)
+            books += [BookStock(_entry(book.entry), _history(book)) for book in page.books]
+            if not page.next:
+                return books
+            request.after_book = page.next
+
     async def read_revision(self, *, timeout_s: float) -> int:
         """Returns a revision that includes every completed write, or 0 if the primary is too old to report one."""
         request = pb.ReadAllRequest(max_entries=1, consistency=pb.CONSISTENCY_LINEARIZABLE)
@@ -188,13 +208,16 @@ class DatabaseClient:
         request = pb.WriteAllRequest(values={key: _value(value) for key, value in values.items()})
         await self._send_once(self._primary.WriteAll, request, timeout_s)
 
-    async def transact(self, operations: Sequence[Operation], *, timeout_s: float) -> None:
+    async def transact(self, operations: Sequence[Operation], *, timeout_s: float, cause: Cause | None = None) -> None:
         """Applies all operations or none. Each key may appear once, and the limits are 1 MiB and 2,000 keys.
 
         Raises FailedPrecondition, whose metadata has the `key` and the `reason`: "version_conflict", "too_few_copies"
         or "too_many_copies". Raises NotFound for an addition to a key that was never written.
+
+        With a `cause`, each change of stock is recorded as a movement, and a count may take more copies than are free.
         """
-        request = pb.TransactRequest(operations=[_operation(operation) for operation in operations])
+        why = pb.Cause(**msgspec.structs.asdict(cause)) if cause else None
+        request = pb.TransactRequest(operations=[_operation(operation) for operation in operations], cause=why)
         await self._send_once(self._primary.Transact, request, timeout_s)
 
     async def decrement_stock(self, title: str, quantity: int, *, timeout_s: float) -> int:
@@ -291,4 +314,11 @@ def _value(value: int | str) -> pb.Value:
 
 def _entry(entry: pb.Entry) -> DatabaseEntry:
     value = entry.value.integer if entry.value.WhichOneof("kind") == "integer" else entry.value.text
-    return DatabaseEntry(entry.key, value, entry.version, entry.reserved)
+    return DatabaseEntry(entry.key, value, entry.version, entry.reserved, entry.missing)
+
+
+def _history(book: pb.BookStock) -> StockHistory | None:
+    if not book.HasField("history"):
+        return None
+    movements = (Movement(MovementKind(it.kind), it.difference, it.at_ms, it.author) for it in book.history.movements)
+    return StockHistory(book.history.opening, book.history.since_position, tuple(movements))
