@@ -28,6 +28,7 @@ class ShopBook(msgspec.Struct, frozen=True, gc=False):
     key: str
     details: BookDetails
     price_cents: int
+    # The available copies. levels.py adds those that are committed to orders.
     copies: int
     # Empty unless the book is a sample book.
     sample_id: str = ""
@@ -36,6 +37,8 @@ class ShopBook(msgspec.Struct, frozen=True, gc=False):
     price_version: int = 0
     # The currency of the price. It is the shop's, unless the book was removed before the shop changed its currency.
     currency: str = CURRENCY_CODE
+    # The copies that orders hold, but that a count did not find.
+    missing: int = 0
 
     @property
     def title(self) -> str:
@@ -55,6 +58,15 @@ class ShopBook(msgspec.Struct, frozen=True, gc=False):
         if fields.get("title") == self.key:
             fields["title"] = ""
         return replace(self, details=replace(self.details, **fields))
+
+    def with_copies_added(self, difference: int) -> "ShopBook":
+        """Added copies replace missing ones first. Copies that are taken although none is available are missing."""
+        after = self.copies - self.missing + difference
+        return replace(self, copies=max(0, after), missing=max(0, -after))
+
+    def with_available(self, copies: int) -> "ShopBook":
+        """If a copy is available, none can be missing."""
+        return self if copies == self.copies else replace(self, copies=copies, missing=0)
 
     def as_typed(self) -> dict[str, str]:
         """Returns the title and every field of `catalogue.BookFields`, as a person would type them."""
@@ -104,4 +116,4 @@ class Change(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def copies_added(self) -> int:
-        return self.after.copies - (self.before.copies if self.before else 0)
+        return self.after.copies - self.after.missing - (self.before.copies - self.before.missing if self.before else 0)

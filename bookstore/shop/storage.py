@@ -1,6 +1,7 @@
 """Reads books and settings from the database, and writes transactions that cannot overwrite a concurrent change."""
 
 import functools
+import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
@@ -13,6 +14,7 @@ from utils.catalogue import CatalogueBook, load_catalogue
 from utils.catalogue.details import BookDetails, decode, details_of, encode, own_book_id
 from utils.db_client import keys
 from utils.db_client.client import DatabaseEntry, Operation
+from utils.domain.copies import Cause, MovementKind
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.settings import ShopSettings
 from utils.rpc.errors import FailedPrecondition, PermissionDenied, Unimplemented
@@ -31,6 +33,7 @@ BOOK_PREFIXES: Final = (keys.DETAILS_PREFIX, keys.PRICE_PREFIX, keys.STOCK_PREFI
 PUBLISH: Final = Operation(keys.DETAILS_CHANGED, put=1)
 READ_ALL_TIMEOUT_S: Final = 120.0
 _WRITE_TIMEOUT_S: Final = 30.0
+_AUTHOR_LENGTH_MAX: Final = 200
 _BATCH_BOOKS: Final = 250
 # A transaction is limited to 1 MiB. A batch stays within that even if its last book takes it past this size.
 _BATCH_BYTES: Final = 750_000
@@ -38,6 +41,10 @@ _BATCH_BYTES: Final = 750_000
 
 class ConflictError(RefusedError):
     """Another writer changed the catalogue after it was read. The transaction had no effect."""
+
+
+class TooFewCopiesError(RefusedError):
+    """A change takes more copies than are available. The transaction had no effect."""
 
 
 class StoredSettings(msgspec.Struct, frozen=True):
@@ -71,7 +78,8 @@ class BookEntries:
         # Details and prices are kept with their versions.
         self._details: dict[str, tuple[BookDetails, int | None]] = {}
         self.prices: dict[str, tuple[int, int]] = {}
-        self._stock: dict[str, int] = {}
+        # The available and the missing copies.
+        self._stock: dict[str, tuple[int, int]] = {}
         self._currencies: dict[str, str] = {}
 
     def put(self, entry: DatabaseEntry) -> str:
@@ -82,7 +90,7 @@ class BookEntries:
         elif entry.key.startswith(keys.PRICE_PREFIX):
             self.prices[key] = int(entry.value), entry.version
         elif entry.key.startswith(keys.STOCK_PREFIX):
-            self._stock[key] = int(entry.value)
+            self._stock[key] = int(entry.value), entry.missing
         else:
             self._currencies[key] = str(entry.value)
         return key
@@ -102,7 +110,8 @@ class BookEntries:
         sample_id = sample.book_id if sample else ""
         if details.removed:
             currency = self._currencies.get(key, CURRENCY_CODE)
-        return ShopBook(key, details, price_cents, self._stock[key], sample_id, version, price_version, currency)
+        copies, missing = self._stock[key]
+        return ShopBook(key, details, price_cents, copies, sample_id, version, price_version, currency, missing)
 
     def inventory(
         self, books: Sequence[ShopBook], settings: StoredSettings, identities: DatabaseEntry | None
@@ -203,14 +212,28 @@ def batches(changes: Iterable[Change]) -> Iterator[list[Change]]:
         yield batch
 
 
+def cause_of(kind: MovementKind, operator: str) -> Cause:
+    return Cause(kind, time.time_ns() // 1_000_000, operator[:_AUTHOR_LENGTH_MAX])
+
+
 class Writer:
     """Writes planned changes. The versions must come from the Inventory on which the plan was based.
 
     Pass `settings_version` if a change sets a price or puts a book on sale, so that the currency cannot change first.
+    Changes of stock are recorded as movements of this `kind`, by this `operator`.
     """
 
-    def __init__(self, shop: Shop, identities_version: int = 0, settings_version: int | None = None) -> None:
+    def __init__(
+        self,
+        shop: Shop,
+        identities_version: int = 0,
+        settings_version: int | None = None,
+        *,
+        kind: MovementKind = MovementKind.CORRECTION,
+        operator: str = "",
+    ) -> None:
         self._shop = shop
+        self._kind, self._operator = kind, operator
         self._settings_version = settings_version
         self._identities_version = identities_version
 
@@ -224,16 +247,20 @@ class Writer:
             operations.append(Operation(IDENTITIES_KEY, put=1, expected_version=self._identities_version))
         if self._settings_version is not None:
             operations.append(Operation(stored_settings.HEADER_KEY, expected_version=self._settings_version))
-        transact(self._shop, operations, (change.after for change in changes))
+        is_movement = any(change.before is None or change.copies_added for change in changes)
+        cause = cause_of(self._kind, self._operator) if is_movement else None
+        transact(self._shop, operations, (change.after for change in changes), cause)
         self._identities_version += claims
 
 
-def transact(shop: Shop, operations: Sequence[Operation], books: Iterable[ShopBook]) -> None:
+def transact(
+    shop: Shop, operations: Sequence[Operation], books: Iterable[ShopBook], cause: Cause | None = None
+) -> None:
     """Applies the operations atomically. `books` supplies the titles for error messages about stock."""
 
     async def send() -> None:
         try:
-            await shop.database.transact(operations, timeout_s=_WRITE_TIMEOUT_S)
+            await shop.database.transact(operations, timeout_s=_WRITE_TIMEOUT_S, cause=cause)
         except (Unimplemented, PermissionDenied) as error:
             raise RefusedError(
                 f"the database does not accept transactions ({error.message}): "
@@ -247,10 +274,10 @@ def transact(shop: Shop, operations: Sequence[Operation], books: Iterable[ShopBo
             if reason == "too_few_copies":
                 book = next(book for book in books if keys.stock_key(book.key) == key)
                 stock = await shop.database.read(key, timeout_s=TIMEOUT_S)
-                raise RefusedError(
-                    f"“{book.title}” has too few copies for this change: "
-                    f"{stock.value} in stock, of which orders have reserved {stock.reserved}"
-                ) from error
+                reserved = f"in stock, of which orders have reserved {stock.reserved}"
+                left = f"{stock.value} {reserved if stock.reserved else 'available'}"
+                message = f"“{book.title}” has too few copies for this change: {left}"
+                raise TooFewCopiesError(message) from error
             raise
 
     shop.run(send)

@@ -18,7 +18,7 @@ from utils.domain import spelling
 LOW_STOCK_COPIES: Final = 2
 # Many scanners append the two or five digits of the small barcode beside the ISBN.
 _WITH_ADD_ON: Final = re.compile(r"(97[89]\d{10}) ?(?:\d{2}|\d{5})")
-Selection = Literal["on_sale", "low", "removed"]
+Selection = Literal["on_sale", "low", "removed", "missing"]
 
 
 class BookPage(msgspec.Struct, frozen=True):
@@ -51,7 +51,9 @@ def find_books(
         rows = [row for row in rows if word in row[0]]
     is_removed = selection == "removed"
     books = [book for _, _, book in rows if book.details.removed == is_removed]
-    if selection == "low":
+    if selection == "missing":
+        books = [book for _, _, book in rows if book.missing]
+    elif selection == "low":
         books = running_low(books, (book for _, _, book in everything))
     shown = books[start : start + count]
     return BookPage(shown, len(books), _other_copies(shown, (book for _, _, book in everything)))

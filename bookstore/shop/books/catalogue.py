@@ -25,6 +25,7 @@ from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
 from bookstore.shop.shop_book import Change, ShopBook
 from utils.catalogue.attributes import DETAIL_FIELDS, TEXT_FIELDS
 from utils.catalogue.details import BookDetails
+from utils.domain.copies import MovementKind
 
 __all__ = [
     "BOOKS_MAX", "EDITABLE", "BookFields", "StockChange", "add_book", "change_stock", "check_limit", "edit_book",
@@ -79,7 +80,7 @@ def get_book(shop: Shop, name: str, *, include_removed: bool = False) -> ShopBoo
     return book if include_removed else _on_sale(book)
 
 
-def add_book(shop: Shop, title: str, **fields: Unpack[BookFields]) -> ShopBook:
+def add_book(shop: Shop, title: str, *, operator: str = "", **fields: Unpack[BookFields]) -> ShopBook:
     """Adds a book, which needs `price` and `copies`. Raises RefusedError if the shop already sells it."""
     currency, row = _read_fields(shop, {"title": title, **fields})
     # Default to the condition "New". Otherwise the book could match a used copy that is already in the catalogue.
@@ -100,7 +101,7 @@ def add_book(shop: Shop, title: str, **fields: Unpack[BookFields]) -> ShopBook:
             raise RefusedError(f"the shop already sells {sold}: a separate item needs its own SKU, condition or format")
         change = replace(change, after=change.after.with_details(condition=row.condition))
         check_limit(inventory.books, [change])
-        _write(shop, inventory, change)
+        _write(shop, inventory, change, MovementKind.DELIVERY, operator)
         return change.after
 
     return _retry_conflicts(add)
@@ -112,9 +113,10 @@ def edit_book(
     *,
     title: str | None = None,
     seen: Mapping[str, str] | None = None,
+    operator: str = "",
     **fields: Unpack[BookFields],
 ) -> Change:
-    """Changes the given fields of a book. An empty value clears an optional field.
+    """Changes the given fields of a book. An empty value clears an optional field. `copies` are the available ones.
 
     As in `get_book`, a part of the title suffices. The result has `after == before` if no value differs.
 
@@ -139,13 +141,13 @@ def edit_book(
             if names.sku_key(other.details.sku) == sku and other.key != book.key:
                 raise RefusedError(f"that SKU belongs to {other.describe()}")
         price_cents, copies = values.get("price", book.price_cents), values.get("copies", book.copies)
-        after = replace(book.with_details(**details), price_cents=price_cents, copies=copies)
+        after = replace(book.with_details(**details).with_available(copies), price_cents=price_cents)
         change = Change(book, replace(after, currency=currency) if "price" in values else after)
         now, wanted = book.as_typed(), change.after.as_typed()
         if seen and (stale := [field for field in given if now[field] not in (seen.get(field), wanted[field])]):
             raise StaleEditError(book, stale)
         if change.after != book:
-            _write(shop, inventory, change)
+            _write(shop, inventory, change, operator=operator)
         return change
 
     return _retry_conflicts(edit)
@@ -183,13 +185,15 @@ def set_covers(shop: Shop, covers: Sequence[tuple[ShopBook, str]]) -> None:
     _set_details(shop, [(book, {"cover": digest}) for book, digest in covers])
 
 
-def change_stock(shop: Shop, name: str, difference: int, *, reference: str = "") -> StockChange:
+def change_stock(
+    shop: Shop, name: str, difference: int, *, reference: str = "", kind: MovementKind | None = None, operator: str = ""
+) -> StockChange:
     """Adds or removes copies atomically. Raises RefusedError if there are too few unreserved copies to remove.
 
     A change with a `reference`, such as the number of a delivery note, is applied to the book at most once, so it is
     safe to retry after UnavailableError.
     """
-    return adjust_stock(shop, _find(shop, name), difference, reference=reference)
+    return adjust_stock(shop, _find(shop, name), difference, reference=reference, kind=kind, operator=operator)
 
 
 def take_copies(shop: Shop, title: str, copies: int) -> int:
@@ -224,8 +228,17 @@ def _inventory_in(shop: Shop, currency: str) -> storage.Inventory:
     return inventory
 
 
-def _write(shop: Shop, inventory: storage.Inventory, change: Change) -> None:
-    storage.Writer(shop, inventory.identities_version, inventory.settings_version).write([change], storage.PUBLISH)
+def _write(
+    shop: Shop,
+    inventory: storage.Inventory,
+    change: Change,
+    kind: MovementKind = MovementKind.CORRECTION,
+    operator: str = "",
+) -> None:
+    writer = storage.Writer(
+        shop, inventory.identities_version, inventory.settings_version, kind=kind, operator=operator
+    )
+    writer.write([change], storage.PUBLISH)
 
 
 def _find(shop: Shop, name: str, *, partial: bool = False) -> ShopBook:

@@ -2,18 +2,20 @@
 
 import contextlib
 import hashlib
+from functools import partial
 from typing import Final, Self
 
 import msgspec
 from msgspec.structs import replace
 
 from bookstore.shop import storage
-from bookstore.shop.books import browsing
+from bookstore.shop.books import browsing, levels
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
 from bookstore.shop.shop_book import ShopBook
 from utils.db_client import keys
 from utils.db_client.client import Operation
+from utils.domain.copies import MovementKind
 from utils.domain.order import QUANTITY_MAX
 
 _REFERENCE_PREFIX: Final = "stock-change:"
@@ -30,8 +32,12 @@ class StockChange(msgspec.Struct, frozen=True):
     is_repeat: bool
 
 
+class StaleStockError(RefusedError):
+    """The stock has changed since the editor saw it, and not only through sales."""
+
+
 class Baseline(msgspec.Struct, frozen=True):
-    """The stock that an editor started from.
+    """The stock that an editor started from: the available copies or, for a count, the copies on hand.
 
     Every edit of the stock also rewrites the price, and a sale does not. The price's version thus tells them apart.
     """
@@ -50,46 +56,76 @@ class Baseline(msgspec.Struct, frozen=True):
         return book.copies == self.copies or (book.copies < self.copies and not edits)
 
 
-def set_stock(shop: Shop, book_id: str, copies: int, seen: Baseline, *, request_id: str) -> ShopBook | None:
+def count_baseline(shop: Shop, book: ShopBook) -> Baseline:
+    """Returns what a count of this book starts from. Raises UnavailableError as `levels.exact_levels` does."""
+    return replace(Baseline.of(book), copies=levels.exact_levels(shop, [book])[book.key].on_hand)
+
+
+def set_stock(
+    shop: Shop,
+    book_id: str,
+    copies: int,
+    seen: Baseline,
+    *,
+    request_id: str,
+    is_count: bool = False,
+    operator: str = "",
+) -> ShopBook | None:
     """Changes the stock from `seen` to `copies`, less any sales since. Returns None if there is nothing to change.
+
+    With `is_count`, both are copies on hand, and `seen` comes from `count_baseline`. A count below the committed copies
+    is recorded too, and the result then has `missing` copies.
 
     Raises RefusedError if the stock has changed in another way, or if too few copies are left. After UnavailableError,
     repeat the call with the same `seen` and `request_id`. `copies` may differ.
     """
+    again = partial(set_stock, shop, book_id, copies, is_count=is_count, operator=operator)
     book, difference = browsing.book_with_id(shop, book_id), copies - seen.copies
-    applied, once = _marker(shop, book, f"{difference:+}", "", request_id)
+    if not is_count and difference > 0:
+        difference += book.missing
+    applied, once = marker(shop, book, f"{copies - seen.copies:+}", "", request_id)
     if applied:
         # An earlier call got through. What is left to do is a request of its own, which can be repeated too.
         seen = replace(seen, copies=seen.copies + int(applied), price_version=seen.price_version + 1)
-        return set_stock(shop, book_id, copies, seen, request_id=f"{request_id}+") or _with_current_stock(shop, book)
+        return again(seen, request_id=f"{request_id}+") or _with_current_stock(shop, book)
     if not difference:
         return None
-    if not seen.holds_for(book):
-        message = f"the stock was changed to {book.copies:,} while you were editing. Save again to replace it"
-        raise RefusedError(message, argument="copies")
+    now = count_baseline(shop, book).copies if is_count else book.copies
+    if not seen.holds_for(replace(book, copies=now)) or (is_count and copies >= 0 > now + difference):
+        message = f"the stock was changed to {now:,} while you were editing. Save again to replace it"
+        raise StaleStockError(message, argument="copies")
     if not 0 <= copies <= QUANTITY_MAX:
         raise InvalidInputError(f"a book can have 0 to {QUANTITY_MAX:,} copies", argument="copies")
     guard = Operation(keys.price_key(book.key), book.price_cents, None, book.price_version)
+    cause = storage.cause_of(MovementKind.COUNT if is_count else MovementKind.CORRECTION, operator)
     try:
-        storage.transact(shop, [*once, guard, Operation(keys.stock_key(book.key), add=difference)], [book])
+        storage.transact(shop, [*once, guard, Operation(keys.stock_key(book.key), add=difference)], [book], cause)
     except storage.ConflictError:
-        return set_stock(shop, book_id, copies, seen, request_id=request_id)
-    return _with_current_stock(shop, replace(book, copies=book.copies + difference))
+        return again(seen, request_id=request_id)
+    return _with_current_stock(shop, book.with_copies_added(difference))
 
 
 def adjust_stock(
-    shop: Shop, book: ShopBook, difference: int, *, reference: str = "", request_id: str = ""
+    shop: Shop,
+    book: ShopBook,
+    difference: int,
+    *,
+    reference: str = "",
+    request_id: str = "",
+    kind: MovementKind | None = None,
+    operator: str = "",
 ) -> StockChange:
-    """Adds or removes copies atomically. Raises RefusedError if there are too few unreserved copies to remove.
+    """Adds or removes copies atomically. Raises RefusedError if there are too few available copies to remove.
 
     A change with a `reference` or a `request_id` is applied to the book at most once, so it is safe to retry after
-    UnavailableError. A reference is remembered for ever, and a request id for about 100,000 further changes.
+    UnavailableError. A reference is remembered for ever, and a request id for about 100,000 further changes. Without a
+    `kind`, added copies are recorded as a delivery, and removed ones as a sale.
     """
     if not 1 <= abs(difference) <= QUANTITY_MAX:
         raise InvalidInputError(f"the stock can change by 1 to {QUANTITY_MAX:,} copies, not by {difference:,}")
     # Store the stock change as text, because the database cannot store negative integers.
     signed = f"{difference:+}"
-    applied, once = _marker(shop, book, signed, reference, request_id)
+    applied, once = marker(shop, book, signed, reference, request_id)
     if applied and applied != signed:
         name = f"“{reference}”" if reference else "this request"
         raise RefusedError(f"{name} has already changed the stock of “{book.title}” by {applied}")
@@ -97,10 +133,15 @@ def adjust_stock(
         return StockChange(_with_current_stock(shop, book), is_repeat=True)
     if difference > 0 and book.copies + difference > QUANTITY_MAX:
         raise RefusedError(f"“{book.title}” has {book.copies:,} copies, and a book can have {QUANTITY_MAX:,}")
+    cause = storage.cause_of(kind or (MovementKind.DELIVERY if difference > 0 else MovementKind.SALE), operator)
     try:
-        storage.transact(shop, [*once, Operation(keys.stock_key(book.key), add=difference)], [book])
+        storage.transact(shop, [*once, Operation(keys.stock_key(book.key), add=difference)], [book], cause)
     except storage.ConflictError:
-        return adjust_stock(shop, book, difference, reference=reference, request_id=request_id)
+        return adjust_stock(
+            shop, book, difference, reference=reference, request_id=request_id, kind=kind, operator=operator
+        )
+    except storage.TooFewCopiesError as error:
+        raise storage.TooFewCopiesError(". ".join(filter(None, (str(error), levels.claims(shop, book))))) from error
     except UnavailableError as error:
         if request_id:
             raise
@@ -108,10 +149,10 @@ def adjust_stock(
         advice = "Repeat it with the same reference, which applies it only once" if reference else check
         message = f"{error}. The change may have been applied. {advice}"
         raise UnavailableError(message, code=error.code, argument="reference") from error
-    return StockChange(_with_current_stock(shop, replace(book, copies=book.copies + difference)), is_repeat=False)
+    return StockChange(_with_current_stock(shop, book.with_copies_added(difference)), is_repeat=False)
 
 
-def _marker(shop: Shop, book: ShopBook, signed: str, reference: str, request_id: str) -> tuple[str, list[Operation]]:
+def marker(shop: Shop, book: ShopBook, signed: str, reference: str, request_id: str) -> tuple[str, list[Operation]]:
     """Returns the difference that an earlier call applied, or "", and the operations that record this call."""
     digest = hashlib.sha256(msgspec.json.encode([book.key, reference or request_id])).hexdigest()[:32]
     if reference:
@@ -130,5 +171,5 @@ def _with_current_stock(shop: Shop, book: ShopBook) -> ShopBook:
     # The stock has already changed. If this read fails, hide the error so that the caller does not retry the change.
     with contextlib.suppress(UnavailableError):
         entry = shop.run(shop.database.read, keys.stock_key(book.key), timeout_s=TIMEOUT_S)
-        return replace(book, copies=int(entry.value))
+        return replace(book, copies=int(entry.value), missing=entry.missing)
     return book

@@ -1,4 +1,8 @@
-"""Refunds approved orders, as a whole or in part."""
+"""Refunds approved orders, as a whole or in part.
+
+Copies that a count has found missing are restocked whatever `restock` says. That puts none of them on sale, and ends
+the shortage. Otherwise, the next delivery would be kept for an order that no longer needs it.
+"""
 
 import hashlib
 import re
@@ -6,6 +10,7 @@ from collections.abc import Collection, Sequence
 
 import msgspec
 
+from bookstore.shop.books import levels
 from bookstore.shop.books.catalogue import list_books
 from bookstore.shop.books.lookup import isbn_in
 from bookstore.shop.connection import TIMEOUT_S, Shop
@@ -14,6 +19,7 @@ from bookstore.shop.sales.bills import amount_in_currency_of, change_bill, requi
 from bookstore.shop.sales.orders import get_order
 from utils.domain import spelling
 from utils.domain.bill_events import Refund, refund_id_of
+from utils.domain.copies import committed_copies
 from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, PricedItem
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState
@@ -38,7 +44,8 @@ def refund_order(
     unpaid and `restock` is False.
     """
     if not restock:
-        _require_paid(get_order(shop, order_id))
+        _require_paid(record := get_order(shop, order_id))
+        restock = levels.are_missing(shop, record, committed_copies(record))
     request = RequestRefundRequest(
         order_id=order_id, operator=operator, reason=reason, restock=restock, wait_ms=max(0, int(wait_s * 1_000))
     )
@@ -96,6 +103,7 @@ def refund_part(
     earlier = next((refund for refund in bill.refunds if refund.refund_id == refund_id), None)
     if key and earlier and (earlier.amount_cents, earlier.copies) != (amount_cents, counts):
         raise RefusedError(f"the key {key!r} was used for another refund of this order", argument="key")
+    restock = restock or levels.are_missing(shop, before, counts)
     event = Refund(request_key, operator, reason, restock, counts, amount_cents)
     return PartialRefund(change_bill(shop, order_id, event, operator, wait_s), refund_id, earlier is not None)
 

@@ -1,0 +1,175 @@
+"""Reads a book's copies on hand, and the orders that hold some of them.
+
+The database knows the available copies, and the order queue knows the committed ones. docs/stock.md says what happens
+when either is unavailable.
+"""
+
+import contextlib
+import time
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Final
+
+import msgspec
+
+from bookstore.shop import storage
+from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.errors import ShopError, UnavailableError
+from bookstore.shop.shop_book import ShopBook
+from utils.db_client import keys
+from utils.db_client.client import DatabaseEntry
+from utils.domain.copies import changing_copies, committed_copies
+from utils.domain.order_filter import OrderFilter
+from utils.domain.order_number import order_number
+from utils.domain.order_record import OrderRecord
+from utils.domain.order_status import status_of
+from utils.pb.fulfilment_pb2 import CommittedCopies, ListOrdersRequest, SumCommittedRequest
+from utils.rpc.convert import order_record_from_proto
+
+SETTLE_WAIT_S: Final = 5.0
+_SETTLE_POLL_S: Final = 0.05
+# For more books than this, reading all books is faster than naming them.
+_NAMED_MAX: Final = 200
+ORDERS_MAX: Final = 100
+_ORDERS_NAMED_MAX: Final = 10
+
+
+class Level(msgspec.Struct, frozen=True):
+    available: int
+    committed: int
+    # The committed copies that a count did not find.
+    missing: int = 0
+
+    @property
+    def on_hand(self) -> int:
+        """It is negative only if missing copies were shipped after all, so that the book must be counted again."""
+        return self.available + self.committed - self.missing
+
+    def __str__(self) -> str:
+        parts = f"{self.available:,} available + {self.committed:,} committed"
+        return f"{self.on_hand:,} on hand = {parts}" + (f" − {self.missing:,} missing" if self.missing else "")
+
+
+class Holder(msgspec.Struct, frozen=True):
+    """An order with committed copies of a book. `missing` of them are not in the shop."""
+
+    record: OrderRecord
+    copies: int
+    missing: int
+
+
+def recent_levels(shop: Shop, books: Collection[ShopBook], *, timeout_s: float = TIMEOUT_S) -> dict[str, Level]:
+    """Returns levels for display, by key. The copies of an order that is being processed may be left out."""
+    sums = _sums(shop, [book.key for book in books], timeout_s)
+    none = CommittedCopies()
+    return {book.key: Level(book.copies, sums.get(book.key, none).committed, book.missing) for book in books}
+
+
+def exact_levels(shop: Shop, books: Collection[ShopBook], *, wait_s: float = SETTLE_WAIT_S) -> dict[str, Level]:
+    """Returns each book's level as it was at one moment of this call, by key.
+
+    An order changes the database first, and the queue later. So a level counts only if no order was between the two
+    steps when the queue was read, and the stock had the same version before and after. Raises UnavailableError if some
+    book has no such moment within `wait_s`.
+    """
+    left, levels = {book.key: book for book in books}, {}
+    before, deadline = _stock(shop, left), None
+    while left:
+        sums = _sums(shop, left, TIMEOUT_S)
+        after = _stock(shop, left)
+        for key, entry in after.items():
+            held = sums.get(key, CommittedCopies())
+            if entry.version == before[key].version and not held.changing:
+                levels[key] = Level(int(entry.value), held.committed, entry.missing)
+                del left[key]
+        before, deadline = after, deadline or time.monotonic() + wait_s
+        if left and time.monotonic() >= deadline:
+            title = next(iter(left.values())).title
+            raise UnavailableError(
+                f"an order of “{title}” is being processed or refunded, so its copies cannot be counted yet"
+            )
+        time.sleep(_SETTLE_POLL_S if left else 0)
+    return levels
+
+
+def orders_of(shop: Shop, key: str, *, has_committed_copies: bool = False) -> list[OrderRecord]:
+    """Returns the newest ORDERS_MAX orders of a book, newest first."""
+    wanted = OrderFilter(book_key=key, has_committed_copies=has_committed_copies)
+    request = ListOrdersRequest(newest_first=True, book_key=key, has_committed_copies=has_committed_copies)
+    found: list[OrderRecord] = []
+    while True:
+        page = shop.run(shop.fulfilment.ListOrders, request, timeout=TIMEOUT_S)
+        records = list(map(order_record_from_proto, page.orders))
+        if not all(map(wanted.includes, records)):
+            raise UnavailableError("the order queue cannot list a book's orders until its upgrade is finished")
+        found += records
+        if len(found) >= ORDERS_MAX or not page.next:
+            return found[:ORDERS_MAX]
+        request.before = page.next
+
+
+def holders(shop: Shop, key: str, missing: int) -> list[Holder]:
+    """Returns the newest orders that hold copies of a book. The weakest claims come first, and get no copy."""
+
+    def claim(record: OrderRecord) -> tuple[bool, bool, bool, int]:
+        is_wanted = committed_copies(record)[key] > changing_copies(record)[key]
+        return is_wanted, not record.is_test, status_of(record) == "approved", -record.position
+
+    found = []
+    for record in sorted(orders_of(shop, key, has_committed_copies=True), key=claim):
+        copies = committed_copies(record)[key]
+        found.append(Holder(record, copies, min(copies, missing)))
+        missing -= found[-1].missing
+    return found
+
+
+def are_missing(shop: Shop, record: OrderRecord, copies: Mapping[str, int]) -> bool:
+    """Returns whether all these copies of the order are known to be missing. Never raises ShopError."""
+    with contextlib.suppress(ShopError):
+        for key, entry in _stock(shop, copies).items():
+            found = holders(shop, key, entry.missing) if entry.missing else ()
+            if not any(it.record.order_id == record.order_id and it.missing >= copies[key] for it in found):
+                return False
+        return bool(copies)
+    return False
+
+
+def claims(shop: Shop, book: ShopBook) -> str:
+    """Returns a sentence that names the orders that cannot be filled, or else those that hold copies, or else "".
+
+    It never raises ShopError, because it follows a change that has been made or refused.
+    """
+    found: Sequence[Holder] = ()
+    with contextlib.suppress(ShopError):
+        found = holders(shop, book.key, book.missing)
+    if book.missing:
+        unfilled = _numbers([holder for holder in found if holder.missing])
+        copies = "1 copy is" if book.missing == 1 else f"{book.missing:,} copies are"
+        return f"{copies} missing, so {unfilled} cannot be filled." if unfilled else f"{copies} missing."
+    return f"Copies are committed to {_numbers(found)}." if found else ""
+
+
+def _numbers(found: Sequence[Holder]) -> str:
+    numbers = [order_number(position) for position in sorted(holder.record.position for holder in found)]
+    named = ", ".join(numbers[:_ORDERS_NAMED_MAX]) + " and others" * (len(numbers) > _ORDERS_NAMED_MAX)
+    return named and f"order{'s' * (len(numbers) > 1)} {named}"
+
+
+def _sums(shop: Shop, book_keys: Collection[str], timeout_s: float) -> Mapping[str, CommittedCopies]:
+    request = SumCommittedRequest(book_keys=book_keys if len(book_keys) <= _NAMED_MAX else ())
+
+    def pages() -> Iterator[CommittedCopies]:
+        while True:
+            page = shop.run(shop.fulfilment.SumCommitted, request, timeout=timeout_s)
+            yield from page.books
+            if not page.next:
+                return
+            request.after_key = page.next
+
+    return {book.book_key: book for book in pages()} if book_keys else {}
+
+
+def _stock(shop: Shop, book_keys: Collection[str]) -> dict[str, DatabaseEntry]:
+    if len(book_keys) <= _NAMED_MAX:
+        return {key: shop.run(shop.database.read, keys.stock_key(key), timeout_s=TIMEOUT_S) for key in book_keys}
+    entries = shop.run(shop.database.read_all, keys.STOCK_PREFIX, timeout_s=storage.READ_ALL_TIMEOUT_S)
+    return {key: entry for entry in entries if (key := entry.key.removeprefix(keys.STOCK_PREFIX)) in book_keys}

@@ -1,0 +1,54 @@
+"""Lists why a book's stock has changed. Orders record their sales and returns, and the database records the rest."""
+
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from bookstore.shop.books import levels
+from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.shop_book import ShopBook
+from utils.domain.bill import Closing
+from utils.domain.copies import MovementKind, ordered_copies, taken_copies
+from utils.domain.order_record import OrderRecord, OrderState
+
+SHOWN_MAX: Final = 50
+
+
+class Line(NamedTuple):
+    """`at_ms` is 0, and `author` is empty, if they were not recorded."""
+
+    kind: MovementKind
+    difference: int
+    at_ms: int
+    author: str
+    order: OrderRecord | None = None
+
+
+def list_movements(shop: Shop, book: ShopBook) -> list[Line]:
+    """Returns the latest movements, newest first. One without a time follows the movement that came before it."""
+    (stock,) = shop.run(shop.database.read_stock_histories, book.key, timeout_s=TIMEOUT_S)
+    own = [Line(it.kind, it.difference, it.at_ms, it.author) for it in stock.history.movements] if stock.history else []
+    records = levels.orders_of(shop, book.key)
+    timed = []
+    for lines in (own, *(_of_order(record, book.key) for record in reversed(records))):
+        latest_ms = 0
+        for line in lines:
+            latest_ms = max(latest_ms, line.at_ms)
+            timed.append((latest_ms, line))
+    timed.sort(key=lambda pair: pair[0])
+    return [line for _, line in reversed(timed[-SHOWN_MAX:])]
+
+
+def _of_order(record: OrderRecord, key: str) -> Iterator[Line]:
+    if record.state is not OrderState.APPROVED:
+        return
+    copies, bill = ordered_copies(record)[key], record.bill
+    yield Line(MovementKind.SALE, -copies, record.accepted_at_ms, "Customer", record)
+    if record.refund and not taken_copies(record):
+        yield Line(MovementKind.RETURN, copies, record.refund.requested_at_ms, record.refund.operator, record)
+    if bill and bill.restocked:
+        # A bill does not record when it was closed, or which of the shop's people cancelled it.
+        at_ms = bill.due_at_ms if bill.closing is Closing.EXPIRED else 0
+        yield Line(MovementKind.RETURN, copies, at_ms, "Customer" if bill.closing is Closing.WITHDRAWN else "", record)
+    for refund in bill.refunds if bill else ():
+        if refund.restocked and key in refund.copies:
+            yield Line(MovementKind.RETURN, refund.copies[key], refund.requested_at_ms, refund.operator, record)

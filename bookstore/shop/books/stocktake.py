@@ -1,0 +1,94 @@
+"""A stocktake by scanning. Scans add up in a tally, and the stock changes only when the tally is saved.
+
+The tally is in the database, so it survives a restart, and several people can scan at the same time. It remembers each
+book's copies on hand at its first scan, so that a copy that is sold or shipped before the save is not put back.
+"""
+
+import contextlib
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+import msgspec
+
+from bookstore.shop import storage
+from bookstore.shop.books import browsing, stock
+from bookstore.shop.connection import Shop
+from bookstore.shop.errors import InvalidInputError, RefusedError
+from bookstore.shop.shop_book import ShopBook
+from utils.db_client.client import Operation
+from utils.domain.order import QUANTITY_MAX
+
+# The tally must fit in one database value.
+BOOKS_MAX: Final = 100
+# The 1 is the version of the stored format.
+_KEY: Final = "stocktake:1"
+
+
+class Count(msgspec.Struct, frozen=True, array_like=True):
+    copies: int
+    seen: stock.Baseline
+
+
+class Saved(msgspec.Struct, frozen=True):
+    """`book` has the stock after the save. If `problem` is set, the count was discarded instead."""
+
+    book: ShopBook
+    count: Count
+    problem: str = ""
+
+
+def read_tally(shop: Shop) -> dict[str, Count]:
+    """Returns the counts by book id. The last one is that of the latest scan."""
+    return _read(shop)[0]
+
+
+def add_scan(shop: Shop, book: ShopBook, copies: int, *, request_id: str) -> Count:
+    """Adds copies to the book's count, at most once for each `request_id`. 0 records that the book has none."""
+    while True:
+        (tally, version), (applied, once) = _read(shop), stock.marker(shop, book, f"{copies:+}", "", request_id)
+        count = tally.pop(book.book_id, None) or Count(0, stock.count_baseline(shop, book))
+        if applied:
+            return count
+        count = Count(count.copies + copies, count.seen)
+        if not 0 <= copies <= count.copies <= QUANTITY_MAX:
+            raise InvalidInputError(f"a book can have 0 to {QUANTITY_MAX:,} copies", argument="copies")
+        if len(tally) >= BOOKS_MAX:
+            raise RefusedError(f"{BOOKS_MAX} books are counted already: save their counts, and then scan on")
+        with contextlib.suppress(storage.ConflictError):
+            _write(shop, tally | {book.book_id: count}, version, *once)
+            return count
+
+
+def discard(shop: Shop, book_id: str, only: Count | None = None) -> None:
+    """Removes a book's count from the tally, unless it differs from `only`."""
+    while True:
+        tally, version = _read(shop)
+        if (count := tally.pop(book_id, None)) is None or only not in (None, count):
+            return
+        with contextlib.suppress(storage.ConflictError):
+            _write(shop, tally, version)
+            return
+
+
+def save(shop: Shop, *, operator: str) -> Iterator[Saved]:
+    """Applies the counts one by one, and removes them from the tally. After UnavailableError, call it again."""
+    for book_id, count in read_tally(shop).items():
+        # Each count that changes the stock also changes the price's version, so no other count has this id.
+        request_id, problem = f"stocktake {count.seen.price_version}", ""
+        try:
+            stock.set_stock(
+                shop, book_id, count.copies, count.seen, request_id=request_id, is_count=True, operator=operator
+            )
+        except stock.StaleStockError:
+            problem = "its stock was changed after you scanned it, so count it again"
+        discard(shop, book_id, count)
+        yield Saved(browsing.book_with_id(shop, book_id), count, problem)
+
+
+def _read(shop: Shop) -> tuple[dict[str, Count], int]:
+    entry = storage.read_entry(shop, _KEY)
+    return (msgspec.json.decode(str(entry.value), type=dict[str, Count]), entry.version) if entry else ({}, 0)
+
+
+def _write(shop: Shop, tally: Mapping[str, Count], version: int, *others: Operation) -> None:
+    storage.transact(shop, [Operation(_KEY, msgspec.json.encode(tally).decode(), None, version), *others], ())
