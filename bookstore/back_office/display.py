@@ -11,10 +11,12 @@ from flask import Flask, current_app, request, url_for
 
 from bookstore.back_office import forms
 from bookstore.back_office.context import config, display_settings
+from bookstore.back_office.stock_display import levels_of
 from bookstore.shop.books.browsing import is_one_off
 from utils.catalogue.attributes import ATTRIBUTES, PER_COPY_FIELDS, TEXT_FIELDS
 from utils.domain.delivery import is_tracking_url
 from utils.domain.money import format_cents
+from utils.domain.order_number import order_number
 from utils.i18n.money_text import display_amount
 
 # Each entry of the menu has a label, and the blueprints that belong to it. It links to the first one's index.
@@ -31,9 +33,9 @@ _MENU: Final = {
 
 def install(app: Flask) -> None:
     app.jinja_env.trim_blocks = app.jinja_env.lstrip_blocks = True
-    for function in (money, plain_amount, day, moment, count):
+    for function in (money, plain_amount, day, moment, count, order_number):
         app.add_template_filter(function)
-    for helper in (forms.open_form, forms.close_form, forms.typed, forms.is_ticked, forms.field_error):
+    for helper in (forms.open_form, forms.close_form, forms.typed, forms.is_ticked, forms.field_error, levels_of):
         app.add_template_global(helper)
     app.jinja_env.tests.update(one_off=is_one_off, tracking_url=is_tracking_url)
     app.jinja_env.globals.update(menu=_menu, settings=display_settings, shop_url=shop_url, url_with=url_with)

@@ -1,7 +1,8 @@
 """The Books pages: search, add, edit, remove and restore, covers, and the export."""
 
+import contextlib
 import io
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
@@ -9,10 +10,11 @@ from flask import Blueprint, abort, flash, g, redirect, render_template, request
 from flask.typing import ResponseReturnValue
 
 from bookstore.back_office import forms
-from bookstore.back_office.context import record, settings, shop
+from bookstore.back_office.context import operator, record, settings, shop
+from bookstore.back_office.stock_display import WAIT_S, stock_text
 from bookstore.shop.book_lists.layouts import FIELDS
 from bookstore.shop.book_lists.problems import FieldsError
-from bookstore.shop.books import browsing, catalogue, cover_images, covers, imports, stock
+from bookstore.shop.books import browsing, catalogue, cover_images, covers, imports, levels, movements, stock
 from bookstore.shop.books.exports import export_books
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError
 from bookstore.shop.shop_book import ShopBook
@@ -23,7 +25,7 @@ blueprint = Blueprint("books", __name__, url_prefix="/books")
 PAGE_BOOKS: Final = 50
 _FORM_LABELS: Final = {name: each.label for name, each in ATTRIBUTES.items()} | {"price": "Price", "copies": "Copies"}
 LABELS: Final = {name: _FORM_LABELS[name] for name in FIELDS if name in _FORM_LABELS}
-_SELECTIONS: Final[Mapping[str, browsing.Selection]] = {"low": "low", "removed": "removed"}
+_SELECTIONS: Final[Mapping[str, browsing.Selection]] = {"low": "low", "removed": "removed", "missing": "missing"}
 # Another copy of a book is the same edition, but has its own values for these fields.
 _OF_ONE_COPY: Final = ("price", "copies", *PER_COPY_FIELDS)
 # A request beyond this limit is not read, so its text is lost. An image that is merely too large must stay below it.
@@ -34,7 +36,17 @@ class _Seen(msgspec.Struct):
     """What a form started with, so that saving sends only what the owner changed."""
 
     fields: dict[str, str]
-    baseline: stock.Baseline
+    # None if the copies on hand could not be read. The form then has no field for them.
+    baseline: stock.Baseline | None
+
+
+class _Stock(msgspec.Struct):
+    """What a book's page knows of its stock. If it has no level, `problem` says why."""
+
+    level: levels.Level | None = None
+    holders: Sequence[levels.Holder] = ()
+    lines: Sequence[movements.Line] | None = None
+    problem: str = ""
 
 
 @blueprint.get("/")
@@ -73,14 +85,15 @@ def new() -> str:
 @blueprint.post("/new")
 def add() -> ResponseReturnValue:
     try:
-        book = catalogue.add_book(shop(), **{name: text for name, text in _typed().items() if text})
+        fields = {name: text for name, text in _typed("copies").items() if text}
+        book = catalogue.add_book(shop(), operator=operator(), **fields)
     except ShopError as error:
         _show_error(error)
         return new()
     counter = request.args.get("counter")
-    # A delivery is now in stock, but a sale still has to be counted.
-    sale: dict[str, Any] = {"added": book.book_id, "copies": request.args.get("copies")} if counter == "sell" else {}
-    location = url_for("counter.index", mode=counter, **sale) if counter else _url(book)
+    # A delivery is now in stock, but any other scan still has to be confirmed.
+    scan: dict[str, Any] = {"added": book.book_id, "copies": request.args.get("copies")} if counter != "receive" else {}
+    location = url_for("counter.index", mode=counter, **scan) if counter else _url(book)
     return forms.done(f"Added “{book.title}”, with {book.copies:,} in stock.", location, link=_url(book))
 
 
@@ -88,8 +101,17 @@ def add() -> ResponseReturnValue:
 def show(book_id: str, seen: _Seen | None = None) -> str:
     book = browsing.book_with_id(shop(), book_id)
     values = book.as_typed() | ({} if book.currency == settings().currency else {"price": ""})
-    seen_json = msgspec.json.encode(seen or _Seen(values, stock.Baseline.of(book))).decode()
-    return render_template("books/show.html", book=book, values=values, seen=seen_json, labels=LABELS)
+    seen, found = seen or _Seen(values, None), _stock(book)
+    if found.level and not seen.baseline:
+        seen.baseline = msgspec.structs.replace(stock.Baseline.of(book), copies=found.level.on_hand)
+    return render_template(
+        "books/show.html",
+        book=book,
+        values=values | {"copies": max(0, seen.baseline.copies) if seen.baseline else ""},
+        seen=msgspec.json.encode(seen).decode(),
+        labels=LABELS | {"copies": "Copies on hand"},
+        stock=found,
+    )
 
 
 @blueprint.post("/<book_id>")
@@ -116,9 +138,23 @@ def cover(digest: str) -> ResponseReturnValue:
     return covers.read_cover(shop(), digest), headers
 
 
-def _typed() -> dict[str, str]:
+def _stock(book: ShopBook) -> _Stock:
+    found = _Stock()
+    try:
+        found.level = levels.exact_levels(shop(), [book], wait_s=WAIT_S, timeout_s=WAIT_S)[book.key]
+    except ShopError as error:
+        found.problem = forms.UNAVAILABLE if error.code else forms.error_text(error)
+        if error.code:
+            return found
+    with contextlib.suppress(ShopError):
+        found.holders = levels.holders(shop(), book.key, found.level.missing if found.level else book.missing)
+        found.lines = movements.list_movements(shop(), book)
+    return found
+
+
+def _typed(*required: str) -> dict[str, str]:
     fields = {name: forms.text(name) for name in LABELS}
-    if missing := [name for name in ("title", "price", "copies") if not fields[name]]:
+    if missing := [name for name in ("title", "price", *required) if not fields[name]]:
         raise FieldsError(dict.fromkeys(missing, "this field is required"))
     return fields
 
@@ -132,7 +168,7 @@ def _save(
         # The cover comes first, because a browser cannot keep a chosen file in a form that comes back with an error.
         saved.append(_save_cover(book, needs_image=needs_image))
         if seen:
-            typed, copies = _typed(), forms.whole_number("copies", 0, QUANTITY_MAX)
+            typed, copies = _typed(), forms.whole_number("copies", 0, QUANTITY_MAX) if seen.baseline else 0
             saved.append(_save_details(book, typed, seen))
             saved.append(_save_stock(book_id, copies, seen))
         saved.append(_save_status(book_id, status))
@@ -198,15 +234,19 @@ def _save_status(book_id: str, status: str) -> str:
 
 
 def _save_stock(book_id: str, copies: int, seen: _Seen) -> str:
+    if (baseline := seen.baseline) is None:
+        return ""
     try:
-        book = stock.set_stock(shop(), book_id, copies, seen.baseline, request_id=forms.form_token())
+        request_id = forms.form_token()
+        book = stock.set_stock(
+            shop(), book_id, copies, baseline, request_id=request_id, is_count=True, operator=operator()
+        )
     except RefusedError:
         # The error names the current stock, so the owner's next number starts from there, as a new request.
-        seen.baseline = stock.Baseline.of(browsing.book_with_id(shop(), book_id))
+        seen.baseline = None
         forms.renew_token()
         raise
-    difference = copies - seen.baseline.copies
-    return f"Changed the stock of “{book.title}” by {difference:+,} to {book.copies:,}." if book else ""
+    return f"Changed the stock of “{book.title}” by {copies - baseline.copies:+,}. {stock_text(book)}" if book else ""
 
 
 def _seen() -> _Seen:

@@ -1,20 +1,22 @@
-"""The Counter page: sells a copy or receives a delivery with each scan.
+"""The Counter page: each scan sells, receives, writes off or counts copies.
 
-A scan takes only copies that no online order has reserved, in one transaction of the database. The form's token is the
+A scan takes only copies that no online order holds, in one transaction of the database. The form's token is the
 request id, so a scan whose response was lost can be repeated. The session holds the recent scans, for undoing.
 """
 
-from typing import Final, TypedDict
+from typing import Final, NamedTuple, TypedDict
 
-from flask import Blueprint, flash, redirect, render_template, request, session, url_for
+from flask import Blueprint, flash, g, redirect, render_template, request, session, url_for
 from flask.typing import ResponseReturnValue
 
 from bookstore.back_office import forms
-from bookstore.back_office.context import shop
+from bookstore.back_office.context import operator, record, shop
 from bookstore.back_office.display import count, money
-from bookstore.shop.books import browsing, stock
-from bookstore.shop.errors import InvalidInputError, ShopError, UnavailableError
+from bookstore.back_office.stock_display import stock_text
+from bookstore.shop.books import browsing, levels, stock, stocktake
+from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.shop_book import ShopBook
+from utils.domain.copies import MovementKind
 from utils.domain.order import QUANTITY_MAX
 
 blueprint = Blueprint("counter", __name__, url_prefix="/counter")
@@ -25,19 +27,35 @@ _CODE_LENGTH_MAX: Final = 200
 _MATCHES_MAX: Final = 10
 
 
+class _Mode(NamedTuple):
+    label: str
+    verb: str
+    past: str
+    kind: MovementKind
+
+
+_MODES: Final = {
+    "sell": _Mode("Sell", "Sell", "Sold", MovementKind.SALE),
+    "receive": _Mode("Receive a delivery", "Receive", "Received", MovementKind.DELIVERY),
+    "write-off": _Mode("Write off", "Write off", "Wrote off", MovementKind.LOSS),
+    "count": _Mode("Stocktake", "Count", "Counted", MovementKind.COUNT),
+}
+
+
 class _Scanned(TypedDict):
     token: str
     book_id: str
     name: str
     price: str
     difference: int
+    mode: str
 
 
 @blueprint.get("/")
 def index() -> str:
     """With a `code` in the query, offers the books that it could stand for, and with an `added` id that book."""
-    is_sale, code = request.values.get("mode") != "receive", request.args.get("code", "")[:_CODE_LENGTH_MAX].strip()
-    found = browsing.identify(shop(), code, is_sale=is_sale) if code else None
+    mode, code = _mode(), request.args.get("code", "")[:_CODE_LENGTH_MAX].strip()
+    found = _identify(code, mode) if code else None
     if added := request.args.get("added"):
         found = browsing.Scan("", None, [browsing.book_with_id(shop(), added)])
     choices = found.candidates if found else ()
@@ -45,7 +63,9 @@ def index() -> str:
         choices = browsing.find_books(shop(), code, count=_MATCHES_MAX).books
     return render_template(
         "counter/index.html",
-        mode="sell" if is_sale else "receive",
+        mode=mode,
+        modes=_MODES,
+        counts=stocktake.list_counts(shop()) if mode == "count" else (),
         code=code,
         copies=request.args.get("copies", 1, type=int),
         found=found,
@@ -56,14 +76,17 @@ def index() -> str:
 
 @blueprint.post("/")
 def scan() -> ResponseReturnValue:
-    mode, code = forms.text("mode"), forms.text("code")[:_CODE_LENGTH_MAX]
-    is_sale = mode != "receive"
+    mode, code, token = _mode(), forms.text("code")[:_CODE_LENGTH_MAX], forms.form_token()
     try:
-        copies = forms.whole_number("copies", 1, QUANTITY_MAX)
-        if not (book := _book(code, is_sale=is_sale)):
+        copies = forms.whole_number("copies", 0 if mode == "count" else 1, QUANTITY_MAX)
+        if not (book := _book(code, mode)):
             return redirect(url_for(".index", mode=mode, code=code, copies=copies), 303)
-        difference = -copies if is_sale else copies
-        book = stock.adjust_stock(shop(), book, difference, request_id=forms.form_token()).book
+        if mode == "count":
+            counted = stocktake.add_scan(shop(), book, copies, request_id=token).copies
+            flash(f"Counted {count(counted, 'copy', 'copies')} of “{book.title}” so far.")
+            return redirect(url_for(".index", mode=mode), 303)
+        difference, kind = copies if mode == "receive" else -copies, _MODES[mode].kind
+        book = stock.adjust_stock(shop(), book, difference, request_id=token, kind=kind, operator=operator()).book
     except ShopError as error:
         if isinstance(error, UnavailableError) and forms.text("book"):
             # The scan form cannot hold a choice. The error page sends the same choice again, with the same token.
@@ -73,41 +96,82 @@ def scan() -> ResponseReturnValue:
     marks = ", ".join(filter(None, (book.details.format, book.details.condition)))
     name = f"{book.title} ({marks})" if marks else book.title
     name = name if len(name) <= _NAME_LENGTH_MAX else name[: _NAME_LENGTH_MAX - 1] + "…"
-    price = money(book.price_cents * copies, book.currency) if is_sale else ""
-    scanned = _Scanned(token=forms.form_token(), book_id=book.book_id, name=name, price=price, difference=difference)
+    price = money(book.price_cents * copies, book.currency) if mode == "sell" else ""
+    scanned = _Scanned(token=token, book_id=book.book_id, name=name, price=price, difference=difference, mode=mode)
     session["scans"] = [scanned, *_recent()][:_RECENT_MAX]
-    return _done(f"{'Sold' if is_sale else 'Received'} {count(copies, 'copy', 'copies')} of", book, mode)
+    return _done(f"{_MODES[mode].past} {count(copies, 'copy', 'copies')} of", book, mode)
 
 
 @blueprint.post("/undo")
 def undo() -> ResponseReturnValue:
-    token, mode = forms.text("scan"), forms.text("mode")
+    token, mode = forms.text("scan"), _mode()
     if not (scanned := next((each for each in _recent() if each["token"] == token), None)):
         flash("That scan was already undone, or is no longer among the recent ones.", "notice")
         return redirect(url_for(".index", mode=mode), 303)
     try:
         book = browsing.book_with_id(shop(), scanned["book_id"])
-        book = stock.adjust_stock(shop(), book, -scanned["difference"], request_id=f"undo {token}").book
+        difference, kind = -scanned["difference"], MovementKind.CORRECTION
+        book = stock.adjust_stock(
+            shop(), book, difference, request_id=f"undo {token}", kind=kind, operator=operator()
+        ).book
     except ShopError as error:
         forms.show_error(error)
         return index()
     session["scans"] = [each for each in _recent() if each["token"] != token]
-    kind = "sale" if scanned["difference"] < 0 else "delivery"
-    return _done(f"Undid the {kind} of {count(abs(scanned['difference']), 'copy', 'copies')} of", book, mode)
+    undone = _MODES[scanned["mode"]].kind
+    return _done(f"Undid the {undone} of {count(abs(difference), 'copy', 'copies')} of", book, mode)
 
 
-def _book(code: str, *, is_sale: bool) -> ShopBook | None:
+@blueprint.post("/counts")
+def finish_counts() -> ResponseReturnValue:
+    """Discards one book's count, or else saves all counts."""
+    here = url_for(".index", mode="count")
+    if book_id := forms.text("discard"):
+        stocktake.discard(shop(), book_id)
+        return redirect(here, 303)
+    books = 0
+    try:
+        for saved in stocktake.save(shop(), operator=operator()):
+            book, difference = saved.book, saved.count.copies - saved.count.seen.copies
+            books += not saved.problem
+            if saved.problem:
+                forms.show_error(RefusedError(f"the count of “{book.title}” was not saved: {saved.problem}"))
+            elif difference:
+                record(f"Changed the stock of “{book.title}” by {difference:+,} in a stocktake.", _url(book))
+            if book.missing:
+                forms.show_error(RefusedError(f"“{book.title}” has too few copies. {levels.claims(shop(), book)}"))
+    except ShopError as error:
+        forms.show_error(error)
+    flash(f"Saved the counts of {count(books, 'book')}.")
+    return index() if "errors" in g else redirect(here, 303)
+
+
+def _mode() -> str:
+    return mode if (mode := request.values.get("mode", "")) in _MODES else "sell"
+
+
+def _identify(code: str, mode: str) -> browsing.Scan:
+    """A delivery or a count may be of an item that has no stock."""
+    return browsing.identify(shop(), code, is_sale=mode in ("sell", "write-off"))
+
+
+def _book(code: str, mode: str) -> ShopBook | None:
     if book_id := forms.text("book"):
         return browsing.book_with_id(shop(), book_id)
     if not code:
         raise InvalidInputError("scan or type an ISBN, an SKU or a title")
-    return browsing.identify(shop(), code, is_sale=is_sale).book
+    return _identify(code, mode).book
 
 
 def _recent() -> list[_Scanned]:
-    return list(session.get("scans", ()))
+    """A session of an earlier release has no modes."""
+    return [{"mode": "sell" if each["difference"] < 0 else "receive"} | each for each in session.get("scans", ())]
 
 
 def _done(action: str, book: ShopBook, mode: str) -> ResponseReturnValue:
-    message = f"{action} “{book.title}” at the counter. {book.copies:,} in stock."
-    return forms.done(message, url_for(".index", mode=mode), link=url_for("books.show", book_id=book.book_id))
+    message = f"{action} “{book.title}” at the counter. {stock_text(book)}"
+    return forms.done(message, url_for(".index", mode=mode), link=_url(book))
+
+
+def _url(book: ShopBook) -> str:
+    return url_for("books.show", book_id=book.book_id)

@@ -11,13 +11,13 @@ from typing import Any, Final
 from flask import Blueprint, render_template
 
 from bookstore.back_office.context import config, display_settings, shop
-from bookstore.shop.books import browsing
+from bookstore.shop.books import browsing, levels
 from bookstore.shop.checks import health, public_certificate
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from bookstore.shop.sales import order_facts, orders, reports
 from bookstore.shop.sales.orders import OrderFilter
 from utils.cluster.topology import split_addresses
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.sales import Sales
 
@@ -45,7 +45,7 @@ class _Chart:
 
 @blueprint.get("/")
 def index() -> str:
-    connection, pool = shop(), concurrent.futures.ThreadPoolExecutor(len(_LISTS) + 6)
+    connection, pool = shop(), concurrent.futures.ThreadPoolExecutor(len(_LISTS) + 7)
     calls: dict[str, concurrent.futures.Future[Any]] = {
         name: pool.submit(orders.find_orders, connection, wanted, count=orders.PAGE_SIZE_MAX - 1)
         for name, wanted in _LISTS.items()
@@ -54,6 +54,7 @@ def index() -> str:
     calls["backup"] = pool.submit(health.last_backup, connection)
     calls["https"] = pool.submit(public_certificate.problem, config().tls_proxy, config().origin)
     calls["low_stock"] = pool.submit(browsing.low_stock, connection, count=_SHOWN)
+    calls["missing"] = pool.submit(_missing, connection)
     settings = display_settings()
     calls["problems"] = pool.submit(health.problems, connection, _nodes(), settings)
     today = reports.today(settings.time_zone)
@@ -72,7 +73,6 @@ def index() -> str:
         shown=_SHOWN,
         alerts=_alerts(parts["attention"], parts["review"]),
         chart=parts["sales"] and _chart(parts["sales"]),
-        order_number=order_number,
         titles=_titles,
         is_overdue=order_facts.is_overdue,
         late_minutes=reports.MAIL_LATE_AFTER_S // 60,
@@ -85,6 +85,12 @@ def _result(call: concurrent.futures.Future[Any]) -> Any:
         return call.result(timeout=0)
     except (ShopError, TimeoutError):
         return None
+
+
+def _missing(connection: Shop) -> tuple[browsing.BookPage, list[str]]:
+    """Returns the books with missing copies, and for each the orders that cannot be filled."""
+    page = browsing.find_books(connection, selection="missing", count=_SHOWN)
+    return page, [levels.claims(connection, book) for book in page.books]
 
 
 def _nodes() -> health.Nodes:

@@ -64,7 +64,9 @@ def recent_levels(shop: Shop, books: Collection[ShopBook], *, timeout_s: float =
     return {book.key: Level(book.copies, sums.get(book.key, none).committed, book.missing) for book in books}
 
 
-def exact_levels(shop: Shop, books: Collection[ShopBook], *, wait_s: float = SETTLE_WAIT_S) -> dict[str, Level]:
+def exact_levels(
+    shop: Shop, books: Collection[ShopBook], *, wait_s: float = SETTLE_WAIT_S, timeout_s: float = TIMEOUT_S
+) -> dict[str, Level]:
     """Returns each book's level as it was at one moment of this call, by key.
 
     An order changes the database first, and the queue later. So a level counts only if no order was between the two
@@ -74,7 +76,7 @@ def exact_levels(shop: Shop, books: Collection[ShopBook], *, wait_s: float = SET
     left, levels = {book.key: book for book in books}, {}
     before, deadline = _stock(shop, left), None
     while left:
-        sums = _sums(shop, left, TIMEOUT_S)
+        sums = _sums(shop, left, timeout_s)
         after = _stock(shop, left)
         for key, entry in after.items():
             held = sums.get(key, CommittedCopies())

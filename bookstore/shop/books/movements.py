@@ -35,7 +35,9 @@ def list_movements(shop: Shop, book: ShopBook) -> list[Line]:
             latest_ms = max(latest_ms, line.at_ms)
             timed.append((latest_ms, line))
     timed.sort(key=lambda pair: pair[0])
-    return [line for _, line in reversed(timed[-SHOWN_MAX:])]
+    # Before the oldest order that was read, the list would have gaps.
+    since_ms = records[-1].accepted_at_ms if len(records) == levels.ORDERS_MAX else 0
+    return [line for at_ms, line in reversed(timed[-SHOWN_MAX:]) if at_ms >= since_ms]
 
 
 def _of_order(record: OrderRecord, key: str) -> Iterator[Line]:

@@ -5,13 +5,14 @@ book's copies on hand at its first scan, so that a copy that is sold or shipped 
 """
 
 import contextlib
+import time
 from collections.abc import Iterator, Mapping
 from typing import Final
 
 import msgspec
 
 from bookstore.shop import storage
-from bookstore.shop.books import browsing, stock
+from bookstore.shop.books import browsing, catalogue_cache, stock
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.shop_book import ShopBook
@@ -20,6 +21,8 @@ from utils.domain.order import QUANTITY_MAX
 
 # The tally must fit in one database value.
 BOOKS_MAX: Final = 100
+# A scan starts an older count afresh. Otherwise, scanning a shelf again would double a count that was never saved.
+COUNT_AGE_MAX_S: Final = 12 * 3_600
 # The 1 is the version of the stored format.
 _KEY: Final = "stocktake:1"
 
@@ -27,6 +30,7 @@ _KEY: Final = "stocktake:1"
 class Count(msgspec.Struct, frozen=True, array_like=True):
     copies: int
     seen: stock.Baseline
+    started_at_s: int = 0
 
 
 class Saved(msgspec.Struct, frozen=True):
@@ -42,14 +46,23 @@ def read_tally(shop: Shop) -> dict[str, Count]:
     return _read(shop)[0]
 
 
+def list_counts(shop: Shop) -> list[tuple[ShopBook, Count]]:
+    """Returns the tally, with the latest scan first."""
+    tally = read_tally(shop)
+    with catalogue_cache.current(shop) as cache:
+        return [(book, count) for book_id, count in reversed(tally.items()) if (book := cache.with_id(book_id))]
+
+
 def add_scan(shop: Shop, book: ShopBook, copies: int, *, request_id: str) -> Count:
     """Adds copies to the book's count, at most once for each `request_id`. 0 records that the book has none."""
     while True:
         (tally, version), (applied, once) = _read(shop), stock.marker(shop, book, f"{copies:+}", "", request_id)
-        count = tally.pop(book.book_id, None) or Count(0, stock.count_baseline(shop, book))
+        count, now_s = tally.pop(book.book_id, None), int(time.time())
+        if count is None or count.started_at_s < now_s - COUNT_AGE_MAX_S:
+            count = Count(0, stock.count_baseline(shop, book), now_s)
         if applied:
             return count
-        count = Count(count.copies + copies, count.seen)
+        count = msgspec.structs.replace(count, copies=count.copies + copies)
         if not 0 <= copies <= count.copies <= QUANTITY_MAX:
             raise InvalidInputError(f"a book can have 0 to {QUANTITY_MAX:,} copies", argument="copies")
         if len(tally) >= BOOKS_MAX:

@@ -88,7 +88,7 @@ def test_a_stale_form_keeps_a_sale_and_a_change_to_another_field(office: LocalOf
     office.database.sell("Kelp")
     catalogue.edit_book(office.shop, "Kelp", price="9")
     page = office.submit(page, "Save", author="Ada", copies="8")
-    assert "Saved “Kelp”: Author. Changed the stock of “Kelp” by +3 to 7." in page.text
+    assert "Saved “Kelp”: Author. Changed the stock of “Kelp” by +3. 7 in stock." in page.text
     assert [page.value(name) for name in ("author", "price", "copies")] == ["Ada", "9.00", "7"]
 
 
@@ -112,9 +112,9 @@ def test_saving_again_after_a_lost_response_changes_the_stock_once(office: Local
 
 def test_a_refused_stock_change_says_which_fields_were_saved(office: LocalOffice) -> None:
     page = kelp(office)
-    office.database.reserve("Kelp", 2)
+    catalogue.change_stock(office.shop, "Kelp", 2)
     page = office.submit(page, "Save", author="Ada", copies="1")
-    assert "Saved “Kelp”: Author. “Kelp” has too few copies" in page.text
+    assert "Saved “Kelp”: Author. The stock was changed to 7 while you were editing." in page.text
     assert (page.value("copies"), office.activity()) == ("1", ["Saved “Kelp”: Author."])
 
 
@@ -156,7 +156,7 @@ def test_after_too_few_copies_the_typed_number_is_the_new_stock(office: LocalOff
     page = kelp(office)
     catalogue.change_stock(office.shop, "Kelp", -2)
     page = office.submit(page, "Save", copies="0")
-    assert "too few copies for this change: 3 in stock" in page.text
+    assert "The stock was changed to 3 while you were editing." in page.text
     assert office.submit(page, "Save", copies="3").value("copies") == "3"
 
 

@@ -1,0 +1,184 @@
+"""Copies on hand: what the pages show of them, and counting them on a book's page or by scanning."""
+
+from unittest import mock
+
+import pytest
+from msgspec.structs import replace
+
+from bookstore.back_office.pages import books
+from bookstore.shop.books import catalogue, stocktake
+from bookstore.shop.sales import refunds
+from db_node.database_machine import Restock
+from tests.unit.back_office.local_office import LocalOffice, Page
+from tests.unit.back_office.test_counter_page import copies as available, scan
+from tests.unit.bookstore.local_database import lose_response
+from tests.unit.bookstore.test_books import HOBBIT, add
+from tests.unit.bookstore.test_settings_import import store
+from tests.unit.order_queue import words
+from utils.domain import bill_events as events
+from utils.domain.order import PricedItem
+from utils.domain.settings import ShopSettings
+from utils.rpc.errors import Unavailable
+
+KELP = (PricedItem("Kelp", 1, 2_500),)
+
+
+@pytest.fixture
+def path(office: LocalOffice) -> str:
+    """Adds a book with 2 copies, and returns the path of its page."""
+    return f"/office/books/{add(office.shop, isbn=HOBBIT, copies='2')}"
+
+
+def order(office: LocalOffice, *, is_paid: bool = False) -> str:
+    """Orders one copy, and returns the order's number."""
+    office.database.sell("Kelp")
+    return (office.queue.paid_order if is_paid else office.queue.order)(items=KELP)
+
+
+def restock(office: LocalOffice, number: str) -> None:
+    """Does the database's half of a restock, which the local queue leaves out."""
+    office.database.machine.records.finish_below(10**6)
+    record = office.queue.record(number)
+    office.database.apply(Restock(record.order_id, record.position, {"Kelp": 1}))
+
+
+def count(office: LocalOffice, path: str, copies: int) -> Page:
+    return office.submit(office.get(path), "Save", copies=str(copies))
+
+
+def test_every_page_with_stock_shows_the_committed_copies(office: LocalOffice, path: str) -> None:
+    unpaid, paid = order(office), order(office, is_paid=True)
+    page = office.get(path)
+    assert (
+        f"Available 0 Committed to orders 2 On hand 2 Order {unpaid}: 1 copy Unpaid Order {paid}: 1 copy" in page.text
+    )
+    assert page.value("copies") == "2"
+    for other in (office.get("/office/books"), office.get("/office/"), office.get("/office/counter", code="kel")):
+        assert "2 on hand = 0 available + 2 committed" in other.text
+    assert (
+        f"too few copies for this change: 0 available. Copies are committed to orders {unpaid}, {paid}."
+        in scan(office).text
+    )
+    assert "3 on hand = 1 available + 2 committed." in scan(office, mode="receive").text
+    office.queue.output("ship", paid)
+    assert "Available 1 Committed to orders 1 On hand 2" in office.get(path).text
+
+
+def test_a_count_does_not_offer_a_committed_copy_again(office: LocalOffice, path: str) -> None:
+    order(office)
+    assert "by -1. 1 on hand = 0 available + 1 committed." in count(office, path, 1).text
+    assert office.database.reserve("Kelp") is None
+
+
+def test_a_copy_that_is_shipped_during_a_count_is_not_put_back(office: LocalOffice, path: str) -> None:
+    number, page = order(office, is_paid=True), office.get(path)
+    office.queue.output("ship", number)
+    office.submit(page, "Save", copies="3")
+    assert available(office) == 2
+
+
+def test_a_count_below_the_committed_copies_names_the_weakest_claim(office: LocalOffice, path: str) -> None:
+    unpaid, paid = order(office), order(office, is_paid=True)
+    named = f"1 copy is missing, so order {unpaid} cannot be filled."
+    page = count(office, path, 1)
+    assert f"1 on hand = 0 available + 2 committed − 1 missing. {named}" in page.text
+    assert f"Order {unpaid}: 1 copy Cannot be filled Unpaid Order {paid}: 1 copy Cover" in page.text
+    assert f"Stock Kelp: {named}" in office.get("/office/").text
+    assert "1 book" in office.get("/office/books", show="missing").text
+
+    office.queue.output("cancel", unpaid)
+    restock(office, unpaid)
+    assert "Available 0 Committed to orders 1 On hand 1" in office.get(path).text
+    assert "cannot be filled" not in office.get("/office/").text
+
+
+@pytest.mark.parametrize("is_missing", [True, False])
+def test_a_missing_copy_is_restocked_by_any_refund(office: LocalOffice, path: str, *, is_missing: bool) -> None:
+    number = order(office, is_paid=True)
+    count(office, path, 0 if is_missing else 1)
+    order_id = office.queue.record(number).order_id
+    refunds.refund_order(office.shop, order_id, operator="Ada", reason="Lost.", restock=False)
+    assert office.queue.bill(number).refunds[0].restock == is_missing
+
+
+def test_a_book_cannot_be_counted_while_the_database_may_be_ahead_of_the_queue(office: LocalOffice, path: str) -> None:
+    office.queue.harness.commit(replace(words.enqueue(1), order=replace(words.order(1), items=KELP)))
+    office.database.sell("Kelp")
+    with mock.patch.object(books, "WAIT_S", 0.0):
+        page = office.get(path)
+    assert "An order of “Kelp” is being processed or refunded, so its copies cannot be counted yet." in page.text
+    assert "Saved “Kelp”: Author." in office.submit(page, "Save", author="Ada", copies="2").text
+    assert available(office) == 1
+
+
+def test_the_counter_works_while_the_queue_is_down(office: LocalOffice, path: str) -> None:
+    with mock.patch.object(office.queue.harness, "call", side_effect=Unavailable("no node leads")):
+        assert "Sold 1 copy of “Kelp” at the counter. 1 available." in scan(office).text
+        assert "Stock Available 1 A part of the shop is not responding." in office.get(path).text
+        assert "committed to orders cannot be shown" in office.get("/office/books").text
+        assert scan(office, mode="count").status == 503
+
+
+def test_the_movements_have_their_time_and_author(office: LocalOffice, path: str) -> None:
+    with mock.patch("bookstore.shop.storage.time", time_ns=lambda: 1_800_000_000 * 10**9):
+        scan(office, mode="receive", copies="4")
+        scan(office, mode="write-off")
+        count(office, path, 3)
+    office.database.sell("Kelp")
+    number = office.queue.paid_order(items=KELP, accepted_at_ms=1_850_000_000_000)
+    office.queue.happens(number, events.Refund(events.WHOLE, "Grace", "Unwanted.", restock=True))
+    office.queue.work()
+    store(office.shop, ShopSettings(time_zone="UTC"))
+    text = office.get(path).text
+    owner = "15 Jan 2027, 08:00 Owner (back office)"
+    assert (
+        f"Return, Order {number} +1 17 Mar 2030, 17:46 Grace Sale, Order {number} −1 16 Aug 2028, 00:53 Customer "
+        f"Count −2 {owner} Loss −1 {owner} Delivery +4 {owner}"
+    ) in text
+
+
+def test_scans_change_the_stock_only_when_they_are_saved(office: LocalOffice, path: str) -> None:
+    order(office)
+    scan(office, mode="count")
+    office.database.faults = [lose_response]
+    office.submit(scan(office, mode="count", copies="3"), "Enter")
+    # This copy was counted, and is sold before the count is saved.
+    scan(office)
+    page = office.get("/office/counter", mode="count")
+    assert "Kelp Counted 4 Expected 2" in page.text
+    assert available(office) == 0
+
+    office.database.faults = [lose_response]
+    page = office.submit(office.submit(page, "Save the counts of 1 book"), "Save the counts of 1 book")
+    assert "Saved the counts of 1 book." in page.text
+    assert "Available 2 Committed to orders 1 On hand 3" in office.get(path).text
+    assert stocktake.read_tally(office.shop) == {}
+
+
+def test_a_scanned_count_is_not_added_to_a_later_delivery(office: LocalOffice, path: str) -> None:
+    page = scan(office, mode="count", copies="5")
+    catalogue.change_stock(office.shop, "Kelp", 3)
+    assert "The count of “Kelp” was not saved" in office.submit(page, "Save the counts of 1 book").text
+    assert available(office) == 5
+
+
+def test_a_book_that_is_not_found_is_counted_as_none(office: LocalOffice, path: str) -> None:
+    number = order(office)
+    page = office.submit(scan(office, "kel", mode="count", copies="0"), "Count 0 of Kelp,")
+    assert f"so order {number} cannot be filled." in office.submit(page, "Save the counts of 1 book").text
+
+
+def test_a_count_that_is_discarded_or_old_is_not_added_to(office: LocalOffice, path: str) -> None:
+    office.submit(scan(office, mode="count"), "Discard Kelp")
+    assert "Counted 1 copy of “Kelp” so far." in scan(office, mode="count").text
+    assert "Counted 2 copies of “Kelp” so far." in scan(office, mode="count").text
+    with mock.patch.object(stocktake, "COUNT_AGE_MAX_S", -1):
+        assert "Counted 1 copy of “Kelp” so far." in scan(office, mode="count").text
+
+
+def test_a_full_tally_must_be_saved_first(office: LocalOffice, path: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(stocktake, "BOOKS_MAX", 1)
+    catalogue.add_book(office.shop, "Emma", price="5", copies="1", sku="E-1")
+    scan(office, mode="count")
+    assert "save their counts, and then scan on" in scan(office, "E-1", mode="count").text
+    assert "Counted 2 copies" in scan(office, mode="count").text
