@@ -1,4 +1,4 @@
-"""`python -m bookstore audit`: checks that the orders agree with the payments, refunds and reservations.
+"""`python -m bookstore audit`: checks that the orders agree with the payments, refunds, reservations and stock.
 
     python -m bookstore audit
     python -m bookstore audit --accept-lost-orders 12
@@ -24,7 +24,9 @@ _INCOMPLETE: Final = 2
 
 
 def add_parser(commands: Commands) -> None:
-    parser = add_described(commands, "audit", "check the orders against payments, refunds and reservations", __doc__)
+    parser = add_described(
+        commands, "audit", "check the orders against payments, refunds, reservations and stock", __doc__
+    )
     parser.add_argument(
         "--accept-lost-orders",
         type=_count,
@@ -57,6 +59,8 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
             _give_up(f"The audit could not be completed: {error_text(error)}")
     for line in (*report.mismatches, *report.notes):
         print(line)
+    if report.books:
+        print(f"Books whose stock was compared with their movements: {report.books:,}.")
     print(f"Orders: {report.orders:,}. Payments: {report.payments:,}. Mismatches: {len(report.mismatches):,}.")
     if report.mismatches:
         sys.exit(_MISMATCH)

@@ -30,6 +30,7 @@ class ArchiveServicer(ListingServicer, archive_pb2_grpc.ArchiveServiceServicer):
                 await self._keeper.check(thorough=request.thorough)
                 last = await self._keeper.last_backup()
             response.missing = self._keeper.missing
+            response.has_accepted_loss = last.accepted_loss > 0 or self._keeper.has_accepted_changes
             response.outdated_ids.extend(self._keeper.outdated_ids)
             response.unprotected, response.last_backup_ms = last.unprotected, last.finished_at_ms
             response.backup_location, response.backup_problem = last.location, last.problem

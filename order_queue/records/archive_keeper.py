@@ -50,6 +50,8 @@ class ArchiveKeeper:
         self.missing = 0
         # Those of them that PostgreSQL has in an old state.
         self.outdated_ids: list[str] = []
+        # Whether PostgreSQL has other orders in an old state, which the owner has accepted.
+        self.has_accepted_changes = False
 
     def note_write(self, server: str) -> None:
         self._written_to.add(server)
@@ -140,7 +142,7 @@ class ArchiveKeeper:
         if last.finished_at_ms:
             return last
         absent = self.missing - len(self.outdated_ids) + last.accepted_loss
-        return LastBackup(unprotected=max(0, evicted - absent), problem=last.problem)
+        return LastBackup(unprotected=max(0, evicted - absent), accepted_loss=last.accepted_loss, problem=last.problem)
 
     async def record_backup(self, up_to_index: int, location: str = "") -> None:
         await self.check()
@@ -153,7 +155,9 @@ class ArchiveKeeper:
     async def _find_outdated(self) -> list[str]:
         """Returns the evicted orders whose latest change is lost. They cannot be changed until that is accepted."""
         known, outdated = self._machine.evicted_changes, []
-        for change in await self._store.lost_changes(known.indexes):
+        changes = await self._store.lost_changes(known.indexes)
+        self.has_accepted_changes = any(change.is_accepted for change in changes)
+        for change in changes:
             if change.is_accepted:
                 known.discard(change.order_id, change.changed_index)
             else:

@@ -17,9 +17,13 @@ from bookstore.launcher import postgres
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.launcher.postgres_programs import PostgresError
 from bookstore.launcher.system import PAYMENT, POSTGRES
+from bookstore.shop.books import catalogue
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body, set_stock
+from db_node import stock_history
+from db_node.database_machine import DatabaseMachine
 from order_queue.queue_machine import QueueMachine
 from tests.e2e.shop_http import shop_http
 from tests.support.postgres import running_postgres
@@ -27,6 +31,8 @@ from tests.support.waiting import eventually
 from utils.cluster.engines import UNFINISHED_RESTORE, claim
 from utils.cluster.topology import NODE_PREFIXES
 from utils.config import ConfigError
+from utils.db_client.keys import stock_key
+from utils.domain.copies import MovementKind
 from utils.raft.io.storage import FileStorage, StoredState
 
 # Every test is in the shared bookstore's group, so that the module's fixtures are made once.
@@ -69,7 +75,9 @@ def backed_up(system: RunningSystem, tmp_path_factory: pytest.TempPathFactory) -
         OWNER_SECRETS[name].store(folder, value)
     Store(folder / "back_office").new_link()
     source = source_of(system, folder)
-    set_stock(system, {"Emma": 5})
+    set_stock(system, {"Emma": 3})
+    with Shop(database_nodes=source.addresses["db_node"]) as shop:
+        catalogue.change_stock(shop, "Emma", 2)
     with shop_http(system) as http:
         order_id = http.post("/checkout", json=order_body(("Emma", 1))).json()["orderId"]
     is_recorded = "SELECT 1 FROM order_records WHERE order_id = %s"
@@ -130,6 +138,22 @@ def test_empty_volumes_get_the_order_its_payment_and_the_keys(
     (other := folder / "other volumes").mkdir()
     with pytest.raises(RefusedError, match="PostgreSQL has the orders"):
         restore.restore(path, Target(other, database_url=volumes.database_url, sample_books="on"))
+
+
+def test_a_restored_book_keeps_its_movements_and_the_position_from_which_orders_explain_its_stock(
+    backed_up: tuple[Path, str], volumes: Target
+) -> None:
+    path, order_id = backed_up
+    restore.restore(path, volumes)
+    storage = FileStorage(volumes.directory / "db-node1/raft", cluster_id="db_node", node_id="db-node1")
+    database, (queue, stored) = DatabaseMachine(), restored_queue(volumes)
+    with contextlib.closing(storage):
+        database.restore(storage.open().snapshot.data)
+    stock = database.keyspace.stored[stock_key("Emma")]
+    history = stock_history.unpack(stock.history)
+    assert (stock.value, history.movements[-1].kind, history.movements[-1].difference) == (4, MovementKind.DELIVERY, 2)
+    # The order stays on its side of the history's position, and so does every new order.
+    assert history.since_position <= queue.record(order_id).position < stored.base.index
 
 
 def test_every_table_is_either_backed_up_or_derived(system: RunningSystem, backed_up: tuple[Path, str]) -> None:

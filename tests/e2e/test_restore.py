@@ -21,6 +21,7 @@ import httpx
 import pytest
 
 from bookstore.backup import create, restore
+from bookstore.shop.books import catalogue
 from bookstore.shop.checks import health
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import UnavailableError
@@ -99,6 +100,18 @@ def repeating(*actions: Callable[[threading.Event], None]) -> Iterator[None]:
         future.result()
 
 
+def start_movements(shop: Shop) -> None:
+    """Sells one copy at the counter. From then on, the audit compares the book's stock with its orders."""
+
+    def sell() -> bool:
+        with contextlib.suppress(UnavailableError):
+            catalogue.change_stock(shop, BOOK, -1, reference="the counter")
+            return True
+        return False
+
+    eventually(sell, "the counter sale is recorded", 120)
+
+
 def assert_is_whole(directory: Path, confirmed: list[str]) -> None:
     with RunningSystem(directory, SETTINGS) as restored, client(restored) as http, library(restored) as shop:
         newest = buy(http)
@@ -112,7 +125,7 @@ def assert_is_whole(directory: Path, confirmed: list[str]) -> None:
         records = eventually(settled, "the orders and refunds that were in flight complete")
         assert {record.order_id for record in records} == captures(restored).keys() >= {*confirmed, newest}
         assert stock(restored)[BOOK] == COPIES - sum(record.refund is None for record in records)
-        run(directory, "audit")
+        assert "Books whose stock was compared with their movements: 1." in run(directory, "audit")
     assert not [log.name for log in (directory / "logs").iterdir() if "alarm:" in log.read_text()]
 
 
@@ -122,7 +135,7 @@ def test_backups_under_load_and_leader_kills_have_every_confirmed_order(tmp_path
     before: dict[Path, list[str]] = {}
     clusters = itertools.cycle(NODE_PREFIXES)
     with RunningSystem(tmp_path / "shop", SETTINGS) as system, client(system) as http, library(system) as shop:
-        set_stock(system, {BOOK: COPIES})
+        set_stock(system, {BOOK: COPIES + 1})
 
         def sell(_: threading.Event) -> None:
             confirmed.append(order_id := buy(http))
@@ -138,6 +151,7 @@ def test_backups_under_load_and_leader_kills_have_every_confirmed_order(tmp_path
 
         with repeating(sell, sell, sell, sell, kill_a_leader):
             eventually(lambda: len(confirmed) > 20, "some orders are evicted", 120)
+            start_movements(shop)
             for number in range(BACKUPS):
                 before[path := tmp_path / f"{number}.backup"] = list(confirmed)
                 run(system.data_directory, "backup", path)
@@ -224,8 +238,9 @@ def test_a_shop_on_etcd_is_restored_with_raft(tmp_path: Path) -> None:
     with running_members(tmp_path / "etcd") as members:
         engines = dict.fromkeys(("STORE", "QUEUE", "ELECTION"), "etcd")
         settings = {**SETTINGS, **engines, "ETCD_ENDPOINTS": ",".join(members.endpoints.values())}
-        with RunningSystem(tmp_path / "shop", settings) as system, client(system) as http:
-            set_stock(system, {BOOK: COPIES})
+        with RunningSystem(tmp_path / "shop", settings) as system, client(system) as http, library(system) as shop:
+            set_stock(system, {BOOK: COPIES + 1})
+            start_movements(shop)
             order_id = buy(http)
             run(system.data_directory, "backup", tmp_path / "shop.backup")
     run(tmp_path / "new", "restore", tmp_path / "shop.backup")

@@ -1,4 +1,4 @@
-"""The rules by which orders and money must agree. `bookstore audit`, the lab and the chaos run share them.
+"""The rules by which orders, money and stock must agree. `bookstore audit`, the lab and the chaos run share them.
 
 Each function compares settled data, and yields the rules that it breaks. The caller leaves out what is in flight.
 """
@@ -10,6 +10,7 @@ from typing import Protocol
 import msgspec
 
 from utils.domain.bill import RefundState
+from utils.domain.copies import StockHistory
 from utils.domain.order_record import OrderRecord
 
 
@@ -31,6 +32,7 @@ class Rule(enum.StrEnum):
     WRONGLY_PAID = "a bill was called paid without its money"
     SHIPPED_UNPAID = "an order was shipped unpaid"
     REFUNDED_TOO_MUCH = "more money was returned than was paid"
+    MOVEMENTS = "a book's stock differs from its movements"
 
 
 # A broken rule, and the values that show it.
@@ -110,3 +112,9 @@ def check_bill(record: OrderRecord) -> Iterator[Broken]:
         yield Rule.SHIPPED_UNPAID, f"{bill.received_cents} of {bill.amount_cents} cents"
     if bill.refunded_cents > bill.received_cents:
         yield Rule.REFUNDED_TOO_MUCH, f"{bill.received_cents} cents paid, {bill.refunded_cents} returned"
+
+
+def check_stock(copies: int, history: StockHistory, taken: int) -> Iterator[Broken]:
+    """`copies` are available less missing. `taken` are those of the orders from the history's position on."""
+    if copies != history.total - taken:
+        yield Rule.MOVEMENTS, f"a stock of {copies:,}, but its movements and orders leave {history.total - taken:,}"

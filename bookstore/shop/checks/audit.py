@@ -2,6 +2,7 @@
 
 The services cannot be read at one instant. So the audit reads the orders, then everything else, and then the orders
 again. A difference counts only if its order was the same both times, because the other reads then lie in between.
+audit_stock.py checks the stock in the same way.
 """
 
 import contextlib
@@ -19,6 +20,7 @@ from bookstore.shop.checks.audit_sources import (
     read_recent_events,
     read_reservations,
 )
+from bookstore.shop.checks.audit_stock import StockAudit
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import UnavailableError
 from bookstore.shop.sales.orders import iter_orders
@@ -34,7 +36,7 @@ _IDS_PER_CALL: Final = 1_000
 
 class Mismatch(msgspec.Struct, frozen=True):
     rule: Rule
-    # The order's id and number are empty if they are unknown.
+    # The order's id and number are empty if they are unknown, or if the mismatch is about no single order.
     order_id: str
     number: str
     detail: str
@@ -51,6 +53,8 @@ class Report(msgspec.Struct, frozen=True):
     payments: int
     mismatches: list[Mismatch]
     notes: list[str]
+    # The number of books whose stock was compared with their movements.
+    books: int = 0
 
 
 class _Facts(msgspec.Struct, frozen=True, gc=False):
@@ -81,10 +85,13 @@ def audit(shop: Shop) -> Report:
     archive = health.check_archive(shop, thorough=True)
     orders: dict[str, _Facts] = {}
     shop_names = {read_settings(shop).name}
+    stock_audit = StockAudit(shop)
     for record in iter_orders(shop):
+        stock_audit.add(record)
         orders[record.order_id] = _facts(record)
         if record.order is not None and record.order.terms is not None:
             shop_names.add(record.order.terms.shop_name)
+    stock = stock_audit.finish(are_orders_lost=archive.missing > 0 or archive.has_accepted_loss)
     if (journal := read_journal(shop)) is None:
         advice = _loss_advice(archive.missing) if archive.missing else "try again later"
         raise UnavailableError(f"the payment service is rebuilding its journal: {advice}")
@@ -99,6 +106,7 @@ def audit(shop: Shop) -> Report:
     mismatches, changing = _confirm(shop, suspects, orders)
     lost = _accepted_as_lost(shop, [it.order_id for it in mismatches if not it.number])
     mismatches = [it for it in mismatches if it.order_id not in lost or it.rule in (Rule.RESERVED, Rule.HELD)]
+    mismatches += [Mismatch(rule, "", "", detail) for rule, detail in stock.mismatches]
     if archive.missing:
         mismatches.insert(0, Mismatch(Rule.NOT_RECORDED, "", "", _loss_advice(archive.missing)))
     notes = [problem.text for problem in health.archive_problems(archive)]
@@ -106,7 +114,8 @@ def audit(shop: Shop) -> Report:
         lost_change = "The latest change, such as a shipment, a refund or an erasure, is lost for these orders"
         notes.append(f"{lost_change}: {', '.join(archive.outdated_ids)}.")
     notes += _notes(orders, sources, changing, len(lost))
-    return Report(len(orders), len(journal.captures) + sum(map(len, paid.values())), mismatches, notes)
+    payments = len(journal.captures) + sum(map(len, paid.values()))
+    return Report(len(orders), payments, mismatches, notes + stock.notes, stock.books)
 
 
 def _loss_advice(missing: int) -> str:

@@ -109,6 +109,7 @@ async def test_an_accepted_loss_stays_accepted_and_hides_no_later_loss(queue: Qu
         await queue.accept_loss(2)
     status = await queue.status()
     assert (status.missing, status.unprotected, status.last_backup_ms) == (0, 1, 0)
+    assert status.has_accepted_loss
     await queue.back_up(status.recorded_up_to)
     next_leader = ArchiveKeeper(queue.consensus, queue.machine, queue.wakeups, queue.store)
     await next_leader.check()
@@ -117,7 +118,8 @@ async def test_an_accepted_loss_stays_accepted_and_hides_no_later_loss(queue: Qu
     assert (await queue.status(thorough=True)).missing == 1
     # A backup turns up after all. A second loss of the same orders is a new loss.
     await queue.store.write(saved)
-    assert (await queue.status()).missing == 0
+    status = await queue.status()
+    assert (status.missing, status.has_accepted_loss) == (0, False)
     queue.sql("DELETE FROM order_records")
     assert (await queue.status(thorough=True)).missing == 3
 

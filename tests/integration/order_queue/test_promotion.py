@@ -100,7 +100,8 @@ async def test_lost_changes_of_evicted_orders_are_reported_until_restored_or_acc
     await queue.store.write([in_backup])
     assert (await queue.status()).outdated_ids == [order_id(1)]
     await queue.accept_loss(2)
-    assert (await queue.status(thorough=True)).missing == 0
+    status = await queue.status(thorough=True)
+    assert (status.missing, status.has_accepted_loss, queue.keeper.has_accepted_changes) == (0, True, True)
     assert (await fulfilment.erase(order_id(1))).record.erased_index
 
 

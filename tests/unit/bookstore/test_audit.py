@@ -11,12 +11,14 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.cli import audit as cli
+from bookstore.shop.books import catalogue, stock
 from bookstore.shop.checks import audit as audit_module, audit_sources, health
 from bookstore.shop.checks.audit import audit
 from bookstore.shop.connection import Shop
-from db_node.database_machine import OrderedCopies, Prepare
+from bookstore.shop.shop_book import ShopBook
+from db_node.database_machine import Decide, OrderedCopies, Prepare, Restock
 from order_queue.backup.archive_servicer import ArchiveServicer
-from order_queue.commands import ChangeBill, CompleteRefund
+from order_queue.commands import ChangeBill, CompleteRefund, MarkSent
 from order_queue.records.archive_store import LastBackup
 from payment import stripe_provider
 from payment.config import StripeConfig
@@ -32,9 +34,11 @@ from tests.unit.payment.local_payment import LocalPayment, Stub
 from utils.domain.audit import Rule
 from utils.domain.bill import RefundState
 from utils.domain.bill_events import BillEvent, Received, RefundReported, new_bill
-from utils.domain.order import QueuedOrder
+from utils.domain.order import PricedItem, QueuedOrder
+from utils.domain.order_record import Sent
 from utils.pb.archive_pb2 import CheckArchiveResponse
-from utils.two_phase_commit.messages import Attempt, Transaction
+from utils.rpc.errors import PermissionDenied, ServiceError, Unimplemented
+from utils.two_phase_commit.messages import Attempt, Decision, Transaction
 
 
 class Books:
@@ -193,7 +197,8 @@ def test_after_a_loss_is_accepted_only_the_payments_of_the_lost_orders_are_excus
     books.approve(1)
     books.capture(1)
     books.queue.evict(1)
-    keeper = AsyncMock(missing=1, outdated_ids=[], **{"last_backup.return_value": LastBackup()})
+    keeper = AsyncMock(missing=1, outdated_ids=[], has_accepted_changes=False)
+    keeper.last_backup.return_value = LastBackup()
     keeper.accept_loss.side_effect = lambda orders: setattr(keeper, "missing", keeper.missing - orders)
     postgres = AsyncMock(**{"find.return_value": []})
     books.shop.archive = books.shop.fulfilment = Stub(
@@ -292,3 +297,147 @@ def test_an_audit_that_cannot_see_stripe_says_so(books: Books, stripe: FakeStrip
     assert (status, lines[-1].partition(":")[0]) == (2, "The audit could not be completed")
     books.shop.provider = Stub(ProviderServicer(None))
     assert command()[1][0] == "Not checked: orders with Stripe, because STRIPE_SECRET_KEY is not set (1)."
+
+
+class Sales:
+    """Writes the database's side and the queue's side of a sale separately. Each order is for one copy."""
+
+    def __init__(self, books: Books, database: LocalDatabase) -> None:
+        self.books, self.database = books, database
+
+    def add_book(self, title: str, copies: int) -> ShopBook:
+        return catalogue.add_book(self.books.shop, title, price="12.50", copies=str(copies))
+
+    def count(self, title: str, copies: int) -> None:
+        shop, book = self.books.shop, catalogue.get_book(self.books.shop, title)
+        seen = stock.count_baseline(shop, book)
+        stock.set_stock(shop, book.book_id, copies, seen, request_id=f"count {copies}", is_count=True)
+
+    def enqueue(self, number: int, key: str) -> None:
+        order = words.order_of(number, PricedItem(key, 1, 1_250))
+        self.books.queue.commit(replace(words.enqueue(number), order=order, delivery=b"an address"))
+
+    def take(self, number: int, key: str) -> None:
+        self.database.apply(Prepare((OrderedCopies(attempt(number), self.position(number), {key: 1}),), 0))
+        self.database.apply(Decide((Decision(attempt(number), commit=True, position=0),)))
+
+    def approve(self, number: int) -> None:
+        self.books.queue.commit(words.complete(words.approved(number)))
+        self.books.capture(number, 1_250)
+
+    def sell(self, number: int, key: str) -> None:
+        self.enqueue(number, key)
+        self.take(number, key)
+        self.approve(number)
+
+    def restock(self, number: int, key: str) -> None:
+        self.database.apply(Restock(words.order_id(number), self.position(number), {key: 1}))
+
+    def refund(self, number: int, key: str) -> None:
+        self.books.queue.commit(words.request_refund(number))
+        self.restock(number, key)
+        self.books.capture(number, 1_250, "REF")
+        self.books.queue.commit(CompleteRefund(words.order_id(number), "REF"))
+
+    def position(self, number: int) -> int:
+        return self.books.queue.machine.record(words.order_id(number)).position
+
+    def findings(self) -> tuple[int, list[str], list[str]]:
+        report = audit(self.books.shop)
+        return report.books, list(map(str, report.mismatches)), report.notes
+
+
+@pytest.fixture
+def sales(books: Books, database: LocalDatabase) -> Sales:
+    return Sales(books, database)
+
+
+def test_a_copy_that_no_refund_has_returned_is_a_mismatch_that_names_the_title(
+    sales: Sales, command: Callable[[], Any]
+) -> None:
+    key = sales.add_book("Klep", 3).key
+    catalogue.edit_book(sales.books.shop, "Klep", title="Kelp")
+    for number in (1, 2):
+        sales.sell(number, key)
+    sales.refund(1, key)
+    catalogue.change_stock(sales.books.shop, "Kelp", 4)
+    compared = "Books whose stock was compared with their movements: 1."
+    assert command() == (0, [compared, "Orders: 2. Payments: 2. Mismatches: 0."])
+    sales.restock(2, key)
+    assert command() == (
+        1,
+        [
+            "a book's stock differs from its movements: “Kelp” has a stock of 7, but its movements and orders leave 6",
+            compared,
+            "Orders: 2. Payments: 2. Mismatches: 1.",
+        ],
+    )
+
+
+def test_an_approved_order_that_took_no_copy_is_a_mismatch(sales: Sales) -> None:
+    sales.enqueue(1, sales.add_book("Kelp", 1).key)
+    sales.approve(1)
+    assert [mismatch.rule for mismatch in audit(sales.books.shop).mismatches] == [Rule.MOVEMENTS]
+
+
+def test_an_upgraded_shop_is_clean_before_and_after_a_books_first_movement(sales: Sales) -> None:
+    for key in ("Kelp", "Never ordered", "Book A", "Lab Edition 3fa9"):
+        sales.database.seed(key)
+    for number, key in enumerate(("Kelp", "Kelp", "Book A", "Lab Edition 3fa9"), 1):
+        sales.sell(number, key)
+    note = "Not checked: the stock of books that were ordered, but have no recorded movement yet (1)."
+    assert sales.findings() == (0, [], [note])
+    catalogue.change_stock(sales.books.shop, "Kelp", 1)
+    sales.refund(1, "Kelp")
+    sales.sell(5, "Kelp")
+    assert sales.findings() == (1, [], [])
+
+
+@pytest.mark.parametrize("error", [Unimplemented("no such method"), PermissionDenied("no rule allows it")])
+def test_a_database_that_is_not_upgraded_is_noted(sales: Sales, error: ServiceError) -> None:
+    sales.database.ReadStockHistories = AsyncMock(side_effect=error)
+    assert sales.findings() == (0, [], ["Not checked: the stock, because the database's upgrade is not finished."])
+
+
+def test_stock_in_flight_is_no_mismatch(sales: Sales, monkeypatch: pytest.MonkeyPatch) -> None:
+    for title in ("Taken", "Restocked", "Sold meanwhile", "Quiet"):
+        sales.add_book(title, 2)
+    sales.enqueue(1, "Taken")
+    sales.take(1, "Taken")
+    sales.sell(2, "Restocked")
+    sales.books.queue.commit(words.request_refund(2))
+    sales.restock(2, "Restocked")
+    iter_orders = audit_module.iter_orders
+
+    def after_a_sale(shop: Shop) -> Any:
+        sales.sell(3, "Sold meanwhile")
+        return iter_orders(shop)
+
+    monkeypatch.setattr(audit_module, "iter_orders", after_a_sale)
+    busy = "Not checked: the stock of books with orders or changes in progress (3)."
+    assert sales.findings() == (1, [], ["Not checked: orders in progress (2).", busy])
+
+
+@pytest.mark.parametrize("loss", [{"missing": 1}, {"has_accepted_loss": True}], ids=["reported", "accepted"])
+def test_a_difference_that_a_lost_order_may_explain_is_only_noted(
+    sales: Sales, monkeypatch: pytest.MonkeyPatch, loss: dict[str, Any]
+) -> None:
+    for title in ("Kelp", "Dulse"):
+        sales.add_book(title, 2)
+    sales.database.sell("Kelp")
+    monkeypatch.setattr(health, "check_archive", lambda *_, **__: CheckArchiveResponse(**loss))
+    report = audit(sales.books.shop)
+    assert Rule.MOVEMENTS not in [mismatch.rule for mismatch in report.mismatches]
+    assert (report.books, report.notes[-1]) == (
+        1,
+        "Not checked: the stock of books that lost orders may have bought (1).",
+    )
+
+
+def test_missing_copies_and_a_negative_number_on_hand_are_noted(sales: Sales) -> None:
+    sales.sell(1, sales.add_book("Kelp", 1).key)
+    sales.count("Kelp", 0)
+    assert sales.findings() == (1, [], ["Orders hold copies of “Kelp” that a count did not find (1)."])
+    sales.books.queue.commit(MarkSent(words.order_id(1), Sent("ada", "list", 1), words.BOUNDS))
+    level = "-1 on hand = 0 available + 0 committed − 1 missing"
+    assert sales.findings() == (1, [], [f"Count “Kelp” again, because more copies have left than it had: {level}."])

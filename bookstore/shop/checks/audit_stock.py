@@ -1,0 +1,119 @@
+"""Compares each book's stock with its movements and its orders, while orders continue.
+
+The stock is read before the orders, and again after them. A difference counts only if the stock had the same version
+both times, and none of the book's orders was between its step in the database and its step in the queue.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+import msgspec
+
+from bookstore.shop import storage
+from bookstore.shop.books.catalogue import list_books
+from bookstore.shop.books.levels import Level
+from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.errors import ShopError
+from utils.db_client import keys
+from utils.db_client.client import BookStock
+from utils.domain import audit as rules
+from utils.domain.copies import changing_copies, committed_copies, taken_copies
+from utils.domain.lab_orders import is_lab_key
+from utils.domain.order_record import OrderRecord
+
+# With mutual TLS, a node denies the methods that it does not know.
+_NOT_UPGRADED: Final = ("unimplemented", "permission_denied")
+
+
+class StockReport(msgspec.Struct, frozen=True):
+    """`books` is the number of books that were compared, including those with a mismatch."""
+
+    books: int
+    mismatches: list[rules.Broken]
+    notes: list[str]
+
+
+class StockAudit:
+    """Create it before reading any order, `add` every order, and then call `finish`. Raises ShopError."""
+
+    def __init__(self, shop: Shop) -> None:
+        self._shop = shop
+        first = _read_stock(shop)
+        self._is_upgraded, self._stock = first is not None, first or {}
+        # Only the copies of the orders that the book's history leaves to their own records.
+        self._taken: Counter[str] = Counter()
+        self._committed: Counter[str] = Counter()
+        self._changing: set[str] = set()
+        self._without_history: set[str] = set()
+
+    def add(self, record: OrderRecord) -> None:
+        self._committed.update(committed_copies(record))
+        self._changing.update(changing_copies(record))
+        for key, copies in taken_copies(record).items():
+            if (stock := self._stock.get(key)) is None:
+                continue
+            if stock.history is None:
+                self._without_history.add(key)
+            elif record.position >= stock.history.since_position:
+                self._taken[key] += copies
+
+    def finish(self, *, are_orders_lost: bool = False) -> StockReport:
+        """If PostgreSQL has lost orders, they may explain any difference, so a difference is only noted."""
+        if not self._is_upgraded:
+            return StockReport(0, [], ["Not checked: the stock, because the database's upgrade is not finished."])
+        recorded = {key: stock.history for key, stock in self._stock.items() if stock.history}
+        differing = {
+            key: broken
+            for key, history in recorded.items()
+            if (broken := list(rules.check_stock(self._balance(key), history, self._taken[key])))
+        }
+        short = [key for key, stock in self._stock.items() if stock.entry.missing]
+        busy = (self._changing & recorded.keys()) | self._changed({*differing, *short})
+        excused = differing.keys() - busy if are_orders_lost else set()
+        wrong = sorted(differing.keys() - busy - excused)
+        books = list_books(self._shop, include_removed=True) if wrong or short else []
+        titles = {key: key for key in (*wrong, *short)} | {book.key: book.title for book in books}
+        notes = [self._shortage(key, titles[key], is_exact=not are_orders_lost and key not in busy) for key in short]
+        return StockReport(
+            len(recorded.keys() - busy - excused),
+            [(rule, f"“{titles[key]}” has {detail}") for key in wrong for rule, detail in differing[key]],
+            [*notes, *self._unchecked(len(busy), len(excused))],
+        )
+
+    def _balance(self, key: str) -> int:
+        entry = self._stock[key].entry
+        return int(entry.value) - entry.missing
+
+    def _changed(self, suspects: set[str]) -> set[str]:
+        now = (_read_stock(self._shop) or {}) if suspects else {}
+        return {key for key in suspects if key not in now or now[key].entry.version != self._stock[key].entry.version}
+
+    def _shortage(self, key: str, title: str, *, is_exact: bool) -> str:
+        entry = self._stock[key].entry
+        level = Level(int(entry.value), self._committed[key], entry.missing)
+        if is_exact and level.on_hand < 0:
+            return f"Count “{title}” again, because more copies have left than it had: {level}."
+        return f"Orders hold copies of “{title}” that a count did not find ({entry.missing:,})."
+
+    def _unchecked(self, busy: int, excused: int) -> Iterator[str]:
+        # The samples and the lab's books never get a history by themselves, and stand on no shelf.
+        unrecorded = sum(key not in storage.samples() and not is_lab_key(key) for key in self._without_history)
+        for count, what in (
+            (busy, "with orders or changes in progress"),
+            (excused, "that lost orders may have bought"),
+            (unrecorded, "that were ordered, but have no recorded movement yet"),
+        ):
+            if count:
+                yield f"Not checked: the stock of books {what} ({count:,})."
+
+
+def _read_stock(shop: Shop) -> Mapping[str, BookStock] | None:
+    """Returns the stock by book key, or None if the database's primary is too old to have histories."""
+    try:
+        books = shop.run(shop.database.read_stock_histories, timeout_s=TIMEOUT_S)
+    except ShopError as error:
+        if error.code in _NOT_UPGRADED:
+            return None
+        raise
+    return {book.entry.key.removeprefix(keys.STOCK_PREFIX): book for book in books}
