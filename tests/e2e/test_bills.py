@@ -22,12 +22,13 @@ import pytest
 from bookstore.launcher.postgres import database_url
 from bookstore.launcher.system import PAYMENT, POSTGRES
 from bookstore.shop import settings
-from bookstore.shop.books import catalogue
+from bookstore.shop.books import catalogue, levels, stock as counting
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, UnavailableError
 from bookstore.shop.fulfilment import delivery, packing, privacy
 from bookstore.shop.sales import bills, orders, refunds
+from bookstore.shop.shop_book import ShopBook
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body
 from tests.support.fake_stripe import FakeStripe, Fault, NotPayable
@@ -86,6 +87,17 @@ class LiveShop:
 
     def copies(self, title: str) -> int:
         return stock(self.system)[catalogue.get_book(self.library, title, include_removed=True).key]
+
+    def count(self, title: str, copies: int) -> ShopBook:
+        """Enters the copies on the shelf, and returns the book afterwards."""
+        book, request_id = catalogue.get_book(self.library, title), secrets.token_hex(8)
+        seen = counting.count_baseline(self.library, book)
+        counting.set_stock(self.library, book.book_id, copies, seen, request_id=request_id, is_count=True)
+        return catalogue.get_book(self.library, title)
+
+    def level(self, title: str) -> levels.Level:
+        book = catalogue.get_book(self.library, title)
+        return levels.exact_levels(self.library, [book], wait_s=60)[book.key]
 
     def submit(self, *titles: str, key: str = "", route: str = "/v2/checkout") -> dict[str, Any]:
         """Sends the request again while the shop asks for that, as the storefront does."""
@@ -201,6 +213,31 @@ def test_of_two_buyers_of_the_last_copy_only_one_can_pay(shop: LiveShop, stripe:
     winner, loser = sorted((shop.outcome(order["orderId"]) for order in submitted), key=lambda order: order["status"])
     assert (winner["bill"]["state"], loser["status"]) == ("due", "Order Rejected")
     assert ("bill" in loser, stripe.sessions(loser["orderId"]), shop.copies(title)) == (False, [], 0)
+
+
+def test_a_stocktake_does_not_put_the_copy_of_an_unpaid_order_on_sale(shop: LiveShop) -> None:
+    order_id, _ = shop.order(title := shop.new_book())
+    position = orders.get_order(shop.library, order_id).position
+    url = database_url(shop.system.data_directory, shop.system.state.process(POSTGRES).port)
+
+    def is_recorded() -> bool:
+        with psycopg.connect(url) as postgres:
+            query = "SELECT 1 FROM order_records WHERE order_id = %s"
+            return postgres.execute(query, (order_id,)).fetchone() is not None
+
+    def reasons_of_another_order() -> list[str]:
+        rejected = shop.outcome(shop.submit(title)["orderId"])["orderId"]
+        return [reason.code for reason in orders.get_order(shop.library, rejected).reasons]
+
+    eventually(is_recorded, "PostgreSQL has the order")
+    shop.count(title, 1)
+    assert (shop.level(title), reasons_of_another_order()) == (levels.Level(0, 1), ["out_of_stock"])
+
+    claims = levels.claims(shop.library, shop.count(title, 0))
+    assert claims == f"1 copy is missing, so order {order_number(position)} cannot be filled."
+    bills.cancel_order(shop.library, order_id, operator="ada")
+    eventually(lambda: shop.bill(order_id).restocked, "the order has returned its copy")
+    assert (shop.level(title), reasons_of_another_order()) == (levels.Level(0, 0), ["out_of_stock"])
 
 
 def test_a_payment_is_found_although_the_shop_was_down_and_the_customer_never_returns(
