@@ -73,6 +73,10 @@ class Inventory:
                 self._rejections = 0
                 self._current = min(self._current + 1, self.editions - 1)
 
+    def recent_edition(self, random_source: random.Random) -> str:
+        """Returns the limited edition now on sale, or one of the two before it, whose orders may still be open."""
+        return _edition(max(0, self._current - random_source.randint(0, 2)))
+
     def _limited(self, random_source: random.Random) -> str:
         """Returns the limited edition now on sale.
 

@@ -13,7 +13,7 @@ from orchestrator.mail.message import message_id
 from tests.chaos.checker import Rule, Violation
 from tests.chaos.history import APPROVED, REJECTED, Exchange, History, PaymentMethod, Purchase
 from tests.chaos.inventory import PLENTIFUL
-from tests.chaos.live.journal import Account, Outcome
+from tests.chaos.live.journal import Account, Outcome, Stockroom
 from tests.support.fake_stripe import Entry
 from utils.domain import audit
 from utils.domain.bill import REVIEW, Bill, BillRefund, BillState, Closing, DisputeState, RefundState
@@ -42,6 +42,9 @@ class LiveRule(enum.StrEnum):
     DISPUTE_MISSED = "a dispute or its outcome is not shown beside its order"
     MAIL_LOST = "an email never arrived"
     MAIL_UNEXPECTED = "an email was sent that should not have been"
+    SHELF = "the stock is not the shelf less the committed copies"
+    MOVEMENT = "a delivery or a count is not among the movements exactly once"
+    AUDIT = "the audit's check of the stock is not clean"
 
 
 @dataclass
@@ -89,6 +92,7 @@ def check_live(history: History, outcome: Outcome) -> list[Violation]:
         *_rejections_are_justified(history),
         *_each_refund_reached_stripe_once(outcome),
         *_stock_adds_up(history, outcome, orders),
+        *(_stock_matches_the_shelf(outcome.stockroom) if outcome.stockroom else ()),
         *(violation for order in orders for violation in _outbox_is_complete(order)),
         *_mail_arrived(outcome, orders),
     ]
@@ -199,12 +203,33 @@ def _stock_adds_up(history: History, outcome: Outcome, orders: list[_Order]) -> 
         for refund in order.bill.refunds:
             if refund.restock:
                 kept.subtract(refund.copies)
+    room, delivered, lost = outcome.stockroom, Counter[str](), Counter[str]()
+    for entry in room.entries if room else ():
+        (delivered if entry.difference > 0 else lost)[entry.title] += abs(entry.difference)
     for title, initial in history.initial_stock.items():
-        left = outcome.stock.get(title, 0)
-        if kept[title] > initial or left < 0:
-            yield Violation(Rule.OVERSOLD, title, f"{kept[title]} of {initial}")
-        if initial != left + kept[title]:
-            yield Violation(Rule.STOCK, title, f"{initial} at first, {kept[title]} kept, {left} left")
+        left, missing = outcome.stock.get(title, 0), room.levels[title].missing if room else 0
+        had = initial + delivered[title]
+        if kept[title] > had or left < 0:
+            yield Violation(Rule.OVERSOLD, title, f"{kept[title]} of {had}")
+        if had - lost[title] != left - missing + kept[title]:
+            changes = f"{initial} at first, {delivered[title]} delivered, {lost[title]} lost"
+            yield Violation(Rule.STOCK, title, f"{changes}, {kept[title]} kept, {left} left, {missing} missing")
+
+
+def _stock_matches_the_shelf(room: Stockroom) -> Iterator[Violation]:
+    for count in room.counts:
+        if count.on_hand != count.on_shelf:
+            yield Violation(LiveRule.SHELF, count.title, f"a count began with {count.on_hand}, not {count.on_shelf}")
+    for title, copies in room.shelf.items():
+        if (level := room.levels[title]).available - level.missing != copies - level.committed:
+            yield Violation(LiveRule.SHELF, title, f"{level}, and {copies} on the shelf")
+    made, recorded = Counter(room.entries), Counter(room.movements)
+    for entry in (made - recorded) + (recorded - made):
+        yield Violation(LiveRule.MOVEMENT, entry.title, f"{entry} was made {made[entry]}, recorded {recorded[entry]} ×")
+    for _, detail in room.audit.mismatches:
+        yield Violation(LiveRule.AUDIT, detail)
+    if room.audit.books != len(changed := {entry.title for entry in room.entries}):
+        yield Violation(LiveRule.AUDIT, f"it compared {room.audit.books} of {len(changed)} books")
 
 
 def _outbox_is_complete(order: _Order) -> Iterator[Violation]:

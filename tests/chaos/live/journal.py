@@ -4,8 +4,11 @@ import enum
 from collections import Counter
 from dataclasses import dataclass, field
 
+from bookstore.shop.books.levels import Level
+from bookstore.shop.checks.audit_stock import StockReport
 from tests.support.fake_stripe import Entry
 from utils.domain.bill_events import Refund
+from utils.domain.copies import MovementKind
 from utils.domain.order_record import OrderRecord
 
 
@@ -29,6 +32,9 @@ class Deed(enum.StrEnum):
     DASHBOARD_REFUND = "owner refunded in the dashboard"
     REFUND_FAILED = "bank returned a refund"
     DISPUTED = "bank disputed a payment"
+    DELIVERY = "owner took a delivery"
+    COUNTED = "owner counted a shelf"
+    FOUND_MISSING = "owner found committed copies missing"
 
 
 @dataclass
@@ -45,6 +51,8 @@ class Account:
     paid_when_packed_cents: int | None = None
     # Empty unless the bank has disputed the payment.
     dispute_id: str = ""
+    # The copies of the refunds that the shop accepted, by title.
+    refunded_copies: Counter[str] = field(default_factory=Counter)
 
 
 @dataclass(frozen=True)
@@ -60,6 +68,37 @@ class Letter:
     recipients: tuple[str, ...]
 
 
+@dataclass(frozen=True)
+class StockEntry:
+    """A delivery, or a count that changed the stock. No two have the same author."""
+
+    title: str
+    kind: MovementKind
+    difference: int
+    author: str
+
+
+@dataclass(frozen=True)
+class Count:
+    """The copies on hand according to the shop, and on the shelf, before the owner noticed any loss."""
+
+    title: str
+    on_hand: int
+    on_shelf: int
+
+
+@dataclass
+class Stockroom:
+    """The true shelf and the owner's notes on it, and then the shop's view. Dictionaries are by title."""
+
+    shelf: dict[str, int]
+    entries: list[StockEntry]
+    counts: list[Count]
+    levels: dict[str, Level]
+    movements: list[StockEntry]
+    audit: StockReport
+
+
 @dataclass
 class Outcome:
     """The state after a run. `records` and `stock` are the shop's. Dictionaries other than `stock` are by order id."""
@@ -70,6 +109,8 @@ class Outcome:
     ledger: dict[str, Entry]
     refunds: list[ProviderRefund]
     letters: list[Letter]
+    # None if nobody took deliveries or counted.
+    stockroom: Stockroom | None = None
 
 
 class Deeds:

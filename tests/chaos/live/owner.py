@@ -2,18 +2,22 @@
 
 import random
 import threading
+from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any
 
+from msgspec.structs import replace
+
 from tests.chaos.actor import Actor
 from tests.chaos.history import APPROVED, Recorder
 from tests.chaos.live.journal import Account, Deed, Deeds
+from tests.chaos.live.shelf import Shelf
 from tests.chaos.observer import Observer
 from tests.support.fake_stripe import FakeStripe
 from tests.support.fake_stripe.parameters import Refusal
 from utils.domain.bill import OWED, Bill, RefundState
-from utils.domain.bill_events import WHOLE, Cancel, OwnerRequest, Received, Refund, Release, Repaid
+from utils.domain.bill_events import WHOLE, Cancel, OwnerRequest, Received, Refund, Release, Repaid, refund_id_of
 from utils.domain.order_record import OrderRecord
 from utils.pb.billing_pb2 import ChangeBillRequest
 from utils.pb.billing_pb2_grpc import BillServiceStub
@@ -39,10 +43,11 @@ class Abandoned(Exception):
 
 
 class Desk:
-    """The accounts of all approved orders. Each order is on one owner's desk at a time. Thread-safe."""
+    """The accounts of all approved orders, and the shelf. Each order is on one owner's desk at a time. Thread-safe."""
 
     def __init__(self, recorder: Recorder) -> None:
         self.accounts: dict[str, Account] = {}
+        self.shelf = Shelf(recorder.history.initial_stock)
         self._recorder = recorder
         self._looked_at = 0
         self._taken: set[str] = set()
@@ -103,11 +108,16 @@ class Owner(Actor):
 
     def _pack(self, record: OrderRecord, account: Account) -> None:
         request = MarkSentRequest(order_id=record.order_id, operator=OPERATOR, packing_list="chaos")
-        if self._ask(FulfilmentServiceStub, "MarkSent", request) is None:
-            self._deeds.add(Deed.NOT_PACKED)
-        elif account.paid_when_packed_cents is None:
-            account.paid_when_packed_cents = account.received_cents + self._paid_at_stripe(record.order_id)
-            self._deeds.add(Deed.PACKED)
+        shelf, copies = self._desk.shelf, _unrefunded(record, account)
+        with shelf.handling(copies):
+            if account.paid_when_packed_cents is None and not shelf.has(copies):
+                return
+            if self._ask(FulfilmentServiceStub, "MarkSent", request) is None:
+                self._deeds.add(Deed.NOT_PACKED)
+            elif account.paid_when_packed_cents is None:
+                account.paid_when_packed_cents = account.received_cents + self._paid_at_stripe(record.order_id)
+                shelf.take(copies)
+                self._deeds.add(Deed.PACKED)
 
     def _cancel(self, record: OrderRecord, _: Account) -> None:
         if self._change(record, Cancel()):
@@ -141,10 +151,27 @@ class Owner(Actor):
             self._deeds.add(Deed.PARTIAL_REFUND)
 
     def _refund(self, record: OrderRecord, account: Account, request: Refund) -> bool:
-        account.requests[request.key] = request
-        if is_accepted := self._change(record, request):
+        """Shipped copies return to the shelf if they are restocked. Unshipped ones are thrown away if they are not."""
+        shelf, is_packed = self._desk.shelf, account.paid_when_packed_cents is not None
+        copies = _unrefunded(record, account) if request.key == WHOLE else Counter(request.copies)
+        is_new = request.key not in account.accepted
+        with shelf.handling(copies):
+            if is_new and not is_packed and not shelf.has(copies):
+                # Copies that are missing cannot be thrown away.
+                request = replace(request, restock=True)
+            account.requests[request.key] = request
+            if (after := self._change(record, request)) is None:
+                return False
             account.accepted.add(request.key)
-        return is_accepted
+            # If the order was not paid, the request has cancelled it instead, and its copies stay where they are.
+            refund_id = refund_id_of(record.order_id, request.key)
+            if is_new and any(refund.refund_id == refund_id for refund in after.bill.refunds):
+                account.refunded_copies += copies
+                if is_packed and request.restock:
+                    shelf.put(copies)
+                elif not is_packed and not request.restock:
+                    shelf.take(copies)
+        return True
 
     def _release(self, record: OrderRecord, _: Account) -> None:
         self._change(record, Release(tuple(notice.key for notice in record.bill.open_notices)))
@@ -193,12 +220,12 @@ class Owner(Actor):
     def _paid_at_stripe(self, order_id: str) -> int:
         return sum(page["amount_total"] for page in self._stripe.sessions(order_id) if page["status"] == "complete")
 
-    def _change(self, record: OrderRecord, event: OwnerRequest) -> bool:
-        """Returns whether the shop accepted the event. Some requests are sent twice."""
+    def _change(self, record: OrderRecord, event: OwnerRequest) -> OrderRecord | None:
+        """Returns the changed order, or None if the shop refused the event. Some requests are sent twice."""
         request = ChangeBillRequest(order_id=record.order_id, event=event_to_proto(event), operator=OPERATOR)
         times = 1 + (self._random.random() < ASK_AGAIN_SHARE)
         responses = [self._ask(BillServiceStub, "ChangeBill", request) for _ in range(times)]
-        return any(response is not None for response in responses)
+        return next((order_record_from_proto(it.record) for it in responses if it is not None), None)
 
     def _ask(self, stub: Callable[[Any], Any], method: str, request: Any) -> Any:
         """Returns None if the shop refuses. Raises Abandoned."""
@@ -212,3 +239,7 @@ class Owner(Actor):
                     raise
                 if self._abandon.wait(self._random.uniform(*RETRY_S)):
                     raise Abandoned from error
+
+
+def _unrefunded(record: OrderRecord, account: Account) -> Counter[str]:
+    return Counter({item.title: item.quantity for item in record.order.items}) - account.refunded_copies

@@ -19,6 +19,7 @@ from tests.chaos.live.customer import Customer
 from tests.chaos.live.journal import Account, Deed, Deeds, Letter, Outcome, ProviderRefund
 from tests.chaos.live.owner import Desk, Owner
 from tests.chaos.live.providers import EmailFlows, Providers
+from tests.chaos.live.stockkeeper import Stockkeeper
 from tests.chaos.observer import Observer
 from tests.chaos.processes import Processes
 from tests.chaos.run import Plan, Stage, responses_of
@@ -92,9 +93,10 @@ def run(plan: Plan, directory: Path, say: Callable[[str], None]) -> Verdict:
             Owner(plan.seed - number, stage.closing, desk=desk, observer=observer, stripe=stripe, deeds=deeds)
             for number in range(OWNERS + 1)
         )
-        actors = [providers, *customers, *stage.browsers(), *owners]
+        keeper = Stockkeeper(plan.seed, stage, machines, desk.shelf, deeds)
+        actors = [providers, *customers, *stage.browsers(), *owners, keeper]
         stage.perform(_faults(plan, machines), actors, lambda: _linger(history, deeds))
-        world = World(observer, stripe, mail, desk.accounts)
+        world = World(observer, stripe, mail, desk.accounts, keeper)
         outcome, violations = settle(stage, world, providers, last_owner)
         evidence = stage.gather(directory)
     (directory / "outcome.json").write_bytes(msgspec.json.encode(outcome))
@@ -102,6 +104,7 @@ def run(plan: Plan, directory: Path, say: Callable[[str], None]) -> Verdict:
     verdict = stage.judge(evidence, check_orders(history, evidence) + violations)
     verdict = replace(verdict, deeds=deeds.counts(), required=REQUIRED)
     verdict = _with_figures(verdict, history, outcome, providers.faults())
+    verdict = _with_counts(verdict, keeper.busy_refusals)
     for line in verdict.report():
         say(line)
     return verdict
@@ -110,7 +113,15 @@ def run(plan: Plan, directory: Path, say: Callable[[str], None]) -> Verdict:
 class World:
     """Reads the state of the shop, of Stripe and of the mail server."""
 
-    def __init__(self, observer: Observer, stripe: FakeStripe, mail: MailServer, accounts: dict[str, Account]) -> None:
+    def __init__(
+        self,
+        observer: Observer,
+        stripe: FakeStripe,
+        mail: MailServer,
+        accounts: dict[str, Account],
+        keeper: Stockkeeper | None = None,
+    ) -> None:
+        self._keeper = keeper
         self._observer, self._stripe, self._mail, self._accounts = observer, stripe, mail, accounts
         self._letters: list[Letter] = []
 
@@ -131,7 +142,8 @@ class World:
             self._letters.append(Letter(BytesHeaderParser().parsebytes(message.raw)["Message-ID"], message.recipients))
         tags = [refund["metadata"] for refund in self._stripe.refunds()]
         refunds = [ProviderRefund(tag.get("order_id", ""), tag.get("refund_id", "")) for tag in tags]
-        return Outcome(records, self._observer.stock(), self._accounts, self._stripe.ledger(), refunds, self._letters)
+        stock, stockroom = self._observer.stock(), self._keeper.stockroom() if self._keeper else None
+        return Outcome(records, stock, self._accounts, self._stripe.ledger(), refunds, self._letters, stockroom)
 
     def _records(self) -> Iterator[OrderRecord]:
         request = ListOrdersRequest()
@@ -215,3 +227,10 @@ def _with_figures(verdict: Verdict, history: History, outcome: Outcome, provider
         "shop_net_cents": ours[0] - ours[1],
     }
     return replace(verdict, details=details, figures=figures)
+
+
+def _with_counts(verdict: Verdict, busy: int) -> Verdict:
+    made, missing = verdict.deeds[Deed.COUNTED], verdict.deeds[Deed.FOUND_MISSING]
+    line = f"  {made:6} counts were made, {missing} found copies missing, and {busy} attempts were refused as busy"
+    figures = {"counts": made, "counts_refused_as_busy": busy, "counts_with_missing_copies": missing}
+    return replace(verdict, details=(*verdict.details, line), figures=verdict.figures | figures)

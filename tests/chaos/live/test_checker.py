@@ -5,15 +5,18 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
+from bookstore.shop.books.levels import Level
+from bookstore.shop.checks.audit_stock import StockReport
 from orchestrator.mail.message import message_id
 from tests.chaos.checker import Rule
 from tests.chaos.history import APPROVED, REJECTED, Exchange, History, PaymentMethod, Purchase, Route
 from tests.chaos.live.checker import OWNER_EMAIL, LiveRule, check_live
-from tests.chaos.live.journal import Account, Letter, Outcome, ProviderRefund
+from tests.chaos.live.journal import Account, Count, Letter, Outcome, ProviderRefund, StockEntry, Stockroom
 from tests.support.fake_stripe import Entry
-from utils.domain import order as domain
+from utils.domain import audit, order as domain
 from utils.domain.bill import Bill, BillRefund, Closing, Notice, RefundState
 from utils.domain.bill_events import WHOLE, Refund, refund_id_of
+from utils.domain.copies import MovementKind
 from utils.domain.mail import Mail, MailKind, MailState
 from utils.domain.order_record import OrderRecord, OrderState, Sent
 
@@ -27,7 +30,11 @@ class Run:
 
     def __init__(self) -> None:
         self.history = History({BOOK: 10})
-        self.outcome = Outcome({}, {BOOK: 7}, {}, {}, [], [])
+        entries = [StockEntry(BOOK, MovementKind.DELIVERY, 1, "a"), StockEntry(BOOK, MovementKind.COUNT, -1, "b")]
+        self.room = Stockroom(
+            {BOOK: 9}, entries, [Count(BOOK, 11, 11)], {BOOK: Level(7, 2)}, entries.copy(), StockReport(1, [], [])
+        )
+        self.outcome = Outcome({}, {BOOK: 7}, {}, {}, [], [], self.room)
         refund = BillRefund(PART_ID, 1000, RefundState.SUCCEEDED, {BOOK: 1}, restock=True, restocked=True)
         self._add(
             "sold",
@@ -97,6 +104,14 @@ def test_a_correct_run_passes_with_repeated_and_outdated_email() -> None:
     assert run.broken_rules() == set()
 
 
+def test_a_run_without_a_stockkeeper_is_checked_against_the_initial_stock() -> None:
+    run = Run()
+    run.outcome.stockroom = None
+    assert run.broken_rules() == set()
+    run.history.initial_stock[BOOK] = 2
+    assert run.broken_rules() == {Rule.OVERSOLD, Rule.STOCK}
+
+
 @pytest.mark.parametrize(("keys", "is_missed"), [(["du_1"], True), (["du_1", "du_1 won"], False)])
 def test_the_shop_must_learn_that_it_won_a_dispute(keys: list[str], is_missed: bool) -> None:
     run = Run()
@@ -142,7 +157,14 @@ MISTAKES: dict[str, tuple[Rule | LiveRule, Callable[[Run], object]]] = {
     ),
     "a copy lost": (Rule.STOCK, lambda run: run.outcome.stock.update({BOOK: 6})),
     "a copy returned twice": (Rule.STOCK, lambda run: run.outcome.stock.update({BOOK: 8})),
-    "more kept than there were": (Rule.OVERSOLD, lambda run: run.history.initial_stock.update({BOOK: 2})),
+    "more kept than there were": (Rule.OVERSOLD, lambda run: run.history.initial_stock.update({BOOK: 1})),
+    "a missing copy that was never lost": (Rule.STOCK, lambda run: run.room.levels.update({BOOK: Level(7, 3, 1)})),
+    "a committed copy on sale": (LiveRule.SHELF, lambda run: run.room.shelf.update({BOOK: 8})),
+    "a count from a wrong number": (LiveRule.SHELF, lambda run: run.room.counts.append(Count(BOOK, 7, 9))),
+    "a movement lost": (LiveRule.MOVEMENT, lambda run: run.room.movements.pop()),
+    "a movement repeated": (LiveRule.MOVEMENT, lambda run: run.room.movements.append(run.room.entries[0])),
+    "a mismatch": (LiveRule.AUDIT, lambda run: run.room.audit.mismatches.append((audit.Rule.MOVEMENTS, BOOK))),
+    "a book not audited": (LiveRule.AUDIT, lambda run: setattr(run.room, "audit", StockReport(0, [], []))),
     "not in the outbox": (LiveRule.MAIL_LOST, lambda run: run.change_record("lapsed", mails=())),
     "not at the server": (LiveRule.MAIL_LOST, lambda run: run.outcome.letters.pop()),
     "still waiting": (LiveRule.MAIL_LOST, lambda run: run.change_first_mail("sold", MailState.WAITING)),
