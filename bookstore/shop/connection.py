@@ -87,6 +87,7 @@ class Shop:
     ) -> None:
         self.customers = customers
         self.credentials = credentials
+        self.has_queue = bool(queue_nodes)
         self._runtime = BlockingRuntime()
         self._clients = contextlib.AsyncExitStack()
 

@@ -237,8 +237,11 @@ class Writer:
         self._settings_version = settings_version
         self._identities_version = identities_version
 
-    def write(self, changes: Sequence[Change], *others: Operation) -> None:
-        """Applies everything atomically. Raises ConflictError, or RefusedError if too few copies are left."""
+    def write(self, changes: Sequence[Change], *others: Operation, kind: MovementKind | None = None) -> None:
+        """Applies everything atomically. Raises ConflictError, or RefusedError if too few copies are left.
+
+        `kind` overrides the writer's own.
+        """
         operations = [*others, *(operation for change in changes for operation in _operations_of(change))]
         claims = any(
             c.before is None or c.is_new or c.after.details.sku not in ("", c.before.details.sku) for c in changes
@@ -248,7 +251,7 @@ class Writer:
         if self._settings_version is not None:
             operations.append(Operation(stored_settings.HEADER_KEY, expected_version=self._settings_version))
         is_movement = any(change.before is None or change.copies_added for change in changes)
-        cause = cause_of(self._kind, self._operator) if is_movement else None
+        cause = cause_of(kind or self._kind, self._operator) if is_movement else None
         transact(self._shop, operations, (change.after for change in changes), cause)
         self._identities_version += claims
 

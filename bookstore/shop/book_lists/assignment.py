@@ -63,6 +63,9 @@ def assign_columns(
             columns[role] = sorted([*columns.get(role, ()), *clear], key=lambda column: column.index)
         elif role not in columns:
             columns[role] = _best(role, found, body)
+    if "on_hand" in columns:
+        # An export's On hand column has its own role only beside another total. On its own, it is the total.
+        columns["on_hand" if columns.get("copies") else "copies"] = columns.pop("on_hand")
     if "price" in columns and "price" not in chosen and "currency" not in columns:
         columns["currency"] = _unnamed_currency(columns["price"][0], headings, body)
     header = Header(row, headings, {role: each for role, each in (columns | explicit).items() if each}, layout)

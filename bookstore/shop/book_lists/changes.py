@@ -1,16 +1,18 @@
 """Compares a book list with the catalogue to find new books, changed books and rows that must be rejected."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from msgspec.structs import replace
 
 from bookstore.shop.book_lists import names
+from bookstore.shop.book_lists.counts import Counts
 from bookstore.shop.book_lists.matching import BookIndex, MatchError, corrected_title
 from bookstore.shop.book_lists.problems import RowProblem
 from bookstore.shop.book_lists.rows import BookRow
 from bookstore.shop.shop_book import Change, ShopBook, suffixed_key
 from utils.catalogue.attributes import DETAIL_FIELDS
 from utils.catalogue.details import BookDetails, own_book_id
+from utils.domain.copies import MovementKind
 from utils.domain.lab_orders import is_lab_key
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import QUANTITY_MAX
@@ -23,6 +25,9 @@ class Comparison:
     With `restore`, a removed book that matches a row goes back on sale. `rows_done` is the number of rows that an
     interrupted import has already written. `layout` names the kind of file in messages. `currency` is the shop's.
     `export_is_old` means that an export of the shop was imported, and that no export has been made since.
+
+    `counts` is what a plain quantity means. `committed` has the committed copies by book key. If it is None, they
+    cannot be known, and every total sets the available copies.
     """
 
     def __init__(
@@ -37,7 +42,10 @@ class Comparison:
         layout: str = "",
         currency: str = CURRENCY_CODE,
         export_is_old: bool = False,
+        counts: Counts | None = None,
+        committed: Mapping[str, int] | None = None,
     ) -> None:
+        self._counts, self._committed = counts, committed
         self._currency, self._export_is_old = currency, export_is_old
         self._index = BookIndex(shop, rows)
         self._other_keys, self._again, self._restore, self._layout = other_keys, again, restore, layout
@@ -53,6 +61,12 @@ class Comparison:
         self.unchanged = 0
         # The number of rows whose stock figure looked outdated and was ignored.
         self.counts_ignored = 0
+        # The next three are keyed by book key. The outcome for these books depends on their committed copies.
+        self.needs_committed: dict[str, ShopBook] = {}
+        # These plain quantities are not applied, because they could mean either.
+        self.unclear: dict[str, int] = {}
+        # How to record each change of stock. A new book with a plain quantity has no entry.
+        self.kinds: dict[str, MovementKind] = {}
         # Rows that are not for sale are processed last. Otherwise the row of a sold copy could withdraw a similar copy
         # that is still on sale.
         for position, row in enumerate(sorted(rows, key=lambda row: row.for_sale is False), 1):
@@ -67,6 +81,10 @@ class Comparison:
         if self._left_out:
             rows_are = "1 row is" if self._left_out == 1 else f"{self._left_out:,} rows are"
             self.notes.insert(0, f"{rows_are} left out because the status is not “for sale”.")
+
+    def listed_books(self) -> list[ShopBook]:
+        """Returns the books of the accepted rows, as they will be after the import."""
+        return [self._index.by_key[key] for key in self._rows_by_key]
 
     def _plan(self, row: BookRow) -> Change | None:
         before = self._index.find(row)
@@ -96,7 +114,8 @@ class Comparison:
             self.positions[change.after.key] = position
 
     def _new(self, row: BookRow) -> ShopBook:
-        copies = row.copies if row.copies_added is None else row.copies_added
+        total, counts = self._total(row)
+        copies = total if row.copies_added is None else row.copies_added
         similar = self._index.similar(row)
         needed = {"a title": row.title or None, "a price": row.price_cents, "copies": copies}
         if missing := [name for name, value in needed.items() if value is None]:
@@ -107,7 +126,9 @@ class Comparison:
         _check_stock(copies)
         if similar:
             self.notes.append(f"Row {row.row} is added as a separate item beside {similar.describe()}.")
-        book = ShopBook(self._free_key(row), BookDetails(counted=row.copies), 0, copies, currency=self._currency)
+        book = ShopBook(self._free_key(row), BookDetails(counted=total), 0, copies, currency=self._currency)
+        if row.copies_added is not None or counts is Counts.ON_HAND:
+            self.kinds[book.key] = MovementKind.COUNT if row.copies_added is None else MovementKind.DELIVERY
         return _with_cells(book, row, title=row.title)
 
     def _free_key(self, row: BookRow) -> str:
@@ -120,44 +141,78 @@ class Comparison:
 
     def _updated(self, row: BookRow, book: ShopBook) -> ShopBook:
         stays_removed = book.details.removed and not self._restore
-        after = _with_cells(self._with_stock(row, book), row, title=corrected_title(row, book), removed=stays_removed)
+        after = _with_cells(book, row, title=corrected_title(row, book), removed=stays_removed)
         if row.price_cents:
             after = replace(after, currency=self._currency)
         if not stays_removed and (objection := after.why_not_restorable(self._currency)):
             raise MatchError(f"has no price: {objection}")
+        after = self._with_stock(row, book, after)
         if stays_removed:
             self.notes.append(f"Row {row.row}: “{book.title}” was removed, and stays off sale (--restore).")
         elif not row.condition and not row.sku and not row.book_id and names.condition_key(book.details.condition):
             self.notes.append(f"Row {row.row} has no condition, and is taken for {book.describe()}.")
         return after
 
-    def _with_stock(self, row: BookRow, book: ShopBook) -> ShopBook:
+    def _total(self, row: BookRow) -> tuple[int | None, Counts | None]:
+        if row.copies_on_hand is not None:
+            return row.copies_on_hand, Counts.ON_HAND
+        return row.copies, row.counts or self._counts
+
+    def _with_stock(self, row: BookRow, book: ShopBook, after: ShopBook) -> ShopBook:
         if row.copies_added is not None:
             _check_stock(book.copies + row.copies_added)
-            return replace(book, copies=book.copies + row.copies_added)
-        if row.copies is None or row.copies == row.copies_exported:
-            return book
-        if row.copies != book.copies and not self._again:
-            if row.copies == book.details.counted and row.copies_exported == book.copies and not self._export_is_old:
-                # The export shows the current stock, so it is taken to be newer than the sales. An older export looks
-                # the same if the stock has since returned to that value.
-                self.notes.append(
-                    f"Row {row.row}: the stock of “{book.title}” goes back to {row.copies}, as an earlier import "
-                    "stated it. If this export is older than that import, export again."
-                )
-            elif row.copies == book.details.counted:
-                self.counts_ignored += 1
-                self.notes.append(
-                    f"Row {row.row}: the stock of “{book.title}” stays at {book.copies}, because it has changed since "
-                    f"an earlier import stated the same count of {row.copies} (--again)."
-                )
-                return book
-            if row.copies_exported not in (None, book.copies):
-                raise MatchError(
-                    f"sets the copies of “{book.title}” to {row.copies}, but the stock has gone from "
-                    f"{row.copies_exported} to {book.copies} since the export: export again, or confirm with --again"
-                )
-        return replace(book.with_details(counted=row.copies), copies=row.copies)
+            self.kinds[book.key] = MovementKind.DELIVERY
+            return after.with_copies_added(row.copies_added)
+        total, counts = self._total(row)
+        knows_orders = self._committed is not None
+        has_count = row.copies_on_hand is not None or (knows_orders and row.counts is Counts.ON_HAND)
+        if total is None or (total == row.copies_exported and not has_count):
+            return after
+        committed = (self._committed or {}).get(book.key, 0)
+        if counts is Counts.ON_HAND and knows_orders:
+            self.needs_committed[book.key] = book
+            on_hand = book.copies + committed - book.missing
+            if self._is_outdated(row, book, total, on_hand, is_count=True):
+                return after
+            self.kinds[book.key] = MovementKind.COUNT
+            return after.with_details(counted=total).with_copies_added(total - on_hand)
+        if self._is_outdated(row, book, total, book.copies, is_count=False):
+            return after
+        if counts is not Counts.AVAILABLE:
+            self.needs_committed[book.key] = book
+            if knows_orders and (committed or book.missing):
+                self.unclear[book.key] = total
+                return after
+        self.kinds[book.key] = MovementKind.CORRECTION
+        return after.with_details(counted=total).with_available(total)
+
+    def _is_outdated(self, row: BookRow, book: ShopBook, total: int, now: int, *, is_count: bool) -> bool:
+        """`now` is the book's stock, in the same sense as `total`. Raises MatchError if the row's export is stale."""
+        if total == now or self._again:
+            return False
+        unit = " on hand" if is_count else ""
+        # An export that shows the current stock is taken to be newer than the sales. An older export looks the same if
+        # the stock has since returned to that value. For a count it proves nothing, because a parcel leaves without
+        # changing the available copies.
+        is_fresh = row.copies_exported == book.copies and not self._export_is_old and not is_count
+        if total == book.details.counted and is_fresh:
+            self.notes.append(
+                f"Row {row.row}: the stock of “{book.title}” goes back to {total}, as an earlier import "
+                "stated it. If this export is older than that import, export again."
+            )
+        elif total == book.details.counted:
+            self.counts_ignored += 1
+            self.notes.append(
+                f"Row {row.row}: the stock of “{book.title}” stays at {now}{unit}, because it has changed since "
+                f"an earlier import stated the same count of {total} (--again)."
+            )
+            return True
+        if row.copies_exported not in (None, book.copies):
+            raise MatchError(
+                f"sets the copies of “{book.title}” to {total}{unit}, but the stock has gone from "
+                f"{row.copies_exported} to {book.copies} since the export: export again, or confirm with --again"
+            )
+        return False
 
 
 def _without_needless_defaults(row: BookRow, book: ShopBook) -> BookRow:

@@ -23,7 +23,7 @@ FIELDS: Final = (
 _FIELD_OF_ROLE: Final = {
     "barcode": "isbn", "barcode_kind": "isbn", "sale_price": "price", "sale_starts": "price", "sale_ends": "price",
     "tracker": "copies", "withdrawn": "status", "in_stock": "status", "sold_on": "status", "remarks": "status",
-    "first_name": "author", "last_name": "author",
+    "first_name": "author", "last_name": "author", "on_hand": "copies",
 }  # fmt: skip
 
 
@@ -75,6 +75,8 @@ class Qualifiers(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     preferred: str = ""
     superseded: str = ""
     billed: str = ""
+    on_hand: str = ""
+    available: str = ""
 
 
 class _Documents(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

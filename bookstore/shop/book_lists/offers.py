@@ -13,6 +13,7 @@ import msgspec
 from bookstore.shop.book_lists import texts
 from bookstore.shop.book_lists.cells import Cell
 from bookstore.shop.book_lists.columns import Header
+from bookstore.shop.book_lists.counts import Counts, counts_of
 from bookstore.shop.book_lists.currencies import shop_currency
 from bookstore.shop.book_lists.headings import is_in_cents
 from bookstore.shop.book_lists.layouts import DATA, is_listed, status_of
@@ -44,6 +45,8 @@ class Offer(msgspec.Struct, frozen=True, gc=False):
     copies_added: int | None
     copies_exported: int | None
     for_sale: bool | None
+    counts: Counts | None = None
+    copies_on_hand: int | None = None
 
 
 class OfferReader:
@@ -58,6 +61,7 @@ class OfferReader:
         self._has_tracker = "tracker" in header.columns
         prices = (column for role in ("price", "sale_price") for column in header.columns.get(role, ()))
         self._in_cents = {column.index for column in prices if is_in_cents(column.name)}
+        self._counts = {column.index: counts_of(column.name) for column in header.columns.get("copies", ())}
         self._today = dt.datetime.now().astimezone().date()
 
     def read(self, record: Record) -> Offer:
@@ -67,17 +71,22 @@ class OfferReader:
         copies = None if self._ignores_copies else self._copies(record, statuses.get("out of stock"))
         added = record.first("received", self._delivery)
         exported = record.first("exported", self._count)
-        if copies is not None and added is not None:
+        on_hand = record.first("on_hand", self._count)
+        # A total without a cell of its own comes from a status such as "sold out", which is about available copies.
+        counts = self._counts.get(record.cells["copies"][0][0].index) if "copies" in record.cells else Counts.AVAILABLE
+        if on_hand is not None and copies not in (None, exported):
+            reason = "is a count, but the row's copies were edited too: change only one of the two cells"
+            record.reject(record.cells["on_hand"][0], reason)
+        if (copies is not None or on_hand is not None) and added is not None:
             reason = "is a delivery, but the row also has a total: choose the column of either copies or received"
             record.reject(record.cells["received"][0], reason)
-        if withdrawn := statuses.get("not for sale"):
+        if (withdrawn := statuses.get("not for sale")) and not record.is_strict:
             # Drafts and sold books often lack a valid price or stock. Such books are not for sale, so they need
             # neither.
-            if not record.is_strict:
-                del record.problems[problems:]
-                record.remark(withdrawn, "means that the book is not for sale", "The shop will not offer the book")
-            return Offer(price_cents, copies, added, exported, for_sale=False)
-        return Offer(price_cents, copies, added, exported, True if "for sale" in statuses else None)
+            del record.problems[problems:]
+            record.remark(withdrawn, "means that the book is not for sale", "The shop will not offer the book")
+        for_sale = False if withdrawn else True if "for sale" in statuses else None
+        return Offer(price_cents, copies, added, exported, for_sale, None if copies is None else counts, on_hand)
 
     def _price_cents(self, record: Record) -> int | None:
         role = "sale_price" if "sale_price" in record.cells and self._is_sale_on(record) else "price"

@@ -11,6 +11,7 @@ import msgspec
 from bookstore.shop.book_lists import attributes, texts
 from bookstore.shop.book_lists.cells import ROWS_MAX, FileTable, FileTables, Row, is_empty
 from bookstore.shop.book_lists.columns import Column, Header
+from bookstore.shop.book_lists.counts import Counts
 from bookstore.shop.book_lists.currencies import shop_currency
 from bookstore.shop.book_lists.headers import find_table
 from bookstore.shop.book_lists.identifiers import read_isbn
@@ -63,6 +64,10 @@ class BookRow(AddedAttributes, frozen=True):
     for_sale: bool | None = None
     # The fields whose values come from defaults rather than from the file.
     defaulted: tuple[str, ...] = ()
+    # What `copies` means, if the file says so.
+    counts: Counts | None = None
+    # The count in the On hand column of this shop's export. It takes the place of `copies`.
+    copies_on_hand: int | None = None
 
 
 class BookRows(msgspec.Struct, frozen=True):
@@ -153,6 +158,8 @@ def _book(record: Record, header: Header, offers: OfferReader) -> BookRow:
         copies_exported=offer.copies_exported,
         for_sale=offer.for_sale,
         defaulted=(),
+        counts=offer.counts,
+        copies_on_hand=offer.copies_on_hand,
     )
 
 
@@ -169,12 +176,13 @@ def _default_values(defaults: Mapping[str, str]) -> dict[str, object]:
         book = read_fields(defaults)
     except InvalidInputError as error:
         raise InvalidInputError(f"a default is invalid: {error}", argument="default") from None
-    return {name: value for name, value in msgspec.structs.asdict(book).items() if name != "row" and _is_set(value)}
+    values = msgspec.structs.asdict(book).items()
+    return {name: value for name, value in values if name not in ("row", "counts") and _is_set(value)}
 
 
 def _with_defaults(book: BookRow, values: Mapping[str, object]) -> BookRow:
     missing = {name: value for name, value in values.items() if not _is_set(getattr(book, name))}
-    if book.copies is not None or book.copies_added is not None:
+    if (book.copies, book.copies_added, book.copies_on_hand) != (None, None, None):
         missing.pop("copies", None)
         missing.pop("copies_added", None)
     return msgspec.structs.replace(book, **missing, defaulted=tuple(sorted(missing)))
@@ -196,7 +204,9 @@ def _merged_places(books: Iterable[tuple[Record, BookRow]]) -> list[tuple[Record
         copies, added = _sum(total.copies, book.copies), _sum(total.copies_added, book.copies_added)
         if (copies or 0) > QUANTITY_MAX:
             first.problems.append(RowProblem(book.row, "", f"brings the stock to more than {QUANTITY_MAX:,} copies"))
-        merged[key] = first, msgspec.structs.replace(total, copies=copies, copies_added=added)
+        meanings = {each.counts for each in (total, book) if each.copies is not None}
+        counts = meanings.pop() if len(meanings) == 1 else None
+        merged[key] = first, msgspec.structs.replace(total, copies=copies, copies_added=added, counts=counts)
         places = f"“{record.text('place')}” is added to the stock at “{first.text('place')}”"
         record.notes.add(book.row, f"the stock at {places} in row {total.row}", kind=places)
     return list(merged.values())
@@ -244,7 +254,9 @@ def _body(table: FileTable, header: Header, notes: Notes) -> tuple[list[tuple[in
 
 def _is_shifted(row: Row, header: Header, named: int) -> bool:
     """Returns whether an unquoted separator may have pushed cells past the last column that has a heading."""
-    if not is_empty(row[len(header.headings) :]):
+    extra = row[len(header.headings) :]
+    # An export's last cell is usually empty, so a shift shows only in the number of cells.
+    if not is_empty(extra) or (extra and "on_hand" in header.columns):
         return True
     if len(row) <= len(header.headings) and is_empty(row[named:]):
         return False

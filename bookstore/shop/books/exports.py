@@ -25,7 +25,7 @@ def export_books(books: Sequence[ShopBook], suffix: str) -> bytes:
     """Exports the books in the format of a file name suffix such as ".csv". The result can be imported again."""
     # An export without a currency column is in euros, as it was before shops had other currencies.
     currency = ["Currency"] if any(book.currency != CURRENCY_CODE for book in books) else []
-    columns = list(dict.fromkeys((*COLUMNS, *currency, *_HEADERS.values())))
+    columns = list(dict.fromkeys((*COLUMNS, *currency, *_HEADERS.values(), "On hand")))
     rows = map(itemgetter(*columns), map(_cells, books))
     match suffix.lower():
         case ".csv":
@@ -51,4 +51,6 @@ def _cells(book: ShopBook) -> dict[str, Value]:
         "Currency": book.currency,
         # The stock is exported twice, so that a later import can tell whether the user edited the Copies column.
         **dict.fromkeys(("Copies", "Copies at export"), book.copies),
+        # The owner fills this in during a stocktake. An exported number would be imported as a count that nobody made.
+        "On hand": "",
     }

@@ -8,23 +8,27 @@ and a repeated import is recognised.
 import datetime as dt
 import hashlib
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import IO, Final
 
 import msgspec
 
 from bookstore.shop import storage
 from bookstore.shop.book_lists.changes import Comparison
+from bookstore.shop.book_lists.counts import Counts
 from bookstore.shop.book_lists.currencies import prices_in
 from bookstore.shop.book_lists.outline import Outline, outline_of
 from bookstore.shop.book_lists.problems import RowProblem
 from bookstore.shop.book_lists.rows import BookRow, BookRows, read_rows
 from bookstore.shop.book_lists.tables import read_tables
-from bookstore.shop.books import catalogue, catalogue_cache
+from bookstore.shop.books import catalogue, catalogue_cache, totals
+from bookstore.shop.books.levels import Level
 from bookstore.shop.connection import TIMEOUT_S, Shop
-from bookstore.shop.errors import RefusedError, UnavailableError
-from bookstore.shop.shop_book import Change
+from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
+from bookstore.shop.shop_book import Change, ShopBook
 from utils.db_client.client import Operation
+from utils.domain.copies import MovementKind
 from utils.domain.money import CURRENCY_CODE
 from utils.observe.counters import BOOKS_WITHOUT_VECTOR
 from utils.pb.introspection_pb2 import GetCountersRequest
@@ -46,6 +50,7 @@ class _Progress(msgspec.Struct, frozen=True):
     again: bool = False
     restore: bool = False
     written_at: str = ""
+    counts: Counts | None = None
 
 
 class _Plan(msgspec.Struct, frozen=True):
@@ -60,6 +65,9 @@ class _Plan(msgspec.Struct, frozen=True):
     identities_version: int
     settings_version: int
     is_own_export: bool
+    kinds: Mapping[str, MovementKind]
+    # The keys of the list's books, if it has counts of the copies on hand.
+    counted_keys: frozenset[str]
 
 
 class ImportPreview(msgspec.Struct, frozen=True):
@@ -75,6 +83,12 @@ class ImportPreview(msgspec.Struct, frozen=True):
     # stock or make a book available.
     needs_again: bool
     plan: _Plan
+    # Describes the books whose plain quantity could mean either. If there are any, the option `counts` is required.
+    unclear: Sequence[str] = ()
+    # The copies on hand before and after the import, by the key of each book whose stock is changed by a count.
+    on_hand: Mapping[str, tuple[int, int]] = {}
+    # Names the orders that cannot be filled after the import.
+    shortages: Sequence[str] = ()
 
     def counts(self) -> str:
         """Returns a summary such as "2 new, 1 changed, 0 unchanged."."""
@@ -107,13 +121,20 @@ def read_list(
         return read_rows(tables, sheet, columns=columns or {}, defaults=defaults or {})
 
 
-def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: bool = False) -> ImportPreview:
+def preview_import(
+    shop: Shop, rows: BookRows, *, again: bool = False, restore: bool = False, counts: Counts | None = None
+) -> ImportPreview:
     """Returns what the import would change, without writing anything.
 
     With `again`, the list's stock counts are applied even if the list was already imported or looks outdated. With
     `restore`, removed books in the list go back on sale. Raises RefusedError if the catalogue would grow beyond its
     limit, or if the prices were read in another currency than the shop's.
+
+    `counts` says what a plain quantity, such as "Qty", means. Raises UnavailableError if the outcome depends on
+    committed copies that cannot be read now. A Shop without `queue_nodes` takes every total for the available copies,
+    and raises NotConfiguredError for `Counts.ON_HAND` and for the On hand cells of an export.
     """
+    counts = _checked_answer(rows, counts)
     is_delivery = any(row.copies_added for row in rows.rows)
     # A delivery is identified by its books and quantities, not by the order of its rows. Sort the rows, so that an
     # interrupted import resumes at the right place even if the file has been reordered.
@@ -121,13 +142,20 @@ def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: 
     key, total = _progress_key(map(_delivered if is_delivery else _cells, listed)), len(listed)
     entry = storage.read_entry(shop, key)
     stored = msgspec.json.decode(str(entry.value), type=_Progress) if entry else _Progress()
-    progress, warnings, is_repeat = _Progress(0, again, restore), [], False
+    progress, warnings, is_repeat = _Progress(0, again, restore, counts=counts), [], False
     if entry and stored.rows_done < total:
-        progress = _Progress(stored.rows_done, again or stored.again, restore or stored.restore)
+        counts = stored.counts or counts
+        progress = _Progress(stored.rows_done, again or stored.again, restore or stored.restore, counts=counts)
         warnings.append(f"An interrupted import of this list resumes after {stored.rows_done:,} of {total:,} rows.")
+        if stored.counts:
+            warnings.append(f"Its quantities are still read as {stored.counts.phrase}.")
     elif entry and total:
         warnings.append(f"This list was already imported on {stored.written_at}.")
         is_repeat = not again
+        if is_repeat and shop.has_queue:
+            counts = counts or stored.counts
+    if counts is Counts.ON_HAND or any(row.copies_on_hand is not None for row in listed):
+        totals.require_queue(shop)
     inventory = catalogue_cache.read_inventory(shop)
     if rows.currency != inventory.currency and any(row.price_cents for row in listed):
         raise RefusedError(
@@ -135,9 +163,9 @@ def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: 
             "read the list again in that currency"
         )
     is_own_export = any(row.copies_exported is not None for row in listed)
-    compared = Comparison(
+    compare = partial(
+        Comparison,
         listed,
-        inventory.books,
         other_keys=inventory.other_keys,
         again=progress.again,
         restore=progress.restore,
@@ -145,7 +173,18 @@ def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: 
         layout=rows.layout,
         currency=inventory.currency,
         export_is_old=is_own_export and _export_is_old(shop),
+        counts=counts,
     )
+    has_counts = shop.has_queue and any(
+        row.copies_on_hand is not None or row.counts is Counts.ON_HAND for row in listed
+    )
+    if shop.has_queue:
+        compared, levels = _compared_with_levels(shop, compare, inventory.books, are_plain=not has_counts)
+    else:
+        compared, levels = compare(inventory.books), {}
+        if compared.needs_committed:
+            warnings.append(totals.QUEUE_UNKNOWN)
+    counted = compared.listed_books() if has_counts or counts is Counts.ON_HAND else []
     catalogue.check_limit(inventory.books, compared.changes)
     problems = sorted((*rows.problems, *compared.problems), key=lambda problem: problem.row)
     notes = [*rows.notes, *compared.notes]
@@ -170,13 +209,32 @@ def preview_import(shop: Shop, rows: BookRows, *, again: bool = False, restore: 
         inventory.identities_version,
         inventory.settings_version,
         is_own_export,
+        compared.kinds,
+        frozenset(book.key for book in counted),
     )
     needs_again = is_repeat and _changes_stock(compared, restore=restore)
-    return ImportPreview(compared.changes, compared.unchanged, problems, notes, warnings, needs_again, plan)
+    unclear = [compared.needs_committed[key] for key in compared.unclear]
+    return ImportPreview(
+        compared.changes,
+        compared.unchanged,
+        problems,
+        notes,
+        warnings,
+        needs_again,
+        plan,
+        totals.describe_unclear(shop, unclear, compared.unclear, levels),
+        _on_hand(compared, levels),
+        totals.describe_shortages(shop, counted),
+    )
 
 
 def apply_import(
-    shop: Shop, preview: ImportPreview, *, skip_problems: bool = False, on_progress: OnProgress = lambda _: None
+    shop: Shop,
+    preview: ImportPreview,
+    *,
+    skip_problems: bool = False,
+    on_progress: OnProgress = lambda _: None,
+    operator: str = "",
 ) -> None:
     """Writes the changes, and calls `on_progress` with the number of books changed so far.
 
@@ -185,15 +243,16 @@ def apply_import(
     """
     check_import(preview, skip_problems=skip_problems)
     plan = preview.plan
-    writer, version = storage.Writer(shop, plan.identities_version, plan.settings_version), plan.progress_version
+    writer = storage.Writer(shop, plan.identities_version, plan.settings_version, operator=operator)
+    version = plan.progress_version
 
     def write(changes: Sequence[Change], rows_done: int, *others: Operation) -> None:
         nonlocal version
         now = f"{dt.datetime.now(dt.UTC):%Y-%m-%d at %H:%M} UTC"
         progress = msgspec.structs.replace(plan.progress, rows_done=rows_done, written_at=now)
-        writer.write(
-            changes, Operation(plan.progress_key, msgspec.json.encode(progress).decode(), None, version), *others
-        )
+        advance = Operation(plan.progress_key, msgspec.json.encode(progress).decode(), None, version)
+        kind = next(filter(None, (_kind(plan, change) for change in changes)), MovementKind.DELIVERY)
+        writer.write(changes, advance, *others, kind=kind)
         version += 1
 
     advice = "Nothing is lost: repeat the command to resume"
@@ -205,7 +264,7 @@ def apply_import(
             # Passing `again` a second time is unsafe: if the import had in fact completed, it would be applied twice.
             write([], plan.progress.rows_done)
             advice += ", but without --again"
-        *first, last = list(storage.batches(plan.writes)) or [[]]
+        *first, last = [batch for run in _runs(plan) for batch in storage.batches(run)] or [[]]
         changed = 0
         for batch in first:
             write(batch, max(plan.progress.rows_done, plan.positions[batch[-1].after.key]))
@@ -225,8 +284,28 @@ def check_import(preview: ImportPreview, *, skip_problems: bool = False) -> None
             "or count a delivery twice",
             argument="again",
         )
+    if preview.unclear:
+        raise RefusedError(
+            "nothing was changed, because orders hold copies of some of these books: say whether the quantities are "
+            "the copies on hand, which include those copies, or the available copies",
+            argument="counts",
+        )
     if preview.problems and not skip_problems:
         raise RefusedError("nothing was imported, because some rows have problems", argument="skip_problems")
+
+
+def shortages_after(shop: Shop, preview: ImportPreview) -> Sequence[str]:
+    """Names the orders that cannot be filled after `apply_import`, including any placed since the preview.
+
+    It never raises ShopError, because the import is complete.
+    """
+    if not (counted := preview.plan.counted_keys):
+        return ()
+    try:
+        books = catalogue_cache.read_inventory(shop).books
+    except ShopError:
+        return preview.shortages
+    return totals.describe_shortages(shop, [book for book in books if book.key in counted])
 
 
 def record_export(shop: Shop) -> None:
@@ -246,6 +325,63 @@ def wait_until_indexed(shop: Shop, on_progress: Callable[[int, int], None] = lam
         total = max(total, left)
         on_progress(total - left, total)
         time.sleep(_POLL_INTERVAL_S)
+
+
+def _checked_answer(rows: BookRows, counts: Counts | None) -> Counts | None:
+    """Refuses an answer that contradicts the headers, because either of the two may be the mistake."""
+    if counts is None:
+        return None
+    counts, stated = Counts(counts), {row.counts for row in rows.rows if row.copies is not None}
+    if len(stated) == 1 and (meaning := stated.pop()) and meaning is not counts:
+        raise InvalidInputError(
+            f"the list says that its quantities are {meaning.phrase}: correct its header if they are {counts.phrase}"
+        )
+    return counts
+
+
+def _compared_with_levels(
+    shop: Shop, compare: Callable[..., Comparison], books: Sequence[ShopBook], *, are_plain: bool
+) -> tuple[Comparison, dict[str, Level]]:
+    """Only a comparison shows which books need their levels. It is repeated if those levels change its input."""
+    compared, levels = compare(books, committed={}), dict[str, Level]()
+    while wanted := [book for key, book in compared.needs_committed.items() if key not in levels]:
+        levels |= totals.read_levels(shop, wanted, are_plain=are_plain)
+        if any(levels[book.key] != Level(book.copies, 0, book.missing) for book in wanted):
+            # The stock must be of the same moment as the committed copies. The versions stay those of the inventory.
+            books = [
+                msgspec.structs.replace(book, copies=level.available, missing=level.missing)
+                if (level := levels.get(book.key))
+                else book
+                for book in books
+            ]
+            compared = compare(books, committed={key: level.committed for key, level in levels.items()})
+    return compared, levels
+
+
+def _on_hand(compared: Comparison, levels: Mapping[str, Level]) -> dict[str, tuple[int, int]]:
+    return {
+        key: (levels[key].on_hand, levels[key].on_hand + change.copies_added)
+        for change in compared.changes
+        if (key := change.after.key) in levels and change.copies_added and compared.kinds[key] is MovementKind.COUNT
+    }
+
+
+def _kind(plan: _Plan, change: Change) -> MovementKind | None:
+    return plan.kinds.get(change.after.key) if change.copies_added else None
+
+
+def _runs(plan: _Plan) -> Iterator[list[Change]]:
+    """Splits the writes where the kind of movement changes, because a transaction has only one kind."""
+    run: list[Change] = []
+    current = None
+    for change in plan.writes:
+        kind = _kind(plan, change) or current
+        if current and kind is not current:
+            yield run
+            run = []
+        run.append(change)
+        current = kind
+    yield run
 
 
 def _export_is_old(shop: Shop) -> bool:
@@ -271,7 +407,8 @@ def _delivered(row: BookRow) -> tuple[str, int]:
 def _cells(row: BookRow) -> dict[str, object]:
     """Returns the row's non-empty fields without its row number, so that the list's digest ignores the file format."""
     cells = msgspec.structs.asdict(row).items()
-    return {name: value for name, value in cells if name != "row" and value not in (None, "", ())}
+    # Earlier releases had no `counts`, and the lists that they imported must keep their digests.
+    return {name: value for name, value in cells if name not in ("row", "counts") and value not in (None, "", ())}
 
 
 def _progress_key(rows: Iterable[object]) -> str:

@@ -31,11 +31,11 @@ def test_the_attributes_follow_the_first_eight_columns() -> None:
     assert export_books([kelp.with_details(language="English", location="B2")], ".csv").decode().splitlines() == [
         (
             "\ufeffTitle,Author,ISBN,Price,Copies,Year,Subjects,Description,"
-            "Book id,SKU,Format,Condition,Publisher,Language,Location,Copies at export"
+            "Book id,SKU,Format,Condition,Publisher,Language,Location,Copies at export,On hand"
         ),
         (
             "Kelp Harvest,Ann Reed,978-0-14-144114-6,12.5,3,2019,sea; food,Wet.,"
-            f"{kelp.book_id},K1,Hardback,Fine,Tide,English,B2,3"
+            f"{kelp.book_id},K1,Hardback,Fine,Tide,English,B2,3,"
         ),
     ]
 

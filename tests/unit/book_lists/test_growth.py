@@ -29,7 +29,7 @@ class FakeDatabase(DatabaseClient):
     async def read_all(self, prefix: str, *, timeout_s: float) -> tuple[DatabaseEntry, ...]:
         return ()
 
-    async def transact(self, operations: Sequence[Operation], *, timeout_s: float) -> None:
+    async def transact(self, operations: Sequence[Operation], *, timeout_s: float, cause: object) -> None:
         self.calls += 1
         self.values += sum(operation.key.startswith(("book:", "price:", "stock:")) for operation in operations)
 

@@ -4,7 +4,7 @@ import io
 
 import pytest
 
-from bookstore.shop.books import catalogue, imports
+from bookstore.shop.books import catalogue, imports, totals
 from bookstore.shop.books.exports import export_books
 from bookstore.shop.connection import Shop
 from tests.unit.bookstore.local_database import LocalDatabase, import_text, preview
@@ -20,7 +20,7 @@ def test_a_fresh_export_can_restore_the_count_of_an_earlier_import(shop: Shop, d
     database.sell("Fiasco")
     edited = export(shop).decode("utf-8-sig").replace(",12.5,4,", ",12.5,5,")
     imported = import_text(shop, edited)
-    assert (catalogue.get_book(shop, "Fiasco").copies, imported.warnings) == (5, [])
+    assert (catalogue.get_book(shop, "Fiasco").copies, imported.warnings) == (5, [totals.QUEUE_UNKNOWN])
     assert "goes back to 5" in imported.notes[0]
     # The same file cannot undo a later sale.
     database.sell("Fiasco")
