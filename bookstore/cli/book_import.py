@@ -2,9 +2,11 @@
 
 import argparse
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
+from bookstore.cli import book_stock
 from bookstore.cli.book_output import console, describe_change, print_first, progress_bar
 from bookstore.cli.nodes import Commands, addressed_nodes
 from bookstore.shop.book_lists.rows import BookRows
@@ -33,6 +35,7 @@ def add_action(actions: Commands) -> None:
         ("--default", "FIELD=VALUE", "use this value if the file has none, such as copies=1; repeatable"),
     ):
         parser.add_argument(flag, action="append", default=[], type=_assignment, metavar=metavar, help=summary)
+    book_stock.add_counts_option(parser)
     parser.add_argument("--sheet", help="the sheet of a workbook, if several contain books")
     parser.add_argument("--encoding", help="the encoding of a text file, such as cp1252")
 
@@ -49,20 +52,31 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
             if not error.argument:
                 raise
         raise
-    with Shop(database_nodes=nodes) as shop:
+    with Shop(database_nodes=nodes, queue_nodes=book_stock.queue_nodes(data_directory, arguments)) as shop:
         rows = _read(arguments, read_settings(shop).currency)
-        preview = imports.preview_import(shop, rows, again=arguments.again, restore=arguments.restore)
+        preview = imports.preview_import(
+            shop, rows, again=arguments.again, restore=arguments.restore, counts=arguments.counts
+        )
         _show_sources(rows)
         _show_preview(preview, None if arguments.all else SHOWN_MAX, is_encoding_guessed=rows.is_encoding_guessed)
         if preview.problems and not arguments.skip_problems:
             sys.exit("Nothing was changed. Correct these rows, or skip them with --skip-problems.")
+        if preview.unclear and not preview.needs_again:
+            sys.exit(f"Nothing was changed. {book_stock.ANSWERS}")
         imports.check_import(preview, skip_problems=True)
         if arguments.yes:
             with progress_bar(disable=not preview.changes) as bar:
                 task = bar.add_task("Books", total=len(preview.changes))
                 imports.apply_import(
-                    shop, preview, skip_problems=True, on_progress=lambda n: bar.update(task, completed=n)
+                    shop,
+                    preview,
+                    skip_problems=True,
+                    on_progress=lambda n: bar.update(task, completed=n),
+                    operator=book_stock.operator(arguments),
                 )
+            _show_lines("Some orders cannot be filled:", imports.shortages_after(shop, preview), "red")
+        else:
+            _show_lines("After this import, some orders cannot be filled:", preview.shortages, "red")
     if preview.changes:
         console.print(
             "Done. The storefront and keyword search show the changes within seconds. "
@@ -106,16 +120,23 @@ def _show_sources(rows: BookRows) -> None:
         console.print(f"  {field:<{width}}  {source}")
 
 
+def _show_lines(heading: str, lines: Sequence[str], style: str) -> None:
+    if lines:
+        console.print(heading, style=style)
+        print_first(lines, None, "books")
+
+
 def _show_preview(preview: imports.ImportPreview, limit: int | None, *, is_encoding_guessed: bool) -> None:
     notes = list(preview.notes)
     if is_encoding_guessed:
         # The warning about a guessed encoding is always the first note.
         notes[0] += " (--encoding)"
     print_first(notes, limit, "notes", indent="")
-    print_first(preview.changes, limit, "changes", describe_change)
+    print_first(preview.changes, limit, "changes", lambda change: describe_change(change, preview.on_hand))
     console.print(preview.counts())
     for warning in preview.warnings:
         console.print(warning, style="yellow")
+    _show_lines("Orders hold copies of these books, so their quantities could mean either:", preview.unclear, "yellow")
     if rows := len({problem.row for problem in preview.problems}):
         console.print("1 row has a problem:" if rows == 1 else f"{rows:,} rows have a problem:", style="red")
         print_first(preview.problems, limit, "problems")

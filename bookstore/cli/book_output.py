@@ -1,6 +1,7 @@
 """Prints books and the changes to books."""
 
-from collections.abc import Callable, Sequence
+import sys
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final, TypeVar
 
 from rich.console import Console
@@ -8,6 +9,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn
 
 from bookstore.cli.table import print_table, table_of
 from bookstore.shop.books.catalogue import EDITABLE
+from bookstore.shop.books.levels import Level
 from bookstore.shop.shop_book import Change, ShopBook
 from utils.i18n.money_text import display_amount
 
@@ -26,12 +28,15 @@ def print_book(book: ShopBook) -> None:
             console.print(f"{name:<12} {text}")
 
 
-def print_books(found: Sequence[ShopBook], total: int) -> None:
+def print_books(found: Sequence[ShopBook], total: int, levels: Mapping[str, Level] | None = None) -> None:
     columns = ("title", "author", "price", "copies", "ISBN", "SKU", "format", "condition")
-    table = table_of(*columns, "id", numbers=("price", "copies"))
+    # Scripts rely on the order of the other columns, and on the id being last.
+    added = ("on hand", "committed") if levels else ()
+    table = table_of(*columns, *added, "id", numbers=("price", "copies", *added))
     for book in found[:LISTED_MAX]:
         fields = _fields(book)
-        table.add_row(*(fields[column.lower()] for column in columns), book.book_id)
+        numbers = (levels[book.key].on_hand, levels[book.key].committed) if levels else ()
+        table.add_row(*(fields[column.lower()] for column in columns), *map(str, numbers), book.book_id)
     print_table(table, markup=False)
     console.print(f"{len(found):,} of {total:,} books" + (f", the first {LISTED_MAX}" * (len(found) > LISTED_MAX)))
 
@@ -46,7 +51,12 @@ def print_first(
         console.print(f"{indent}and {more:,} more (--all shows all {name})")
 
 
-def describe_change(change: Change) -> str:
+def warn(text: str) -> None:
+    print(text, file=sys.stderr)
+
+
+def describe_change(change: Change, on_hand: Mapping[str, tuple[int, int]] = {}) -> str:
+    """`on_hand` has the copies on hand before and after, by the key of each book that was counted."""
     after, before = change.after, change.before
     if before is None or change.is_new:
         author = after.details.author or "an unknown author"
@@ -55,6 +65,10 @@ def describe_change(change: Change) -> str:
     if change.is_withdrawal:
         return f"withdrawn from sale: {before.describe()}"
     old, new = _fields(before), _fields(after)
+    if after.key in on_hand:
+        del new["copies"]
+        old["on hand"], new["on hand"] = map(str, on_hand[after.key])
+    old["missing"], new["missing"] = str(before.missing), str(after.missing)
     parts = [
         f"{'new' if text else 'no'} {name}"
         if name in _LONG_FIELDS

@@ -7,25 +7,33 @@
     python -m bookstore books add "Solaris" --author "Stanisław Lem" --price 12.50 --copies 5
     python -m bookstore books edit "Solaris" --price 11 --location "Shelf 4"
     python -m bookstore books stock "Solaris" +5 --reference "delivery 1042"
+    python -m bookstore books count "Solaris" 4          # the copies on hand, including those that orders hold
     python -m bookstore books remove "Solaris"
 
-A book is named by its id, SKU, ISBN or title. See docs/books.md, and docs/imports.md for the files.
+A book is named by its id, SKU, ISBN or title. For a remote shop, --nodes names the database's nodes, and --queue-nodes
+those of the order queue. See docs/books.md, and docs/imports.md for the files.
 """
 
 import argparse
 import re
 import sys
 from pathlib import Path
+from typing import Final
 
-from bookstore.cli import book_import, covers
-from bookstore.cli.book_output import console, copies, describe_change, print_book, print_books, progress_bar
-from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, write_export
-from bookstore.shop.books import catalogue, imports
+from bookstore.cli import book_import, book_stock, covers
+from bookstore.cli.book_output import LISTED_MAX, console, copies, print_book, print_books, progress_bar
+from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, parse_addresses, write_export
+from bookstore.shop.books import catalogue, imports, totals
 from bookstore.shop.books.browsing import LOW_STOCK_COPIES, running_low
 from bookstore.shop.books.catalogue import EDITABLE
 from bookstore.shop.books.exports import export_books
+from bookstore.shop.books.lookup import find_book
 from bookstore.shop.connection import Shop
-from bookstore.shop.errors import ShopError, UnavailableError
+from bookstore.shop.errors import InvalidInputError, ShopError, UnavailableError
+from utils.domain.copies import MovementKind
+
+_ADDING: Final = (MovementKind.DELIVERY, MovementKind.RETURN)
+_TAKING: Final = (MovementKind.SALE, MovementKind.LOSS)
 
 
 def add_parser(commands: Commands) -> None:
@@ -45,7 +53,7 @@ def add_parser(commands: Commands) -> None:
     )
     export = actions.add_parser("export", help="write all books on sale to a file, which can be imported again")
     export.add_argument("file", type=Path, help="a name that ends in .csv, .tsv, .xlsx or .json")
-    add_action("show", "show every attribute of one book")
+    add_action("show", "show every attribute of one book, its orders and its latest movements")
     add = actions.add_parser("add", help="add one book")
     add.add_argument("title")
     edit = add_action("edit", "change one book; an empty value clears an optional attribute")
@@ -53,13 +61,26 @@ def add_parser(commands: Commands) -> None:
     for name in EDITABLE:
         add.add_argument(f"--{name}", required=name in ("price", "copies"))
         edit.add_argument(f"--{name}")
+    book_stock.add_counts_option(edit)
     stock = add_action("stock", "add or take copies, such as a delivery or a sale at the counter")
     stock.add_argument("difference", type=_difference, help="a number with a sign, such as +5 or -1")
     stock.add_argument("--reference", default="", help="a delivery or receipt number, which makes a repeat harmless")
+    kinds = [kind.value for kind in (*_ADDING, *_TAKING, MovementKind.CORRECTION)]
+    stock.add_argument("--kind", choices=kinds, help="default: delivery for +, and sale for -")
+    count = add_action("count", "record how many copies are in the shop, including those that orders hold")
+    count.add_argument("on_hand", type=book_stock.parse_count, metavar="copies")
     add_action("remove", "stop selling a book; existing orders are not affected")
     add_action("restore", "put a removed book back on sale")
     covers.add_actions(actions)
     actions.add_parser("progress", help="watch semantic search index new books (--nodes: the suggestions service)")
+    for name in ("import", "add", "edit", "stock", "count"):
+        actions.choices[name].add_argument("--operator", help="who is changing the stock (default: your user name)")
+    # The option may stand before the action, beside --nodes, or after it.
+    users = [actions.choices[name] for name in ("import", "list", "show", "edit", "stock", "count")]
+    for parser in (commands.choices["books"], *users):
+        default = argparse.SUPPRESS if parser in users else ()
+        summary = "the order queue's nodes, which know the copies that orders hold; use it with --nodes"
+        parser.add_argument("--queue-nodes", type=parse_addresses, default=default, metavar="HOST:PORT", help=summary)
 
 
 def run(data_directory: Path, arguments: argparse.Namespace) -> None:
@@ -71,11 +92,13 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
         elif arguments.action == "progress":
             _show_indexing(",".join(addressed_nodes(data_directory, arguments, "suggestions")))
         else:
-            with Shop(database_nodes=addressed_nodes(data_directory, arguments, "db_node")) as shop:
+            nodes = addressed_nodes(data_directory, arguments, "db_node")
+            with Shop(database_nodes=nodes, queue_nodes=book_stock.queue_nodes(data_directory, arguments)) as shop:
                 _act(shop, arguments)
     except ShopError as error:
         # It is not always safe to repeat an import or a stock change, so those commands give their own advice.
-        can_repeat = isinstance(error, UnavailableError) and arguments.action not in ("import", "stock")
+        has_advice = arguments.action in ("import", "stock") or isinstance(error, totals.LevelsUnavailableError)
+        can_repeat = isinstance(error, UnavailableError) and not has_advice
         sys.exit(error_text(error) + (". Nothing is lost: repeat the command." if can_repeat else ""))
 
 
@@ -85,21 +108,25 @@ def _act(shop: Shop, arguments: argparse.Namespace) -> None:
         case "list":
             books = catalogue.list_books(shop, include_removed=True)
             books = [book for book in books if book.details.removed == arguments.removed]
-            found = running_low(books, books) if arguments.low_stock else books
-            print_books(catalogue.search(found, arguments.words), len(books))
+            found = catalogue.search(running_low(books, books) if arguments.low_stock else books, arguments.words)
+            print_books(found, len(books), book_stock.levels_or_warn(shop, found[:LISTED_MAX]))
         case "export":
             books = catalogue.list_books(shop)
             write_export(arguments.file, export_books(books, arguments.file.suffix))
             imports.record_export(shop)
             console.print(f"Exported {len(books):,} books to {arguments.file}")
         case "show":
-            print_book(catalogue.get_book(shop, arguments.book, include_removed=True))
+            book = catalogue.get_book(shop, arguments.book, include_removed=True)
+            print_book(book)
+            book_stock.print_stock(shop, book)
         case "add":
-            console.print(f"{catalogue.add_book(shop, arguments.title, **fields).describe()} is now on sale.")
+            book = catalogue.add_book(shop, arguments.title, operator=book_stock.operator(arguments), **fields)
+            console.print(f"{book.describe()} is now on sale.")
         case "edit":
-            change = catalogue.edit_book(shop, arguments.book, title=arguments.title, **fields)
-            is_changed = change.after != change.before
-            console.print(describe_change(change) if is_changed else f"“{change.after.title}” is unchanged.")
+            book_stock.edit(shop, arguments, fields)
+        case "count":
+            book = find_book(catalogue.list_books(shop, include_removed=True), arguments.book)
+            book_stock.count(shop, book, arguments.on_hand, book_stock.operator(arguments))
         case "stock":
             _change_stock(shop, arguments)
         case "remove":
@@ -110,11 +137,18 @@ def _act(shop: Shop, arguments: argparse.Namespace) -> None:
 
 
 def _change_stock(shop: Shop, arguments: argparse.Namespace) -> None:
-    changed = catalogue.change_stock(shop, arguments.book, arguments.difference, reference=arguments.reference)
+    difference, operator = arguments.difference, book_stock.operator(arguments)
+    kind = MovementKind(arguments.kind) if arguments.kind else None
+    if kind in (_TAKING if difference > 0 else _ADDING):
+        raise InvalidInputError(f"a {kind} {'takes' if difference > 0 else 'adds'} copies: write {-difference:+}")
+    changed = catalogue.change_stock(
+        shop, arguments.book, difference, reference=arguments.reference, kind=kind, operator=operator
+    )
     book = changed.book
     if changed.is_repeat:
         console.print(f"The change “{arguments.reference}” was already applied.")
     console.print(f"“{book.title}” has {copies(book.copies)}.")
+    book_stock.print_level(shop, book)
     if book.details.removed:
         console.print("The book was removed: `books restore` puts it back on sale.")
 

@@ -60,3 +60,8 @@ def test_used_copies_a_corrected_title_and_a_removed_book_are_sold_as_the_bookse
     with file.open(encoding="utf-8-sig", newline="") as export:
         copies = {row["SKU"]: row["Copies"] for row in csv.DictReader(export) if row["SKU"]}
     assert copies == {"U1": "1", "U2": "0", "M2": "5"}
+
+    file.write_text("SKU,On hand\nU2,1\nM2,4\n")
+    counted = books(system, "import", str(file), "--yes")
+    assert ("on hand 5 → 4" in counted, "1 changed, 1 unchanged" in counted) == (True, True)
+    assert "1 on hand = 0 available + 1 committed" in books(system, "show", "U2")

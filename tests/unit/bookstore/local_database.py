@@ -109,11 +109,11 @@ def run(command: str, *arguments: object) -> None:
     parsed.run(Path(), parsed)
 
 
-def preview(shop: Shop, text: str, **options: bool) -> imports.ImportPreview:
+def preview(shop: Shop, text: str, **options: Any) -> imports.ImportPreview:
     return imports.preview_import(shop, imports.read_list(io.BytesIO(text.encode())), **options)
 
 
-def import_text(shop: Shop, text: str, **options: bool) -> imports.ImportPreview:
+def import_text(shop: Shop, text: str, **options: Any) -> imports.ImportPreview:
     planned = preview(shop, text, **options)
     imports.apply_import(shop, planned)
     return planned
