@@ -11,11 +11,12 @@ import io
 import secrets
 import threading
 import traceback
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Literal
 
 import msgspec
 
+from bookstore.shop.book_lists.counts import Counts
 from bookstore.shop.book_lists.outline import Outline
 from bookstore.shop.book_lists.rows import BookRows
 from bookstore.shop.books import imports
@@ -36,6 +37,7 @@ class Options(msgspec.Struct, frozen=True):
     defaults: Mapping[str, str] = {}
     again: bool = False
     restore: bool = False
+    counts: Counts | None = None
 
 
 class ImportJob:
@@ -51,18 +53,20 @@ class ImportJob:
         # These summarise the preview, and outlast it.
         self.counts, self.books_total, self.rows_refused = "", 0, 0
         self.books_changed = 0
+        self.shortages: Sequence[str] = ()
         self.error: ShopError | None = None
         # The fields above are final for the current step once this is set.
         self.is_idle = threading.Event()
         self._shop = shop
         self._start(self._read)
 
-    def apply(self, preview: imports.ImportPreview) -> None:
+    def apply(self, preview: imports.ImportPreview, operator: str = "") -> None:
         def count(books_changed: int) -> None:
             self.books_changed = books_changed
 
         def write() -> None:
-            imports.apply_import(self._shop, preview, skip_problems=True, on_progress=count)
+            imports.apply_import(self._shop, preview, skip_problems=True, on_progress=count, operator=operator)
+            self.shortages = imports.shortages_after(self._shop, preview)
             # A long list takes hundreds of megabytes.
             self.content, self.rows, self.preview = b"", None, None
 
@@ -83,7 +87,9 @@ class ImportJob:
             currency=read_settings(self._shop).currency,
             on_outline=lambda outline: setattr(self, "outline", outline),
         )
-        self.preview = imports.preview_import(self._shop, self.rows, again=options.again, restore=options.restore)
+        self.preview = imports.preview_import(
+            self._shop, self.rows, again=options.again, restore=options.restore, counts=options.counts
+        )
         self.counts, self.books_total = self.preview.counts(), len(self.preview.changes)
         self.rows_refused = len({problem.row for problem in self.preview.problems})
 

@@ -12,11 +12,12 @@ from flask.typing import ResponseReturnValue
 from msgspec.structs import replace
 
 from bookstore.back_office import forms
-from bookstore.back_office.context import record, shop
+from bookstore.back_office.context import operator, record, shop
 from bookstore.back_office.pages import books
 from bookstore.back_office.pages.import_job import ImportJob, Options
+from bookstore.shop.book_lists.counts import Counts
 from bookstore.shop.book_lists.layouts import FIELDS
-from bookstore.shop.books import imports
+from bookstore.shop.books import imports, totals
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 
 blueprint = Blueprint("imports", __name__, url_prefix="/imports")
@@ -107,6 +108,21 @@ def preview(job_id: str) -> ResponseReturnValue:
         return show(job_id)
 
 
+@blueprint.post("/<job_id>/counts")
+def answer(job_id: str) -> ResponseReturnValue:
+    """Says what the quantities mean. The answer holds for these columns only, so `preview` does not keep it."""
+    job = _job(job_id)
+    if job.step == "apply":
+        return redirect(url_for(".show", job_id=job_id), 303)
+    try:
+        if (counts := forms.text("counts")) not in list(Counts):
+            raise InvalidInputError("choose what the quantities mean")
+        return _start(job.name, job.content, replace(job.options, counts=Counts(counts)))
+    except ShopError as error:
+        forms.show_error(error)
+        return show(job_id)
+
+
 @blueprint.post("/<job_id>/apply")
 def apply(job_id: str) -> ResponseReturnValue:
     with _lock:
@@ -117,7 +133,7 @@ def apply(job_id: str) -> ResponseReturnValue:
             except ShopError as error:
                 forms.show_error(error)
                 return show(job_id)
-            job.apply(job.preview)
+            job.apply(job.preview, operator())
             record(f"Started the import of “{job.name}”: {job.counts}", url_for("books.index"))
     return redirect(url_for(".show", job_id=job_id), 303)
 
@@ -144,6 +160,8 @@ def _start(name: str, content: bytes, options: Options) -> ResponseReturnValue:
 
 
 def _problem(error: ShopError) -> str:
+    if isinstance(error, totals.LevelsUnavailableError):
+        return "The shop cannot tell right now which copies are set aside for orders. Try again in a moment."
     return forms.UNAVAILABLE if isinstance(error, UnavailableError) else forms.error_text(ShopError(_reworded(error)))
 
 

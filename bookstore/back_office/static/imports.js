@@ -1,11 +1,13 @@
-// Follows the progress of an import, and keeps a preview from being applied after its columns were changed.
+// Follows the progress of an import, and keeps a preview from being applied after its choices were changed.
 
 const RETRY_MS = 2000;
 
-document.getElementById("mapping")?.addEventListener("input", () => {
-  document.querySelector("#apply button")?.setAttribute("disabled", "");
-  document.getElementById("outdated")?.removeAttribute("hidden");
-});
+for (const form of document.querySelectorAll("#mapping, #counts")) {
+  form.addEventListener("input", () => {
+    document.querySelector("#apply button")?.setAttribute("disabled", "");
+    document.getElementById("outdated")?.removeAttribute("hidden");
+  });
+}
 
 // The server holds each request for a moment while the job runs, so this loop needs no pause.
 for (let shown = document.getElementById("progress"); shown; ) {

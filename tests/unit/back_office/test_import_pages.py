@@ -16,6 +16,7 @@ from tests.support.speed import PATIENCE
 from tests.unit.back_office.local_office import LocalOffice, Page
 from tests.unit.bookstore.local_database import lose_response, no_fault
 from tests.unit.bookstore.test_books import add
+from tests.unit.bookstore.test_stocktake_imports import hold, latest, stop_queue
 
 TIMEOUT_S = 30 * PATIENCE
 LIST = "Title,Price,Copies\nKelp,5,1\nDulse,6,2\n"
@@ -129,3 +130,28 @@ def test_a_running_import_shows_its_progress_and_blocks_another(
     may_go_on.set()
     monkeypatch.setattr(imports, "_WAIT_S", TIMEOUT_S)
     assert "Import finished" in office.get(path).text
+
+
+def test_a_quantity_that_could_mean_either_is_a_question_without_a_default(office: LocalOffice) -> None:
+    catalogue.add_book(office.shop, "Kelp", price="5", copies="1")
+    number = hold(office)
+    page = upload(office, "Title,Copies\nKelp,0")
+    assert f"Copies are committed to order {number}." in page.text
+    assert "Finish without changes" not in page.text
+    assert "Choose what the quantities mean." in office.submit(page, "Preview with this answer").text
+    page = office.submit(page, "Preview with this answer", counts="on-hand")
+    shortage = f"order {number} cannot be filled"
+    assert ("On hand: 1 → 0" in page.text, shortage in page.text) == (True, True)
+    assert shortage in office.submit(page, "Import 1 change").text
+    assert latest(office) == ("count", -1, "Owner (back office)")
+
+
+def test_available_copies_are_imported_while_the_queue_is_down(
+    office: LocalOffice, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    catalogue.add_book(office.shop, "Kelp", price="5", copies="1")
+    stop_queue(office, monkeypatch)
+    page = upload(office, "Title,Copies\nKelp,2")
+    assert "cannot tell right now which copies" in page.text
+    office.submit(office.submit(page, "Preview with this answer", counts="available"), "Import 1 change")
+    assert inventory(office) == {"Kelp": (500, 2)}
