@@ -200,7 +200,9 @@ class Comparison:
                 f"Row {row.row}: the stock of “{book.title}” goes back to {total}, as an earlier import "
                 "stated it. If this export is older than that import, export again."
             )
-        elif total == book.details.counted:
+        # An export's On hand cell starts empty, so somebody typed its number. Ignoring one that is below the stock
+        # would leave copies on sale that the count did not find.
+        elif total == book.details.counted and (row.copies_on_hand is None or total > now):
             self.counts_ignored += 1
             self.notes.append(
                 f"Row {row.row}: the stock of “{book.title}” stays at {now}{unit}, because it has changed since "

@@ -189,6 +189,13 @@ def test_an_old_count_does_not_put_back_a_copy_that_was_shipped(office: LocalOff
     assert level(office) == Level(1, 0)
 
 
+def test_a_new_sheet_lowers_the_stock_although_it_repeats_the_last_count(office: LocalOffice) -> None:
+    import_text(office.shop, "Title,Copies\nKelp,1")
+    catalogue.change_stock(office.shop, "Kelp", 2)
+    import_text(office.shop, sheet(office.shop, "1"))
+    assert level(office) == Level(1, 0)
+
+
 def test_a_resumed_import_keeps_its_answer(office: LocalOffice, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(storage, "_BATCH_BOOKS", 1)
     hold(office)
