@@ -50,10 +50,13 @@ class Baseline(msgspec.Struct, frozen=True):
     def of(cls, book: ShopBook) -> Self:
         return cls(book.copies, book.price_cents, book.price_version)
 
-    def holds_for(self, book: ShopBook) -> bool:
-        """Returns whether the stock is the same, or has fallen only through sales."""
+    def holds_for(self, book: ShopBook, *, is_count: bool = False) -> bool:
+        """Returns whether the stock is the same, or has fallen only through sales.
+
+        A count also fails after an edit that sales have cancelled out, because the edit may have found the same copies.
+        """
         edits = book.price_version - self.price_version - (book.price_cents != self.price_cents)
-        return book.copies == self.copies or (book.copies < self.copies and not edits)
+        return (book.copies == self.copies and not is_count) or (book.copies <= self.copies and not edits)
 
 
 def count_baseline(shop: Shop, book: ShopBook) -> Baseline:
@@ -91,7 +94,9 @@ def set_stock(
     if not difference:
         return None
     now = count_baseline(shop, book).copies if is_count else book.copies
-    if not seen.holds_for(replace(book, copies=now)) or (is_count and copies >= 0 > now + difference):
+    if not seen.holds_for(replace(book, copies=now), is_count=is_count) or (
+        is_count and copies >= 0 > now + difference
+    ):
         message = f"the stock was changed to {now:,} while you were editing. Save again to replace it"
         raise StaleStockError(message, argument="copies")
     if not 0 <= copies <= QUANTITY_MAX:
