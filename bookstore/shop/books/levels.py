@@ -110,16 +110,20 @@ def orders_of(shop: Shop, key: str, *, has_committed_copies: bool = False) -> li
 
 
 def holders(shop: Shop, key: str, missing: int) -> list[Holder]:
-    """Returns the newest orders that hold copies of a book. The weakest claims come first, and get no copy."""
+    """Returns the newest orders that hold copies of a book. The weakest claims come first, and get no copy.
+
+    Copies that are being restocked end the shortage first, and are never a holder's `missing` copies.
+    """
 
     def claim(record: OrderRecord) -> tuple[bool, bool, bool, int]:
         is_wanted = committed_copies(record)[key] > changing_copies(record)[key]
         return is_wanted, not record.is_test, status_of(record) == "approved", -record.position
 
-    found = []
-    for record in sorted(orders_of(shop, key, has_committed_copies=True), key=claim):
+    found, records = [], sorted(orders_of(shop, key, has_committed_copies=True), key=claim)
+    missing = max(0, missing - sum(changing_copies(record)[key] for record in records))
+    for record in records:
         copies = committed_copies(record)[key]
-        found.append(Holder(record, copies, min(copies, missing)))
+        found.append(Holder(record, copies, min(copies - changing_copies(record)[key], missing)))
         missing -= found[-1].missing
     return found
 
