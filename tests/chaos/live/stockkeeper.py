@@ -84,7 +84,7 @@ class Stockkeeper(Actor):
         before = found = self._shelf.copies[title]
         self._counts.append(Count(title, seen.copies, before))
         if before and self._random.random() < LOSS_SHARE:
-            found = self._random.choice((before - 1, self._random.randrange(before)))
+            found = self._random.choice((0, before - 1, self._random.randrange(before)))
         options = {"request_id": f"count {len(self._counts)}", "is_count": True, "operator": name}
         self._change(lambda shop: stock.set_stock(shop, own_book_id(title), found, seen, **options))
         self._deeds.add(Deed.COUNTED)
