@@ -8,8 +8,7 @@ from bookstore.shop.books import levels
 from bookstore.shop.errors import ShopError
 from bookstore.shop.shop_book import ShopBook
 
-# A call to a cluster that is down retries for longer than anybody would wait at the counter.
-WAIT_S: Final = 2.0
+WAIT_S: Final = levels.DISPLAY_TIMEOUT_S
 
 
 def levels_of(books: Collection[ShopBook]) -> dict[str, levels.Level] | None:
@@ -22,7 +21,7 @@ def levels_of(books: Collection[ShopBook]) -> dict[str, levels.Level] | None:
 def stock_text(book: ShopBook) -> str:
     """Returns one or two sentences."""
     if (found := levels_of([book])) is None:
-        return f"{book.copies:,} available." + f" {book.missing:,} missing." * bool(book.missing)
+        return f"{book.copies:,} in stock. The copies that orders hold cannot be shown now."
     if (level := found[book.key]).committed or level.missing:
-        return f"{level}. {levels.claims(shop(), book)}".rstrip()
+        return f"{level}. {levels.claims(shop(), book, timeout_s=WAIT_S)}".rstrip()
     return f"{book.copies:,} in stock."

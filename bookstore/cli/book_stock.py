@@ -87,7 +87,8 @@ def print_level(shop: Shop, book: ShopBook) -> None:
 
 def count(shop: Shop, book: ShopBook, on_hand: int, author: str) -> None:
     totals.require_queue(shop)
-    seen = stock.count_baseline(shop, book)
+    on_hand_now = totals.read_levels(shop, [book], are_plain=False)[book.key].on_hand
+    seen = replace(stock.Baseline.of(book), copies=on_hand_now)
     _print_count(shop, _save_count(shop, book, on_hand, seen, author), seen.copies, on_hand)
 
 

@@ -11,7 +11,7 @@ from flask.typing import ResponseReturnValue
 
 from bookstore.back_office import forms
 from bookstore.back_office.context import operator, record, settings, shop
-from bookstore.back_office.stock_display import WAIT_S, stock_text
+from bookstore.back_office.stock_display import WAIT_S, levels_of, stock_text
 from bookstore.shop.book_lists.layouts import FIELDS
 from bookstore.shop.book_lists.problems import FieldsError
 from bookstore.shop.books import browsing, catalogue, cover_images, covers, imports, levels, movements, stock
@@ -38,6 +38,8 @@ class _Seen(msgspec.Struct):
     fields: dict[str, str]
     # None if the copies on hand could not be read. The form then has no field for them.
     baseline: stock.Baseline | None
+    # True once the form has tried to save a count. Its first number then no longer means that nothing was counted.
+    has_counted: bool = False
 
 
 class _Stock(msgspec.Struct):
@@ -104,10 +106,14 @@ def show(book_id: str, seen: _Seen | None = None) -> str:
     seen, found = seen or _Seen(values, None), _stock(book)
     if found.level and not seen.baseline:
         seen.baseline = msgspec.structs.replace(stock.Baseline.of(book), copies=found.level.on_hand)
+    elif seen.baseline and not seen.baseline.edits_of(book):
+        # Only the price has changed, if anything. Its next change must not look like an edit of the stock.
+        seen.baseline = msgspec.structs.replace(stock.Baseline.of(book), copies=seen.baseline.copies)
     return render_template(
         "books/show.html",
         book=book,
-        values=values | {"copies": max(0, seen.baseline.copies) if seen.baseline else ""},
+        values=values | {"copies": _shown_copies(seen)},
+        can_count=seen.baseline is not None,
         seen=msgspec.json.encode(seen).decode(),
         labels=LABELS | {"copies": "Copies on hand"},
         stock=found,
@@ -168,7 +174,7 @@ def _save(
         # The cover comes first, because a browser cannot keep a chosen file in a form that comes back with an error.
         saved.append(_save_cover(book, needs_image=needs_image))
         if seen:
-            typed, copies = _typed(), forms.whole_number("copies", 0, QUANTITY_MAX) if seen.baseline else 0
+            typed, copies = _typed(), _counted_copies(seen)
             saved.append(_save_details(book, typed, seen))
             saved.append(_save_stock(book_id, copies, seen))
         saved.append(_save_status(book_id, status))
@@ -233,9 +239,27 @@ def _save_status(book_id: str, status: str) -> str:
     return f"Removed “{book.title}” from sale." if status == "remove" else f"Put “{book.title}” on sale."
 
 
-def _save_stock(book_id: str, copies: int, seen: _Seen) -> str:
+def _shown_copies(seen: _Seen) -> str:
+    """A negative number on hand shows that the book must be counted, so its field is empty."""
+    return str(seen.baseline.copies) if seen.baseline and seen.baseline.copies >= 0 else ""
+
+
+def _counted_copies(seen: _Seen) -> int | None:
+    """Returns None if the owner has left the field alone."""
+    text = forms.text("copies")
+    if not (seen.baseline and text) or (text == _shown_copies(seen) and not seen.has_counted):
+        return None
+    return forms.whole_number("copies", 0, QUANTITY_MAX)
+
+
+def _save_stock(book_id: str, copies: int | None, seen: _Seen) -> str:
     if (baseline := seen.baseline) is None:
         return ""
+    if copies is None:
+        if baseline.edits_of(browsing.book_with_id(shop(), book_id)):
+            flash("The stock was changed while this page was open. If you have counted, check the number.", "notice")
+        return ""
+    seen.has_counted = True
     try:
         request_id = forms.form_token()
         book = stock.set_stock(
@@ -246,13 +270,18 @@ def _save_stock(book_id: str, copies: int, seen: _Seen) -> str:
         seen.baseline = None
         forms.renew_token()
         raise
-    return f"Changed the stock of “{book.title}” by {copies - baseline.copies:+,}. {stock_text(book)}" if book else ""
+    if book is None:
+        return ""
+    message = f"Changed the stock of “{book.title}” by {copies - baseline.copies:+,}. {stock_text(book)}"
+    if (found := levels_of([book])) and found[book.key].on_hand < copies:
+        message += " Copies that left the shop after you opened the page were subtracted from your count."
+    return message
 
 
 def _seen() -> _Seen:
     try:
         seen = msgspec.json.decode(forms.text("seen"), type=_Seen)
-        return _Seen({name: seen.fields[name] for name in LABELS}, seen.baseline)
+        return _Seen({name: seen.fields[name] for name in LABELS}, seen.baseline, seen.has_counted)
     except (msgspec.DecodeError, KeyError):
         abort(400)
 

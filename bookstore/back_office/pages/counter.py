@@ -13,6 +13,7 @@ from bookstore.back_office import forms
 from bookstore.back_office.context import operator, record, shop
 from bookstore.back_office.display import count, money
 from bookstore.back_office.stock_display import stock_text
+from bookstore.shop import storage
 from bookstore.shop.books import browsing, levels, stock, stocktake
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.shop_book import ShopBook
@@ -116,6 +117,8 @@ def undo() -> ResponseReturnValue:
         ).book
     except ShopError as error:
         forms.show_error(error)
+        if isinstance(error, storage.TooFewCopiesError):
+            flash("If this delivery never arrived, count the book instead.", "notice")
         return index()
     session["scans"] = [each for each in _recent() if each["token"] != token]
     undone = _MODES[scanned["mode"]].kind

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from bookstore.back_office import forms
 from bookstore.back_office.context import config, display_settings, office, shop
+from bookstore.shop.books import levels
 from bookstore.shop.customers import address_lines
 from bookstore.shop.errors import InvalidInputError, NotFoundError
 from bookstore.shop.fulfilment import parcels, slips
@@ -210,6 +211,7 @@ def show(order_id: str) -> str:
         changes=office().store.activity(PAGE_SIZE, link=order.url),
         emails=emails.emails_of(record),
         undelivered=undelivered(record),
+        missing=levels.missing_copies(shop(), record, timeout_s=levels.DISPLAY_TIMEOUT_S),
         has_leftovers=bool(order_facts.unshipped_leftovers(record)),
     )
 

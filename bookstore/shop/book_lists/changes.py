@@ -209,7 +209,9 @@ class Comparison:
                 f"an earlier import stated the same count of {total} (--again)."
             )
             return True
-        if row.copies_exported not in (None, book.copies):
+        # Orders that were placed since the export lower the available copies, but not those on hand.
+        committed = now - book.copies + book.missing if is_count else 0
+        if row.copies_exported is not None and not book.copies <= row.copies_exported <= book.copies + committed:
             raise MatchError(
                 f"sets the copies of “{book.title}” to {total}{unit}, but the stock has gone from "
                 f"{row.copies_exported} to {book.copies} since the export: export again, or confirm with --again"

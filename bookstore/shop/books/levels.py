@@ -25,6 +25,8 @@ from utils.domain.order_status import status_of
 from utils.pb.fulfilment_pb2 import CommittedCopies, ListOrdersRequest, SumCommittedRequest
 from utils.rpc.convert import order_record_from_proto
 
+# A call to a cluster that is down retries for longer than anybody would wait at the counter.
+DISPLAY_TIMEOUT_S: Final = 2.0
 SETTLE_WAIT_S: Final = 5.0
 _SETTLE_POLL_S: Final = 0.05
 # For more books than this, reading all books is faster than naming them.
@@ -93,13 +95,15 @@ def exact_levels(
     return levels
 
 
-def orders_of(shop: Shop, key: str, *, has_committed_copies: bool = False) -> list[OrderRecord]:
+def orders_of(
+    shop: Shop, key: str, *, has_committed_copies: bool = False, timeout_s: float = TIMEOUT_S
+) -> list[OrderRecord]:
     """Returns the newest ORDERS_MAX orders of a book, newest first."""
     wanted = OrderFilter(book_key=key, has_committed_copies=has_committed_copies)
     request = ListOrdersRequest(newest_first=True, book_key=key, has_committed_copies=has_committed_copies)
     found: list[OrderRecord] = []
     while True:
-        page = shop.run(shop.fulfilment.ListOrders, request, timeout=TIMEOUT_S)
+        page = shop.run(shop.fulfilment.ListOrders, request, timeout=timeout_s)
         records = list(map(order_record_from_proto, page.orders))
         if not all(map(wanted.includes, records)):
             raise UnavailableError("the order queue cannot list a book's orders until its upgrade is finished")
@@ -109,7 +113,7 @@ def orders_of(shop: Shop, key: str, *, has_committed_copies: bool = False) -> li
         request.before = page.next
 
 
-def holders(shop: Shop, key: str, missing: int) -> list[Holder]:
+def holders(shop: Shop, key: str, missing: int, *, timeout_s: float = TIMEOUT_S) -> list[Holder]:
     """Returns the newest orders that hold copies of a book. The weakest claims come first, and get no copy.
 
     Copies that are being restocked end the shortage first, and are never a holder's `missing` copies.
@@ -119,7 +123,7 @@ def holders(shop: Shop, key: str, missing: int) -> list[Holder]:
         is_wanted = committed_copies(record)[key] > changing_copies(record)[key]
         return is_wanted, not record.is_test, status_of(record) == "approved", -record.position
 
-    found, records = [], sorted(orders_of(shop, key, has_committed_copies=True), key=claim)
+    found, records = [], sorted(orders_of(shop, key, has_committed_copies=True, timeout_s=timeout_s), key=claim)
     missing = max(0, missing - sum(changing_copies(record)[key] for record in records))
     for record in records:
         copies = committed_copies(record)[key]
@@ -128,30 +132,33 @@ def holders(shop: Shop, key: str, missing: int) -> list[Holder]:
     return found
 
 
-def are_missing(shop: Shop, record: OrderRecord, copies: Mapping[str, int]) -> bool:
-    """Returns whether all these copies of the order are known to be missing. Never raises ShopError."""
+def missing_copies(shop: Shop, record: OrderRecord, *, timeout_s: float = TIMEOUT_S) -> dict[str, int]:
+    """Returns the order's copies that are known to be missing, by book key. Never raises ShopError."""
+    missing: dict[str, int] = {}
     with contextlib.suppress(ShopError):
-        for key, entry in _stock(shop, copies).items():
-            found = holders(shop, key, entry.missing) if entry.missing else ()
-            if not any(it.record.order_id == record.order_id and it.missing >= copies[key] for it in found):
-                return False
-        return bool(copies)
-    return False
+        for key, entry in _stock(shop, committed_copies(record), timeout_s).items():
+            found = holders(shop, key, entry.missing, timeout_s=timeout_s) if entry.missing else ()
+            if copies := sum(it.missing for it in found if it.record.order_id == record.order_id):
+                missing[key] = copies
+    return missing
 
 
-def claims(shop: Shop, book: ShopBook) -> str:
+def claims(shop: Shop, book: ShopBook, *, timeout_s: float = TIMEOUT_S) -> str:
     """Returns a sentence that names the orders that cannot be filled, or else those that hold copies, or else "".
 
     It never raises ShopError, because it follows a change that has been made or refused.
     """
-    found: Sequence[Holder] = ()
-    with contextlib.suppress(ShopError):
-        found = holders(shop, book.key, book.missing)
-    if book.missing:
-        unfilled = _numbers([holder for holder in found if holder.missing])
-        copies = "1 copy is" if book.missing == 1 else f"{book.missing:,} copies are"
-        return f"{copies} missing, so {unfilled} cannot be filled." if unfilled else f"{copies} missing."
-    return f"Copies are committed to {_numbers(found)}." if found else ""
+    missing = "1 copy is missing" if book.missing == 1 else f"{book.missing:,} copies are missing"
+    try:
+        found = holders(shop, book.key, book.missing, timeout_s=timeout_s)
+    except ShopError:
+        return f"{missing}." if book.missing else ""
+    if not book.missing:
+        return f"Copies are committed to {_numbers(found)}." if found else ""
+    if not found:
+        return f"{missing}, but no order needs a copy any more: count the book again."
+    unfilled = _numbers([holder for holder in found if holder.missing])
+    return f"{missing}, so {unfilled} cannot be filled." if unfilled else f"{missing}."
 
 
 def _numbers(found: Sequence[Holder]) -> str:
@@ -174,8 +181,8 @@ def _sums(shop: Shop, book_keys: Collection[str], timeout_s: float) -> Mapping[s
     return {book.book_key: book for book in pages()} if book_keys else {}
 
 
-def _stock(shop: Shop, book_keys: Collection[str]) -> dict[str, DatabaseEntry]:
+def _stock(shop: Shop, book_keys: Collection[str], timeout_s: float = TIMEOUT_S) -> dict[str, DatabaseEntry]:
     if len(book_keys) <= _NAMED_MAX:
-        return {key: shop.run(shop.database.read, keys.stock_key(key), timeout_s=TIMEOUT_S) for key in book_keys}
+        return {key: shop.run(shop.database.read, keys.stock_key(key), timeout_s=timeout_s) for key in book_keys}
     entries = shop.run(shop.database.read_all, keys.STOCK_PREFIX, timeout_s=storage.READ_ALL_TIMEOUT_S)
     return {key: entry for entry in entries if (key := entry.key.removeprefix(keys.STOCK_PREFIX)) in book_keys}

@@ -2,7 +2,6 @@
 
 import contextlib
 import hashlib
-from functools import partial
 from typing import Final, Self
 
 import msgspec
@@ -39,7 +38,7 @@ class StaleStockError(RefusedError):
 class Baseline(msgspec.Struct, frozen=True):
     """The stock that an editor started from: the available copies or, for a count, the copies on hand.
 
-    Every edit of the stock also rewrites the price, and a sale does not. The price's version thus tells them apart.
+    Every edit and every delivery also rewrites the price, and a sale does not. The price's version tells them apart.
     """
 
     copies: int
@@ -50,13 +49,16 @@ class Baseline(msgspec.Struct, frozen=True):
     def of(cls, book: ShopBook) -> Self:
         return cls(book.copies, book.price_cents, book.price_version)
 
+    def edits_of(self, book: ShopBook) -> int:
+        """Returns how often the stock was edited or delivered since. A second change of the price counts as one."""
+        return book.price_version - self.price_version - (book.price_cents != self.price_cents)
+
     def holds_for(self, book: ShopBook, *, is_count: bool = False) -> bool:
         """Returns whether the stock is the same, or has fallen only through sales.
 
         A count also fails after an edit that sales have cancelled out, because the edit may have found the same copies.
         """
-        edits = book.price_version - self.price_version - (book.price_cents != self.price_cents)
-        return (book.copies == self.copies and not is_count) or (book.copies <= self.copies and not edits)
+        return (book.copies == self.copies and not is_count) or (book.copies <= self.copies and not self.edits_of(book))
 
 
 def count_baseline(shop: Shop, book: ShopBook) -> Baseline:
@@ -82,23 +84,29 @@ def set_stock(
     Raises RefusedError if the stock has changed in another way, or if too few copies are left. After UnavailableError,
     repeat the call with the same `seen` and `request_id`. `copies` may differ.
     """
-    again = partial(set_stock, shop, book_id, copies, is_count=is_count, operator=operator)
-    book, difference = browsing.book_with_id(shop, book_id), copies - seen.copies
-    if not is_count and difference > 0:
-        difference += book.missing
-    applied, once = marker(shop, book, f"{copies - seen.copies:+}", "", request_id)
-    if applied:
+    book, is_repeat = browsing.book_with_id(shop, book_id), False
+    while True:
+        applied, once = marker(shop, book, f"{copies - seen.copies:+}", "", request_id)
+        if not applied:
+            break
         # An earlier call got through. What is left to do is a request of its own, which can be repeated too.
         seen = replace(seen, copies=seen.copies + int(applied), price_version=seen.price_version + 1)
-        return again(seen, request_id=f"{request_id}+") or _with_current_stock(shop, book)
+        request_id, is_repeat = f"{request_id}+", True
+    difference = copies - seen.copies
+    if is_repeat and not difference:
+        return _with_current_stock(shop, book)
+    # A count that confirms `seen` must be checked too, because it may include a delivery that came since.
+    if difference or is_count:
+        now = count_baseline(shop, book).copies if is_count else book.copies
+        if not seen.holds_for(replace(book, copies=now), is_count=is_count) or (
+            is_count and copies >= 0 > now + difference
+        ):
+            message = f"the stock was changed to {now:,} while you were editing. Save again to replace it"
+            raise StaleStockError(message, argument="copies")
     if not difference:
         return None
-    now = count_baseline(shop, book).copies if is_count else book.copies
-    if not seen.holds_for(replace(book, copies=now), is_count=is_count) or (
-        is_count and copies >= 0 > now + difference
-    ):
-        message = f"the stock was changed to {now:,} while you were editing. Save again to replace it"
-        raise StaleStockError(message, argument="copies")
+    if not is_count and difference > 0:
+        difference += book.missing
     if not 0 <= copies <= QUANTITY_MAX:
         raise InvalidInputError(f"a book can have 0 to {QUANTITY_MAX:,} copies", argument="copies")
     guard = Operation(keys.price_key(book.key), book.price_cents, None, book.price_version)
@@ -106,7 +114,7 @@ def set_stock(
     try:
         storage.transact(shop, [*once, guard, Operation(keys.stock_key(book.key), add=difference)], [book], cause)
     except storage.ConflictError:
-        return again(seen, request_id=request_id)
+        return set_stock(shop, book_id, copies, seen, request_id=request_id, is_count=is_count, operator=operator)
     return _with_current_stock(shop, book.with_copies_added(difference))
 
 
@@ -139,6 +147,9 @@ def adjust_stock(
     if difference > 0 and book.copies + difference > QUANTITY_MAX:
         raise RefusedError(f"“{book.title}” has {book.copies:,} copies, and a book can have {QUANTITY_MAX:,}")
     cause = storage.cause_of(kind or (MovementKind.DELIVERY if difference > 0 else MovementKind.SALE), operator)
+    if difference > 0:
+        # This tells a count in progress that it may include these copies. See Baseline.
+        once.append(Operation(keys.price_key(book.key), add=0))
     try:
         storage.transact(shop, [*once, Operation(keys.stock_key(book.key), add=difference)], [book], cause)
     except storage.ConflictError:
@@ -146,7 +157,8 @@ def adjust_stock(
             shop, book, difference, reference=reference, request_id=request_id, kind=kind, operator=operator
         )
     except storage.TooFewCopiesError as error:
-        raise storage.TooFewCopiesError(". ".join(filter(None, (str(error), levels.claims(shop, book))))) from error
+        claims = levels.claims(shop, book, timeout_s=levels.DISPLAY_TIMEOUT_S)
+        raise storage.TooFewCopiesError(f"{error}. {claims}" if claims else str(error)) from error
     except UnavailableError as error:
         if request_id:
             raise

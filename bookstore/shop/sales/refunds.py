@@ -1,12 +1,12 @@
 """Refunds approved orders, as a whole or in part.
 
-Copies that a count has found missing are restocked whatever `restock` says. That puts none of them on sale, and ends
-the shortage. Otherwise, the next delivery would be kept for an order that no longer needs it.
+A refund of only missing copies restocks them whatever `restock` says. That puts none of them on sale, and ends the
+shortage. Otherwise, the next delivery would be kept for an order that no longer needs it.
 """
 
 import hashlib
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 import msgspec
 
@@ -45,11 +45,16 @@ def refund_order(
     """
     if not restock:
         _require_paid(record := get_order(shop, order_id))
-        restock = levels.are_missing(shop, record, committed_copies(record))
+        restock = _are_missing(shop, record, committed_copies(record))
     request = RequestRefundRequest(
         order_id=order_id, operator=operator, reason=reason, restock=restock, wait_ms=max(0, int(wait_s * 1_000))
     )
     return shop.run_for_order(shop.refunds.RequestRefund, request, timeout=wait_s + TIMEOUT_S)
+
+
+def _are_missing(shop: Shop, record: OrderRecord, copies: Mapping[str, int]) -> bool:
+    missing = levels.missing_copies(shop, record) if copies else {}
+    return bool(missing) and all(count <= missing.get(key, 0) for key, count in copies.items())
 
 
 def _require_paid(record: OrderRecord) -> None:
@@ -103,7 +108,7 @@ def refund_part(
     earlier = next((refund for refund in bill.refunds if refund.refund_id == refund_id), None)
     if key and earlier and (earlier.amount_cents, earlier.copies) != (amount_cents, counts):
         raise RefusedError(f"the key {key!r} was used for another refund of this order", argument="key")
-    restock = restock or levels.are_missing(shop, before, counts)
+    restock = restock or _are_missing(shop, before, counts)
     event = Refund(request_key, operator, reason, restock, counts, amount_cents)
     return PartialRefund(change_bill(shop, order_id, event, operator, wait_s), refund_id, earlier is not None)
 

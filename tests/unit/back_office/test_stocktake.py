@@ -73,7 +73,7 @@ def test_a_count_does_not_offer_a_committed_copy_again(office: LocalOffice, path
 def test_a_copy_that_is_shipped_during_a_count_is_not_put_back(office: LocalOffice, path: str) -> None:
     number, page = order(office, is_paid=True), office.get(path)
     office.queue.output("ship", number)
-    office.submit(page, "Save", copies="3")
+    assert "after you opened the page were subtracted" in office.submit(page, "Save", copies="3").text
     assert available(office) == 2
 
 
@@ -84,6 +84,9 @@ def test_a_count_below_the_committed_copies_names_the_weakest_claim(office: Loca
     assert f"1 on hand = 0 available + 2 committed − 1 missing. {named}" in page.text
     assert f"Order {unpaid}: 1 copy Cannot be filled Unpaid Order {paid}: 1 copy Cover" in page.text
     assert f"Stock Kelp: {named}" in office.get("/office/").text
+    for number, is_named in ((unpaid, True), (paid, False)):
+        text = office.get(f"/office/orders/{number}").text
+        assert ("This order cannot be filled. A count did not find 1 × Kelp. Cancel" in text) == is_named
     assert "1 book" in office.get("/office/books", show="missing").text
 
     office.queue.output("cancel", unpaid)
@@ -113,7 +116,10 @@ def test_a_book_cannot_be_counted_while_the_database_may_be_ahead_of_the_queue(o
 
 def test_the_counter_works_while_the_queue_is_down(office: LocalOffice, path: str) -> None:
     with mock.patch.object(office.queue.harness, "call", side_effect=Unavailable("no node leads")):
-        assert "Sold 1 copy of “Kelp” at the counter. 1 available." in scan(office).text
+        assert (
+            "Sold 1 copy of “Kelp” at the counter. 1 in stock. The copies that orders hold cannot be shown now."
+            in scan(office).text
+        )
         assert "Stock Available 1 A part of the shop is not responding." in office.get(path).text
         assert "committed to orders cannot be shown" in office.get("/office/books").text
         assert scan(office, mode="count").status == 503
@@ -155,11 +161,30 @@ def test_scans_change_the_stock_only_when_they_are_saved(office: LocalOffice, pa
     assert stocktake.read_tally(office.shop) == {}
 
 
-def test_a_scanned_count_is_not_added_to_a_later_delivery(office: LocalOffice, path: str) -> None:
-    page = scan(office, mode="count", copies="5")
-    catalogue.change_stock(office.shop, "Kelp", 3)
+@pytest.mark.parametrize(("counted", "sold"), [("5", 0), ("2", 0), ("5", 3)])
+def test_a_count_is_not_added_to_a_later_delivery(office: LocalOffice, path: str, counted: str, sold: int) -> None:
+    page = scan(office, mode="count", copies=counted)
+    for difference in filter(None, (3, -sold)):
+        catalogue.change_stock(office.shop, "Kelp", difference)
     assert "The count of “Kelp” was not saved" in office.submit(page, "Save the counts of 1 book").text
-    assert available(office) == 5
+    assert available(office) == 5 - sold
+
+
+def test_an_untouched_number_is_no_count_but_its_change_is_reported(office: LocalOffice, path: str) -> None:
+    page = office.get(path)
+    catalogue.change_stock(office.shop, "Kelp", 3)
+    page = office.submit(page, "Save", author="Ada")
+    assert "The stock was changed while this page was open" in page.text
+    assert (page.status, page.value("copies")) == (200, "5")
+
+
+def test_a_book_whose_missing_copy_was_shipped_must_be_counted_again(office: LocalOffice, path: str) -> None:
+    number = order(office, is_paid=True)
+    count(office, path, 0)
+    office.queue.output("ship", number)
+    assert "1 copy is missing, but no order needs a copy any more: count the book again." in office.get("/office/").text
+    assert "On hand -1" in office.submit(office.get(path), "Save", author="Ada").text
+    assert "Available 0 Committed to orders 0 On hand 0" in count(office, path, 0).text
 
 
 def test_a_book_that_is_not_found_is_counted_as_none(office: LocalOffice, path: str) -> None:

@@ -196,6 +196,15 @@ def test_a_new_sheet_lowers_the_stock_although_it_repeats_the_last_count(office:
     assert level(office) == Level(1, 0)
 
 
+def test_a_sheet_is_refused_after_a_counter_sale_but_not_after_an_online_order(office: LocalOffice) -> None:
+    catalogue.change_stock(office.shop, "Kelp", 2)
+    count = sheet(office.shop, "1")
+    hold(office)
+    assert preview(office.shop, count).on_hand == {"Kelp": (3, 1)}
+    catalogue.change_stock(office.shop, "Kelp", -1)
+    assert "since the export" in preview(office.shop, count).problems[0].message
+
+
 def test_a_resumed_import_keeps_its_answer(office: LocalOffice, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(storage, "_BATCH_BOOKS", 1)
     hold(office)

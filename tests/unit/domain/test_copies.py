@@ -117,6 +117,13 @@ def test_a_simulated_order_without_an_address_has_left_the_shop(queue: LocalQueu
     assert copies(queue) == ({"Book A": 1}, {}, {})
 
 
+def test_an_erased_test_order_keeps_its_copies(queue: LocalQueue) -> None:
+    queue.order("card")
+    queue.harness.commit(commands.SetLive(live=True), commands.ErasePersonalData(ID, words.BOUNDS))
+    assert queue.harness.records[ID].is_erased
+    assert copies(queue) == (ALL, ALL, {})
+
+
 def test_a_pending_order_is_changing_and_a_rejected_one_has_no_copies(queue: LocalQueue) -> None:
     queue.harness.put(words.order(1, 3), delivery=b"sealed")
     assert copies(queue) == ({}, {}, {"Book A": 3})
