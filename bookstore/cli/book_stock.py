@@ -23,8 +23,6 @@ from bookstore.shop.errors import InvalidInputError, ShopError
 from bookstore.shop.shop_book import Change, ShopBook
 from utils.domain.order_number import order_number
 
-# The catalogue is useful without the levels, so a command that only shows them does not wait long.
-_DISPLAY_TIMEOUT_S: Final = 2.0
 _MOVEMENTS_SHOWN: Final = 10
 ANSWERS: Final = (
     "Add --counts on-hand if you counted every copy in the shop, including those that orders hold, or "
@@ -57,7 +55,7 @@ def levels_or_warn(shop: Shop, books: Sequence[ShopBook]) -> dict[str, Level]:
         warn("Only the available copies are shown: the copies on hand need --queue-nodes.")
         return {}
     try:
-        return levels.recent_levels(shop, books, timeout_s=_DISPLAY_TIMEOUT_S)
+        return levels.recent_levels(shop, books, timeout_s=levels.DISPLAY_TIMEOUT_S)
     except ShopError as error:
         warn(f"Only the available copies are shown, because the order queue or PostgreSQL is unavailable: {error}")
         return {}
