@@ -124,14 +124,19 @@ async def test_a_refused_connection_is_a_connection_failure() -> None:
 
 
 @pytest.mark.parametrize(
-    ("reply", "timeout_s", "ai_timeout_s"), [(hangs, 0.2, 30), (hangs_in_the_middle, 0.2, 30), (hangs, 60, 0.2)]
+    ("reply", "timeout_s", "ai_timeout_s"), [(hangs, 20, 60), (hangs_in_the_middle, 20, 60), (hangs, 60, 20)]
 )
 async def test_the_shorter_timeout_applies_and_aborts_the_call(
-    fake: FakeGenerativeAi, reply: Reply, timeout_s: float, ai_timeout_s: float
+    fake: FakeGenerativeAi, reply: Reply, timeout_s: float, ai_timeout_s: float, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fake.reply = reply
     async with client(fake.url, ai_timeout_s=ai_timeout_s) as ai:
-        assert await asyncio.wait_for(failure(ai, timeout_s), 20) is Failure.TIMEOUT
+        call = asyncio.create_task(failure(ai, timeout_s))
+        await asyncio.wait_for(fake.arrived.wait(), 20)
+        # A short timeout could end before a slow machine has sent the request, so the clock jumps ahead instead.
+        loop = asyncio.get_running_loop()
+        monkeypatch.setattr(loop, "time", lambda now=loop.time: now() + 21)
+        assert await asyncio.wait_for(call, 15) is Failure.TIMEOUT
         await asyncio.wait_for(fake.abandoned.wait(), 20)
 
 
