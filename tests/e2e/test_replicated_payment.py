@@ -28,6 +28,7 @@ from tests.e2e.test_restore import (
     library,
     repeating,
     run,
+    start_movements,
 )
 from tests.integration.payment.payment_process import PaymentProcess
 from tests.support.shop import leader
@@ -77,7 +78,8 @@ def operate(system: RunningSystem, addresses: dict[str, list[str]], *arguments: 
 def backup_with_orders_in_flight(directory: Path, backup: Path) -> list[str]:
     """Returns the orders that were confirmed before the backup."""
     with RunningSystem(directory, SETTINGS) as system, client(system) as http, library(system) as shop:
-        set_stock(system, {BOOK: COPIES})
+        set_stock(system, {BOOK: COPIES + 1})
+        start_movements(shop)
         confirmed = [buy(http) for _ in range(15)]
         refunds.refund_order(shop, confirmed[0], operator="ada", reason="Returned unopened.", restock=True)
 
