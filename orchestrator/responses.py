@@ -15,7 +15,7 @@ from utils.domain.order import Book, PaymentMethod, QueuedOrder, Reason
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState, Refund
 from utils.domain.settings import DEMONSTRATION, ShopSettings
-from utils.i18n.countries import country_code
+from utils.i18n.countries import country_of_address
 from utils.observe import tracing
 
 # The `status` field of a response for each order state.
@@ -162,10 +162,8 @@ def shop_response(
 
 
 def _home_country(settings: ShopSettings) -> str | None:
-    """Returns the country that ends the shop's address, or else the first country that a delivery option lists."""
-    ending = settings.address.replace(",", "\n").strip().rpartition("\n")[2].strip()
-    # A short ending, such as "CA", may be a state.
-    named = country_code(ending) if len(ending) > 2 else None
+    """If the settings do not name the shop's country, returns the first country that a delivery option lists."""
+    named = settings.tax.home_country or country_of_address(settings.address)
     return named or next((country for option in settings.delivery for country in option.countries), None)
 
 

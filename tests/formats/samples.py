@@ -6,6 +6,8 @@ Never change a sample. When a format gains a field or a command, append a new sa
 import hashlib
 from typing import Final
 
+from msgspec.structs import replace
+
 from db_node import database_machine as database
 from db_node.keyspace import Operation
 from db_node.remembered_requests import RequestId
@@ -33,7 +35,7 @@ from utils.domain.order import (
     UnpaidLimits,
 )
 from utils.domain.order_record import OrderResult, Sent
-from utils.domain.settings import DeliveryOption, OnCollection, Prepayment, ShopSettings, Stripe, Tax, Texts
+from utils.domain.settings import DeliveryOption, OnCollection, Pause, Prepayment, ShopSettings, Stripe, Tax, Texts
 from utils.etcd.layout import EtcdLeader, SnapshotPointer
 from utils.raft.core.configuration import Configuration
 from utils.raft.core.messages import EntryKind, LogEntry, RaftSnapshot
@@ -316,3 +318,11 @@ SHOP_SETTINGS: Final = ShopSettings(
     on_collection=OnCollection(5),
     unpaid_limits=UnpaidLimits(5, 10, 200),
 )
+SHOP_SETTINGS_BY_VERSION: Final = {
+    1: SHOP_SETTINGS,
+    2: replace(
+        SHOP_SETTINGS,
+        tax=Tax("2.6", {"DE": "7", "*": "0"}, "CHE-123.456.789 MWST", "CH"),
+        pause=Pause(active=True, message="Ferien bis 14. August.\nBis bald!"),
+    ),
+}

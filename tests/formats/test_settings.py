@@ -5,16 +5,31 @@ import json
 import pytest
 from msgspec.structs import replace
 
-from tests.formats.samples import SHOP_SETTINGS as SAMPLE
+from tests.formats.samples import SHOP_SETTINGS as SAMPLE, SHOP_SETTINGS_BY_VERSION
 from tests.formats.written import GOLDEN
-from utils.domain.settings import ShopSettings, Texts
+from utils.domain.settings import Pause, ShopSettings, Tax, Texts
 from utils.settings.stored import HEADER_KEY, VERSION, decode, encode
 from utils.storage.formats import FormatTooNewError
 
 
 @pytest.mark.parametrize("version", range(1, VERSION + 1))
 def test_settings_of_every_version_are_read(version: int) -> None:
-    assert decode(json.loads((GOLDEN / f"shop_settings-{version}.json").read_bytes())) == SAMPLE
+    sample = SHOP_SETTINGS_BY_VERSION[version]
+    assert decode(json.loads((GOLDEN / f"shop_settings-{version}.json").read_bytes())) == sample
+
+
+@pytest.mark.parametrize(
+    ("version", "settings"),
+    [
+        *SHOP_SETTINGS_BY_VERSION.items(),
+        (2, ShopSettings(tax=Tax(number="GB123"))),
+        (2, ShopSettings(tax=Tax(home_country="GB"))),
+        (2, ShopSettings(tax=Tax(by_country={"*": "0"}))),
+        (2, ShopSettings(pause=Pause(active=True))),
+    ],
+)
+def test_settings_are_written_in_the_oldest_version_that_holds_them(version: int, settings: ShopSettings) -> None:
+    assert json.loads(encode(settings)[HEADER_KEY])["version"] == version
 
 
 def test_a_shop_without_settings_has_the_defaults() -> None:

@@ -142,7 +142,8 @@ def written(directory: Path) -> dict[str, bytes]:
         **payment_log(),
         f"etcd_layout-{ETCD_LAYOUT}.json": _json(etcd_layout()),
         f"shop_settings-{stored.VERSION}.json": (
-            json.dumps(stored.encode(samples.SHOP_SETTINGS), indent=1, ensure_ascii=False) + "\n"
+            json.dumps(stored.encode(samples.SHOP_SETTINGS_BY_VERSION[stored.VERSION]), indent=1, ensure_ascii=False)
+            + "\n"
         ).encode(),
         f"book_details-{details.VERSION}.json": _json(
             {details_key(title): details.encode(book).encode() for title, book in samples.BOOK_DETAILS.items()}

@@ -48,6 +48,6 @@ def charges_for(
     is_free = option.free_from_cents is not None and books_cents >= option.free_from_cents
     shipping_cents = 0 if is_free else option.price_cents + further_books * option.each_further_book_cents
     tax = settings.tax
-    percent = tax.percent if option.collect else tax.by_country.get(country, tax.percent)
+    percent = tax.percent if option.collect else tax.percent_for(country)
     has_tax = tax.percent != "0" or tax.by_country
     return Amounts.of(books_cents, adjustments, shipping_cents, percent if has_tax else "")

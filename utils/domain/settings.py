@@ -10,8 +10,10 @@ import msgspec
 from utils.domain.money import CURRENCY_CODE, SHIPPING_CENTS
 from utils.domain.order import PaymentMethod, UnpaidLimits
 
-# The version of the stored settings. Every new field needs the next one (docs/formats.md).
-SETTINGS_VERSION: Final = 1
+# The newest version of the stored settings. A new field needs the next one, and a case in `format_version`.
+SETTINGS_VERSION: Final = 2
+# Among countries, this stands for all that are not listed.
+EVERYWHERE: Final = "*"
 TEXT_LENGTH_MAX: Final = 100_000
 # Stripe accepts a lifetime of 30 minutes to 24 hours. The margins allow for a slow request and a skewed clock.
 STRIPE_MINUTES_MIN: Final = 35
@@ -30,7 +32,23 @@ class Tax(msgspec.Struct, frozen=True):
     """Rates are decimal numbers in text, such as "5.5". Countries are ISO 3166 alpha-2 codes."""
 
     percent: str = "0"
+    # The key EVERYWHERE holds the rate for the rest of the world, which excludes `home_country`.
     by_country: dict[str, str] = {}
+    # The shop's tax number, as invoices print it.
+    number: str = ""
+    home_country: str = ""
+
+    def percent_for(self, country: str) -> str:
+        """Returns the rate of a parcel. `country` is "" for a country that is not known."""
+        unlisted = self.by_country.get(EVERYWHERE, self.percent)
+        return self.by_country.get(country, self.percent if country and country == self.home_country else unlisted)
+
+
+class Pause(msgspec.Struct, frozen=True):
+    """While a pause is active, customers cannot place orders. The message is kept for the next pause."""
+
+    active: bool = False
+    message: str = ""
 
 
 class DeliveryOption(msgspec.Struct, frozen=True):
@@ -87,6 +105,14 @@ class ShopSettings(msgspec.Struct, frozen=True):
     prepayment: Prepayment | None = None
     on_collection: OnCollection | None = None
     unpaid_limits: UnpaidLimits = UnpaidLimits()
+    pause: Pause = Pause()
+
+    @property
+    def format_version(self) -> int:
+        """The oldest stored format that holds these settings, so that older nodes can read them during an upgrade."""
+        if self.tax.number or self.tax.home_country or EVERYWHERE in self.tax.by_country or self.pause != Pause():
+            return 2
+        return 1
 
     @property
     def payment_methods(self) -> tuple[PaymentMethod, ...]:
@@ -111,8 +137,8 @@ class Setting(msgspec.Struct, frozen=True):
     label: str
     # The kind selects the parser and the form control. Only a delivery option can have an amount.
     kind: Literal[
-        "line", "lines", "email", "phone", "url", "currency", "locale", "time_zone", "countries", "amount", "percent",
-        "whole_number", "boolean", "iban", "bic", "table",
+        "line", "lines", "email", "phone", "url", "currency", "locale", "time_zone", "country", "countries", "amount",
+        "percent", "whole_number", "boolean", "iban", "bic", "table",
     ] = "line"  # fmt: skip
     hint: str = ""
     # The range of a whole number. The maximum also limits the characters of a line or of lines.
@@ -148,7 +174,11 @@ SETTINGS: Final = {
     ),
     "texts.returns": Setting("Returns policy", "lines", maximum=TEXT_LENGTH_MAX, rows=6),
     "texts.privacy": Setting("Privacy policy", "lines", maximum=TEXT_LENGTH_MAX, rows=6),
-    "tax.percent": Setting("Standard rate (%)", "percent", "It applies to every country without a rate of its own."),
+    "tax.percent": Setting(
+        "Standard rate (%)", "percent", "It applies to sales in your shop, and to parcels that have no other rate."
+    ),
+    "tax.number": Setting("Tax number", hint="Optional. Invoices show it, such as: VAT GB123456789"),
+    "tax.home_country": Setting("Home country", "country", "It is not part of the rest of the world."),
     "delivery": Setting("Delivery", "table"),
     "delivery.name": Setting("Name", is_required=True),
     "delivery.countries": Setting(
@@ -189,6 +219,10 @@ SETTINGS: Final = {
     "limits.per_contact": Setting("For one customer", "whole_number", maximum=10**6, is_narrow=True),
     "limits.per_client_address": Setting("For one network address", "whole_number", maximum=10**6, is_narrow=True),
     "limits.in_total": Setting("For the whole shop", "whole_number", maximum=10**6, is_narrow=True),
+    "pause.active": Setting("Pause online orders", "boolean", "The pause lasts until you untick this box."),
+    "pause.message": Setting(
+        "Message for customers", "lines", "Optional. For example: We are on holiday until 14 August.", maximum=500
+    ),
 }
 NEEDED_LIVE: Final = ("name", "address", "email", "url", "delivery", "texts.terms")
 

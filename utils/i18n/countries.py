@@ -41,6 +41,12 @@ def country_code(text: str) -> str | None:
     return _in_english().get(_english_key(text)) or _in_other_languages().get(text.strip().casefold())
 
 
+def country_of_address(address: str) -> str | None:
+    """Returns the country whose name ends a postal address. A code does not count, because "CA" may be a state."""
+    ending = address.replace(",", "\n").strip().rpartition("\n")[2]
+    return None if key(ending).upper() in CODES else country_code(ending)
+
+
 def country_name(code: str) -> str:
     """Returns the English name, which `country_code` reads back, or an unknown code as it is."""
     return str(Locale("en").territories.get(code, code))

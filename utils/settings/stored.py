@@ -38,7 +38,7 @@ def encode(settings: ShopSettings) -> dict[str, str]:
         raise ValueError(f"the settings take {len(data):,} bytes, and the limit is {DOCUMENT_BYTES_MAX:,}")
     document = data.decode()
     parts = [document[start : start + _PART_LENGTH] for start in range(0, len(document), _PART_LENGTH)]
-    header = msgspec.json.encode(_Header(VERSION, len(parts), zlib.crc32(data))).decode()
+    header = msgspec.json.encode(_Header(settings.format_version, len(parts), zlib.crc32(data))).decode()
     return {HEADER_KEY: header} | {_part_key(number): part for number, part in enumerate(parts)}
 
 

@@ -28,6 +28,7 @@ SECTIONS: Final = {
     "tax": "Tax",
     "policies": "Policies",
     "payments": "Payments",
+    "pause": "Holiday",
 }
 STEPS: Final = {
     "details": "Enter your shop’s details",
@@ -47,6 +48,8 @@ _FORM_FIELDS: Final = {
 
 def setting(field: str) -> Setting:
     """Describes a field of a form, or a key of the file."""
+    if field == form.REST_OF_WORLD:
+        return Setting("Rest of the world (%)", "percent", "If it is empty, the standard rate applies.")
     if field.startswith(form.RATE_PREFIX):
         return Setting(f"{country_name(field.removeprefix(form.RATE_PREFIX))} (%)", "percent")
     if option := re.fullmatch(r"delivery\[([0-9]+)\]", field):

@@ -1,4 +1,4 @@
-"""The settings file as five forms, so that a form is validated exactly as an import is.
+"""The settings file as several forms, so that a form is validated exactly as an import is.
 
 A field has the name of its key in the file, such as "delivery[2].price". Its value is the text that a person typed.
 """
@@ -12,9 +12,8 @@ import msgspec
 
 from bookstore.shop.settings_file.problems import Problem, problem
 from bookstore.shop.settings_file.reading import InvalidSettingsError, read_document
-from bookstore.shop.settings_file.values import EVERYWHERE
 from bookstore.shop.settings_file.writing import as_document, leaves
-from utils.domain.settings import SETTINGS, ShopSettings, settings_in
+from utils.domain.settings import EVERYWHERE, SETTINGS, ShopSettings, settings_in
 from utils.i18n.countries import country_code, country_name
 
 Fields = Mapping[str, str]
@@ -26,8 +25,10 @@ SECTIONS: Final = {
     "tax": ("tax",),
     "policies": ("texts",),
     "payments": ("payment", "limits"),
+    "pause": ("pause",),
 }
 RATE_PREFIX: Final = "tax.by_country."
+REST_OF_WORLD: Final = RATE_PREFIX + EVERYWHERE
 # The value of a boolean setting's checkbox, which is also what `leaves` makes of it.
 TICKED: Final = str(True)
 # A form chooses between collection and delivery with a field of its own, which is called "kind".
@@ -66,6 +67,8 @@ def read_form(settings: ShopSettings, section: str, fields: Fields) -> ShopSetti
             document["tax"] = _typed(fields, "tax") | {"by_country": _rates(fields, problems)}
         case "policies":
             document["texts"] = _typed(fields, "texts")
+        case "pause":
+            document["pause"] = _typed(fields, "pause")
         case "payments":
             document["limits"] = _typed(fields, "limits")
             document["payment"] = {key.rpartition(".")[2]: _typed(fields, key) for key in METHODS if fields.get(key)}

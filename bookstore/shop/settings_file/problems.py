@@ -41,6 +41,9 @@ MESSAGES: Final = {
     "no_account": "is missing: customers need an iban, or other details in `account`",
     "no_rate": "{field} has no rate",
     "second_rate": "is a second rate for {country}",
+    "no_home_country": (
+        'is missing: without your own country\'s code, such as "GB", parcels at home would get the rate for "*"'
+    ),
     "rate_without_country": "choose the country for this rate",
     "euro_prices": "{field} is missing: the default prices are in euros, so a shop in {currency} needs its own",
     "option_count": "must have from 1 to {maximum} options",
@@ -63,6 +66,7 @@ _IN_A_FORM: Final = {
     "iban": "{value} is not an IBAN: use “Other account details” for other kinds of account number",
     "no_account": "{field} is missing: customers need an IBAN or other account details",
     "second_rate": "this country already has a rate",
+    "no_home_country": "choose your home country, or parcels at home would get the rate for the rest of the world",
     "option_count": "the shop needs from 1 to {maximum} delivery options",
     "no_countries": "name at least one country",
     "collection_name": "option {other} is also called {name}, and a collection option needs a name of its own",

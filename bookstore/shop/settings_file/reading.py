@@ -15,9 +15,11 @@ from bookstore.shop.settings_file.table import Parse, Table
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import UnpaidLimits
 from utils.domain.settings import (
+    EVERYWHERE,
     NEEDED_LIVE,
     DeliveryOption,
     OnCollection,
+    Pause,
     Prepayment,
     Setting,
     ShopSettings,
@@ -26,6 +28,7 @@ from utils.domain.settings import (
     Texts,
     settings_in,
 )
+from utils.i18n.countries import country_of_address
 from utils.settings import stored
 
 FILE_BYTES_MAX: Final = 4 * 1024 * 1024
@@ -84,6 +87,7 @@ def _syntax_hint(text: str, error: str) -> str:
     number = re.search(r"at line (\d+)", error)
     line = text.split("\n")[int(number[1]) - 1] if number else text.rpartition("\n")[2]
     hints = {
+        r"\*\s*=": 'put the asterisk in quotation marks, as in "*" = "0"',
         r"=\s*\[?\s*[“”„‘’«]": 'use straight quotation marks (")',
         r"^[^\"']*[\xa0\u3000]": "replace the line's special spaces with ordinary ones",
         r"=\s*[0-9]+,[0-9]": 'put the number in quotation marks, as in "2,90"',
@@ -94,10 +98,14 @@ def _syntax_hint(text: str, error: str) -> str:
 
 
 def _settings(root: Table) -> ShopSettings:
-    fields = _fields(root, "", tables=("texts", "tax", "delivery", "payment", "limits"))
+    fields = _fields(root, "", tables=("texts", "tax", "delivery", "payment", "limits", "pause"))
     # Amounts cannot be checked if the currency is invalid.
     currency = fields.get("currency", None if root.has("currency") else CURRENCY_CODE)
-    fields |= {"texts": Texts(**_fields(root.table("texts"), "texts")), "tax": _tax(root.table("tax"))}
+    fields |= {
+        "texts": Texts(**_fields(root.table("texts"), "texts")),
+        "tax": _tax(root.table("tax"), fields.get("address", "")),
+        "pause": Pause(**_fields(root.table("pause"), "pause")),
+    }
     if root.has("delivery"):
         fields["delivery"] = _delivery(root, currency)
     elif currency not in (None, CURRENCY_CODE):
@@ -138,13 +146,13 @@ def _parser(setting: Setting, currency: str | None) -> Parse:
     return parse
 
 
-def _tax(table: Table) -> Tax:
+def _tax(table: Table, address: str) -> Tax:
     fields = _fields(table, "tax", tables=("by_country",))
     rates, by_country = table.table("by_country"), {}
     percents = rates.read(dict.fromkeys(rates.content, values.percent))
     for key in rates.content:
         try:
-            country = values.country(key)
+            country = key if key == EVERYWHERE else values.country(key)
         except ValueError as error:
             rates.refuse(key, problem_of(error))
             continue
@@ -153,6 +161,10 @@ def _tax(table: Table) -> Tax:
         elif key not in percents:
             rates.refuse(key, problem("no_rate"))
         by_country[country] = percents.get(key, "")
+    if EVERYWHERE in by_country and "home_country" not in fields:
+        fields["home_country"] = country_of_address(address) or ""
+        if not fields["home_country"]:
+            table.refuse("home_country", problem("no_home_country"))
     return Tax(**fields, by_country=by_country)
 
 

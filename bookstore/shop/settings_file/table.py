@@ -79,7 +79,7 @@ class Table:
     def _name(self, key: str) -> str:
         if _SECRET_VALUE.search(key):
             key = "(hidden)"
-        elif not re.fullmatch(r"[\w-]{1,60}", key):
+        elif not re.fullmatch(r"[\w*-]{1,60}", key):
             key = quoted(key)
         return f"{self.path}.{key}" if self.path else key
 

@@ -16,10 +16,10 @@ from stdnum.exceptions import InvalidChecksum, ValidationError
 
 from bookstore.shop.settings_file.problems import problem, problem_of
 from utils.domain import spelling
+from utils.domain.settings import EVERYWHERE
 from utils.i18n.countries import country_code
 from utils.i18n.money_text import parse_amount
 
-EVERYWHERE: Final = "*"
 # ISO 4217 also has codes for funds, precious metals, units of account and tests.
 NOT_SPENDABLE: Final = frozenset({
     "BOV", "CHE", "CHW", "CLF", "COU", "MXV", "USN", "UYI", "UYW", "XAD", "XAG", "XAU", "XBA", "XBB", "XBC", "XBD",

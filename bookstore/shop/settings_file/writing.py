@@ -6,9 +6,8 @@ from typing import Any
 import msgspec
 import tomlkit
 
-from bookstore.shop.settings_file.values import EVERYWHERE
 from utils.domain.money import format_cents
-from utils.domain.settings import DeliveryOption, ShopSettings, settings_in
+from utils.domain.settings import EVERYWHERE, DeliveryOption, ShopSettings, settings_in
 from utils.i18n.money_text import display_amount
 
 
@@ -43,6 +42,7 @@ def as_document(settings: ShopSettings) -> dict[str, Any]:
             "delivery": [_option(option, settings.currency) for option in settings.delivery],
             **({"payment": payment} if payment else {}),
             "limits": settings.unpaid_limits,
+            "pause": settings.pause,
         }
     )
     return document

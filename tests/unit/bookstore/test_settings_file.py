@@ -9,11 +9,13 @@ from msgspec.structs import replace
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.settings import export_settings, read_file
 from bookstore.shop.settings_file.reading import InvalidSettingsError
-from tests.formats.samples import SHOP_SETTINGS as SAMPLE
+from tests.formats.samples import SHOP_SETTINGS_BY_VERSION
 from utils.domain.order import UnpaidLimits
 from utils.domain.settings import (
+    SETTINGS_VERSION,
     DeliveryOption,
     OnCollection,
+    Pause,
     Prepayment,
     ShopSettings,
     Stripe,
@@ -22,6 +24,7 @@ from utils.domain.settings import (
     settings_in,
 )
 
+SAMPLE = SHOP_SETTINGS_BY_VERSION[SETTINGS_VERSION]
 EXAMPLE_FILE = Path(__file__).parents[3] / "docs" / "shop.example.toml"
 EXAMPLE = EXAMPLE_FILE.read_text(encoding="utf-8")
 
@@ -90,6 +93,9 @@ MISTAKES = [
     ('"3.20"', "true", "delivery[1].price: must be a number"),
     ('"9"', '"101"', "tax.by_country.NL: “101” is not a percentage"),
     ("BE = ", "nl = ", "tax.by_country.nl: is a second rate for NL"),
+    ("BE = ", "* = ", "Hint: put the asterisk in quotation marks"),
+    ('BE = "6"', '"*" = "none"', "tax.by_country.*: “none” is not a percentage"),
+    ("[tax]", '[tax]\nhome_country = "*"', "tax.home_country: “*” is not a two-letter ISO 3166 country code"),
     ("https://", "", "url: “heron-quill.example” is not a web address"),
     ("orders@", "Shop <orders@", "email: “Shop <orders@heron-quill.example” is not one plain email address"),
     ('"Heron & Quill"', '"Heron\\nQuill"', "name: must be one line"),
@@ -133,6 +139,18 @@ def test_a_live_shop_is_told_everything_that_it_lacks() -> None:
     assert keys == ["name", "address", "email", "url", "delivery", "texts.terms"]
 
 
+def test_a_rate_for_the_rest_of_the_world_takes_a_missing_home_country_from_the_address() -> None:
+    exporting = EXAMPLE.replace("BE = ", '"*" = ')
+    assert read(exporting).tax == Tax("0", {"NL": "9", "*": "6"}, home_country="GB")
+    assert read(exporting.replace("[tax]", '[tax]\nhome_country = "ie"')).tax.home_country == "IE"
+
+
+@pytest.mark.parametrize("address", ["", "14 Mill Lane\nLudlow", "Fresno\nCA"])
+def test_a_rate_for_the_rest_of_the_world_is_refused_if_the_home_country_is_unknown(address: str) -> None:
+    message = refusal(f'address = """{address}"""\n[tax]\npercent = 20\nby_country = {{ FR = 20, "*" = 0 }}')
+    assert "tax.home_country: is missing: without your own country's code" in message
+
+
 def test_only_a_euro_shop_inherits_the_default_delivery_prices() -> None:
     assert read('name = "Mine"').delivery == ShopSettings().delivery
     assert "delivery: is missing: the default prices are in euros" in refusal('currency = "USD"')
@@ -174,8 +192,11 @@ def test_the_table_has_a_row_for_every_field_and_the_guide_names_it() -> None:
     structs = {
         "": ShopSettings, "texts": Texts, "tax": Tax, "delivery": DeliveryOption, "limits": UnpaidLimits,
         "payment.stripe": Stripe, "payment.prepayment": Prepayment, "payment.onCollection": OnCollection,
+        "pause": Pause,
     }  # fmt: skip
-    tables = {"texts", "tax", "by_country", "delivery", "stripe", "prepayment", "on_collection", "unpaid_limits"}
+    tables = {
+        "texts", "tax", "by_country", "delivery", "stripe", "prepayment", "on_collection", "unpaid_limits", "pause",
+    }  # fmt: skip
     guide = EXAMPLE_FILE.with_name("settings.md").read_text()
     for table, struct in structs.items():
         assert settings_in(table).keys() == {name.removesuffix("_cents") for name in struct.__struct_fields__} - tables
