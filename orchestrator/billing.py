@@ -7,9 +7,7 @@ method as unavailable. The other methods do not call the payment service here.
 import math
 import threading
 import time
-from datetime import UTC, datetime, timedelta
 from typing import Final
-from zoneinfo import ZoneInfo
 
 import msgspec
 
@@ -17,7 +15,8 @@ from orchestrator.clients.provider import ProviderClient
 from orchestrator.identity import Identities
 from orchestrator.model.problems import ComponentUnavailable, RequestInvalid, TooManyUnpaid
 from orchestrator.web.origins import Origins
-from utils.domain.order import BillTerms, PaymentMethod, QueuedOrder, Reason, UnpaidLimits
+from utils.domain.bill_terms import terms_for
+from utils.domain.order import PaymentMethod, QueuedOrder, Reason, UnpaidLimits
 from utils.domain.settings import ShopSettings
 from utils.observe.logging import get_logger
 from utils.rpc.errors import FailedPrecondition, ServiceError
@@ -25,7 +24,6 @@ from utils.rpc.errors import FailedPrecondition, ServiceError
 log = get_logger()
 
 _CHECK_TIMEOUT_S: Final = 8.0
-_MINUTE_MS: Final = 60_000
 # At most one visitor in this interval waits for the payment service, and for no longer than the timeout.
 _AVAILABILITY_INTERVAL_S: Final = 1.0
 _AVAILABILITY_TIMEOUT_S: Final = 0.5
@@ -62,18 +60,16 @@ class Billing:
                 self._asking.release()
         return [] if self._takes_cards else [PaymentMethod.STRIPE]
 
-    def billed(self, order: QueuedOrder, settings: ShopSettings, client: Client, *, timeout_s: float) -> QueuedOrder:
+    def billed(
+        self, order: QueuedOrder, settings: ShopSettings, client: Client, country: str, *, timeout_s: float
+    ) -> QueuedOrder:
         """Returns the order with its bill's terms. Raises RequestInvalid, ComponentUnavailable."""
         method = order.instrument.method
         if method.is_hosted and order.amount_cents:
             self._check_provider(order, settings, min(timeout_s, _CHECK_TIMEOUT_S))
         storefront = self._origins.storefront(client.origin, client.host, settings.url)
-        terms = BillTerms(
-            due_at_ms=_due_at_ms(order, settings),
-            client_hash=self._identities.client_hash(client.address),
-            shop_name=settings.name,
-            return_url=f"{storefront}/?order={order.order_id}",
-        )
+        terms = terms_for(order, settings, country, storefront)
+        terms = msgspec.structs.replace(terms, client_hash=self._identities.client_hash(client.address))
         return msgspec.structs.replace(order, terms=terms)
 
     def _check_provider(self, order: QueuedOrder, settings: ShopSettings, timeout_s: float) -> None:
@@ -104,17 +100,3 @@ def too_many_unpaid(limit: str, order: QueuedOrder, limits: UnpaidLimits) -> Too
         whose = "your network" if limit == "per_client_address" else "you"
         advice = f"Too many copies ordered by {whose} are not paid yet. Please pay for them first, or contact the shop."
     return TooManyUnpaid(f"Nothing was ordered. {advice}")
-
-
-def _due_at_ms(order: QueuedOrder, settings: ShopSettings) -> int:
-    method = order.instrument.method
-    if method is PaymentMethod.STRIPE and settings.stripe:
-        return order.accepted_at_ms + settings.stripe.minutes * _MINUTE_MS
-    details = settings.prepayment if method is PaymentMethod.PREPAYMENT else settings.on_collection
-    assert details is not None, "an order has a payment method that the shop does not offer"
-    # The customer's email names a day, so the whole of that day counts.
-    ordered = datetime.fromtimestamp(
-        order.accepted_at_ms / 1_000, ZoneInfo(settings.time_zone) if settings.time_zone else UTC
-    )
-    last_day = ordered + timedelta(days=details.days)
-    return int(last_day.replace(hour=23, minute=59, second=59, microsecond=0, fold=1).timestamp()) * 1_000

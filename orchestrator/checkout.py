@@ -26,7 +26,7 @@ from orchestrator.verification import Verdict
 from utils.clocks.history import EventHistory
 from utils.domain.charges import charges_for
 from utils.domain.money import AMOUNT_CENTS_MAX
-from utils.domain.order import QueuedOrder, UnpaidLimits
+from utils.domain.order import IN_SHOP, QueuedOrder, UnpaidLimits
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.domain.settings import ShopSettings
 from utils.observe.logging import get_logger
@@ -190,7 +190,8 @@ class Checkout(OrderLookup):
         limits = None
         if not request.payment_method.is_simulated:
             assert self._billing is not None, "a live shop cannot write bills"
-            order = self._billing.billed(order, settings, ticket.client, timeout_s=ticket.accept_by.remaining_s())
+            country, timeout_s = IN_SHOP if request.option.collect else request.country, ticket.accept_by.remaining_s()
+            order = self._billing.billed(order, settings, ticket.client, country, timeout_s=timeout_s)
             limits = settings.unpaid_limits
         record = self._enqueue(order, delivery, fingerprint, verdict.history, ticket, limits=limits)
         log.info("accepted", order_id=order_id, amount_cents=priced.amount_cents, clock=verdict.clock.entries)

@@ -9,10 +9,11 @@ import msgspec
 
 from utils.clocks.history import EventHistory
 from utils.domain.bill_events import BillEvent, Disputed, NotOpened, RefundReported
+from utils.domain.bookings import Booking
 from utils.domain.lab_orders import passes_for_lab_order
 from utils.domain.mail import MailState
 from utils.domain.order import QUEUE_VERSION, QueuedOrder, Reason, UnpaidLimits
-from utils.domain.order_record import OrderRecord, OrderResult, Sent
+from utils.domain.order_record import OrderRecord, OrderResult, Ready, Sent
 from utils.storage.formats import Format
 
 
@@ -48,8 +49,10 @@ class RecordRejection(msgspec.Struct, frozen=True, tag=True):
 
 
 # The tag is part of the on-disk format, so it must not be changed to match the class name.
-class CompleteOrders(msgspec.Struct, frozen=True, tag="Complete"):
+class CompleteOrders(msgspec.Struct, frozen=True, tag="Complete", omit_defaults=True):
     results: tuple[OrderResult, ...]
+    # The time on the leader's clock. Only an open ledger reads it, so it needs no newer format version.
+    at_ms: int = 0
 
 
 class MarkRecorded(msgspec.Struct, frozen=True, tag=True):
@@ -82,13 +85,15 @@ class RequestRefund(msgspec.Struct, frozen=True, tag=True):
     archived: OrderRecord | None = None
 
 
-class CompleteRefund(msgspec.Struct, frozen=True, tag=True):
+class CompleteRefund(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
     """Marks a refund as complete: the payment was refunded, and the books were restocked if that was requested."""
 
     order_id: str
     refund_code: str
     # The events of the refund, to append to the order's event history.
     story: EventHistory = ()
+    # See `CompleteOrders.at_ms`.
+    at_ms: int = 0
 
 
 class MarkSent(msgspec.Struct, frozen=True, tag=True):
@@ -145,10 +150,39 @@ class CorrectContact(CorrectDelivery, frozen=True, tag=True, kw_only=True):
 class ChangeBill(msgspec.Struct, frozen=True, tag=True):
     order_id: str
     event: BillEvent
-    # This wall-clock time is only for display.
     at_ms: int
     # The record from PostgreSQL, if the queue has evicted the order.
     archived: OrderRecord | None = None
+    # Empty for a report. Only an open ledger reads it, so it needs no newer format version.
+    operator: str = ""
+
+
+class AddBooking(msgspec.Struct, frozen=True, tag=True):
+    order_id: str
+    booking: Booking
+    at_ms: int
+    operator: str
+    # The record from PostgreSQL, if the queue has evicted the order.
+    archived: OrderRecord | None = None
+
+
+class ClosePeriod(msgspec.Struct, frozen=True, tag=True):
+    """Guarantees that no new entry of the ledger is dated before this Unix time."""
+
+    before_ms: int
+
+
+class MarkReady(msgspec.Struct, frozen=True, tag=True):
+    order_id: str
+    # None removes a mistaken mark.
+    ready: Ready | None
+    bounds: Bounds
+    # The record from PostgreSQL, if the queue has evicted the order.
+    archived: OrderRecord | None = None
+
+
+class SetNote(CorrectDelivery, frozen=True, tag=True):
+    """Replaces the encrypted note, unless it has changed since the operator read it."""
 
 
 class FinishMail(msgspec.Struct, frozen=True, tag=True):
@@ -195,6 +229,9 @@ Change = (
     | ChangeBill
     | FinishMail
     | SendMailAgain
+    | AddBooking
+    | MarkReady
+    | SetNote
 )
 Command = (
     Enqueue
@@ -205,6 +242,7 @@ Command = (
     | CompleteRefund
     | SetLive
     | MarkEventsRead
+    | ClosePeriod
     | Change
 )
 
@@ -216,6 +254,7 @@ _BILLS: Final = 8
 _REVIEWS: Final = 9
 _RESENDING: Final = 10
 _LAB_MARK: Final = 11
+_LEDGER: Final = 12
 # The version that introduced each newer field of an order. An order needs it unless the field has its default.
 _ORDER_FIELDS_SINCE: Final = {
     **dict.fromkeys(("currency", "tax_cents", "tax_percent", "notify", "terms"), _BILLS),
@@ -242,6 +281,13 @@ def encode(command: Command) -> bytes:
     return COMMAND.encode(fields, version=version)
 
 
+def opens_ledger(command: Command) -> bool:
+    """Whether the command needs stored entries. A node of a version without a ledger stops before such a command."""
+    if isinstance(command, Enqueue):
+        return command.order.terms is not None and command.order.terms.needs_ledger
+    return isinstance(command, AddBooking | ClosePeriod)
+
+
 def _version_for_order(order: QueuedOrder) -> int:
     needed = [since for name, since in _ORDER_FIELDS_SINCE.items() if getattr(order, name) != _ORDER_DEFAULTS[name]]
     if any(item.label or item.sku or item.location for item in order.items):
@@ -249,6 +295,8 @@ def _version_for_order(order: QueuedOrder) -> int:
     # Every new order has a mark. An older node may ignore it as long as its own rule gives the same answer.
     if order.from_lab not in (None, passes_for_lab_order(order)):
         needed.append(_LAB_MARK)
+    if order.terms is not None and order.terms.needs_ledger:
+        needed.append(_LEDGER)
     return max(needed, default=_OLDEST)
 
 
@@ -256,6 +304,12 @@ def _version_for(command: Command) -> int:
     archived = command.archived if isinstance(command, Change) else None
     marks = (command.sent if isinstance(command, MarkSent) else None, archived.sent if archived else None)
     if (
+        isinstance(command, AddBooking | ClosePeriod | MarkReady | SetNote)
+        or (archived and (archived.entries or archived.ready or archived.note))
+        or any(sent and sent.is_collected for sent in marks)
+    ):
+        version = _LEDGER
+    elif (
         isinstance(command, CorrectContact | SendMailAgain)
         or (archived and any(mail.resent_as for mail in archived.mails))
         or (isinstance(command, ChangeBill) and _is_since_disputes(command.event))

@@ -1,6 +1,7 @@
 """The base class of the queue's gRPC servicers."""
 
 import contextlib
+import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -150,6 +151,11 @@ def queue_full(full: commands.Full) -> ResourceExhausted:
 def poll_deadline(wait_ms: int, context: CallContext) -> float:
     """Returns the time, on the event loop's clock, by which a long poll must respond."""
     return loop_time() + min(wait_ms / 1_000, context.time_remaining() - RESPONSE_RESERVE_S)
+
+
+def now_ms() -> int:
+    """The wall-clock time that the leader puts into commands."""
+    return time.time_ns() // 1_000_000
 
 
 def remaining_s(deadline: float) -> float:

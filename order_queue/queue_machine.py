@@ -6,7 +6,7 @@
 - Dispatching an order to an executor does not change the state. The order stays pending until its result is committed
   (claims.py).
 - An approved order with a real payment method gets a bill. The address of a rejected order is dropped. changes.py has
-  the rules for later changes, and mail_rules.py has the email that they cause.
+  the rules for later changes. ledger_state.py adds the entries that they cause, and mail_rules.py adds the email.
 - A completed order stays in memory until PostgreSQL has it and the recorder evicts it (recorder.py). An order with an
   unfinished refund or open work (open_work.py) is not evicted. The id of an evicted order is kept, because an order
   must never run twice.
@@ -25,6 +25,7 @@ from msgspec.structs import replace
 from order_queue import commands
 from order_queue.completed.changes import changed, without_personal_data as without_personal_data  # noqa: PLC0414
 from order_queue.completed.evicted_changes import EvictedChanges
+from order_queue.completed.ledger_state import LedgerState
 from order_queue.completed.mail_rules import with_mails
 from order_queue.completed.open_work import OpenWork
 from order_queue.order_heap import OrderHeap
@@ -33,7 +34,7 @@ from utils.clocks.vector_clock import VectorClock
 from utils.domain.bill_events import BillRefusedError, new_bill
 from utils.domain.order import QUEUE_VERSION
 from utils.domain.order_ids import OrderIds
-from utils.domain.order_record import OrderRecord, OrderResult, OrderState
+from utils.domain.order_record import OrderRecord, OrderState, Sent
 from utils.storage.formats import Format
 
 
@@ -49,6 +50,7 @@ class _QueueState(msgspec.Struct, frozen=True):
     # See `QueueMachine.test_below`.
     test_below: int = 0
     events_read_to_ms: int = 0
+    ledger: LedgerState = msgspec.field(default_factory=LedgerState)
 
 
 _ALL_POSITIONS: Final = 2**63 - 1
@@ -77,16 +79,19 @@ class QueueMachine:
         self.test_below = 0
         # See `commands.MarkEventsRead`.
         self.events_read_to_ms = 0
+        self.ledger = LedgerState()
         self._encoder = msgspec.msgpack.Encoder()
         self._decoder = msgspec.msgpack.Decoder(OrderRecord)
 
     def apply(self, index: int, command: bytes) -> commands.CommandResult:
-        match commands.COMMAND.decode(command):
+        decoded = commands.COMMAND.decode(command)
+        self.ledger.is_open |= commands.opens_ledger(decoded)
+        match decoded:
             case commands.Enqueue() as enqueue:
                 return self._enqueue(index, enqueue)
             case commands.RecordRejection() as rejection:
                 return self._record_rejection(index, rejection)
-            case commands.CompleteOrders(results):
+            case commands.CompleteOrders() as results:
                 return self._complete(index, results)
             case commands.MarkRecorded(up_to_index):
                 while (first := self.first_unrecorded_index) is not None and first <= up_to_index:
@@ -102,6 +107,9 @@ class QueueMachine:
             case commands.MarkEventsRead(read_to_ms):
                 self.events_read_to_ms = read_to_ms
                 return None
+            case commands.ClosePeriod(before_ms):
+                self.ledger.closed_before_ms = max(before_ms, self.ledger.closed_before_ms)
+                return None
             case change:
                 return self._change(index, change)
 
@@ -110,9 +118,8 @@ class QueueMachine:
         pending = sorted(self._pending.values(), key=lambda record: record.position)
         completed = list(self._completed.values())
         unrecorded = [(index, order_id) for order_id, index in self._unrecorded.items()]
-        return SNAPSHOT.encode(
-            _QueueState(pending, completed, unrecorded, self._evicted.dump(), self.test_below, self.events_read_to_ms)
-        )
+        marks = (self.test_below, self.events_read_to_ms, self.ledger)
+        return SNAPSHOT.encode(_QueueState(pending, completed, unrecorded, self._evicted.dump(), *marks))
 
     def restore(self, snapshot: bytes) -> None:
         """Raises FormatTooNewError, without changing the state, if a later version wrote the snapshot."""
@@ -120,6 +127,7 @@ class QueueMachine:
         self._pending = {record.order_id: record for record in state.pending}
         self._completed, self._completed_ids_by_position = {}, {}
         self.work, self.test_below, self.events_read_to_ms = OpenWork(), state.test_below, state.events_read_to_ms
+        self.ledger = state.ledger
         requested: list[tuple[int, str]] = []
         # Convert one record at a time. Decoding all records together would take several times the memory.
         state.ended.reverse()
@@ -287,10 +295,10 @@ class QueueMachine:
         self._store_completed(record)
         return commands.Registered(record, is_new=True)
 
-    def _complete(self, index: int, results: tuple[OrderResult, ...]) -> commands.Completed:
+    def _complete(self, index: int, command: commands.CompleteOrders) -> commands.Completed:
         completed: list[OrderRecord] = []
         alarms: list[commands.ResultAlarm] = []
-        for result in results:
+        for result in command.results:
             if self.is_evicted(result.order_id):
                 continue
             record = self.record(result.order_id)
@@ -313,9 +321,10 @@ class QueueMachine:
                     story=append_event(history, ORDER_QUEUE, "completed", clock, epoch=result.epoch),
                     bill=new_bill(order) if result.approved and order and order.terms else None,
                 )
-                record = with_mails(record, ended)
-                self._store_completed(record)
-                completed.append(record)
+                if result.approved and order and order.terms and order.terms.tender:
+                    handed_over = Sent(order.terms.operator, "counter", order.accepted_at_ms, index, is_collected=True)
+                    ended = replace(ended, sent=handed_over)
+                completed.append(self._store_change(record, ended, command))
         return commands.Completed(tuple(completed), tuple(alarms))
 
     def _evict(self, up_to_index: int, orders_max: int) -> commands.Evicted:
@@ -344,7 +353,7 @@ class QueueMachine:
         if after is record:
             return commands.Changed(record, is_new=False)
         is_refund = after.refund is not None and record.refund is None
-        if not isinstance(command, commands.ChangeBill | commands.FinishMail):
+        if not isinstance(command, commands.ChangeBill | commands.AddBooking | commands.FinishMail):
             if is_refund and len(self._unfinished_refunds) >= command.bounds.pending_max:
                 return commands.Full("unfinished refunds", command.bounds.pending_max)
             if (full := self.full(command.bounds)) is not None:
@@ -352,9 +361,7 @@ class QueueMachine:
         self._evicted.discard(order_id)
         if is_refund:
             self._unfinished_refunds[order_id] = None
-        after = with_mails(record, after)
-        self._store_completed(after)
-        return commands.Changed(after, is_new=True)
+        return commands.Changed(self._store_change(record, after, command), is_new=True)
 
     def _complete_refund(self, index: int, command: commands.CompleteRefund) -> commands.RefundCompleted:
         order_id = command.order_id
@@ -367,7 +374,7 @@ class QueueMachine:
         refund = replace(record.refund, refund_code=command.refund_code, done_index=index)
         history = append_event((*record.story, *command.story), ORDER_QUEUE, "refunded", last_clock(record.story))
         del self._unfinished_refunds[order_id]
-        self._store_completed(with_mails(record, replace(record, refund=refund, story=history)))
+        self._store_change(record, replace(record, refund=refund, story=history), command)
         return commands.RefundCompleted(order_id, is_new=True, is_alarm=False)
 
     def _set_live(self, index: int, *, live: bool) -> None:
@@ -383,6 +390,11 @@ class QueueMachine:
         assert record.order is not None, "a pending order has its content"
         self._heap.push(record.order_id, quantity=record.order.quantity, position=record.position)
         self.work.track(record)
+
+    def _store_change(self, before: OrderRecord, after: OrderRecord, command: commands.Command) -> OrderRecord:
+        after = with_mails(before, self.ledger.with_entries(before, after, command))
+        self._store_completed(after)
+        return after
 
     def _store_completed(self, record: OrderRecord) -> None:
         self._completed[record.order_id] = self._encoder.encode(record)

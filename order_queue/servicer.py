@@ -7,7 +7,7 @@ from typing import Any
 
 from order_queue import commands, validation
 from order_queue.measures import measure
-from order_queue.node_servicer import NodeServicer, known, poll_deadline, queue_full, remaining_s
+from order_queue.node_servicer import NodeServicer, known, now_ms, poll_deadline, queue_full, remaining_s
 from order_queue.wakeups import WORK, completion_of
 from utils.clocks.history import last_clock
 from utils.domain.order_record import OrderRecord, OrderState
@@ -31,10 +31,20 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         self._check_bill = check_bill
 
     async def Enqueue(self, request: pb.EnqueueRequest, context: Any) -> pb.EnqueueResponse:
+        return await self._enqueue(request, context, is_owner=False)
+
+    async def EnterOrder(self, request: pb.EnqueueRequest, context: Any) -> pb.EnqueueResponse:
+        return await self._enqueue(request, context, is_owner=True)
+
+    async def _enqueue(self, request: pb.EnqueueRequest, context: Any, *, is_owner: bool) -> pb.EnqueueResponse:
         order = validation.queued_order(request.order)
+        validation.order_source(order, is_owner=is_owner)
         fingerprint = validation.fingerprint(request.fingerprint)
         history = packed_history_from_proto(request.story)
-        delivery, limits = validation.delivery(request.delivery), validation.unpaid_limits(request)
+        delivery, limits = (
+            validation.delivery(request.delivery),
+            None if is_owner else validation.unpaid_limits(request),
+        )
         command = commands.Enqueue(order, fingerprint, self._bounds, history, delivery, limits)
         deadline = poll_deadline(request.wait_ms, context)
         record = await self._register(order.order_id, command, context)
@@ -108,7 +118,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
 
     async def Complete(self, request: pb.CompleteRequest, context: Any) -> pb.CompleteResponse:
         results = validation.results(request.results)
-        result = await self._propose(commands.CompleteOrders(results), context)
+        result = await self._propose(commands.CompleteOrders(results, now_ms()), context)
         assert isinstance(result, commands.Completed)
         if recording.is_on():
             for record in filter(None, (self._machine.record(one.order_id) for one in results)):

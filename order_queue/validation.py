@@ -11,6 +11,7 @@ from typing import Final
 from google.protobuf.message import Message
 
 from utils.domain.bill_events import BillEvent
+from utils.domain.bookings import Booking
 from utils.domain.charges import items_cents
 from utils.domain.delivery import TRACKING_URL_LENGTH_MAX, is_tracking
 from utils.domain.money import AMOUNT_CENTS_MAX
@@ -23,15 +24,16 @@ from utils.domain.order import (
     REASONS_MAX,
     TEXT_LENGTH_MAX,
     TITLE_LENGTH_MAX,
+    BillTerms,
     QueuedOrder,
     Reason,
     UnpaidLimits,
 )
 from utils.domain.order_record import OrderResult
-from utils.pb import bill_pb2, order_pb2, order_queue_pb2
+from utils.pb import bill_pb2, ledger_pb2, order_pb2, order_queue_pb2
 from utils.rpc import convert
 from utils.rpc.errors import InvalidArgument
-from utils.rpc.mirror import event_from_proto, flat_from_proto
+from utils.rpc.mirror import booking_from_proto, event_from_proto, flat_from_proto
 
 # Together, ORDER_BYTES_MAX and HANDED_OUT_MAX ensure that a poll response never exceeds the message size limit.
 ORDER_BYTES_MAX: Final = 96 * 1024
@@ -121,8 +123,19 @@ def queued_order(message: order_queue_pb2.QueuedOrder) -> QueuedOrder:
     _require(is_simulated or not order.from_lab, "an order with a real payment method cannot be the lab's")
     if order.terms is not None:
         _storable(message.terms, _URL_LENGTH_MAX)
+        _storable(message.terms.seller, _URL_LENGTH_MAX)
         _require(order.terms.due_at_ms <= _TIME_MS_MAX, "due_at_ms must be before the year 10000")
     return order
+
+
+def order_source(order: QueuedOrder, *, is_owner: bool) -> None:
+    """Only the owner can enter an order that is paid already, and the owner cannot charge a card without its checks."""
+    terms = order.terms or BillTerms()
+    if is_owner:
+        required_text("terms.operator", terms.operator)
+        _require(not order.instrument.method.is_hosted, "the owner cannot enter an order that is paid through Stripe")
+    else:
+        _require(not (terms.operator or terms.tender or terms.is_practice), "the owner's orders need EnterOrder")
 
 
 def unpaid_limits(request: order_queue_pb2.EnqueueRequest) -> UnpaidLimits | None:
@@ -142,6 +155,14 @@ def bill_event(message: bill_pb2.BillEvent) -> BillEvent | None:
     _require(message.opened.due_at_ms <= _TIME_MS_MAX, "due_at_ms must be before the year 10000")
     _require(not message.HasField("opened") or bool(message.opened.session_id and message.opened.url), "url is missing")
     return event_from_proto(message)
+
+
+def booking(message: ledger_pb2.Booking) -> Booking:
+    _storable(message.payment, _NAME_LENGTH_MAX)
+    _require(message.payment.amount_cents <= AMOUNT_CENTS_MAX, f"amount_cents must be at most {AMOUNT_CENTS_MAX}")
+    if (converted := booking_from_proto(message)) is None:
+        raise InvalidArgument("booking is missing")
+    return converted
 
 
 def reasons(messages: Sequence[order_pb2.Reason]) -> tuple[Reason, ...]:

@@ -6,6 +6,7 @@ import hashlib
 import os
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
 
@@ -202,6 +203,8 @@ def restored_queue(state: bytes, index: int, restored: Restored) -> tuple[bytes,
     machine.restore(SNAPSHOT.encode(replace(snapshot, pending=pending, ended=ended)))
     restored.lapsed.sort()
     restored.is_live = machine.is_live
+    # A counter would repeat if the same backup were restored twice, so the series is named after the time.
+    machine.ledger.series = f"{datetime.now(UTC):%y%m%d%H%M%S}"
     index = _drop_waiting_mail(machine, index, restored)
     return machine.snapshot(), index + SKIPPED_INDEXES
 

@@ -1,9 +1,7 @@
 """BillService: records what happens to bills, and hands out their steps to the executors' leader."""
 
 import re
-import time
 from collections.abc import Iterable
-from functools import partial
 from typing import Any, Final
 
 import msgspec
@@ -11,13 +9,14 @@ import msgspec
 from order_queue import commands, validation
 from order_queue.bills.read_pace import ReadPace
 from order_queue.completed.changes import with_event
-from order_queue.node_servicer import NodeServicer, RecordLost, known, poll_deadline
+from order_queue.node_servicer import NodeServicer, RecordLost, known, now_ms, poll_deadline
 from order_queue.schedule import Schedule
 from order_queue.wakeups import BILLS, loop_time
 from utils.clocks.history import last_clock
 from utils.domain import bill_events
 from utils.domain.bill_events import BillEvent, BillRefusedError
 from utils.domain.bill_steps import Step, StepKind
+from utils.domain.bookings import Booking
 from utils.domain.order_record import OrderRecord
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
@@ -57,6 +56,13 @@ class BillServicer(NodeServicer, billing_pb2_grpc.BillServiceServicer):
             raise InvalidArgument("event must be one of received, cancel, refund, repaid and release")
         operator = validation.required_text("operator", request.operator)
         changed = await self._apply(validation.order_id(request.order_id), event, context, operator=operator)
+        record = await self._until_settled(changed.record, deadline)
+        return pb.ChangeBillResponse(record=order_record_to_proto(record), is_new=changed.is_new)
+
+    async def AddBooking(self, request: pb.AddBookingRequest, context: Any) -> pb.ChangeBillResponse:
+        deadline, booking = poll_deadline(request.wait_ms, context), validation.booking(request.booking)
+        operator = validation.required_text("operator", request.operator)
+        changed = await self._apply(validation.order_id(request.order_id), booking, context, operator=operator)
         record = await self._until_settled(changed.record, deadline)
         return pb.ChangeBillResponse(record=order_record_to_proto(record), is_new=changed.is_new)
 
@@ -169,8 +175,14 @@ class BillServicer(NodeServicer, billing_pb2_grpc.BillServiceServicer):
             event = msgspec.structs.replace(event, payment_id=msgspec.UNSET)
         return (await self._apply(order_id, event, context)).record
 
-    async def _apply(self, order_id: str, event: BillEvent, context: Any, operator: str = "") -> commands.Changed:
-        command = partial(commands.ChangeBill, order_id, event, time.time_ns() // 1_000_000)
+    async def _apply(
+        self, order_id: str, event: BillEvent | Booking, context: Any, operator: str = ""
+    ) -> commands.Changed:
+        def command(archived: OrderRecord | None) -> commands.Change:
+            if isinstance(event, Booking):
+                return commands.AddBooking(order_id, event, now_ms(), operator, archived)
+            return commands.ChangeBill(order_id, event, now_ms(), archived, operator)
+
         result = await self._change(order_id, command, context)
         record = known(order_id, result.record)
         if isinstance(result, commands.ChangeRefused):

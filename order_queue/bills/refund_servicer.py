@@ -7,12 +7,11 @@ leader in the queue or among the executors. Refunds need no claims or epochs, be
 if two executors carry out the same refund, each participant still acts once.
 """
 
-import time
 from functools import partial
 from typing import Any
 
 from order_queue import commands, validation
-from order_queue.node_servicer import NodeServicer, known, poll_deadline, remaining_s
+from order_queue.node_servicer import NodeServicer, known, now_ms, poll_deadline, remaining_s
 from order_queue.wakeups import REFUNDS, refund_of
 from utils.clocks.history import last_clock
 from utils.domain.order import TEXT_LENGTH_MAX
@@ -59,6 +58,7 @@ class RefundServicer(NodeServicer, refund_pb2_grpc.RefundServiceServicer):
             validation.order_id(request.order_id),
             validation.required_text("refund_code", request.refund_code),
             packed_history_from_proto(request.story),
+            now_ms(),
         )
         result = await self._propose(command, context)
         assert isinstance(result, commands.RefundCompleted)
@@ -77,8 +77,7 @@ class RefundServicer(NodeServicer, refund_pb2_grpc.RefundServiceServicer):
         order_id = validation.order_id(request.order_id)
         operator = validation.required_text("operator", request.operator)
         reason = validation.required_text("reason", request.reason, TEXT_LENGTH_MAX)
-        now_ms = time.time_ns() // 1_000_000
-        command = partial(commands.RequestRefund, order_id, operator, reason, request.restock, now_ms, self._bounds)
+        command = partial(commands.RequestRefund, order_id, operator, reason, request.restock, now_ms(), self._bounds)
         result = await self._change(order_id, command, context)
         record = known(order_id, result.record)
         if isinstance(result, commands.ChangeRefused):

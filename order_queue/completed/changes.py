@@ -2,6 +2,7 @@
 
 - An approved order can be refunded once. The first request wins. An order with a bill follows the bill's rules.
 - A sold order can be marked as shipped once. A mistaken mark can be undone, and its tracking link can be replaced.
+- An order for collection is marked as ready first, even if it is paid only when it is collected.
 - The address can be corrected until the order is shipped. The contact can be corrected later, too.
 - A message that no longer waits can be sent again once. So can its copy.
 - Personal data can be erased once the shop no longer needs it.
@@ -15,16 +16,19 @@ from msgspec.structs import replace
 from order_queue import commands
 from utils.clocks.history import ORDER_QUEUE, append_event
 from utils.clocks.vector_clock import VectorClock
-from utils.domain import bill_events
+from utils.domain import bill_events, bookings
 from utils.domain.bill import REVIEW, Closing
+from utils.domain.ledger import entries_of
 from utils.domain.mail import Mail, MailKind, MailState
-from utils.domain.order_record import OrderRecord, OrderState, Refund, Sent
+from utils.domain.order_record import OrderRecord, OrderState, Ready, Refund, Sent
 
 # No copy is added to an outbox of this size, so that room is left for the email about later changes.
 _MAILS_WITH_COPIES_MAX: Final = 250
+# An order with this many entries takes no further payment or reversal. This bounds the size of its record.
+_ENTRIES_MAX: Final = 250
 
 
-def changed(record: OrderRecord, command: commands.Change, index: int) -> OrderRecord | None:
+def changed(record: OrderRecord, command: commands.Change, index: int) -> OrderRecord | None:  # noqa: C901 - one case each
     """Returns the new record: `record` itself for a no-op, or None if the change is refused.
 
     Raises BillRefusedError if a bill refuses the change.
@@ -36,6 +40,12 @@ def changed(record: OrderRecord, command: commands.Change, index: int) -> OrderR
             return _marked(record, sent, index)
         case commands.TakeBackSent(packing_list=packing_list):
             return _unmarked(record, packing_list, index)
+        case commands.MarkReady(ready=ready):
+            return _marked_ready(record, ready, index)
+        case commands.SetNote():
+            return _noted(record, command, index)
+        case commands.AddBooking():
+            return _booked(record, command, index)
         case commands.CorrectContact():
             return _contact_corrected(record, command, index)
         case commands.CorrectDelivery():
@@ -56,6 +66,11 @@ def with_event(record: OrderRecord, event: bill_events.BillEvent, at_ms: int, in
     bill = bill_events.apply(record.order, record.bill, event, at_ms)
     if bill == record.bill:
         return record
+    if bill.closing and record.is_sent:
+        # Its payment was reversed. A cancellation would put copies on sale that are not in the shop.
+        raise bill_events.BillRefusedError("its books have left the shop, so record its payment or write it off")
+    if isinstance(event, bill_events.Received):
+        _require_room(record)
     after = replace(record, bill=bill, revised_index=index)
     # A cancellation or a whole refund ends the fraud review. A withdrawn order can still be paid, so it stays held.
     is_cancelled = bill.closing is not None and not (bill.closing is Closing.WITHDRAWN and bill.collecting)
@@ -68,7 +83,7 @@ def without_personal_data(record: OrderRecord) -> OrderRecord:
     order = record.order
     if order is not None:
         order = replace(order, customer_hash="", terms=order.terms and replace(order.terms, client_hash=""))
-    return replace(record, order=order, delivery=b"")
+    return replace(record, order=order, delivery=b"", note=b"")
 
 
 def without_texts(record: OrderRecord) -> OrderRecord:
@@ -88,6 +103,37 @@ def without_texts(record: OrderRecord) -> OrderRecord:
         bill=record.bill and bill_events.without_texts(record.bill),
         mails=mails,
     )
+
+
+def _booked(record: OrderRecord, command: commands.AddBooking, index: int) -> OrderRecord | None:
+    if record.order is None or record.bill is None:
+        return None
+    bill = bookings.apply(record.order, record.bill, entries_of(record), command.booking, command.at_ms)
+    if bill == record.bill:
+        return record
+    if not isinstance(command.booking, bookings.Settlement):
+        _require_room(record)
+    return replace(record, bill=bill, revised_index=index)
+
+
+def _require_room(record: OrderRecord) -> None:
+    if len(record.entries) >= _ENTRIES_MAX:
+        raise bill_events.BillRefusedError(f"it already has {_ENTRIES_MAX} entries")
+
+
+def _marked_ready(record: OrderRecord, ready: Ready | None, index: int) -> OrderRecord | None:
+    if (ready is None) == (record.ready is None):
+        return record
+    is_allowed = record.is_to_be_packed if ready else not record.is_sent
+    return replace(record, ready=ready, revised_index=index) if is_allowed else None
+
+
+def _noted(record: OrderRecord, command: commands.SetNote, index: int) -> OrderRecord | None:
+    if record.note == command.after:
+        return record
+    if not record.ended_index or record.is_erased or hashlib.sha256(record.note).digest() != command.before_digest:
+        return None
+    return replace(record, note=command.after, revised_index=index)
 
 
 def _erased(record: OrderRecord, command: commands.ErasePersonalData, index: int) -> OrderRecord | None:
@@ -142,7 +188,8 @@ def _marked(record: OrderRecord, sent: Sent, index: int) -> OrderRecord | None:
 
 
 def _unmarked(record: OrderRecord, packing_list: str, index: int) -> OrderRecord | None:
-    if not record.is_sold or not record.delivery:
+    is_sent_unpaid = record.sent is not None and record.bill is not None and not record.bill.is_paid
+    if not (record.is_sold or is_sent_unpaid) or not record.delivery:
         return None
     if record.sent is None or record.sent.taken_back or packing_list not in ("", record.sent.packing_list):
         return record

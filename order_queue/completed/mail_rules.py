@@ -34,8 +34,21 @@ def _caused(before: OrderRecord, after: OrderRecord) -> Iterator[Mail]:
         yield from (Mail(MailKind.RECEIPT), Mail(MailKind.NEW_ORDER))
     elif before.refund and after.refund and after.refund.done_index != before.refund.done_index:
         yield Mail(MailKind.REFUNDED)
-    if after.is_sent and not after.erased_index and _shipment(before) != _shipment(after):
+    if _is_newly_short(before, after):
+        yield Mail(MailKind.INSTRUCTIONS)
+    if after.ready and not before.ready:
+        yield Mail(MailKind.READY)
+    if after.is_sent and not (after.erased_index or after.is_collected) and _shipment(before) != _shipment(after):
         yield Mail(MailKind.SHIPPED)
+
+
+def _is_newly_short(before: OrderRecord, after: OrderRecord) -> bool:
+    """Whether the customer must be told what is missing: too little has arrived, or their receipt no longer holds."""
+    old, new = before.bill, after.bill
+    # Without stored entries, nodes of a version that lacks this rule may apply the same command.
+    if old is None or new is None or not after.entries or new.session_id or new.difference_cents >= 0:
+        return False
+    return old.is_paid or new.received_cents not in (0, old.received_cents)
 
 
 def _shipment(record: OrderRecord) -> str | None:

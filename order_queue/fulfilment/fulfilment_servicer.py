@@ -4,7 +4,6 @@ Each change is a command in the queue's log, so the change stays idempotent acro
 """
 
 import hashlib
-import time
 from functools import partial
 from typing import Any
 
@@ -13,9 +12,9 @@ from msgspec.structs import replace
 from order_queue import commands, validation
 from order_queue.completed.changes import without_personal_data, without_texts
 from order_queue.fulfilment.listing_servicer import ListingServicer
-from order_queue.node_servicer import known
+from order_queue.node_servicer import known, now_ms
 from utils.domain.lab_orders import is_lab_order
-from utils.domain.order_record import OrderRecord, Sent
+from utils.domain.order_record import OrderRecord, Ready, Sent
 from utils.domain.outbox import why_not_again
 from utils.observe.logging import get_logger
 from utils.pb import fulfilment_pb2 as pb, fulfilment_pb2_grpc
@@ -32,7 +31,7 @@ class FulfilmentServicer(ListingServicer, fulfilment_pb2_grpc.FulfilmentServiceS
         operator = validation.required_text("operator", request.operator)
         packing_list = validation.required_text("packing_list", request.packing_list)
         tracking_url = validation.tracking_url(request.tracking_url)
-        sent = Sent(operator, packing_list, time.time_ns() // 1_000_000, tracking_url=tracking_url)
+        sent = Sent(operator, packing_list, now_ms(), tracking_url=tracking_url, is_collected=request.is_collected)
 
         def command(archived: OrderRecord | None) -> commands.Change:
             if (record := archived or self._machine.record(order_id)) and is_lab_order(record.order):
@@ -43,6 +42,28 @@ class FulfilmentServicer(ListingServicer, fulfilment_pb2_grpc.FulfilmentServiceS
         if changed.is_new:
             log.info("order marked as shipped", order_id=order_id, operator=operator, packing_list=packing_list)
         return pb.MarkSentResponse(record=order_record_to_proto(changed.record))
+
+    async def MarkReady(self, request: pb.MarkReadyRequest, context: Any) -> pb.MarkReadyResponse:
+        order_id = validation.order_id(request.order_id)
+        operator = validation.required_text("operator", request.operator)
+        packing_list = request.packing_list and validation.required_text("packing_list", request.packing_list)
+        ready = Ready(operator, packing_list, now_ms()) if packing_list else None
+        result = await self._change(order_id, partial(commands.MarkReady, order_id, ready, self._bounds), context)
+        changed = _accepted(order_id, result, "need not be packed" if ready else "has already been collected")
+        if changed.is_new:
+            log.info("order's readiness changed", order_id=order_id, operator=operator, is_ready=ready is not None)
+        return pb.MarkReadyResponse(record=order_record_to_proto(changed.record))
+
+    async def SetNote(self, request: pb.SetNoteRequest, context: Any) -> pb.SetNoteResponse:
+        order_id = validation.order_id(request.order_id)
+        operator = validation.required_text("operator", request.operator)
+        before_digest, after = hashlib.sha256(request.before).digest(), validation.delivery(request.after)
+        command = partial(commands.SetNote, order_id, before_digest, after, self._bounds)
+        result = await self._change(order_id, command, context)
+        changed = _accepted(order_id, result, "is pending or erased, or its note has been changed")
+        if changed.is_new:
+            log.info("note changed", order_id=order_id, operator=operator)
+        return pb.SetNoteResponse(record=order_record_to_proto(changed.record, with_delivery=True))
 
     async def TakeBackSent(self, request: pb.TakeBackSentRequest, context: Any) -> pb.TakeBackSentResponse:
         order_id = validation.order_id(request.order_id)

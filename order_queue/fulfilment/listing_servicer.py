@@ -1,4 +1,4 @@
-"""The methods of FulfilmentService that only read orders.
+"""The methods of FulfilmentService that list and sum orders.
 
 They merge the orders that only the queue has with the records in PostgreSQL. The queue is read first, so an order that
 is written to PostgreSQL in between is not missed. If an order is in both places, the queue's record wins.
@@ -6,20 +6,22 @@ is written to PostgreSQL in between is not missed. If an order is in both places
 
 import bisect
 from collections import Counter
-from collections.abc import Awaitable, Collection, Sequence
+from collections.abc import Awaitable, Callable
 from typing import Any, Final, TypeVar
 
 from msgspec.structs import replace
 
-from order_queue.node_servicer import NodeServicer
-from order_queue.records.record_store import CommittedSums
+from order_queue import commands
+from order_queue.node_servicer import NodeServicer, now_ms
+from order_queue.records.record_store import CommittedSums, EntrySums, RecordStore
 from utils.domain import spelling
 from utils.domain.copies import changing_copies, committed_copies
-from utils.domain.lab_orders import is_lab_order
+from utils.domain.entries import EntrySum, merged
+from utils.domain.ledger import entries_of, sum_of
 from utils.domain.order import TEXT_LENGTH_MAX
 from utils.domain.order_filter import OrderFilter
 from utils.domain.order_record import OrderRecord
-from utils.domain.sales import sale_of_record, summed
+from utils.domain.sales import sales_from
 from utils.pb import fulfilment_pb2 as pb
 from utils.rpc.convert import order_record_to_proto
 from utils.rpc.errors import InvalidArgument, Unavailable
@@ -35,6 +37,7 @@ _BOOK_KEYS_MAX: Final = 1_000
 # The number of books on a page of sums. A key has at most 800 bytes, so a page has at most about 4 MB.
 _SUMMED_MAX: Final = 5_000
 _T = TypeVar("_T")
+_Sums = TypeVar("_Sums", CommittedSums, EntrySums)
 
 
 class ListingServicer(NodeServicer):
@@ -65,22 +68,16 @@ class ListingServicer(NodeServicer):
             is_filtered=True,
         )
 
+    async def SumEntries(self, request: pb.SumSalesRequest, context: Any) -> pb.SumEntriesResponse:
+        sums = await self._sum_entries(list(request.boundaries_ms), context, may_open=True)
+        return pb.SumEntriesResponse(sums=[fields_of(one) for one in sums])
+
     async def SumSales(self, request: pb.SumSalesRequest, context: Any) -> pb.SumSalesResponse:
-        boundaries = list(request.boundaries_ms)
-        if not 2 <= len(boundaries) <= _BOUNDARIES_MAX or boundaries != sorted(boundaries):
-            raise InvalidArgument(f"boundaries_ms must be 2 to {_BOUNDARIES_MAX} ascending times")
-        unarchived = await self._unarchived(context)
-        sales = [
-            replace(sale_of_record(record), period=bisect.bisect_right(boundaries, order.accepted_at_ms) - 1)
-            for record in unarchived.values()
-            if (order := record.order) and boundaries[0] <= order.accepted_at_ms < boundaries[-1]
-            if not (record.is_test or is_lab_order(order))
-        ]
-        if self._archive is not None:
-            sales += await self._from_postgres(
-                self._archive.sales(boundaries, self._machine.test_below, list(unarchived))
-            )
-        return pb.SumSalesResponse(sales=[fields_of(sale) for sale in summed(sales)])
+        # An earlier back office calls this during an upgrade, when opening the ledger would stop the older nodes.
+        sums = await self._sum_entries(list(request.boundaries_ms), context, may_open=False)
+        has_real_money = self._machine.test_below > 0 or not all(one.is_simulated for one in sums)
+        sales = sales_from(one for one in sums if one.is_simulated != has_real_money)
+        return pb.SumSalesResponse(sales=[fields_of(sale) for sale in sales])
 
     async def SumCommitted(self, request: pb.SumCommittedRequest, context: Any) -> pb.SumCommittedResponse:
         """Counts each order exactly once, in a state that it had during the call. Raises Unavailable if it cannot."""
@@ -90,7 +87,9 @@ class ListingServicer(NodeServicer):
         if any(len(key) > TEXT_LENGTH_MAX or "\0" in key for key in (*wanted, after)):
             raise InvalidArgument(f"a book key can have at most {TEXT_LENGTH_MAX} characters, and no NUL")
         unarchived = await self._unarchived(context)
-        archived = await self._archived_copies(wanted, after, list(unarchived))
+        # One book more than a page shows whether another page follows.
+        read = await self._complete_sums(lambda store: store.committed(wanted, after, _SUMMED_MAX + 1, [*unarchived]))
+        archived = read or CommittedSums({}, {}, "")
         committed, changing = Counter(archived.committed), Counter(archived.changing)
         for record in unarchived.values():
             committed.update(committed_copies(record))
@@ -102,17 +101,36 @@ class ListingServicer(NodeServicer):
             next=page[-1] if len(keys) > len(page) else "",
         )
 
-    async def _archived_copies(self, wanted: Collection[str], after: str, excluding: Sequence[str]) -> CommittedSums:
-        """Returns PostgreSQL's sums for a page and one more book. A sum that is too low would oversell a book."""
+    async def _sum_entries(self, boundaries: list[int], context: Any, *, may_open: bool) -> list[EntrySum]:
+        if not 2 <= len(boundaries) <= _BOUNDARIES_MAX or boundaries != sorted(boundaries):
+            raise InvalidArgument(f"boundaries_ms must be 2 to {_BOUNDARIES_MAX} ascending times")
+        await self._confirm_leadership(context)
+        ledger, now = self._machine.ledger, now_ms()
+        # A change that is already on its way, or comes from a leader with a slow clock, then counts in a later period.
+        ended_ms = max((boundary for boundary in boundaries if boundary <= now), default=0)
+        if ended_ms > ledger.closed_before_ms and (may_open or ledger.is_open):
+            await self._propose(commands.ClosePeriod(ended_ms), context)
+        unarchived = await self._unarchived(context)
+        sums = [
+            sum_of(record, entry, bisect.bisect_right(boundaries, entry.at_ms) - 1)
+            for record in unarchived.values()
+            for entry in entries_of(record)
+            if boundaries[0] <= entry.at_ms < boundaries[-1]
+        ]
+        archived = await self._complete_sums(lambda store: store.entry_sums(boundaries, list(unarchived)))
+        return merged([*sums, *(archived.sums if archived else ())])
+
+    async def _complete_sums(self, read: Callable[[RecordStore], Awaitable[_Sums | None]]) -> _Sums | None:
+        """Returns PostgreSQL's sums, or None without PostgreSQL. Raises Unavailable if they might lack an order."""
         if self._archive is None:
             if self._machine.completed_count > self._machine.unrecorded_count:
                 raise Unavailable("some orders are in PostgreSQL, but the queue's DATABASE_URL is not set")
-            return CommittedSums({}, {}, "")
+            return None
         # The keeper first writes the orders in memory that a restarted or replaced PostgreSQL has lost.
         checked = await self._from_postgres(self._keeper.complete_incarnation()) if self._keeper else ""
         if checked is None:
             raise Unavailable("PostgreSQL has lost order records: restore them from a backup, or accept their loss")
-        sums = await self._from_postgres(self._archive.committed(wanted, after, _SUMMED_MAX + 1, excluding))
+        sums = await self._from_postgres(read(self._archive))
         if sums is None:
             raise Unavailable("the orders of an earlier version are still being prepared: try again in a few minutes")
         if checked and sums.incarnation != checked:

@@ -17,11 +17,13 @@ import psycopg
 from psycopg.types.json import Jsonb
 
 from utils.domain.copies import changing_copies, committed_copies
+from utils.domain.lab_orders import is_lab_order
+from utils.domain.ledger import entries_of, is_simulated
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order_filter import OrderFilter, titles_of
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_status import has_waiting_mail, needs_attention, needs_review, status_of
-from utils.domain.sales import Sales, sale_of_record
+from utils.domain.sales import sale_of_record
 
 _Row = dict[str, Any]
 _Cursor = psycopg.AsyncCursor[_Row]
@@ -29,7 +31,8 @@ _Cursor = psycopg.AsyncCursor[_Row]
 # A new rule for one of these columns needs a migration that sets `derived_index` to NULL.
 COLUMNS: Final = (
     "status", "needs_attention", "needs_review", "has_waiting_mail", "titles", "title_trigrams", "paid_cents",
-    "refunded_cents", "tax_refunded_cents", "committed_copies", "changing_copies",
+    "refunded_cents", "tax_refunded_cents", "committed_copies", "changing_copies", "implied_entries", "entry_times",
+    "is_simulated", "is_to_be_packed", "is_ready",
 )  # fmt: skip
 # The year 9000, which Python and PostgreSQL can both represent.
 TIME_MS_MAX: Final = 222 * 10**12
@@ -54,7 +57,10 @@ _CONDITIONS: Final[dict[str, str]] = {
     "before": "position < %(before)s",
     # This includes the condition of the index order_records_to_be_sent.
     "to_be_sent": f"{TO_BE_SENT} AND NOT {_IS_FROM_LAB}",
-    "packing_list": "sent IS NOT NULL AND sent->>'packing_list' = %(packing_list)s",
+    "packing_list": (
+        "(sent IS NOT NULL AND sent->>'packing_list' = %(packing_list)s"
+        " OR ready IS NOT NULL AND ready->>'packing_list' = %(packing_list)s)"
+    ),
     "bill_states": "bill_state = ANY(%(bill_states)s)",
     "is_sent": "sent IS NOT NULL",
     "placed_from_ms": "accepted_at >= %(start)s",
@@ -68,6 +74,9 @@ _DERIVED_CONDITIONS: Final[dict[str, str]] = {
     "needs_review": "needs_review AND " + _IS_NO_TEST,
     "has_waiting_mail": "has_waiting_mail",
     "has_committed_copies": "committed_copies IS NOT NULL",
+    "to_be_packed": f"is_to_be_packed AND {_IS_NO_TEST}",
+    "is_ready": f"is_ready AND {_IS_NO_TEST}",
+    "entries_before_ms": "entry_times && int8range(%(entries_start)s, %(entries_end)s)",
 }
 
 _DAY: Final = "(accepted_at AT TIME ZONE 'UTC')::date"
@@ -87,16 +96,17 @@ SELECT min(position) AS lowest, max((
 )) AS highest FROM steps WHERE day < %(end)s
 """
 
-_SALES: Final = f"""
-SELECT width_bucket(accepted_at, %(boundaries)s) - 1 AS period, coalesce(currency, %(currency)s) AS currency,
-    count(*) FILTER (WHERE status = 'approved') AS orders,
-    sum(paid_cents)::bigint AS paid_cents, sum(refunded_cents)::bigint AS refunded_cents,
-    coalesce(sum(tax_cents) FILTER (WHERE status = 'approved'), 0)::bigint AS tax_cents,
-    sum(tax_refunded_cents)::bigint AS tax_refunded_cents
-FROM order_records
-WHERE {_DAY} BETWEEN %(first_day)s AND %(last_day)s AND accepted_at >= %(start)s AND accepted_at < %(end)s
-    AND {_IS_NO_TEST} AND NOT {_IS_FROM_LAB} AND order_id <> ALL(%(excluding)s)
-GROUP BY 1, 2
+_ENTRY_SUMS: Final = """
+SELECT entry.kind, width_bucket(entry.at_ms, %(boundaries)s::bigint[]) - 1 AS period,
+    coalesce(currency, %(currency)s) AS currency, is_simulated, entry.method,
+    coalesce(tax_percent, '') AS tax_percent, coalesce(terms->>'country', '') AS country,
+    sum(CASE WHEN entry.reverses IS NULL THEN 1 ELSE -1 END) AS count,
+    coalesce(sum(entry.amount_cents), 0)::bigint AS amount_cents, coalesce(sum(entry.tax_cents), 0)::bigint AS tax_cents
+FROM order_records, jsonb_to_recordset(coalesce(entries, implied_entries))
+    AS entry (kind text, at_ms bigint, amount_cents bigint, tax_cents bigint, method text, reverses integer)
+WHERE entry_times && int8range(%(start)s, %(end)s) AND entry.at_ms >= %(start)s AND entry.at_ms < %(end)s
+    AND order_id <> ALL(%(excluding)s)
+GROUP BY 1, 2, 3, 4, 5, 6, 7
 """
 
 # A completed order's changing copies are among its committed ones. The collation "C" sorts as Python does.
@@ -117,6 +127,7 @@ def columns(record: OrderRecord) -> _Row:
     # The last two "trigrams" of a title are shorter, so that every part of a title is the start of some trigram.
     trigrams = {title[start : start + 3] for title in titles.split() for start in range(len(title))}
     committed, changing = committed_copies(record), changing_copies(record)
+    entries = entries_of(record)
     return {
         "status": status_of(record),
         "needs_attention": needs_attention(record),
@@ -124,11 +135,17 @@ def columns(record: OrderRecord) -> _Row:
         "has_waiting_mail": has_waiting_mail(record),
         "titles": titles,
         "title_trigrams": " ".join(trigrams),
+        # Only earlier versions read these three, which they may do during an upgrade.
         "paid_cents": sale.paid_cents,
         "refunded_cents": sale.refunded_cents,
         "tax_refunded_cents": sale.tax_refunded_cents,
         "committed_copies": Jsonb(committed) if committed else None,
         "changing_copies": Jsonb(changing) if changing else None,
+        "implied_entries": Jsonb(msgspec.to_builtins(entries)) if entries and not record.entries else None,
+        "entry_times": f"[{entries[0].at_ms},{entries[-1].at_ms}]" if entries else None,
+        "is_simulated": is_simulated(record),
+        "is_to_be_packed": record.is_to_be_packed and not is_lab_order(record.order),
+        "is_ready": record.is_ready,
     }
 
 
@@ -140,6 +157,8 @@ async def find(cursor: _Cursor, wanted: OrderFilter, count: int, *, is_derived: 
         conditions.append(_IS_FROM_LAB if wanted.from_lab else f"NOT {_IS_FROM_LAB}")
     values = msgspec.structs.asdict(wanted) | _period(wanted.placed_from_ms, wanted.placed_before_ms or TIME_MS_MAX)
     values |= {"count": count, "nearby": _NEARBY, "trigrams": _trigram_query(wanted.title_part)}
+    entries_end = min(wanted.entries_before_ms, TIME_MS_MAX)
+    values |= {"entries_start": min(wanted.entries_from_ms, entries_end), "entries_end": entries_end}
     if wanted.placed_from_ms or wanted.placed_before_ms:
         values |= await _positions(cursor, values["first_day"], values["last_day"] + timedelta(1))
         conditions.append("position BETWEEN %(lowest)s AND %(highest)s")
@@ -156,16 +175,11 @@ async def find(cursor: _Cursor, wanted: OrderFilter, count: int, *, is_derived: 
     return rows[:count] + [row for row in rows[count:] if row["position"] == rows[count - 1]["position"]]
 
 
-async def sum_sales(
-    cursor: _Cursor, boundaries_ms: Sequence[int], test_below: int, excluding: Sequence[str]
-) -> list[Sales]:
-    values = _period(boundaries_ms[0], boundaries_ms[-1]) | {
-        "boundaries": [_time(boundary) for boundary in boundaries_ms],
-        "currency": CURRENCY_CODE,
-        "test_below": test_below,
-        "excluding": list(excluding),
-    }
-    return [Sales(**row) for row in await _rows(cursor, _SALES, values)]
+async def sum_entries(cursor: _Cursor, boundaries_ms: Sequence[int], excluding: Sequence[str]) -> list[_Row]:
+    """Returns rows with the fields of EntrySum."""
+    boundaries = [min(boundary, TIME_MS_MAX) for boundary in boundaries_ms]
+    values = {"boundaries": boundaries, "start": boundaries[0], "end": boundaries[-1], "currency": CURRENCY_CODE}
+    return await _rows(cursor, _ENTRY_SUMS, values | {"excluding": list(excluding)})
 
 
 async def sum_committed(

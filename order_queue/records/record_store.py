@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Collection, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from datetime import UTC, datetime
 from typing import Any, Final
 
@@ -15,10 +15,10 @@ from psycopg.types.json import Jsonb
 
 from order_queue.records import record_search as search
 from order_queue.records.record_schema import COMPONENT as COMPONENT, STEPS as STEPS  # noqa: PLC0414
+from utils.domain.entries import EntrySum
 from utils.domain.order import QueuedOrder
 from utils.domain.order_filter import OrderFilter as OrderFilter  # noqa: PLC0414
 from utils.domain.order_record import OrderRecord
-from utils.domain.sales import Sales
 from utils.observe import metrics
 from utils.observe.logging import get_logger
 from utils.storage import postgres
@@ -45,6 +45,7 @@ _DERIVED: Final = ("is_to_be_sent", "needs_personal_data")
 _CHANGING: Final = (
     "refund", "story", "changed_index", "delivery", "customer_hash", "sent", "erased_index", "mails", "revised_index",
     "terms", "bill", "bill_state", *_DERIVED, "review_reasons", *search.COLUMNS, "derived_index", "copies_index",
+    "ledger_index", "entries", "ready", "note",
 )  # fmt: skip
 # Each field of an order is stored in the column of the same name, except for these two.
 _ORDER_COLUMNS: Final = [name for name in QueuedOrder.__struct_fields__ if name not in ("instrument", "accepted_at_ms")]
@@ -64,17 +65,17 @@ WHERE EXCLUDED.changed_index > EXCLUDED.ended_index AND order_records.changed_in
 )
 
 # Every search runs this query. PostgreSQL expects nearly all rows to match, and would scan the table if any index but
-# those of the rows to derive had this sort order. The condition is that of order_records_to_derive_with_copies.
+# those of the rows to derive had this sort order. The condition is that of order_records_to_derive_with_ledger.
 _UNDERIVED: Final = """
 SELECT * FROM order_records
 WHERE derived_index IS DISTINCT FROM changed_index
-    OR copies_index IS DISTINCT FROM changed_index AND state = 'approved'
-    AND (sent IS NULL OR refund IS NOT NULL OR bill->'refunds'->0 IS NOT NULL OR committed_copies IS NOT NULL)
+    OR state = 'approved'
+    AND (copies_index IS DISTINCT FROM changed_index OR ledger_index IS DISTINCT FROM changed_index)
 ORDER BY changed_index DESC LIMIT %s
 """
 # The `changed_index` check skips a row that was changed after it was read.
 _DERIVE: Final = SQL("""
-UPDATE order_records SET {}, derived_index = changed_index, copies_index = changed_index
+UPDATE order_records SET {}, derived_index = changed_index, copies_index = changed_index, ledger_index = changed_index
 WHERE order_id = %(order_id)s AND changed_index = %(read)s
 """).format(SQL(", ").join(SQL("{} = {}").format(Identifier(name), Placeholder(name)) for name in search.COLUMNS))
 
@@ -85,7 +86,7 @@ SELECT order_id FROM order_records
 WHERE recorded_at < now() - make_interval(secs => %(age_s)s)
     AND coalesce(to_timestamp((sent->>'sent_at_ms')::bigint / 1000.0), recorded_at)
         < now() - make_interval(secs => %(age_s)s)
-    AND customer_hash <> '' AND NOT coalesce(needs_personal_data, {})
+    AND (customer_hash <> '' OR note IS NOT NULL) AND NOT coalesce(needs_personal_data, {})
 ORDER BY recorded_at LIMIT %(count)s
 """).format(SQL(search.TO_BE_SENT))
 
@@ -108,6 +109,11 @@ class CommittedSums(msgspec.Struct, frozen=True):
     committed: dict[str, int]
     changing: dict[str, int]
     # Identifies the table that was read. See `ArchiveStore.incarnation`.
+    incarnation: str
+
+
+class EntrySums(msgspec.Struct, frozen=True):
+    sums: list[EntrySum]
     incarnation: str
 
 
@@ -144,30 +150,20 @@ class RecordStore:
             rows = await search.find(cursor, wanted, count, is_derived=is_derived)
         return [_record(row) for row in rows]
 
-    async def sales(self, boundaries_ms: Sequence[int], test_below: int, excluding: Sequence[str]) -> list[Sales]:
-        """Sums the orders of each period, except those whose ids are in `excluding`."""
-        if not await self._is_derived() and self._deriving is not None:
-            await asyncio.wait([self._deriving], timeout=TIMEOUT_S / 2)
-            if not await self._is_derived():
-                raise TimeoutError("the rows of an earlier version are still being derived")
-        async with self._cursor() as cursor:
-            return await search.sum_sales(cursor, boundaries_ms, test_below, excluding)
+    async def entry_sums(self, boundaries_ms: Sequence[int], excluding: Sequence[str]) -> EntrySums | None:
+        """Sums each period, without the orders in `excluding`. Returns None while some rows are not derived."""
+        rows, incarnation = await self._sum(lambda cursor: search.sum_entries(cursor, boundaries_ms, excluding))
+        return EntrySums(msgspec.convert(rows, list[EntrySum]), incarnation) if incarnation else None
 
     async def committed(
         self, book_keys: Collection[str], after: str, count: int, excluding: Sequence[str]
     ) -> CommittedSums | None:
         """Sums the first `count` books after the key `after`. Returns None while some rows are not derived."""
-        if not await self._is_derived() and self._deriving is not None:
-            await asyncio.wait([self._deriving], timeout=TIMEOUT_S / 2)
-        async with self._cursor() as cursor, cursor.connection.transaction():
-            # A restore or an earlier version can write a row at any time, so the check and the sum share a snapshot.
-            await cursor.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
-            if await (await cursor.execute(_UNDERIVED, (1,), prepare=False)).fetchall():
-                return None
-            rows = await search.sum_committed(cursor, book_keys, after, count, excluding)
-            (table,) = await (await cursor.execute(INCARNATION)).fetchall()
+        rows, incarnation = await self._sum(
+            lambda cursor: search.sum_committed(cursor, book_keys, after, count, excluding)
+        )
         committed, changing = ({row["book_key"]: row[name] for row in rows} for name in ("committed", "changing"))
-        return CommittedSums(committed, changing, table["incarnation"])
+        return CommittedSums(committed, changing, incarnation) if incarnation else None
 
     async def erasable(self, age_s: float, count: int, test_below: int = 0) -> list[str]:
         """Returns the ids of orders whose personal data is due for erasure.
@@ -195,6 +191,21 @@ class RecordStore:
             self._deriving.cancel()
             await asyncio.wait([self._deriving])
         await self._disconnect()
+
+    async def _sum(self, query: Callable[[Any], Awaitable[list[Any]]]) -> tuple[list[Any], str]:
+        """Returns the query's rows and the table's incarnation. Both are empty while some rows are not derived."""
+        if not await self._is_derived() and self._deriving is not None:
+            await asyncio.wait([self._deriving], timeout=TIMEOUT_S / 2)
+        async with self._cursor() as cursor, cursor.connection.transaction():
+            # A restore or an earlier version can write a row at any time, so the check and the sum share a snapshot.
+            # PostgreSQL overestimates the rows in a JSON column, and would spend more time compiling than summing.
+            await cursor.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
+            await cursor.execute("SET LOCAL jit = off")
+            if await (await cursor.execute(_UNDERIVED, (1,), prepare=False)).fetchall():
+                return [], ""
+            rows = await query(cursor)
+            (table,) = await (await cursor.execute(INCARNATION)).fetchall()
+        return rows, table["incarnation"]
 
     async def _is_derived(self) -> bool:
         """Returns whether all rows have current search columns. If not, the rest is derived in the background."""
@@ -272,7 +283,7 @@ def _row(record: OrderRecord) -> dict[str, Any]:
             "suggested_books": _json_list(order.suggested_books),
             "clock": Jsonb(order.clock),
             "accepted_at": datetime.fromtimestamp(order.accepted_at_ms / 1_000, UTC),
-            "terms": order.terms and Jsonb(asdict(order.terms)),
+            "terms": order.terms and Jsonb(msgspec.to_builtins(order.terms)),
             "review_reasons": _json_list(order.review_reasons) if order.review_reasons else None,
             "adjustments": _json_list(order.adjustments) if order.adjustments else None,
         }
@@ -288,6 +299,10 @@ def _row(record: OrderRecord) -> dict[str, Any]:
         "changed_index": record.changed_index,
         "derived_index": record.changed_index,
         "copies_index": record.changed_index,
+        "ledger_index": record.changed_index,
+        "entries": _json_list(record.entries) if record.entries else None,
+        "ready": record.ready and Jsonb(asdict(record.ready)),
+        "note": record.note or None,
         "sent": Jsonb(asdict(record.sent)) if record.sent is not None and record.is_sent else None,
     }
 

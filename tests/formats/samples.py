@@ -19,7 +19,7 @@ from payment.simulated_gateway import SimulatedGateway
 from utils.catalogue.details import BookDetails
 from utils.clocks.history import ORDER_EXECUTOR, ORDER_QUEUE, PAYMENT, HistoryEvent, pack, pack_clock
 from utils.clocks.vector_clock import VectorClock
-from utils.domain import bill_events
+from utils.domain import bill_events, bookings
 from utils.domain.amounts import AmountLine
 from utils.domain.bill import DisputeState, RefundState
 from utils.domain.copies import Cause, MovementKind
@@ -32,9 +32,11 @@ from utils.domain.order import (
     PricedItem,
     QueuedOrder,
     Reason,
+    Seller,
+    Tender,
     UnpaidLimits,
 )
-from utils.domain.order_record import OrderResult, Sent
+from utils.domain.order_record import OrderResult, Ready, Sent
 from utils.domain.settings import DeliveryOption, OnCollection, Pause, Prepayment, ShopSettings, Stripe, Tax, Texts
 from utils.etcd.layout import EtcdLeader, SnapshotPointer
 from utils.raft.core.configuration import Configuration
@@ -110,6 +112,17 @@ _ADJUSTED = QueuedOrder(
     "8" * 32, (PricedItem("Book C", 1, 900),), 0, 810, _CARD, adjustments=(AmountLine("discount", "Spring sale", -90),)
 )
 _MARKED = QueuedOrder("7" * 32, (PricedItem("Lab Edition 3fa9", 1, 700),), 0, 700, _CARD, from_lab=True)
+_SELLER = Seller("1 High Street", "shop@books.example", "GB123456789", "en-GB", "Europe/London")
+_COUNTER_SALE = QueuedOrder(
+    "6" * 32,
+    (PricedItem("Book C", 1, 900),),
+    0,
+    900,
+    PaymentInstrument(PaymentMethod.ON_COLLECTION, "", ""),
+    tax_cents=150,
+    tax_percent="20",
+    terms=BillTerms(seller=_SELLER, country="shop", operator="ada", tender=Tender.CASH, is_practice=True),
+)
 _TRACKED = Sent("ada", "2026-01-02-abcd", 1_767_226_100_000, tracking_url="https://post.example/track/1")
 _DECIDED = pack(HistoryEvent(ORDER_EXECUTOR, "committed", _CLOCK.tick(ORDER_QUEUE).tick(ORDER_EXECUTOR), 3, 1))
 _DECIDED_CLOCK = pack_clock(_CLOCK.tick(ORDER_QUEUE).tick(ORDER_EXECUTOR))
@@ -174,6 +187,30 @@ QUEUE_COMMANDS: Final[dict[str, queue.Command]] = {
     },
     "Enqueue with an adjustment": queue.Enqueue(_ADJUSTED, b"\x08fingerprint", _BOUNDS),
     "Enqueue from the lab": queue.Enqueue(_MARKED, b"\x09fingerprint", _BOUNDS),
+    "ClosePeriod": queue.ClosePeriod(1_767_226_400_000),
+    "Enqueue at the counter": queue.Enqueue(_COUNTER_SALE, b"\x0afingerprint", _BOUNDS),
+    "Complete with a time": queue.CompleteOrders(
+        tuple(OrderResult(order.order_id, 3, True, "C") for order in (_COUNTER_SALE, _ADJUSTED)), 1_767_226_300_000
+    ),
+    **{
+        f"AddBooking: {name}": queue.AddBooking(_COUNTER_SALE.order_id, booking, 1_767_226_500_000, "ada")
+        for name, booking in {
+            "reversal": bookings.Reversal(1),
+            "payment": bookings.Payment("first", 885, Tender.TERMINAL),
+            "write-off": bookings.Settlement(-15),
+            "second payment": bookings.Payment("second", 900),
+            "repayment": bookings.Settlement(900, repay=True),
+        }.items()
+    },
+    "ChangeBill: lost, from before the ledger": queue.ChangeBill(
+        _BILLED.order_id, bill_events.Disputed("dp_2", DisputeState.LOST, 1_000), 1_767_226_600_000
+    ),
+    "ChangeBill: with an author": queue.ChangeBill(
+        _COUNTER_SALE.order_id, bill_events.Refund("torn", amount_cents=300), 1_767_226_700_000, operator="bob"
+    ),
+    "TakeBackSent for collection": queue.TakeBackSent(_SUSPECT.order_id, _BOUNDS),
+    "MarkReady": queue.MarkReady(_SUSPECT.order_id, Ready("ada", "2026-01-03-abcd", 1_767_226_800_000), _BOUNDS),
+    "SetNote": queue.SetNote(_SUSPECT.order_id, hashlib.sha256(b"").digest(), b"\x01note", _BOUNDS),
 }
 
 _ATTEMPTS = tuple(Attempt(order_id, 3, 1) for order_id in (_FIRST, _SECOND, _THIRD))

@@ -1,6 +1,7 @@
 """The bill of an order that is paid with real money. Two-phase commit takes the stock; the bill collects the money.
 
-A bill stores facts, and its state is derived from them. bill_events.py has the rules by which the facts change.
+A bill stores facts, and its state is derived from them. bill_events.py and bookings.py have the rules by which the
+facts change. Only the owner's reversal of a mistaken entry goes against the arrows.
 
     DUE ──▶ PAID ──▶ REFUNDING ──▶ PAID (after a partial refund), REFUNDED or REFUND_OWED
      └──▶ CLOSING ──▶ LAPSED, or REFUNDING if the money came first
@@ -68,6 +69,8 @@ class BillRefund(msgspec.Struct, frozen=True, omit_defaults=True):
     reason: str = ""
     detail: str = ""
     requested_at_ms: int = 0
+    # True if the refund returns money that was paid on top of the price. It then cancels no part of the sale.
+    is_surplus: bool = False
 
     @property
     def awaits_restock(self) -> bool:
@@ -123,6 +126,8 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
     notices: tuple[Notice, ...] = ()
     # How many refunds the bill had when a dispute was last won. That dispute cannot have stopped a later refund.
     refunds_before_win: int = 0
+    # The part of the amount that the owner does without. It is negative if the owner keeps a surplus.
+    written_off_cents: int = 0
 
     @property
     def state(self) -> BillState:
@@ -132,11 +137,29 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
             return BillState.REFUNDING
         if self.closing and not self.restocked:
             return BillState.CLOSING
-        if self.refunds and self.refunded_cents >= self.received_cents:
+        if any(not r.is_surplus for r in self.refunds) and self.refunded_cents >= self.received_cents:
             return BillState.REFUNDED
         if self.closing:
             return BillState.LAPSED
         return BillState.PAID if self.is_paid else BillState.DUE
+
+    @property
+    def price_cents(self) -> int:
+        """The money that pays the bill."""
+        return self.amount_cents - self.written_off_cents
+
+    @property
+    def cancelled_cents(self) -> int:
+        """The refunds that lower the sale, whether or not the money has been returned yet."""
+        return sum(refund.amount_cents for refund in self.refunds if not refund.is_surplus)
+
+    @property
+    def difference_cents(self) -> int:
+        """The surplus that no refund has claimed or, if it is negative, the money that is missing."""
+        if self.closing:
+            return 0
+        repaid = sum(refund.amount_cents for refund in self.refunds if refund.is_surplus)
+        return min(self.received_cents - repaid - self.price_cents, self.refundable_cents)
 
     @property
     def refunded_cents(self) -> int:

@@ -157,8 +157,11 @@ def new_bill(order: QueuedOrder) -> Bill:
     """Returns the bill of an order that has just been approved."""
     assert order.terms is not None, "only an order with a real payment method has a bill"
     notices = (_REVIEW_NOTICE,) if order.review_reasons else ()
-    if not order.amount_cents:
-        return Bill(is_paid=True, received_at_ms=order.accepted_at_ms, notices=notices)
+    if not order.amount_cents or order.terms.tender:
+        paid = Bill(order.amount_cents, received_cents=order.amount_cents, is_paid=True, notices=notices)
+        return replace(
+            paid, received_at_ms=order.accepted_at_ms, due_at_ms=order.terms.due_at_ms if paid.amount_cents else 0
+        )
     collecting = not order.instrument.method.is_hosted
     return Bill(order.amount_cents, order.terms.due_at_ms, collecting=collecting, notices=notices)
 
@@ -197,7 +200,7 @@ def apply(order: QueuedOrder, bill: Bill, event: BillEvent, at_ms: int) -> Bill:
         case NotOpened():
             return _not_opened(bill, event)
         case Received():
-            return _refund_if_closed(order, _received(order, bill, event, at_ms), at_ms)
+            return refund_if_closed(order, _received(order, bill, event, at_ms), at_ms)
         case Expired(session_id):
             if not bill.collecting or session_id != bill.session_id:
                 return bill
@@ -244,7 +247,7 @@ def _not_opened(bill: Bill, event: NotOpened) -> Bill:
 
 
 def _received(order: QueuedOrder, bill: Bill, event: Received, at_ms: int) -> Bill:
-    is_hosted, amount = order.instrument.method.is_hosted, _amount(order, event.amount_cents)
+    is_hosted, amount = order.instrument.method.is_hosted, amount_text(order, event.amount_cents)
     if is_hosted and not event.session_id:
         raise BillRefusedError("only Stripe can confirm its payment")
     if event.session_id != bill.session_id:
@@ -253,10 +256,12 @@ def _received(order: QueuedOrder, bill: Bill, event: Received, at_ms: int) -> Bi
     if event.amount_cents == bill.received_cents or (is_hosted and bill.received_cents):
         return bill
     if bill.is_paid:
-        paid = _amount(order, bill.received_cents)
-        raise BillRefusedError(f"it is already paid with {paid}, so return any further money to the customer")
+        paid = amount_text(order, bill.received_cents)
+        raise BillRefusedError(f"it is already paid with {paid}, so record further money as a payment of its own")
     if bill.closing and event.amount_cents < bill.received_cents:
-        raise BillRefusedError(f"it is cancelled, and {_amount(order, bill.received_cents)} is already being refunded")
+        raise BillRefusedError(
+            f"it is cancelled, and {amount_text(order, bill.received_cents)} is already being refunded"
+        )
     pays = event.amount_cents == bill.amount_cents and bill.collecting and bill.closing in (None, Closing.WITHDRAWN)
     bill = replace(bill, received_cents=event.amount_cents, received_at_ms=at_ms, payment_id=event.payment_id)
     if pays:
@@ -265,21 +270,26 @@ def _received(order: QueuedOrder, bill: Bill, event: Received, at_ms: int) -> Bi
         return bill
     # A payment page takes one payment, so no more money can arrive.
     bill = replace(bill, collecting=False)
-    text = f"Stripe received {amount} instead of {_amount(order, bill.amount_cents)}. Cancel the order to refund it."
+    text = (
+        f"Stripe received {amount} instead of {amount_text(order, bill.amount_cents)}. Cancel the order to refund it."
+    )
     return bill if bill.closing else _noticed(bill, event.session_id, text)
 
 
 def _cancelled(order: QueuedOrder, bill: Bill, at_ms: int) -> Bill:
     # While the page can still be paid, the owner's decision replaces the customer's, which a payment would undo.
     closing = Closing.CANCELLED if bill.collecting else bill.closing or Closing.CANCELLED
-    return _refund_if_closed(order, replace(bill, closing=closing), at_ms)
+    return refund_if_closed(order, replace(bill, closing=closing), at_ms)
 
 
-def _refund_if_closed(order: QueuedOrder, bill: Bill, at_ms: int) -> Bill:
+def refund_if_closed(order: QueuedOrder, bill: Bill, at_ms: int) -> Bill:
     """The shop never keeps money for a closed bill, and the order never revives: its copies may be sold again."""
     if not bill.closing or not bill.refundable_cents:
         return bill
     refund_id = refund_id_of(order.order_id, f"\0closed with {bill.received_cents}")
+    # After a reversal, the same total can occur again.
+    while _refund_with(bill, refund_id):
+        refund_id = refund_id_of(order.order_id, f"\0{refund_id}")
     reason = "The money arrived for a cancelled order."
     refund = BillRefund(refund_id, bill.refundable_cents, reason=reason, requested_at_ms=at_ms)
     return replace(bill, refunds=(*bill.refunds, refund))
@@ -329,7 +339,7 @@ def _part(order: QueuedOrder, bill: Bill, request: Refund, left: dict[str, int])
             price_cents += count * item.unit_price_cents
     amount_cents = price_cents if request.amount_cents is None else request.amount_cents
     if amount_cents > bill.refundable_cents:
-        raise BillRefusedError(f"only {_amount(order, bill.refundable_cents)} of its payment is left to refund")
+        raise BillRefusedError(f"only {amount_text(order, bill.refundable_cents)} of its payment is left to refund")
     if not copies and not amount_cents:
         raise BillRefusedError("the refund has neither copies nor an amount")
     return copies, amount_cents
@@ -341,6 +351,9 @@ def _refund_reported(order: QueuedOrder, bill: Bill, report: RefundReported, at_
     if report.payment_id and report.payment_id != bill.payment_id and not may_be_unrecorded:
         return bill
     known = _refund_with(bill, report.refund_id)
+    if known is None and not (order.instrument.method.is_hosted or report.provider_id):
+        # A reversal has removed the refund while an executor was working on it.
+        return bill
     if known is None or _is_another(known, report):
         refund_id = refund_id_of(order.order_id, f"\0{report.provider_id}")
         if _refund_with(bill, refund_id) is None:
@@ -354,7 +367,7 @@ def _refund_reported(order: QueuedOrder, bill: Bill, report: RefundReported, at_
     if report.state is not RefundState.PENDING:
         bill = _released(bill, f"{known.refund_id} waits")
     if report.state is RefundState.FAILED and not (report.obstacle is Obstacle.DISPUTE and bill.is_disputed):
-        text = f"The refund of {_amount(order, known.amount_cents)} failed: {report.detail}"
+        text = f"The refund of {amount_text(order, known.amount_cents)} failed: {report.detail}"
         return _noticed(bill, f"{known.refund_id} failed", text)
     return bill
 
@@ -366,7 +379,7 @@ def _with_obstacle(order: QueuedOrder, bill: Bill, refund: BillRefund, report: R
         return _disputed(order, bill, Disputed(dispute_id, DisputeState.OPEN))
     if report.obstacle is Obstacle.FUNDS and _PROGRESS.index(refund.state) <= _PROGRESS.index(RefundState.PENDING):
         text = (
-            f"The refund of {_amount(order, refund.amount_cents)} waits, because your balance at Stripe is too low."
+            f"The refund of {amount_text(order, refund.amount_cents)} waits, because your balance at Stripe is too low."
             " Add funds in Stripe's dashboard, and Stripe sends it. Do not return the money in another way."
         )
         return _noticed(bill, f"{refund.refund_id} waits", text)
@@ -398,14 +411,14 @@ def _disputed(order: QueuedOrder, bill: Bill, event: Disputed) -> Bill:
 
 
 def _dispute_text(order: QueuedOrder, bill: Bill, event: Disputed) -> str:
-    amount = _amount(order, event.amount_cents) if event.amount_cents else "the payment"
+    amount = amount_text(order, event.amount_cents) if event.amount_cents else "the payment"
     if event.state is not DisputeState.LOST or not 0 < event.amount_cents < bill.received_cents:
         return _DISPUTE_TEXTS[event.state].format(amount)
     text = f"You lost the dispute about {amount}, so the bank has repaid that part. Do not refund that part."
     if (rest_cents := bill.unreturned_cents - event.amount_cents) > 0:
-        rest = f"It leaves {_amount(order, rest_cents)} of a refund that Stripe has not made."
+        rest = f"It leaves {amount_text(order, rest_cents)} of a refund that Stripe has not made."
         return f"{text} {rest} Check the payment in Stripe's dashboard, and refund the rest there."
-    rest = _amount(order, bill.received_cents - event.amount_cents)
+    rest = amount_text(order, bill.received_cents - event.amount_cents)
     return f"{text} It does not cover the other {rest} of the payment. Make any refund of that in Stripe's dashboard."
 
 
@@ -419,7 +432,7 @@ def _with_unrequested(order: QueuedOrder, bill: Bill, report: RefundReported, re
     """Adds a refund that the shop did not expect, so that the bill's amounts equal the provider's."""
     if not bill.received_cents:
         raise BillRefusedError("its payment is not recorded yet")
-    amount = _amount(order, report.amount_cents)
+    amount = amount_text(order, report.amount_cents)
     text = f"Stripe refunded {amount} that the shop had already returned or given up on."
     if not report.refund_id:
         text = f"{amount} was refunded in Stripe's dashboard."
@@ -460,5 +473,5 @@ def _released(bill: Bill, *keys: str) -> Bill:
     return replace(bill, notices=tuple(replace(n, released=True) if n.key in keys else n for n in bill.notices))
 
 
-def _amount(order: QueuedOrder, amount_cents: int) -> str:
+def amount_text(order: QueuedOrder, amount_cents: int) -> str:
     return f"{format_cents(amount_cents, order.currency)} {order.currency}"

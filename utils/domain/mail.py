@@ -14,6 +14,8 @@ class MailKind(enum.StrEnum):
     NEW_ORDER = "newOrder"
     # The bill has a new notice, or a refund that the owner did not expect to make by hand.
     ATTENTION = "attention"
+    # The books wait for collection in the shop.
+    READY = "ready"
 
     @property
     def is_for_owner(self) -> bool:

@@ -28,7 +28,7 @@ REASONS_MAX: Final = 50
 
 # The format version of the queue's commands and snapshots, which contain orders. Increment the version for every new
 # field.
-QUEUE_VERSION: Final = 11
+QUEUE_VERSION: Final = 12
 
 
 class PaymentMethod(enum.StrEnum):
@@ -47,6 +47,16 @@ class PaymentMethod(enum.StrEnum):
     def is_hosted(self) -> bool:
         """Whether the customer pays on the provider's page."""
         return self is PaymentMethod.STRIPE
+
+
+class Tender(enum.StrEnum):
+    """How money reached the owner. It can differ from the method that the customer chose."""
+
+    CASH = "cash"
+    # The shop's own card terminal, to which the bookstore has no connection.
+    TERMINAL = "terminal"
+    # The accounts count all bank transfers under the name of their payment method.
+    TRANSFER = "prepayment"
 
 
 class OrderItem(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -152,6 +162,20 @@ class UnpaidLimits(msgspec.Struct, frozen=True):
     in_total: int = 1_000
 
 
+class Seller(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The settings that an order's invoices show, beside the shop's name. Later settings must not change them."""
+
+    address: str = ""
+    email: str = ""
+    tax_number: str = ""
+    locale: str = ""
+    time_zone: str = ""
+
+
+# The country of an order that is handed over in the shop.
+IN_SHOP: Final = "shop"
+
+
 class BillTerms(msgspec.Struct, frozen=True, omit_defaults=True):
     """The conditions under which an order with a real payment method was accepted."""
 
@@ -161,6 +185,21 @@ class BillTerms(msgspec.Struct, frozen=True, omit_defaults=True):
     # The provider's page shows the shop's name, and afterwards sends the customer to `return_url`.
     shop_name: str = ""
     return_url: str = ""
+    # None if an earlier version accepted the order, which then gets no invoice.
+    seller: Seller | None = None
+    # What decided the tax rate: an ISO 3166 code, or IN_SHOP. Empty if it is unknown.
+    country: str = ""
+    # Who entered the order at the counter or on the telephone. Empty for an online order.
+    operator: str = ""
+    # Set for a sale at the counter, which is paid and collected as soon as it is approved.
+    tender: Tender | None = None
+    # True if the owner entered the order while the shop was not live. Its money counts as simulated.
+    is_practice: bool = False
+
+    @property
+    def needs_ledger(self) -> bool:
+        """Whether the terms have a field that versions without a ledger do not know."""
+        return bool(self.seller or self.country or self.operator or self.tender or self.is_practice)
 
 
 class QueuedOrder(msgspec.Struct, HasAmounts, frozen=True):

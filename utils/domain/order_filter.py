@@ -5,6 +5,7 @@ import msgspec
 from utils.domain import spelling
 from utils.domain.copies import committed_copies
 from utils.domain.lab_orders import is_lab_order
+from utils.domain.ledger import entries_of
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_status import has_waiting_mail, is_due_before, needs_attention, needs_review, status_of
 
@@ -39,6 +40,10 @@ class OrderFilter(msgspec.Struct, frozen=True):
     from_lab: bool | None = None
     book_key: str = ""
     has_committed_copies: bool = False
+    to_be_packed: bool = False
+    is_ready: bool = False
+    entries_from_ms: int = 0
+    entries_before_ms: int = 0
 
     def includes(self, record: OrderRecord) -> bool:
         bill, placed_ms, is_from_lab = record.bill, record.accepted_at_ms, is_lab_order(record.order)
@@ -47,7 +52,10 @@ class OrderFilter(msgspec.Struct, frozen=True):
             and (not self.before or record.position < self.before)
             and self.from_lab in (None, is_from_lab)
             and (not self.to_be_sent or (record.is_to_be_sent and not is_from_lab))
-            and (not self.packing_list or record.packing_list == self.packing_list)
+            and (
+                not self.packing_list
+                or self.packing_list in (record.packing_list, record.ready and record.ready.packing_list)
+            )
             and (not self.bill_states or (bill is not None and bill.state in self.bill_states))
             and (not self.status or status_of(record) == self.status)
             and (not self.is_sent or record.is_sent)
@@ -62,7 +70,13 @@ class OrderFilter(msgspec.Struct, frozen=True):
             and (not self.has_waiting_mail or has_waiting_mail(record))
             and (not self.book_key or any(item.title == self.book_key for item in record.items))
             and (not self.has_committed_copies or self._has_committed_copies(record))
+            and (not self.to_be_packed or (record.is_to_be_packed and not is_from_lab))
+            and (not self.is_ready or record.is_ready)
+            and (not self.entries_before_ms or self._has_entries(record))
         )
+
+    def _has_entries(self, record: OrderRecord) -> bool:
+        return any(self.entries_from_ms <= entry.at_ms < self.entries_before_ms for entry in entries_of(record))
 
     def _has_committed_copies(self, record: OrderRecord) -> bool:
         copies = committed_copies(record)

@@ -10,9 +10,10 @@ from msgspec.structs import replace
 
 from utils.clocks.history import EventHistory, PackedClock
 from utils.domain.bill import REVIEW, Bill, BillState, DisputeState
+from utils.domain.entries import Entry
 from utils.domain.mail import Mail
 from utils.domain.money import CURRENCY_CODE
-from utils.domain.order import PricedItem, QueuedOrder, Reason
+from utils.domain.order import PaymentMethod, PricedItem, QueuedOrder, Reason
 
 
 class OrderState(enum.StrEnum):
@@ -53,6 +54,16 @@ class Sent(msgspec.Struct, frozen=True, omit_defaults=True):
     taken_back: bool = False
     # The parcel's tracking link or tracking number, or empty. Show it as a link only if `delivery.is_tracking_url`.
     tracking_url: str = ""
+    # True if the customer took the books in the shop. Earlier versions marked a collection as shipped.
+    is_collected: bool = False
+
+
+class Ready(msgspec.Struct, frozen=True):
+    """Records that an operator has packed the order for collection."""
+
+    operator: str
+    packing_list: str
+    at_ms: int
 
 
 class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -89,12 +100,18 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     # Set once an order with a real payment method is approved. Its refunds are in the bill, and `refund` stays None.
     bill: Bill | None = None
     mails: tuple[Mail, ...] = ()
-    # The log index of the latest change to `bill` or `mails`, or correction of `delivery`, or 0.
+    # The log index of the latest change to `bill`, `mails`, `ready` or `note`, or correction of `delivery`, or 0.
     revised_index: int = 0
     # True if the payment was simulated and the shop has gone live since. A test order is never shipped or counted.
     # Outside the queue it is also True for the lab's orders. The queue's state machine does not know about those,
     # because logged commands that shipped them must keep their effect.
     is_test: bool = False
+    # Read them with `ledger.entries_of`, because an order from before the ledger stores none.
+    entries: tuple[Entry, ...] = ()
+    # Stays set after the collection.
+    ready: Ready | None = None
+    # The owner's private note. It is encrypted, and is erased with the customer's data.
+    note: bytes = b""
 
     @property
     def items(self) -> tuple[PricedItem, ...]:
@@ -155,13 +172,38 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
         """Whether the customer has paid for books, and has not got everything back. Test orders are not sales."""
         if (bill := self.bill) is None:
             return self.state is OrderState.APPROVED and self.refund is None and not self.is_test
-        return bill.is_paid and bool(self.items_left) and (bill.refundable_cents > 0 or not bill.amount_cents)
+        has_money = bill.cancelled_cents < bill.price_cents or not bill.price_cents
+        return bill.is_paid and bool(self.items_left) and has_money
 
     @property
     def is_to_be_sent(self) -> bool:
         """Whether the order awaits shipping: it is sold, not yet shipped, not held by a notice, and has an address."""
+        return self.is_sold and self._can_be_packed
+
+    @property
+    def is_to_be_packed(self) -> bool:
+        """Whether the order needs its packing slip. An order that is paid on collection is packed before it is paid."""
+        return self._is_wanted and self._can_be_packed and self.ready is None
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether the packed books wait for the customer in the shop."""
+        is_due = self.bill is not None and self.bill.state is BillState.DUE
+        return self.ready is not None and not self.is_sent and (self.is_sold or is_due)
+
+    @property
+    def is_collected(self) -> bool:
+        return self.sent is not None and self.is_sent and self.sent.is_collected
+
+    @property
+    def _is_wanted(self) -> bool:
+        pays_later = self.order is not None and self.order.instrument.method is PaymentMethod.ON_COLLECTION
+        return self.is_sold or (pays_later and self.bill is not None and self.bill.state is BillState.DUE)
+
+    @property
+    def _can_be_packed(self) -> bool:
         is_held = self.bill is not None and bool(self.bill.open_notices)
-        return self.is_sold and not is_held and not self.is_sent and self.delivery != b""
+        return not is_held and not self.is_sent and self.delivery != b""
 
     @property
     def is_held_for_review(self) -> bool:
@@ -172,6 +214,8 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     def needs_personal_data(self) -> bool:
         """Whether the shop may still have to ship this order, or to contact the customer about money."""
         if self.bill is not None and self.bill.state not in (BillState.PAID, BillState.LAPSED, BillState.REFUNDED):
+            return True
+        if self.bill is not None and self.bill.difference_cents > 0:
             return True
         # A dispute that is still open can be won, and the refund is then owed.
         if self.bill is not None and self.bill.unreturned_cents and self.bill.dispute is not DisputeState.LOST:

@@ -23,6 +23,10 @@ class Problem(enum.Enum):
     MONEY_LEFT = enum.auto()
     COPIES_LEFT = enum.auto()
     MAIL_UNDELIVERABLE = enum.auto()
+    # More money has arrived for a paid order.
+    SURPLUS = enum.auto()
+    # The payment was reversed after the books had left the shop.
+    SENT_UNPAID = enum.auto()
 
 
 class Finding(NamedTuple):
@@ -46,22 +50,30 @@ def is_due_before(record: OrderRecord, unix_ms: int) -> bool:
 def findings(record: OrderRecord) -> Iterator[Finding]:
     """Yields what the owner has to deal with."""
     if record.bill is not None:
-        yield from _bill_findings(record, record.bill)
+        yield from _notice_findings(record, record.bill)
+        yield from _money_findings(record, record.bill)
     if failed := undelivered(record):
         yield Finding(Problem.MAIL_UNDELIVERABLE, detail=", ".join(mail.kind for mail in failed))
 
 
-def _bill_findings(record: OrderRecord, bill: Bill) -> Iterator[Finding]:
+def _notice_findings(record: OrderRecord, bill: Bill) -> Iterator[Finding]:
     for notice in bill.open_notices:
         if notice.key != REVIEW or needs_review(record):
             yield Finding(Problem.NOTICE if bill.closing else Problem.HELD, detail=notice.text)
+
+
+def _money_findings(record: OrderRecord, bill: Bill) -> Iterator[Finding]:
     if bill.owed_cents:
         yield Finding(Problem.REFUND_OWED, bill.owed_cents)
     if bill.suspended_cents:
         yield Finding(Problem.REFUND_SUSPENDED, bill.suspended_cents)
     if bill.state is BillState.DUE and bill.received_cents:
         yield Finding(Problem.WRONG_AMOUNT, bill.received_cents)
-    if bill.is_paid and not (record.is_sent or record.is_sold or bill.is_disputed):
+    if bill.state is BillState.DUE and record.is_sent and bill.difference_cents < 0:
+        yield Finding(Problem.SENT_UNPAID, -bill.difference_cents)
+    if bill.is_paid and bill.difference_cents > 0:
+        yield Finding(Problem.SURPLUS, bill.difference_cents)
+    elif bill.is_paid and not (record.is_sent or record.is_sold or bill.is_disputed):
         if bill.refundable_cents:
             yield Finding(Problem.MONEY_LEFT, bill.refundable_cents)
         elif record.items_left:

@@ -11,6 +11,11 @@ def is_true(record: OrderRecord, mail: Mail) -> bool:
     match mail.kind:
         case MailKind.INSTRUCTIONS:
             return bill is not None and bill.state is BillState.DUE and bill.received_cents < bill.amount_cents
+        case MailKind.RECEIPT:
+            # A reversal can make a paid bill due again.
+            return bill is None or bill.is_paid
+        case MailKind.READY:
+            return record.is_ready
         case MailKind.SHIPPED:
             return record.is_sent and bool(record.items_left)
         case MailKind.REFUNDED if bill is not None:

@@ -50,6 +50,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     # Queueing and executing an order.
     "bookstore.v1.OrderQueueService": {
         "Enqueue": (ORCHESTRATOR,),
+        "EnterOrder": _OWNER,
         "RecordRejection": (ORCHESTRATOR,),
         "GetOrder": (ORCHESTRATOR, OPERATOR, BACK_OFFICE),
         "Dequeue": (ORDER_EXECUTOR,),
@@ -65,8 +66,11 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     "bookstore.v1.FulfilmentService": {
         "ListOrders": _OWNER,
         "SumSales": _OWNER,
+        "SumEntries": _OWNER,
         "SumCommitted": _OWNER,
         "MarkSent": _OWNER,
+        "MarkReady": _OWNER,
+        "SetNote": _OWNER,
         "TakeBackSent": _OWNER,
         "CorrectDelivery": _OWNER,
         "SendMailAgain": _OWNER,
@@ -81,6 +85,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     },
     "bookstore.v1.BillService": {
         "ChangeBill": _OWNER,
+        "AddBooking": _OWNER,
         "SetLive": _OWNER,
         "WithdrawOrder": (ORCHESTRATOR,),
         "PollBills": (ORDER_EXECUTOR,),

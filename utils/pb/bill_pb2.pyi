@@ -48,6 +48,37 @@ class UnpaidLimits(_message.Message):
 Global___UnpaidLimits: _TypeAlias = UnpaidLimits  # noqa: Y015
 
 @_typing.final
+class Seller(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ADDRESS_FIELD_NUMBER: _builtins.int
+    EMAIL_FIELD_NUMBER: _builtins.int
+    TAX_NUMBER_FIELD_NUMBER: _builtins.int
+    LOCALE_FIELD_NUMBER: _builtins.int
+    TIME_ZONE_FIELD_NUMBER: _builtins.int
+    address: _builtins.str
+    email: _builtins.str
+    tax_number: _builtins.str
+    locale: _builtins.str
+    time_zone: _builtins.str
+    def __init__(
+        self,
+        *,
+        address: _builtins.str = ...,
+        email: _builtins.str = ...,
+        tax_number: _builtins.str = ...,
+        locale: _builtins.str = ...,
+        time_zone: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "email", b"email", "locale", b"locale", "tax_number", b"tax_number", "time_zone", b"time_zone"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___Seller: _TypeAlias = Seller  # noqa: Y015
+
+@_typing.final
 class BillTerms(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -55,10 +86,21 @@ class BillTerms(_message.Message):
     CLIENT_HASH_FIELD_NUMBER: _builtins.int
     SHOP_NAME_FIELD_NUMBER: _builtins.int
     RETURN_URL_FIELD_NUMBER: _builtins.int
+    SELLER_FIELD_NUMBER: _builtins.int
+    COUNTRY_FIELD_NUMBER: _builtins.int
+    OPERATOR_FIELD_NUMBER: _builtins.int
+    TENDER_FIELD_NUMBER: _builtins.int
+    IS_PRACTICE_FIELD_NUMBER: _builtins.int
     due_at_ms: _builtins.int
     client_hash: _builtins.str
     shop_name: _builtins.str
     return_url: _builtins.str
+    country: _builtins.str
+    operator: _builtins.str
+    tender: _builtins.str
+    is_practice: _builtins.bool
+    @_builtins.property
+    def seller(self) -> Global___Seller: ...
     def __init__(
         self,
         *,
@@ -66,10 +108,15 @@ class BillTerms(_message.Message):
         client_hash: _builtins.str = ...,
         shop_name: _builtins.str = ...,
         return_url: _builtins.str = ...,
+        seller: Global___Seller | None = ...,
+        country: _builtins.str = ...,
+        operator: _builtins.str = ...,
+        tender: _builtins.str = ...,
+        is_practice: _builtins.bool = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["seller", b"seller"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["client_hash", b"client_hash", "due_at_ms", b"due_at_ms", "return_url", b"return_url", "shop_name", b"shop_name"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["client_hash", b"client_hash", "country", b"country", "due_at_ms", b"due_at_ms", "is_practice", b"is_practice", "operator", b"operator", "return_url", b"return_url", "seller", b"seller", "shop_name", b"shop_name", "tender", b"tender"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -110,6 +157,7 @@ class BillRefund(_message.Message):
     REASON_FIELD_NUMBER: _builtins.int
     DETAIL_FIELD_NUMBER: _builtins.int
     REQUESTED_AT_MS_FIELD_NUMBER: _builtins.int
+    IS_SURPLUS_FIELD_NUMBER: _builtins.int
     refund_id: _builtins.str
     amount_cents: _builtins.int
     state: _builtins.str
@@ -121,6 +169,7 @@ class BillRefund(_message.Message):
     reason: _builtins.str
     detail: _builtins.str
     requested_at_ms: _builtins.int
+    is_surplus: _builtins.bool
     @_builtins.property
     def copies(self) -> _containers.ScalarMap[_builtins.str, _builtins.int]: ...
     def __init__(
@@ -137,10 +186,11 @@ class BillRefund(_message.Message):
         reason: _builtins.str = ...,
         detail: _builtins.str = ...,
         requested_at_ms: _builtins.int = ...,
+        is_surplus: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["amount_cents", b"amount_cents", "copies", b"copies", "detail", b"detail", "operator", b"operator", "provider_id", b"provider_id", "reason", b"reason", "refund_id", b"refund_id", "requested_at_ms", b"requested_at_ms", "restock", b"restock", "restocked", b"restocked", "state", b"state"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["amount_cents", b"amount_cents", "copies", b"copies", "detail", b"detail", "is_surplus", b"is_surplus", "operator", b"operator", "provider_id", b"provider_id", "reason", b"reason", "refund_id", b"refund_id", "requested_at_ms", b"requested_at_ms", "restock", b"restock", "restocked", b"restocked", "state", b"state"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -189,6 +239,7 @@ class Bill(_message.Message):
     REFUNDS_FIELD_NUMBER: _builtins.int
     NOTICES_FIELD_NUMBER: _builtins.int
     REFUNDS_BEFORE_WIN_FIELD_NUMBER: _builtins.int
+    WRITTEN_OFF_CENTS_FIELD_NUMBER: _builtins.int
     amount_cents: _builtins.int
     due_at_ms: _builtins.int
     collecting: _builtins.bool
@@ -202,6 +253,7 @@ class Bill(_message.Message):
     restocked: _builtins.bool
     refunds_before_win: _builtins.int
     """How many refunds the bill had when a dispute was last won."""
+    written_off_cents: _builtins.int
     @_builtins.property
     def refunds(self) -> _containers.RepeatedCompositeFieldContainer[Global___BillRefund]: ...
     @_builtins.property
@@ -223,10 +275,11 @@ class Bill(_message.Message):
         refunds: _abc.Iterable[Global___BillRefund] | None = ...,
         notices: _abc.Iterable[Global___Notice] | None = ...,
         refunds_before_win: _builtins.int = ...,
+        written_off_cents: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["amount_cents", b"amount_cents", "closing", b"closing", "collecting", b"collecting", "due_at_ms", b"due_at_ms", "is_paid", b"is_paid", "notices", b"notices", "payment_id", b"payment_id", "received_at_ms", b"received_at_ms", "received_cents", b"received_cents", "refunds", b"refunds", "refunds_before_win", b"refunds_before_win", "restocked", b"restocked", "session_id", b"session_id", "url", b"url"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["amount_cents", b"amount_cents", "closing", b"closing", "collecting", b"collecting", "due_at_ms", b"due_at_ms", "is_paid", b"is_paid", "notices", b"notices", "payment_id", b"payment_id", "received_at_ms", b"received_at_ms", "received_cents", b"received_cents", "refunds", b"refunds", "refunds_before_win", b"refunds_before_win", "restocked", b"restocked", "session_id", b"session_id", "url", b"url", "written_off_cents", b"written_off_cents"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

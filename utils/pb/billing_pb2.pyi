@@ -8,6 +8,7 @@ from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from google.protobuf.internal import containers as _containers
 from utils.pb import bill_pb2 as _bill_pb2
+from utils.pb import ledger_pb2 as _ledger_pb2
 from utils.pb import order_pb2 as _order_pb2
 from utils.pb import order_queue_pb2 as _order_queue_pb2
 from utils.pb import vector_clock_pb2 as _vector_clock_pb2
@@ -36,7 +37,7 @@ class ChangeBillRequest(_message.Message):
     WAIT_MS_FIELD_NUMBER: _builtins.int
     order_id: _builtins.str
     operator: _builtins.str
-    """The name of the person, for the log."""
+    """The name of the person, for the log and the ledger."""
     wait_ms: _builtins.int
     """How long to wait until the bill is closed, or its refunds are made and their copies returned."""
     @_builtins.property
@@ -82,6 +83,36 @@ class ChangeBillResponse(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___ChangeBillResponse: _TypeAlias = ChangeBillResponse  # noqa: Y015
+
+@_typing.final
+class AddBookingRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ORDER_ID_FIELD_NUMBER: _builtins.int
+    BOOKING_FIELD_NUMBER: _builtins.int
+    OPERATOR_FIELD_NUMBER: _builtins.int
+    WAIT_MS_FIELD_NUMBER: _builtins.int
+    order_id: _builtins.str
+    operator: _builtins.str
+    wait_ms: _builtins.int
+    """How long to wait until a resulting refund is owed."""
+    @_builtins.property
+    def booking(self) -> _ledger_pb2.Booking: ...
+    def __init__(
+        self,
+        *,
+        order_id: _builtins.str = ...,
+        booking: _ledger_pb2.Booking | None = ...,
+        operator: _builtins.str = ...,
+        wait_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["booking", b"booking"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["booking", b"booking", "operator", b"operator", "order_id", b"order_id", "wait_ms", b"wait_ms"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AddBookingRequest: _TypeAlias = AddBookingRequest  # noqa: Y015
 
 @_typing.final
 class WithdrawOrderRequest(_message.Message):

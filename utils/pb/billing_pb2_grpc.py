@@ -41,6 +41,11 @@ class BillServiceStub:
                 request_serializer=utils_dot_pb_dot_billing__pb2.ChangeBillRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_billing__pb2.ChangeBillResponse.FromString,
                 _registered_method=True)
+        self.AddBooking = channel.unary_unary(
+                '/bookstore.v1.BillService/AddBooking',
+                request_serializer=utils_dot_pb_dot_billing__pb2.AddBookingRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_billing__pb2.ChangeBillResponse.FromString,
+                _registered_method=True)
         self.WithdrawOrder = channel.unary_unary(
                 '/bookstore.v1.BillService/WithdrawOrder',
                 request_serializer=utils_dot_pb_dot_billing__pb2.WithdrawOrderRequest.SerializeToString,
@@ -75,6 +80,13 @@ class BillServiceServicer:
 
     def ChangeBill(self, request, context):
         """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def AddBooking(self, request, context):
+        """Records one payment, reverses an entry, or settles a difference.
+        """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
@@ -120,6 +132,11 @@ def add_BillServiceServicer_to_server(servicer, server):
             'ChangeBill': grpc.unary_unary_rpc_method_handler(
                     servicer.ChangeBill,
                     request_deserializer=utils_dot_pb_dot_billing__pb2.ChangeBillRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_billing__pb2.ChangeBillResponse.SerializeToString,
+            ),
+            'AddBooking': grpc.unary_unary_rpc_method_handler(
+                    servicer.AddBooking,
+                    request_deserializer=utils_dot_pb_dot_billing__pb2.AddBookingRequest.FromString,
                     response_serializer=utils_dot_pb_dot_billing__pb2.ChangeBillResponse.SerializeToString,
             ),
             'WithdrawOrder': grpc.unary_unary_rpc_method_handler(
@@ -176,6 +193,33 @@ class BillService:
             target,
             '/bookstore.v1.BillService/ChangeBill',
             utils_dot_pb_dot_billing__pb2.ChangeBillRequest.SerializeToString,
+            utils_dot_pb_dot_billing__pb2.ChangeBillResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def AddBooking(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.BillService/AddBooking',
+            utils_dot_pb_dot_billing__pb2.AddBookingRequest.SerializeToString,
             utils_dot_pb_dot_billing__pb2.ChangeBillResponse.FromString,
             options,
             channel_credentials,

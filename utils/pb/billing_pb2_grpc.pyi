@@ -19,6 +19,8 @@ class BillServiceStub:
 
     def __init__(self, channel: _aio.Channel) -> None: ...
     ChangeBill: _aio.UnaryUnaryMultiCallable[_billing_pb2.ChangeBillRequest, _billing_pb2.ChangeBillResponse]
+    AddBooking: _aio.UnaryUnaryMultiCallable[_billing_pb2.AddBookingRequest, _billing_pb2.ChangeBillResponse]
+    """Records one payment, reverses an entry, or settles a difference."""
     WithdrawOrder: _aio.UnaryUnaryMultiCallable[_billing_pb2.WithdrawOrderRequest, _billing_pb2.WithdrawOrderResponse]
     """Closes a Stripe bill at the customer's request. A paid bill stays paid."""
     SetLive: _aio.UnaryUnaryMultiCallable[_billing_pb2.SetLiveRequest, _billing_pb2.SetLiveResponse]
@@ -41,6 +43,14 @@ class BillServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _billing_pb2.ChangeBillRequest,
         context: _aio.ServicerContext[_billing_pb2.ChangeBillRequest, _abc.Awaitable[_billing_pb2.ChangeBillResponse]],
     ) -> _abc.Awaitable[_billing_pb2.ChangeBillResponse]: ...
+
+    @_abc_1.abstractmethod
+    def AddBooking(
+        self,
+        request: _billing_pb2.AddBookingRequest,
+        context: _aio.ServicerContext[_billing_pb2.AddBookingRequest, _abc.Awaitable[_billing_pb2.ChangeBillResponse]],
+    ) -> _abc.Awaitable[_billing_pb2.ChangeBillResponse]:
+        """Records one payment, reverses an entry, or settles a difference."""
 
     @_abc_1.abstractmethod
     def WithdrawOrder(

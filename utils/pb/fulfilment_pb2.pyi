@@ -7,6 +7,7 @@ from collections import abc as _abc
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from google.protobuf.internal import containers as _containers
+from utils.pb import ledger_pb2 as _ledger_pb2
 from utils.pb import order_queue_pb2 as _order_queue_pb2
 import builtins as _builtins
 import sys
@@ -50,6 +51,10 @@ class ListOrdersRequest(_message.Message):
     SOUGHT_POSITION_FIELD_NUMBER: _builtins.int
     BOOK_KEY_FIELD_NUMBER: _builtins.int
     HAS_COMMITTED_COPIES_FIELD_NUMBER: _builtins.int
+    TO_BE_PACKED_FIELD_NUMBER: _builtins.int
+    IS_READY_FIELD_NUMBER: _builtins.int
+    ENTRIES_FROM_MS_FIELD_NUMBER: _builtins.int
+    ENTRIES_BEFORE_MS_FIELD_NUMBER: _builtins.int
     after: _builtins.int
     """The page starts after this index of the queue's log. Pass 0 for the first page. For later pages, pass `next` from
     the previous response.
@@ -95,6 +100,12 @@ class ListOrdersRequest(_message.Message):
     """Lists only the orders that have an item with exactly this book key."""
     has_committed_copies: _builtins.bool
     """Lists only the orders that have committed copies (utils/domain/copies.py), of `book_key` if that is set."""
+    to_be_packed: _builtins.bool
+    """OrderRecord in utils/domain/order_record.py defines these two."""
+    is_ready: _builtins.bool
+    entries_from_ms: _builtins.int
+    """If the second field is set, lists only the orders with a ledger entry in this period, in Unix milliseconds."""
+    entries_before_ms: _builtins.int
     @_builtins.property
     def bill_states(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """If set, lists only the orders whose bill has one of these states (utils/domain/bill.py)."""
@@ -125,10 +136,14 @@ class ListOrdersRequest(_message.Message):
         sought_position: _builtins.int = ...,
         book_key: _builtins.str = ...,
         has_committed_copies: _builtins.bool = ...,
+        to_be_packed: _builtins.bool = ...,
+        is_ready: _builtins.bool = ...,
+        entries_from_ms: _builtins.int = ...,
+        entries_before_ms: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_from_lab", b"_from_lab", "from_lab", b"from_lab"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_from_lab", b"_from_lab", "after", b"after", "before", b"before", "bill_states", b"bill_states", "book_key", b"book_key", "count", b"count", "customer_hash", b"customer_hash", "due_before_ms", b"due_before_ms", "from_lab", b"from_lab", "has_committed_copies", b"has_committed_copies", "has_waiting_mail", b"has_waiting_mail", "id_prefix", b"id_prefix", "is_sent", b"is_sent", "needs_attention", b"needs_attention", "needs_review", b"needs_review", "newest_first", b"newest_first", "or_with_address", b"or_with_address", "packing_list", b"packing_list", "placed_before_ms", b"placed_before_ms", "placed_from_ms", b"placed_from_ms", "sought_position", b"sought_position", "status", b"status", "title_part", b"title_part", "to_be_sent", b"to_be_sent"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_from_lab", b"_from_lab", "after", b"after", "before", b"before", "bill_states", b"bill_states", "book_key", b"book_key", "count", b"count", "customer_hash", b"customer_hash", "due_before_ms", b"due_before_ms", "entries_before_ms", b"entries_before_ms", "entries_from_ms", b"entries_from_ms", "from_lab", b"from_lab", "has_committed_copies", b"has_committed_copies", "has_waiting_mail", b"has_waiting_mail", "id_prefix", b"id_prefix", "is_ready", b"is_ready", "is_sent", b"is_sent", "needs_attention", b"needs_attention", "needs_review", b"needs_review", "newest_first", b"newest_first", "or_with_address", b"or_with_address", "packing_list", b"packing_list", "placed_before_ms", b"placed_before_ms", "placed_from_ms", b"placed_from_ms", "sought_position", b"sought_position", "status", b"status", "title_part", b"title_part", "to_be_packed", b"to_be_packed", "to_be_sent", b"to_be_sent"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__from_lab: _TypeAlias = _typing.Literal["from_lab"]  # noqa: Y015
     _WhichOneofArgType__from_lab: _TypeAlias = _typing.Literal["_from_lab", b"_from_lab"]  # noqa: Y015
@@ -189,7 +204,7 @@ Global___SumSalesRequest: _TypeAlias = SumSalesRequest  # noqa: Y015
 
 @_typing.final
 class Sales(_message.Message):
-    """The money of the orders that were placed in one period, in one currency. Test orders are left out."""
+    """A summary of one period's entries in one currency. Simulated money counts only in a shop that has never been live."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -249,6 +264,26 @@ class SumSalesResponse(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___SumSalesResponse: _TypeAlias = SumSalesResponse  # noqa: Y015
+
+@_typing.final
+class SumEntriesResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    SUMS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def sums(self) -> _containers.RepeatedCompositeFieldContainer[_ledger_pb2.EntrySum]: ...
+    def __init__(
+        self,
+        *,
+        sums: _abc.Iterable[_ledger_pb2.EntrySum] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["sums", b"sums"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SumEntriesResponse: _TypeAlias = SumEntriesResponse  # noqa: Y015
 
 @_typing.final
 class SumCommittedRequest(_message.Message):
@@ -337,6 +372,7 @@ class MarkSentRequest(_message.Message):
     OPERATOR_FIELD_NUMBER: _builtins.int
     PACKING_LIST_FIELD_NUMBER: _builtins.int
     TRACKING_URL_FIELD_NUMBER: _builtins.int
+    IS_COLLECTED_FIELD_NUMBER: _builtins.int
     order_id: _builtins.str
     operator: _builtins.str
     packing_list: _builtins.str
@@ -344,6 +380,8 @@ class MarkSentRequest(_message.Message):
     """The parcel's tracking number, an http or https address at which to track it, or empty. If the order is already
     marked as shipped, only this field is replaced.
     """
+    is_collected: _builtins.bool
+    """True if the customer has collected the books. They then get no email."""
     def __init__(
         self,
         *,
@@ -351,10 +389,11 @@ class MarkSentRequest(_message.Message):
         operator: _builtins.str = ...,
         packing_list: _builtins.str = ...,
         tracking_url: _builtins.str = ...,
+        is_collected: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["operator", b"operator", "order_id", b"order_id", "packing_list", b"packing_list", "tracking_url", b"tracking_url"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["is_collected", b"is_collected", "operator", b"operator", "order_id", b"order_id", "packing_list", b"packing_list", "tracking_url", b"tracking_url"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -383,6 +422,103 @@ class MarkSentResponse(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___MarkSentResponse: _TypeAlias = MarkSentResponse  # noqa: Y015
+
+@_typing.final
+class MarkReadyRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ORDER_ID_FIELD_NUMBER: _builtins.int
+    OPERATOR_FIELD_NUMBER: _builtins.int
+    PACKING_LIST_FIELD_NUMBER: _builtins.int
+    order_id: _builtins.str
+    operator: _builtins.str
+    packing_list: _builtins.str
+    """Empty to remove a mistaken mark."""
+    def __init__(
+        self,
+        *,
+        order_id: _builtins.str = ...,
+        operator: _builtins.str = ...,
+        packing_list: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["operator", b"operator", "order_id", b"order_id", "packing_list", b"packing_list"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___MarkReadyRequest: _TypeAlias = MarkReadyRequest  # noqa: Y015
+
+@_typing.final
+class MarkReadyResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    RECORD_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def record(self) -> _order_queue_pb2.OrderRecord:
+        """An order that was already ready keeps its earlier mark."""
+
+    def __init__(
+        self,
+        *,
+        record: _order_queue_pb2.OrderRecord | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["record", b"record"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["record", b"record"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___MarkReadyResponse: _TypeAlias = MarkReadyResponse  # noqa: Y015
+
+@_typing.final
+class SetNoteRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ORDER_ID_FIELD_NUMBER: _builtins.int
+    OPERATOR_FIELD_NUMBER: _builtins.int
+    BEFORE_FIELD_NUMBER: _builtins.int
+    AFTER_FIELD_NUMBER: _builtins.int
+    order_id: _builtins.str
+    operator: _builtins.str
+    before: _builtins.bytes
+    """The encrypted note that the caller has read, and the one that replaces it. Either can be empty."""
+    after: _builtins.bytes
+    def __init__(
+        self,
+        *,
+        order_id: _builtins.str = ...,
+        operator: _builtins.str = ...,
+        before: _builtins.bytes = ...,
+        after: _builtins.bytes = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after", b"after", "before", b"before", "operator", b"operator", "order_id", b"order_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SetNoteRequest: _TypeAlias = SetNoteRequest  # noqa: Y015
+
+@_typing.final
+class SetNoteResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    RECORD_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def record(self) -> _order_queue_pb2.OrderRecord: ...
+    def __init__(
+        self,
+        *,
+        record: _order_queue_pb2.OrderRecord | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["record", b"record"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["record", b"record"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SetNoteResponse: _TypeAlias = SetNoteResponse  # noqa: Y015
 
 @_typing.final
 class TakeBackSentRequest(_message.Message):

@@ -45,6 +45,11 @@ class FulfilmentServiceStub:
                 request_serializer=utils_dot_pb_dot_fulfilment__pb2.SumSalesRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_fulfilment__pb2.SumSalesResponse.FromString,
                 _registered_method=True)
+        self.SumEntries = channel.unary_unary(
+                '/bookstore.v1.FulfilmentService/SumEntries',
+                request_serializer=utils_dot_pb_dot_fulfilment__pb2.SumSalesRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_fulfilment__pb2.SumEntriesResponse.FromString,
+                _registered_method=True)
         self.SumCommitted = channel.unary_unary(
                 '/bookstore.v1.FulfilmentService/SumCommitted',
                 request_serializer=utils_dot_pb_dot_fulfilment__pb2.SumCommittedRequest.SerializeToString,
@@ -54,6 +59,16 @@ class FulfilmentServiceStub:
                 '/bookstore.v1.FulfilmentService/MarkSent',
                 request_serializer=utils_dot_pb_dot_fulfilment__pb2.MarkSentRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_fulfilment__pb2.MarkSentResponse.FromString,
+                _registered_method=True)
+        self.MarkReady = channel.unary_unary(
+                '/bookstore.v1.FulfilmentService/MarkReady',
+                request_serializer=utils_dot_pb_dot_fulfilment__pb2.MarkReadyRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_fulfilment__pb2.MarkReadyResponse.FromString,
+                _registered_method=True)
+        self.SetNote = channel.unary_unary(
+                '/bookstore.v1.FulfilmentService/SetNote',
+                request_serializer=utils_dot_pb_dot_fulfilment__pb2.SetNoteRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_fulfilment__pb2.SetNoteResponse.FromString,
                 _registered_method=True)
         self.TakeBackSent = channel.unary_unary(
                 '/bookstore.v1.FulfilmentService/TakeBackSent',
@@ -93,6 +108,13 @@ class FulfilmentServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def SumEntries(self, request, context):
+        """Closes the periods that have ended, so that their sums never change. UNAVAILABLE if any order record is lost.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def SumCommitted(self, request, context):
         """Missing associated documentation comment in .proto file."""
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
@@ -102,6 +124,20 @@ class FulfilmentServiceServicer:
     def MarkSent(self, request, context):
         """FAILED_PRECONDITION if the order cannot be shipped: it is pending, rejected, unpaid, refunded, held by a notice
         or a test order, or it has no address.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def MarkReady(self, request, context):
+        """Marks an order as ready for collection. FAILED_PRECONDITION if it is not to be packed.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def SetNote(self, request, context):
+        """FAILED_PRECONDITION if the order is pending or erased, or no longer has the note in `before`.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -149,6 +185,11 @@ def add_FulfilmentServiceServicer_to_server(servicer, server):
                     request_deserializer=utils_dot_pb_dot_fulfilment__pb2.SumSalesRequest.FromString,
                     response_serializer=utils_dot_pb_dot_fulfilment__pb2.SumSalesResponse.SerializeToString,
             ),
+            'SumEntries': grpc.unary_unary_rpc_method_handler(
+                    servicer.SumEntries,
+                    request_deserializer=utils_dot_pb_dot_fulfilment__pb2.SumSalesRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_fulfilment__pb2.SumEntriesResponse.SerializeToString,
+            ),
             'SumCommitted': grpc.unary_unary_rpc_method_handler(
                     servicer.SumCommitted,
                     request_deserializer=utils_dot_pb_dot_fulfilment__pb2.SumCommittedRequest.FromString,
@@ -158,6 +199,16 @@ def add_FulfilmentServiceServicer_to_server(servicer, server):
                     servicer.MarkSent,
                     request_deserializer=utils_dot_pb_dot_fulfilment__pb2.MarkSentRequest.FromString,
                     response_serializer=utils_dot_pb_dot_fulfilment__pb2.MarkSentResponse.SerializeToString,
+            ),
+            'MarkReady': grpc.unary_unary_rpc_method_handler(
+                    servicer.MarkReady,
+                    request_deserializer=utils_dot_pb_dot_fulfilment__pb2.MarkReadyRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_fulfilment__pb2.MarkReadyResponse.SerializeToString,
+            ),
+            'SetNote': grpc.unary_unary_rpc_method_handler(
+                    servicer.SetNote,
+                    request_deserializer=utils_dot_pb_dot_fulfilment__pb2.SetNoteRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_fulfilment__pb2.SetNoteResponse.SerializeToString,
             ),
             'TakeBackSent': grpc.unary_unary_rpc_method_handler(
                     servicer.TakeBackSent,
@@ -246,6 +297,33 @@ class FulfilmentService:
             _registered_method=True)
 
     @staticmethod
+    def SumEntries(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.FulfilmentService/SumEntries',
+            utils_dot_pb_dot_fulfilment__pb2.SumSalesRequest.SerializeToString,
+            utils_dot_pb_dot_fulfilment__pb2.SumEntriesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
     def SumCommitted(request,
             target,
             options=(),
@@ -289,6 +367,60 @@ class FulfilmentService:
             '/bookstore.v1.FulfilmentService/MarkSent',
             utils_dot_pb_dot_fulfilment__pb2.MarkSentRequest.SerializeToString,
             utils_dot_pb_dot_fulfilment__pb2.MarkSentResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def MarkReady(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.FulfilmentService/MarkReady',
+            utils_dot_pb_dot_fulfilment__pb2.MarkReadyRequest.SerializeToString,
+            utils_dot_pb_dot_fulfilment__pb2.MarkReadyResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def SetNote(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.FulfilmentService/SetNote',
+            utils_dot_pb_dot_fulfilment__pb2.SetNoteRequest.SerializeToString,
+            utils_dot_pb_dot_fulfilment__pb2.SetNoteResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -18,11 +18,17 @@ class FulfilmentServiceStub:
     def __init__(self, channel: _aio.Channel) -> None: ...
     ListOrders: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.ListOrdersRequest, _fulfilment_pb2.ListOrdersResponse]
     SumSales: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.SumSalesRequest, _fulfilment_pb2.SumSalesResponse]
+    SumEntries: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.SumSalesRequest, _fulfilment_pb2.SumEntriesResponse]
+    """Closes the periods that have ended, so that their sums never change. UNAVAILABLE if any order record is lost."""
     SumCommitted: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.SumCommittedRequest, _fulfilment_pb2.SumCommittedResponse]
     MarkSent: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.MarkSentRequest, _fulfilment_pb2.MarkSentResponse]
     """FAILED_PRECONDITION if the order cannot be shipped: it is pending, rejected, unpaid, refunded, held by a notice
     or a test order, or it has no address.
     """
+    MarkReady: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.MarkReadyRequest, _fulfilment_pb2.MarkReadyResponse]
+    """Marks an order as ready for collection. FAILED_PRECONDITION if it is not to be packed."""
+    SetNote: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.SetNoteRequest, _fulfilment_pb2.SetNoteResponse]
+    """FAILED_PRECONDITION if the order is pending or erased, or no longer has the note in `before`."""
     TakeBackSent: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.TakeBackSentRequest, _fulfilment_pb2.TakeBackSentResponse]
     """Marks an order as not shipped. Fails with FAILED_PRECONDITION if the order was refunded or its address was erased."""
     CorrectDelivery: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.CorrectDeliveryRequest, _fulfilment_pb2.CorrectDeliveryResponse]
@@ -52,6 +58,14 @@ class FulfilmentServiceServicer(metaclass=_abc_1.ABCMeta):
     ) -> _abc.Awaitable[_fulfilment_pb2.SumSalesResponse]: ...
 
     @_abc_1.abstractmethod
+    def SumEntries(
+        self,
+        request: _fulfilment_pb2.SumSalesRequest,
+        context: _aio.ServicerContext[_fulfilment_pb2.SumSalesRequest, _abc.Awaitable[_fulfilment_pb2.SumEntriesResponse]],
+    ) -> _abc.Awaitable[_fulfilment_pb2.SumEntriesResponse]:
+        """Closes the periods that have ended, so that their sums never change. UNAVAILABLE if any order record is lost."""
+
+    @_abc_1.abstractmethod
     def SumCommitted(
         self,
         request: _fulfilment_pb2.SumCommittedRequest,
@@ -67,6 +81,22 @@ class FulfilmentServiceServicer(metaclass=_abc_1.ABCMeta):
         """FAILED_PRECONDITION if the order cannot be shipped: it is pending, rejected, unpaid, refunded, held by a notice
         or a test order, or it has no address.
         """
+
+    @_abc_1.abstractmethod
+    def MarkReady(
+        self,
+        request: _fulfilment_pb2.MarkReadyRequest,
+        context: _aio.ServicerContext[_fulfilment_pb2.MarkReadyRequest, _abc.Awaitable[_fulfilment_pb2.MarkReadyResponse]],
+    ) -> _abc.Awaitable[_fulfilment_pb2.MarkReadyResponse]:
+        """Marks an order as ready for collection. FAILED_PRECONDITION if it is not to be packed."""
+
+    @_abc_1.abstractmethod
+    def SetNote(
+        self,
+        request: _fulfilment_pb2.SetNoteRequest,
+        context: _aio.ServicerContext[_fulfilment_pb2.SetNoteRequest, _abc.Awaitable[_fulfilment_pb2.SetNoteResponse]],
+    ) -> _abc.Awaitable[_fulfilment_pb2.SetNoteResponse]:
+        """FAILED_PRECONDITION if the order is pending or erased, or no longer has the note in `before`."""
 
     @_abc_1.abstractmethod
     def TakeBackSent(

@@ -9,6 +9,7 @@ from google.protobuf import message as _message
 from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from utils.pb import bill_pb2 as _bill_pb2
+from utils.pb import ledger_pb2 as _ledger_pb2
 from utils.pb import order_pb2 as _order_pb2
 from utils.pb import vector_clock_pb2 as _vector_clock_pb2
 import builtins as _builtins
@@ -220,6 +221,9 @@ class OrderRecord(_message.Message):
     BILL_FIELD_NUMBER: _builtins.int
     MAILS_FIELD_NUMBER: _builtins.int
     IS_TEST_FIELD_NUMBER: _builtins.int
+    ENTRIES_FIELD_NUMBER: _builtins.int
+    READY_FIELD_NUMBER: _builtins.int
+    NOTE_FIELD_NUMBER: _builtins.int
     order_id: _builtins.str
     state: Global___OrderRecord.State.ValueType
     position: _builtins.int
@@ -237,6 +241,8 @@ class OrderRecord(_message.Message):
     """The encrypted delivery details from EnqueueRequest. Only responses to operators include the delivery details."""
     is_test: _builtins.bool
     """Whether the lab placed the order, or its payment was simulated and the shop has gone live since."""
+    note: _builtins.bytes
+    """The owner's encrypted note. It is included wherever `delivery` is."""
     @_builtins.property
     def order(self) -> Global___QueuedOrder:
         """Set for orders that were enqueued."""
@@ -259,6 +265,14 @@ class OrderRecord(_message.Message):
 
     @_builtins.property
     def mails(self) -> _containers.RepeatedCompositeFieldContainer[Global___Mail]: ...
+    @_builtins.property
+    def entries(self) -> _containers.RepeatedCompositeFieldContainer[_ledger_pb2.LedgerEntry]:
+        """Empty for an order from before the ledger. See `entries_of` in utils/domain/ledger.py."""
+
+    @_builtins.property
+    def ready(self) -> Global___ReadyMark:
+        """Set once an operator has packed the order for collection."""
+
     def __init__(
         self,
         *,
@@ -277,14 +291,42 @@ class OrderRecord(_message.Message):
         bill: _bill_pb2.Bill | None = ...,
         mails: _abc.Iterable[Global___Mail] | None = ...,
         is_test: _builtins.bool = ...,
+        entries: _abc.Iterable[_ledger_pb2.LedgerEntry] | None = ...,
+        ready: Global___ReadyMark | None = ...,
+        note: _builtins.bytes = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["bill", b"bill", "order", b"order", "refund", b"refund", "sent", b"sent"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["bill", b"bill", "order", b"order", "ready", b"ready", "refund", b"refund", "sent", b"sent"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["bill", b"bill", "confirmation_code", b"confirmation_code", "delivery", b"delivery", "erased", b"erased", "fingerprint", b"fingerprint", "is_test", b"is_test", "mails", b"mails", "order", b"order", "order_id", b"order_id", "position", b"position", "reasons", b"reasons", "refund", b"refund", "risk_score", b"risk_score", "sent", b"sent", "state", b"state"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["bill", b"bill", "confirmation_code", b"confirmation_code", "delivery", b"delivery", "entries", b"entries", "erased", b"erased", "fingerprint", b"fingerprint", "is_test", b"is_test", "mails", b"mails", "note", b"note", "order", b"order", "order_id", b"order_id", "position", b"position", "ready", b"ready", "reasons", b"reasons", "refund", b"refund", "risk_score", b"risk_score", "sent", b"sent", "state", b"state"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___OrderRecord: _TypeAlias = OrderRecord  # noqa: Y015
+
+@_typing.final
+class ReadyMark(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    OPERATOR_FIELD_NUMBER: _builtins.int
+    PACKING_LIST_FIELD_NUMBER: _builtins.int
+    AT_MS_FIELD_NUMBER: _builtins.int
+    operator: _builtins.str
+    packing_list: _builtins.str
+    at_ms: _builtins.int
+    def __init__(
+        self,
+        *,
+        operator: _builtins.str = ...,
+        packing_list: _builtins.str = ...,
+        at_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["at_ms", b"at_ms", "operator", b"operator", "packing_list", b"packing_list"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReadyMark: _TypeAlias = ReadyMark  # noqa: Y015
 
 @_typing.final
 class Sent(_message.Message):
@@ -294,6 +336,7 @@ class Sent(_message.Message):
     PACKING_LIST_FIELD_NUMBER: _builtins.int
     SENT_AT_MS_FIELD_NUMBER: _builtins.int
     TRACKING_URL_FIELD_NUMBER: _builtins.int
+    IS_COLLECTED_FIELD_NUMBER: _builtins.int
     operator: _builtins.str
     packing_list: _builtins.str
     """The id of the packing list that includes this order."""
@@ -301,6 +344,8 @@ class Sent(_message.Message):
     """Unix milliseconds on the queue leader's clock. For display only."""
     tracking_url: _builtins.str
     """The parcel's tracking link or tracking number, or empty."""
+    is_collected: _builtins.bool
+    """Whether the customer took the books in the shop."""
     def __init__(
         self,
         *,
@@ -308,10 +353,11 @@ class Sent(_message.Message):
         packing_list: _builtins.str = ...,
         sent_at_ms: _builtins.int = ...,
         tracking_url: _builtins.str = ...,
+        is_collected: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["operator", b"operator", "packing_list", b"packing_list", "sent_at_ms", b"sent_at_ms", "tracking_url", b"tracking_url"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["is_collected", b"is_collected", "operator", b"operator", "packing_list", b"packing_list", "sent_at_ms", b"sent_at_ms", "tracking_url", b"tracking_url"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

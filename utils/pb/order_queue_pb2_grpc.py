@@ -39,6 +39,11 @@ class OrderQueueServiceStub:
                 request_serializer=utils_dot_pb_dot_order__queue__pb2.EnqueueRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_order__queue__pb2.EnqueueResponse.FromString,
                 _registered_method=True)
+        self.EnterOrder = channel.unary_unary(
+                '/bookstore.v1.OrderQueueService/EnterOrder',
+                request_serializer=utils_dot_pb_dot_order__queue__pb2.EnqueueRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_order__queue__pb2.EnqueueResponse.FromString,
+                _registered_method=True)
         self.RecordRejection = channel.unary_unary(
                 '/bookstore.v1.OrderQueueService/RecordRejection',
                 request_serializer=utils_dot_pb_dot_order__queue__pb2.RecordRejectionRequest.SerializeToString,
@@ -77,6 +82,14 @@ class OrderQueueServiceServicer:
     def Enqueue(self, request, context):
         """Responds once the order is in the replicated log. Idempotent by order id. RESOURCE_EXHAUSTED if the queue is full,
         or if too many copies are unpaid. In the second case, the metadata `unpaid` names the field of UnpaidLimits.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def EnterOrder(self, request, context):
+        """Like Enqueue, for an order that the owner takes at the counter or on the telephone. Its terms must name the
+        operator. It is not verified, and the limits on unpaid copies do not apply.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -129,6 +142,11 @@ def add_OrderQueueServiceServicer_to_server(servicer, server):
     rpc_method_handlers = {
             'Enqueue': grpc.unary_unary_rpc_method_handler(
                     servicer.Enqueue,
+                    request_deserializer=utils_dot_pb_dot_order__queue__pb2.EnqueueRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_order__queue__pb2.EnqueueResponse.SerializeToString,
+            ),
+            'EnterOrder': grpc.unary_unary_rpc_method_handler(
+                    servicer.EnterOrder,
                     request_deserializer=utils_dot_pb_dot_order__queue__pb2.EnqueueRequest.FromString,
                     response_serializer=utils_dot_pb_dot_order__queue__pb2.EnqueueResponse.SerializeToString,
             ),
@@ -188,6 +206,33 @@ class OrderQueueService:
             request,
             target,
             '/bookstore.v1.OrderQueueService/Enqueue',
+            utils_dot_pb_dot_order__queue__pb2.EnqueueRequest.SerializeToString,
+            utils_dot_pb_dot_order__queue__pb2.EnqueueResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def EnterOrder(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.OrderQueueService/EnterOrder',
             utils_dot_pb_dot_order__queue__pb2.EnqueueRequest.SerializeToString,
             utils_dot_pb_dot_order__queue__pb2.EnqueueResponse.FromString,
             options,

@@ -18,6 +18,10 @@ class OrderQueueServiceStub:
     """Responds once the order is in the replicated log. Idempotent by order id. RESOURCE_EXHAUSTED if the queue is full,
     or if too many copies are unpaid. In the second case, the metadata `unpaid` names the field of UnpaidLimits.
     """
+    EnterOrder: _aio.UnaryUnaryMultiCallable[_order_queue_pb2.EnqueueRequest, _order_queue_pb2.EnqueueResponse]
+    """Like Enqueue, for an order that the owner takes at the counter or on the telephone. Its terms must name the
+    operator. It is not verified, and the limits on unpaid copies do not apply.
+    """
     RecordRejection: _aio.UnaryUnaryMultiCallable[_order_queue_pb2.RecordRejectionRequest, _order_queue_pb2.RecordRejectionResponse]
     """Records that verification rejected an order, so that a retry gets the same outcome. Idempotent by order id."""
     GetOrder: _aio.UnaryUnaryMultiCallable[_order_queue_pb2.GetOrderRequest, _order_queue_pb2.GetOrderResponse]
@@ -41,6 +45,16 @@ class OrderQueueServiceServicer(metaclass=_abc_1.ABCMeta):
     ) -> _abc.Awaitable[_order_queue_pb2.EnqueueResponse]:
         """Responds once the order is in the replicated log. Idempotent by order id. RESOURCE_EXHAUSTED if the queue is full,
         or if too many copies are unpaid. In the second case, the metadata `unpaid` names the field of UnpaidLimits.
+        """
+
+    @_abc_1.abstractmethod
+    def EnterOrder(
+        self,
+        request: _order_queue_pb2.EnqueueRequest,
+        context: _aio.ServicerContext[_order_queue_pb2.EnqueueRequest, _abc.Awaitable[_order_queue_pb2.EnqueueResponse]],
+    ) -> _abc.Awaitable[_order_queue_pb2.EnqueueResponse]:
+        """Like Enqueue, for an order that the owner takes at the counter or on the telephone. Its terms must name the
+        operator. It is not verified, and the limits on unpaid copies do not apply.
         """
 
     @_abc_1.abstractmethod

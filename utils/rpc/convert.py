@@ -10,6 +10,7 @@ from utils.clocks.vector_clock import VectorClock
 from utils.domain.amounts import AmountLine
 from utils.domain.bill import RETURNED, Bill
 from utils.domain.bill_events import WHOLE, refund_id_of
+from utils.domain.entries import Entry
 from utils.domain.lab_orders import is_lab_order
 from utils.domain.mail import Mail
 from utils.domain.money import CURRENCY_CODE
@@ -33,7 +34,7 @@ from utils.domain.order import (
     QueuedOrder,
     Reason,
 )
-from utils.domain.order_record import OrderRecord, OrderState, Refund, Sent
+from utils.domain.order_record import OrderRecord, OrderState, Ready, Refund, Sent
 from utils.pb import order_pb2, order_queue_pb2, vector_clock_pb2
 from utils.rpc.errors import InvalidArgument
 from utils.rpc.mirror import fields_of, flat_from_proto, flat_to_proto, struct_from_proto
@@ -256,7 +257,7 @@ def queued_order_from_proto(message: order_queue_pb2.QueuedOrder) -> QueuedOrder
 
 
 def order_record_to_proto(record: OrderRecord, *, with_delivery: bool = False) -> order_queue_pb2.OrderRecord:
-    """Omits the encrypted delivery details unless `with_delivery` is set, because only operators need them."""
+    """Omits the encrypted delivery details and note unless `with_delivery` is set. Few callers need them."""
     refund = record.refund or _whole_refund(record)
     return order_queue_pb2.OrderRecord(
         order_id=record.order_id,
@@ -274,6 +275,9 @@ def order_record_to_proto(record: OrderRecord, *, with_delivery: bool = False) -
         bill=fields_of(record.bill),
         mails=[fields_of(mail) for mail in record.mails],
         is_test=record.is_test or is_lab_order(record.order),
+        entries=[fields_of(entry) for entry in record.entries],
+        ready=fields_of(record.ready),
+        note=record.note if with_delivery else b"",
     )
 
 
@@ -297,6 +301,9 @@ def order_record_from_proto(message: order_queue_pb2.OrderRecord) -> OrderRecord
         bill=struct_from_proto(message.bill, Bill) if message.HasField("bill") else None,
         mails=tuple(struct_from_proto(mail, Mail) for mail in message.mails),
         is_test=message.is_test,
+        entries=tuple(struct_from_proto(entry, Entry) for entry in message.entries),
+        ready=flat_from_proto(message.ready, Ready) if message.HasField("ready") else None,
+        note=message.note,
     )
 
 

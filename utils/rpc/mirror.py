@@ -10,7 +10,8 @@ import msgspec
 from google.protobuf.message import Message
 
 from utils.domain.bill_events import BillEvent
-from utils.pb import bill_pb2
+from utils.domain.bookings import Booking
+from utils.pb import bill_pb2, ledger_pb2
 from utils.rpc.errors import InvalidArgument
 
 _T = TypeVar("_T")
@@ -44,9 +45,23 @@ def event_to_proto(event: BillEvent) -> bill_pb2.BillEvent:
 
 def event_from_proto(message: bill_pb2.BillEvent) -> BillEvent | None:
     """Returns None for an empty message. Raises InvalidArgument."""
-    if (tag := message.WhichOneof("event")) is None:
+    return _chosen(message, "event", BillEvent)  # type: ignore[no-any-return]
+
+
+def booking_to_proto(booking: Booking) -> ledger_pb2.Booking:
+    fields = fields_of(booking)
+    return ledger_pb2.Booking(**{fields.pop("type"): fields})
+
+
+def booking_from_proto(message: ledger_pb2.Booking) -> Booking | None:
+    """Returns None for an empty message. Raises InvalidArgument."""
+    return _chosen(message, "booking", Booking)  # type: ignore[no-any-return]
+
+
+def _chosen(message: Message, oneof: str, kind: Any) -> Any:
+    if (tag := message.WhichOneof(oneof)) is None:
         return None
-    return _converted({"type": tag, **_builtins(getattr(message, tag))}, BillEvent)  # type: ignore[no-any-return]
+    return _converted({"type": tag, **_builtins(getattr(message, tag))}, kind)
 
 
 def _converted(fields: dict[str, Any], kind: Any) -> Any:

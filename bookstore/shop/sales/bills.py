@@ -1,4 +1,4 @@
-"""Records what the owner knows about a bill: a payment, a cancellation, a refund made by hand, a settled notice.
+"""Records what the owner knows about a bill: payments, corrections, cancellations, refunds by hand, notices.
 
 Every operation is idempotent, and raises RefusedError if the order has no bill or its bill does not allow the change.
 """
@@ -11,10 +11,14 @@ from bookstore.shop.sales.orders import get_order
 from utils.domain import spelling
 from utils.domain.bill import Bill
 from utils.domain.bill_events import Cancel, OwnerRequest, Received, Release, Repaid
+from utils.domain.bookings import Booking, Payment, Reversal, Settlement
+from utils.domain.ledger import entries_of
+from utils.domain.money import AMOUNT_CENTS_MAX
+from utils.domain.order import Tender
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.i18n.money_text import parse_amount
-from utils.pb.billing_pb2 import ChangeBillRequest
-from utils.rpc.mirror import event_to_proto
+from utils.pb.billing_pb2 import AddBookingRequest, ChangeBillRequest
+from utils.rpc.mirror import booking_to_proto, event_to_proto
 
 
 def record_payment(shop: Shop, order_id: str, amount: str, *, operator: str, wait_s: float = 0) -> OrderRecord:
@@ -26,6 +30,36 @@ def record_payment(shop: Shop, order_id: str, amount: str, *, operator: str, wai
     record = get_order(shop, order_id)
     require_bill(record)
     return change_bill(shop, order_id, Received(amount_in_currency_of(record, amount)), operator, wait_s)
+
+
+def add_payment(
+    shop: Shop, order_id: str, amount: str, *, key: str, operator: str, tender: Tender | None = None, wait_s: float = 0
+) -> OrderRecord:
+    """Records one transfer or counter payment, in addition to earlier ones. Only the first with a `key` takes effect.
+
+    `tender` defaults to the order's payment method. See `record_payment` for the result.
+    """
+    record = get_order(shop, order_id)
+    require_bill(record)
+    if not (amount_cents := amount_in_currency_of(record, amount)):
+        raise InvalidInputError("a payment must be more than 0", argument="amount")
+    return _book(shop, order_id, Payment(key, amount_cents, tender), operator, wait_s)
+
+
+def reverse_entry(shop: Shop, order_id: str, number: int, *, operator: str, wait_s: float = 0) -> OrderRecord:
+    """Adds the opposite of a mistaken entry. An order's entries are numbered from 1."""
+    if not 1 <= number <= len(entries_of(get_order(shop, order_id))):
+        raise InvalidInputError(f"the order has no entry {number}", argument="number")
+    return _book(shop, order_id, Reversal(number), operator, wait_s)
+
+
+def settle_difference(
+    shop: Shop, order_id: str, difference_cents: int, *, operator: str, repay: bool = False, wait_s: float = 0
+) -> OrderRecord:
+    """Writes off the `Bill.difference_cents` that the owner has seen. With `repay`, a surplus is owed instead."""
+    if not 0 < abs(difference_cents) <= AMOUNT_CENTS_MAX:
+        raise RefusedError(f"order {order_id} has no such difference to settle")
+    return _book(shop, order_id, Settlement(difference_cents, repay), operator, wait_s)
 
 
 def cancel_order(shop: Shop, order_id: str, *, operator: str, wait_s: float = 0) -> OrderRecord:
@@ -49,6 +83,13 @@ def change_bill(shop: Shop, order_id: str, event: OwnerRequest, operator: str, w
         order_id=order_id, event=event_to_proto(event), operator=operator, wait_ms=max(0, int(wait_s * 1_000))
     )
     return shop.run_for_order(shop.bills.ChangeBill, request, timeout=wait_s + TIMEOUT_S)
+
+
+def _book(shop: Shop, order_id: str, booking: Booking, operator: str, wait_s: float) -> OrderRecord:
+    request = AddBookingRequest(
+        order_id=order_id, booking=booking_to_proto(booking), operator=operator, wait_ms=max(0, int(wait_s * 1_000))
+    )
+    return shop.run_for_order(shop.bills.AddBooking, request, timeout=wait_s + TIMEOUT_S)
 
 
 def require_bill(record: OrderRecord) -> Bill:

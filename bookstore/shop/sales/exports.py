@@ -62,7 +62,7 @@ def summary(record: OrderRecord, time_zone: str = "") -> dict[str, str]:
         "bill state": bill.state.value if bill else "",
         "amount paid": amount(paid),
         "amount refunded": amount(refunded),
-        "net": amount(sale.net_cents),
+        "net": amount(max(0, sale.net_cents)),
         "amount to refund": amount(to_refund),
         "tax percent": order.tax_percent if order else "",
         "tax": amount(sale.tax_cents),

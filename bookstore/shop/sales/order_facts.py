@@ -18,6 +18,8 @@ _SENTENCES: Final = {
     Problem.WRONG_AMOUNT: "{amount} was received instead of {total}",
     Problem.MONEY_LEFT: "nothing is left to ship, but {amount} is not refunded: {refund} refunds it",
     Problem.COPIES_LEFT: "all money is refunded, but the copies are not back in stock: {refund} returns them",
+    Problem.SURPLUS: "{amount} too much was received: repay it, keep it, or reverse the payment",
+    Problem.SENT_UNPAID: "the books have left the shop, but {amount} is not paid",
     Problem.MAIL_UNDELIVERABLE: "email was undeliverable: {detail}",
 }
 _LAST_DAY: Final = date(9000, 1, 1)

@@ -29,6 +29,7 @@ _MAILS: Final = {
     MailKind.INSTRUCTIONS: "Payment instructions",
     MailKind.RECEIPT: "Order confirmation",
     MailKind.SHIPPED: "Shipping confirmation",
+    MailKind.READY: "Ready for collection",
     MailKind.REFUNDED: "Refund notification",
     MailKind.LAPSED: "Cancellation",
     MailKind.NEW_ORDER: "New order (to you)",

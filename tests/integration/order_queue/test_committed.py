@@ -26,7 +26,11 @@ from utils.domain.order_record import Sent
 from utils.pb import fulfilment_pb2 as pb
 from utils.rpc.errors import Unavailable
 
-NEW_COLUMNS = ("committed_copies", "changing_copies", "copies_index")
+# The columns that version 7 of the table lacks.
+NEW_COLUMNS = (
+    "committed_copies", "changing_copies", "copies_index", "entries", "ready", "note", "implied_entries",
+    "is_simulated", "entry_times", "is_to_be_packed", "is_ready", "ledger_index",
+)  # fmt: skip
 
 
 class Queue(MemoryQueue):
@@ -167,16 +171,16 @@ async def test_orders_are_found_by_book_and_by_committed_copies(
     assert await queue.found(has_committed_copies=True, book_key="Emma") == [1]
 
 
-async def test_the_migration_derives_only_the_rows_that_can_have_copies(queue: Queue, postgres: PostgresServer) -> None:
+async def test_the_migration_derives_only_the_approved_orders(queue: Queue, postgres: PostgresServer) -> None:
     await fill(queue)
     await queue.store.close()
     with psycopg.connect(postgres.dsn) as database:
         for column in NEW_COLUMNS:
             database.execute(f"ALTER TABLE order_records DROP {column}".encode())
-        database.execute("DROP INDEX order_records_by_book; DELETE FROM schema_versions WHERE version = 8")
+        database.execute("DROP INDEX order_records_by_book; DELETE FROM schema_versions WHERE version >= 8")
     assert await queue.sums() == FILLED
     derived = postgres.sql("SELECT order_id FROM order_records WHERE copies_index IS NOT NULL")
-    assert sorted(map(words.number_of, derived)) == [1, 3, 4]
+    assert sorted(map(words.number_of, derived)) == [1, 2, 3, 4]
 
 
 async def test_rows_that_the_previous_version_wrote_are_derived_again(queue: Queue, postgres: PostgresServer) -> None:

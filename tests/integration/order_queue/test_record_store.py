@@ -9,6 +9,7 @@ import psycopg
 import pytest
 from msgspec.structs import replace
 from psycopg.rows import dict_row
+from psycopg.types.range import Range
 
 from order_queue.commands import (
     ChangeBill,
@@ -107,6 +108,15 @@ async def test_orders_are_stored_with_all_their_fields_and_can_be_read(
         "derived_index": 3,
         **dict.fromkeys(("committed_copies", "changing_copies")),
         "copies_index": 3,
+        **dict.fromkeys(("entries", "ready", "note")),
+        "implied_entries": [
+            {"kind": kind, "at_ms": 1_900_000_000_000, "amount_cents": 1_749, "method": "card"}
+            for kind in ("payment", "sale")
+        ],
+        "entry_times": Range(1_900_000_000_000, 1_900_000_000_001),
+        "is_simulated": True,
+        **dict.fromkeys(("is_to_be_packed", "is_ready"), False),
+        "ledger_index": 3,
     }
     assert rejected["state"] == "rejected"
     assert [reason["code"] for reason in rejected["reasons"]] == ["out_of_stock"]

@@ -139,8 +139,8 @@ FOUND = [
     (OrderFilter(contact="bob@example.com"), ""),
     (OrderFilter(contact="+442079460000"), "shipped"),
 ]
-# Five orders of 27.90 were paid, one of them on the next day. Another has received 10.00.
-SALES = [Sales(0, "EUR", 1, 2_790), Sales(0, "GBP", 4, 12_160, 2_790, 930, 465)]
+# Five orders of 27.90 were paid, and another has received 10.00. The simulated payment does not count beside them.
+SALES = [Sales(0, "GBP", 5, 14_950, 2_790, 930, 465)]
 
 
 @pytest.fixture
@@ -176,7 +176,7 @@ def test_a_change_that_only_the_queue_has_wins(history: History) -> None:
     history.queue.happens(number, events.Received(2_790, "cs_1"))
     assert history.pages(OrderFilter(state="unpaid"), 1) == ["underpaid", "overdue", "unpaid"]
     assert history.pages(OrderFilter(review=True), 3) == ["abandoned held simulated"]
-    assert reports.sales_totals(history.shop, DAY, DAY, "UTC")[1].paid_cents == 12_160 + 2_790
+    assert reports.sales_totals(history.shop, DAY, DAY, "UTC")[0].paid_cents == 14_950 + 2_790
 
 
 def test_rows_of_an_earlier_version_are_found_before_and_after_they_are_derived(
@@ -266,9 +266,13 @@ def test_an_old_order_is_found_by_its_exact_phone_number_and_always_by_a_complet
 
 def test_test_orders_leave_the_lists_and_sums_when_the_shop_goes_live(history: History) -> None:
     history.record()
+    history.queue.order("card", accepted_at_ms=NOW_MS - DAY_MS)
+    earlier = date(2030, 3, 16)
+    assert reports.sales_totals(history.shop, earlier, earlier, "UTC") == [Sales(0, "GBP", 1, 2_790)]
     history.queue.harness.commit(commands.SetLive(True))
+    assert reports.sales_totals(history.shop, earlier, earlier, "UTC") == []
     assert history.pages(OrderFilter(review=True), 9) == ["held"]
-    assert reports.sales_totals(history.shop, DAY, DAY, "UTC") == SALES[1:]
+    assert reports.sales_totals(history.shop, DAY, DAY, "UTC") == SALES
 
 
 @pytest.mark.parametrize("where", ["queue", "PostgreSQL", "rows of an earlier version"])
@@ -329,12 +333,12 @@ def test_the_mark_decides_whether_an_order_is_the_labs(history: History, where: 
 def test_sums_follow_the_days_of_the_shop_and_equal_those_of_the_export(history: History) -> None:
     history.record()
     days = reports.daily_sales(history.shop, date(2030, 3, 19), 3, "GBP", "Asia/Tokyo")
-    assert {day.day: sales.net_cents for day, sales in days.items()} == {17: 0, 18: 9_370, 19: 2_790}
-    records = orders.list_orders(history.shop, OrderFilter(day=date(2030, 3, 18)), "Asia/Tokyo")
+    assert {day.day: sales.net_cents for day, sales in days.items()} == {17: 0, 18: 12_160, 19: 0}
+    records = orders.list_orders(history.shop, OrderFilter(first_day=date(2030, 3, 18)), "Asia/Tokyo")
     rows = list(csv.DictReader(exports.export_orders(records, ".csv").decode("utf-8-sig").splitlines()))
     columns = ("amount paid", "amount refunded", "net", "tax", "tax refunded")
     sums = [sum(Decimal(row[name]) * 100 for row in rows if row["currency"] == "GBP") for name in columns]
-    assert sums == [12_160, 2_790, 9_370, 930, 465]
+    assert sums == [14_950, 2_790, 12_160, 930, 465]
 
 
 @pytest.mark.parametrize("wanted", [OrderFilter(id_prefix="a\0"), OrderFilter(title_part="a" * 401)])

@@ -53,7 +53,7 @@ class LocalQueue:
         name = path.rpartition("/")[2]
 
         async def call(request: Any, timeout: float) -> Any:
-            if name in ("ChangeBill", "RequestRefund"):
+            if name in ("ChangeBill", "AddBooking", "RequestRefund"):
                 # The first call makes the change, and the second returns the record after the executors' work.
                 request.wait_ms = 0
                 await self.harness.call(name, request)

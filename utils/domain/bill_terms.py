@@ -1,0 +1,36 @@
+"""The terms that the shop's settings give a new order with a real payment method."""
+
+from datetime import UTC, datetime, timedelta
+from typing import Final
+from zoneinfo import ZoneInfo
+
+from utils.domain.order import BillTerms, PaymentMethod, QueuedOrder, Seller
+from utils.domain.settings import OnCollection, ShopSettings
+
+_MINUTE_MS: Final = 60_000
+
+
+def terms_for(order: QueuedOrder, settings: ShopSettings, country: str, storefront: str) -> BillTerms:
+    """See `BillTerms.country`. `storefront` is the address at which the customer reaches the shop."""
+    return BillTerms(
+        due_at_ms=_due_at_ms(order, settings),
+        shop_name=settings.name,
+        return_url=f"{storefront}/?order={order.order_id}",
+        seller=Seller(settings.address, settings.email, settings.tax.number, settings.locale, settings.time_zone),
+        country=country,
+    )
+
+
+def _due_at_ms(order: QueuedOrder, settings: ShopSettings) -> int:
+    method = order.instrument.method
+    if method is PaymentMethod.STRIPE and settings.stripe:
+        return order.accepted_at_ms + settings.stripe.minutes * _MINUTE_MS
+    # The owner can take money at the counter even if the storefront does not offer that.
+    details = settings.prepayment if method is PaymentMethod.PREPAYMENT else settings.on_collection or OnCollection()
+    assert details is not None, "an order has a payment method that the shop does not offer"
+    # The customer's email names a day, so the whole of that day counts.
+    ordered = datetime.fromtimestamp(
+        order.accepted_at_ms / 1_000, ZoneInfo(settings.time_zone) if settings.time_zone else UTC
+    )
+    last_day = ordered + timedelta(days=details.days)
+    return int(last_day.replace(hour=23, minute=59, second=59, microsecond=0, fold=1).timestamp()) * 1_000

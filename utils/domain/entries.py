@@ -1,0 +1,89 @@
+"""The entries of the ledger. An entry never changes, and a correction is a new entry (docs/accounts.md)."""
+
+import enum
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+import msgspec
+
+# The method of a card payment's refund that the owner made outside Stripe.
+BY_HAND: Final = "byHand"
+
+
+class EntryKind(enum.StrEnum):
+    SALE = "sale"
+    CANCELLATION = "cancellation"
+    WRITE_OFF = "write-off"
+    PAYMENT = "payment"
+    REFUND = "refund"
+    CHARGEBACK = "chargeback"
+
+    @property
+    def is_money(self) -> bool:
+        """Whether such an entry changes the money received. The other kinds change the sales."""
+        return self in (EntryKind.PAYMENT, EntryKind.REFUND, EntryKind.CHARGEBACK)
+
+
+class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
+    """An order's entries are numbered from 1. Their currency, tax rate and country are the order's, which are fixed."""
+
+    kind: EntryKind
+    at_ms: int = 0
+    # Includes tax, and is negative if it lowers the sales or the money received.
+    amount_cents: int = 0
+    # Always 0 for money.
+    tax_cents: int = 0
+    # A PaymentMethod, a Tender or BY_HAND.
+    method: str = ""
+    # Empty if an earlier version did not record it.
+    author: str = ""
+    # The id of the refund or dispute, or the key of the payment.
+    reference: str = ""
+    # The number of the entry that this one reverses, or 0. A reversal has the same kind, and the opposite amounts.
+    reverses: int = 0
+    # The number of the invoice or credit note, or empty.
+    document: str = ""
+
+    @property
+    def is_credit(self) -> bool:
+        """Whether the entry's document is a credit note, and not an invoice."""
+        return (self.kind is EntryKind.CANCELLATION) != bool(self.reverses)
+
+
+class EntrySum(msgspec.Struct, frozen=True):
+    """The sum of the entries that agree in all fields before `count`. A reversal counts as -1."""
+
+    kind: EntryKind
+    period: int = 0
+    currency: str = ""
+    is_simulated: bool = False
+    method: str = ""
+    tax_percent: str = ""
+    country: str = ""
+    count: int = 0
+    amount_cents: int = 0
+    tax_cents: int = 0
+
+
+def merged(sums: Iterable[EntrySum]) -> list[EntrySum]:
+    """Returns one sum for each group, sorted."""
+    groups: dict[EntrySum, list[tuple[int, int, int]]] = {}
+    for one in sums:
+        group = msgspec.structs.replace(one, count=0, amount_cents=0, tax_cents=0)
+        groups.setdefault(group, []).append((one.count, one.amount_cents, one.tax_cents))
+    totals = []
+    for group in sorted(groups, key=msgspec.structs.astuple):
+        count, amount_cents, tax_cents = map(sum, zip(*groups[group], strict=True))
+        totals.append(msgspec.structs.replace(group, count=count, amount_cents=amount_cents, tax_cents=tax_cents))
+    return totals
+
+
+def standing(entries: Sequence[Entry]) -> dict[int, Entry]:
+    """Returns the entries that are neither reversals nor reversed, by number."""
+    undone = {entry.reverses for entry in entries}
+    return {number: entry for number, entry in enumerate(entries, 1) if not entry.reverses and number not in undone}
+
+
+def balance_cents(entries: Iterable[Entry]) -> int:
+    """The money received less the sales, which is what the shop holds for the customer. It is 0 once it is settled."""
+    return sum(entry.amount_cents if entry.kind.is_money else -entry.amount_cents for entry in entries)

@@ -1,0 +1,155 @@
+"""Turns each change of an order's money into entries. The queue stores both in the same step, so they cannot differ.
+
+The bill says what each kind of entry must add up to. `posted` appends the difference, so no event needs a rule of its
+own, and none can be forgotten.
+
+These functions are part of the queue's state machine. Their results for existing data must never change.
+"""
+
+from collections.abc import Iterator
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from utils.domain.bill import RETURNED, Bill, BillRefund, DisputeState, RefundState
+from utils.domain.entries import BY_HAND, Entry, EntryKind, EntrySum, standing
+from utils.domain.lab_orders import is_lab_order
+from utils.domain.order import QueuedOrder
+from utils.domain.order_record import OrderRecord, OrderState
+
+# The reference of the write-off that a lost dispute causes.
+LOST_DISPUTE: Final = "lost dispute"
+
+
+class Posting(msgspec.Struct, frozen=True):
+    """What new entries need to know about a change, and the bill does not store."""
+
+    at_ms: int
+    author: str = ""
+    payment_key: str = ""
+    payment_method: str = ""
+    # The number of the entry that the owner reverses.
+    reverses: int = 0
+    # The amount of each dispute that has just been lost, by its id.
+    chargebacks: dict[str, int] = {}
+
+
+def entries_of(record: OrderRecord) -> tuple[Entry, ...]:
+    """Returns the stored entries. An order from before the ledger has those that its payment and refunds imply."""
+    if record.entries or record.order is None or (bill := _bill_of(record)) is None:
+        return record.entries
+    paid = Posting(bill.received_at_ms or record.accepted_at_ms)
+    entries = _with_differences(record.order, replace(bill, refunds=()), (), paid)
+    for count, refund in enumerate(bill.refunds, 1):
+        posting = Posting(refund.requested_at_ms, refund.operator)
+        entries = _with_differences(record.order, replace(bill, refunds=bill.refunds[:count]), entries, posting)
+    return entries
+
+
+def posted(record: OrderRecord, entries: tuple[Entry, ...], posting: Posting) -> tuple[Entry, ...]:
+    """Returns the `entries` from before the record's change, followed by those that the change causes."""
+    if record.order is None or (bill := _bill_of(record)) is None:
+        return entries
+    return _with_differences(record.order, bill, entries, posting)
+
+
+def is_simulated(record: OrderRecord) -> bool:
+    """Whether no real money pays the order. Unlike `is_test`, this never changes once the order has entries."""
+    terms = record.order.terms if record.order else None
+    return terms is None or terms.is_practice or (record.bill is not None and record.bill.is_sandbox)
+
+
+def country_of(record: OrderRecord) -> str:
+    """See `BillTerms.country`."""
+    return record.order.terms.country if record.order and record.order.terms else ""
+
+
+def sum_of(record: OrderRecord, entry: Entry, period: int = 0) -> EntrySum:
+    assert record.order is not None, "an order with entries has its content"
+    group = (record.currency, is_simulated(record), entry.method, record.order.tax_percent, country_of(record))
+    return EntrySum(entry.kind, period, *group, -1 if entry.reverses else 1, entry.amount_cents, entry.tax_cents)
+
+
+def _bill_of(record: OrderRecord) -> Bill | None:
+    """Describes a simulated payment as a bill, too. Returns None for an order that is not in the ledger."""
+    order, refund = record.order, record.refund
+    if order is None or record.state is not OrderState.APPROVED or is_lab_order(order):
+        return None
+    if record.bill is not None:
+        return record.bill
+    bill = Bill(order.amount_cents, received_cents=order.amount_cents, is_paid=True)
+    if refund is None:
+        return bill
+    state = RefundState.SUCCEEDED if refund.refund_code else RefundState.REQUESTED
+    whole = BillRefund("", order.amount_cents, state, operator=refund.operator, requested_at_ms=refund.requested_at_ms)
+    return replace(bill, refunds=(whole,))
+
+
+def _with_differences(order: QueuedOrder, bill: Bill, before: tuple[Entry, ...], posting: Posting) -> tuple[Entry, ...]:
+    entries, current = list(before), standing(before)
+    # An order's entries stay in sequence, even if a new leader's clock is behind.
+    stamp = {"at_ms": max(posting.at_ms, before[-1].at_ms if before else 0), "author": posting.author}
+    current.pop(posting.reverses, None)
+    totals = {_group(total): total for total in _totals(order, bill, list(current.values()), posting)}
+    missing = {group: total.amount_cents for group, total in totals.items()}
+    for number, entry in standing(before).items():
+        left = missing.get(_group(entry))
+        if number in current and left is not None and min(0, left) <= entry.amount_cents <= max(0, left):
+            missing[_group(entry)] -= entry.amount_cents
+        else:
+            opposite = replace(entry, amount_cents=-entry.amount_cents, tax_cents=-entry.tax_cents)
+            entries.append(replace(opposite, reverses=number, document="", **stamp))
+    for group, amount_cents in missing.items():
+        kind = totals[group].kind
+        # A free order is a sale, too.
+        if amount_cents or (kind is EntryKind.SALE and not before):
+            tax_cents = 0 if kind.is_money else _tax_cents(order, entries, amount_cents)
+            entries.append(replace(totals[group], amount_cents=amount_cents, tax_cents=tax_cents, **stamp))
+    return tuple(entries)
+
+
+def _group(entry: Entry) -> tuple[EntryKind, str]:
+    """The bill has one total for each group. It does not list its payments, and one refund can replace another."""
+    return entry.kind, "" if entry.kind in (EntryKind.PAYMENT, EntryKind.CANCELLATION) else entry.reference
+
+
+def _totals(order: QueuedOrder, bill: Bill, current: list[Entry], posting: Posting) -> Iterator[Entry]:
+    """Yields what each group must add up to, with the method and reference for a new entry of that group."""
+    planned = (order.terms.tender if order.terms else None) or order.instrument.method
+    paid_by = [entry.method for entry in current if entry.kind is EntryKind.PAYMENT]
+    method = posting.payment_method or (paid_by[-1] if paid_by else planned.value)
+
+    def total(kind: EntryKind, amount_cents: int, reference: str = "", how: str = method) -> Entry:
+        return Entry(kind, amount_cents=amount_cents, method=how, reference=reference)
+
+    chargebacks = posting.chargebacks | {
+        entry.reference: -entry.amount_cents
+        for entry in current
+        if entry.kind is EntryKind.CHARGEBACK and bill.disputes.get(entry.reference) is DisputeState.LOST
+    }
+    yield total(EntryKind.PAYMENT, bill.received_cents, posting.payment_key or bill.payment_id)
+    for dispute_id, amount_cents in chargebacks.items():
+        yield total(EntryKind.CHARGEBACK, -amount_cents, dispute_id)
+    if bill.is_paid:
+        yield total(EntryKind.SALE, bill.amount_cents)
+        yield total(EntryKind.WRITE_OFF, -bill.written_off_cents)
+        cancelled = min(bill.cancelled_cents, bill.price_cents)
+        yield total(EntryKind.CANCELLATION, -cancelled, bill.refunds[-1].refund_id if bill.refunds else "")
+        # A chargeback first takes the place of the refunds that were not made. The rest is the shop's loss.
+        lost = sum(chargebacks.values()) - max(0, cancelled - bill.refunded_cents)
+        yield total(EntryKind.WRITE_OFF, -max(0, min(lost, bill.price_cents - cancelled)), LOST_DISPUTE)
+    for refund in bill.refunds:
+        if refund.state in RETURNED:
+            is_outside = refund.state is RefundState.REPAID and order.instrument.method.is_hosted
+            yield total(EntryKind.REFUND, -refund.amount_cents, refund.refund_id, BY_HAND if is_outside else method)
+
+
+def _tax_cents(order: QueuedOrder, entries: list[Entry], amount_cents: int) -> int:
+    """Rounds the tax of all reductions together, so that the parts of a refund never add up to more than the tax."""
+    if not order.tax_cents:
+        return 0
+    sales = [entry for entry in entries if not entry.kind.is_money]
+    reduction = order.amount_cents - sum(entry.amount_cents for entry in sales) - amount_cents
+    share = (2 * order.tax_cents * reduction + order.amount_cents) // (2 * order.amount_cents)
+    return order.tax_cents - share - sum(entry.tax_cents for entry in sales)
