@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from order_queue import commands
 from utils.domain import bill_events, bookings
 from utils.domain.bill import Bill, DisputeState
-from utils.domain.entries import Entry, EntryKind
+from utils.domain.entries import Entry, EntryKind, document_number
 from utils.domain.ledger import Posting, entries_of, is_simulated, posted
 from utils.domain.order_record import OrderRecord
 
@@ -32,6 +32,9 @@ class LedgerState(msgspec.Struct):
         earlier, posting = entries_of(before), _posting(before, after, command)
         # A leader of an earlier version sends no time.
         posting = replace(posting, at_ms=max(posting.at_ms or after.accepted_at_ms, self.closed_before_ms))
+        if before.bill and after.bill and after.bill.closing not in (None, before.bill.closing):
+            closed = replace(after.bill, closed_at_ms=posting.at_ms, closed_by=getattr(command, "operator", ""))
+            after = replace(after, bill=closed)
         added = posted(after, earlier, posting)[len(earlier) :]
         return replace(after, entries=(*earlier, *(self._numbered(after, entry) for entry in added)))
 
@@ -42,7 +45,7 @@ class LedgerState(msgspec.Struct):
         parts = ("TEST" if is_simulated(record) else "", "CN" if entry.is_credit else "INV", self.series)
         prefix = "-".join(filter(None, parts))
         self.issued[prefix] = self.issued.get(prefix, 0) + 1
-        return replace(entry, document=f"{prefix}-{self.issued[prefix]:06d}")
+        return replace(entry, document=document_number(prefix, self.issued[prefix]))
 
 
 def _posting(before: OrderRecord, after: OrderRecord, command: commands.Command) -> Posting:

@@ -4,13 +4,16 @@ Each function compares settled data, and yields the rules that it breaks. The ca
 """
 
 import enum
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Protocol
 
 import msgspec
 
 from utils.domain.bill import RefundState
 from utils.domain.copies import StockHistory
+from utils.domain.entries import EntryKind, document_number
+from utils.domain.ledger import entries_of
 from utils.domain.order_record import OrderRecord
 
 
@@ -33,6 +36,8 @@ class Rule(enum.StrEnum):
     SHIPPED_UNPAID = "an order was shipped unpaid"
     REFUNDED_TOO_MUCH = "more money was returned than was paid"
     MOVEMENTS = "a book's stock differs from its movements"
+    ENTRIES = "an order's entries differ from its bill"
+    NUMBERS = "the numbers of invoices or credit notes are not consecutive"
 
 
 # A broken rule, and the values that show it.
@@ -106,12 +111,37 @@ def check_bill(record: OrderRecord) -> Iterator[Broken]:
     """Checks an order against its own bill. These rules hold at all times."""
     if (bill := record.bill) is None:
         return
-    if bill.is_paid and (bill.received_cents < bill.amount_cents or bill.closing):
+    if bill.is_paid and (bill.received_cents < bill.price_cents or bill.closing):
         yield Rule.WRONGLY_PAID, f"{bill.received_cents} of {bill.amount_cents} cents, {bill.state}"
-    if record.is_sent and not bill.is_paid:
+    # If the owner has reversed a payment, the order is among those that need attention.
+    if record.is_sent and not bill.is_paid and not any(entry.kind is EntryKind.SALE for entry in record.entries):
         yield Rule.SHIPPED_UNPAID, f"{bill.received_cents} of {bill.amount_cents} cents"
     if bill.refunded_cents > bill.received_cents:
         yield Rule.REFUNDED_TOO_MUCH, f"{bill.received_cents} cents paid, {bill.refunded_cents} returned"
+
+
+def check_entries(record: OrderRecord) -> Iterator[Broken]:
+    """Compares the entries with the bill, which `check_ledger` compares with the provider. This holds at all times."""
+    if (bill := record.bill) is None:
+        return
+    entries = entries_of(record)
+    for kind, in_bill in (
+        (EntryKind.SALE, bill.amount_cents if bill.is_paid else 0),
+        (EntryKind.CANCELLATION, -min(bill.cancelled_cents, bill.price_cents) if bill.is_paid else 0),
+        (EntryKind.PAYMENT, bill.received_cents),
+        (EntryKind.REFUND, -bill.refunded_cents),
+    ):
+        if (entered := sum(entry.amount_cents for entry in entries if entry.kind is kind)) != in_bill:
+            yield Rule.ENTRIES, f"{kind} entries of {entered} cents, and {in_bill} in the bill"
+
+
+def misnumbered(documents: Iterable[str]) -> dict[str, int]:
+    """Returns how often each missing or repeated number occurs. Empty texts are ignored."""
+    times, last = Counter(filter(None, documents)), Counter[str]()
+    for prefix, _, number in (document.rpartition("-") for document in times):
+        last[prefix] = max(last[prefix], int(number))
+    expected = (document_number(prefix, number) for prefix in last for number in range(1, last[prefix] + 1))
+    return {document: times[document] for document in expected if times[document] != 1}
 
 
 def check_stock(copies: int, history: StockHistory, taken: int) -> Iterator[Broken]:

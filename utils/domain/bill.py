@@ -128,6 +128,9 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
     refunds_before_win: int = 0
     # The part of the amount that the owner does without. It is negative if the owner keeps a surplus.
     written_off_cents: int = 0
+    # When the bill was closed, and by which operator, if any. Neither is known for a bill from before the ledger.
+    closed_at_ms: int = 0
+    closed_by: str = ""
 
     @property
     def state(self) -> BillState:

@@ -265,7 +265,7 @@ def _received(order: QueuedOrder, bill: Bill, event: Received, at_ms: int) -> Bi
     pays = event.amount_cents == bill.amount_cents and bill.collecting and bill.closing in (None, Closing.WITHDRAWN)
     bill = replace(bill, received_cents=event.amount_cents, received_at_ms=at_ms, payment_id=event.payment_id)
     if pays:
-        return replace(bill, is_paid=True, collecting=False, closing=None)
+        return replace(bill, is_paid=True, collecting=False, closing=None, closed_at_ms=0)
     if not is_hosted:
         return bill
     # A payment page takes one payment, so no more money can arrive.

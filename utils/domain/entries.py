@@ -65,6 +65,10 @@ class EntrySum(msgspec.Struct, frozen=True):
     tax_cents: int = 0
 
 
+def document_number(prefix: str, number: int) -> str:
+    return f"{prefix}-{number:06d}"
+
+
 def merged(sums: Iterable[EntrySum]) -> list[EntrySum]:
     """Returns one sum for each group, sorted."""
     groups: dict[EntrySum, list[tuple[int, int, int]]] = {}

@@ -240,6 +240,8 @@ class Bill(_message.Message):
     NOTICES_FIELD_NUMBER: _builtins.int
     REFUNDS_BEFORE_WIN_FIELD_NUMBER: _builtins.int
     WRITTEN_OFF_CENTS_FIELD_NUMBER: _builtins.int
+    CLOSED_AT_MS_FIELD_NUMBER: _builtins.int
+    CLOSED_BY_FIELD_NUMBER: _builtins.int
     amount_cents: _builtins.int
     due_at_ms: _builtins.int
     collecting: _builtins.bool
@@ -254,6 +256,8 @@ class Bill(_message.Message):
     refunds_before_win: _builtins.int
     """How many refunds the bill had when a dispute was last won."""
     written_off_cents: _builtins.int
+    closed_at_ms: _builtins.int
+    closed_by: _builtins.str
     @_builtins.property
     def refunds(self) -> _containers.RepeatedCompositeFieldContainer[Global___BillRefund]: ...
     @_builtins.property
@@ -276,10 +280,12 @@ class Bill(_message.Message):
         notices: _abc.Iterable[Global___Notice] | None = ...,
         refunds_before_win: _builtins.int = ...,
         written_off_cents: _builtins.int = ...,
+        closed_at_ms: _builtins.int = ...,
+        closed_by: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["amount_cents", b"amount_cents", "closing", b"closing", "collecting", b"collecting", "due_at_ms", b"due_at_ms", "is_paid", b"is_paid", "notices", b"notices", "payment_id", b"payment_id", "received_at_ms", b"received_at_ms", "received_cents", b"received_cents", "refunds", b"refunds", "refunds_before_win", b"refunds_before_win", "restocked", b"restocked", "session_id", b"session_id", "url", b"url", "written_off_cents", b"written_off_cents"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["amount_cents", b"amount_cents", "closed_at_ms", b"closed_at_ms", "closed_by", b"closed_by", "closing", b"closing", "collecting", b"collecting", "due_at_ms", b"due_at_ms", "is_paid", b"is_paid", "notices", b"notices", "payment_id", b"payment_id", "received_at_ms", b"received_at_ms", "received_cents", b"received_cents", "refunds", b"refunds", "refunds_before_win", b"refunds_before_win", "restocked", b"restocked", "session_id", b"session_id", "url", b"url", "written_off_cents", b"written_off_cents"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

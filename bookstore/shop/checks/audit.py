@@ -86,8 +86,10 @@ def audit(shop: Shop) -> Report:
     orders: dict[str, _Facts] = {}
     shop_names = {read_settings(shop).name}
     stock_audit = StockAudit(shop)
+    documents: list[str] = []
     for record in iter_orders(shop):
         stock_audit.add(record)
+        documents += (entry.document for entry in record.entries)
         orders[record.order_id] = _facts(record)
         if record.order is not None and record.order.terms is not None:
             shop_names.add(record.order.terms.shop_name)
@@ -110,12 +112,25 @@ def audit(shop: Shop) -> Report:
     if archive.missing:
         mismatches.insert(0, Mismatch(Rule.NOT_RECORDED, "", "", _loss_advice(archive.missing)))
     notes = [problem.text for problem in health.archive_problems(archive)]
+    for document, times in _misnumbered(shop, documents).items():
+        if times or not archive.has_accepted_loss:
+            mismatches.append(Mismatch(Rule.NUMBERS, "", "", f"{document} is {'repeated' if times else 'missing'}"))
+        else:
+            notes.append(f"{document} was lost with the order records.")
     if archive.outdated_ids:
         lost_change = "The latest change, such as a shipment, a refund or an erasure, is lost for these orders"
         notes.append(f"{lost_change}: {', '.join(archive.outdated_ids)}.")
     notes += _notes(orders, sources, changing, len(lost))
     payments = len(journal.captures) + sum(map(len, paid.values()))
     return Report(len(orders), payments, mismatches, notes + stock.notes, stock.books)
+
+
+def _misnumbered(shop: Shop, documents: Sequence[str]) -> dict[str, int]:
+    """An order can get a document after it was read, so a gap counts only if a second reading has it too."""
+    if not (suspects := rules.misnumbered(documents)):
+        return {}
+    again = rules.misnumbered(entry.document for record in iter_orders(shop) for entry in record.entries)
+    return {document: times for document, times in again.items() if document in suspects}
 
 
 def _loss_advice(missing: int) -> str:
@@ -147,7 +162,7 @@ def _facts(record: OrderRecord) -> _Facts:
         None if record.refund is None else record.refund.refund_code,
         rules.through_provider(record),
         bill.is_sandbox if bill is not None and bill.session_id else None,
-        tuple(rules.check_bill(record)),
+        (*rules.check_bill(record), *rules.check_entries(record)),
         "" if bill is None else bill.payment_id,
     )
 

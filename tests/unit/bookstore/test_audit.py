@@ -34,7 +34,7 @@ from tests.unit.payment.local_payment import LocalPayment, Stub
 from utils.domain.audit import Rule
 from utils.domain.bill import RefundState
 from utils.domain.bill_events import BillEvent, Received, RefundReported, new_bill
-from utils.domain.order import PricedItem, QueuedOrder
+from utils.domain.order import BillTerms, PaymentMethod, PricedItem, QueuedOrder, Seller, Tender
 from utils.domain.order_record import Sent
 from utils.pb.archive_pb2 import CheckArchiveResponse
 from utils.rpc.errors import PermissionDenied, ServiceError, Unimplemented
@@ -135,6 +135,25 @@ def test_the_command_exits_with_1_and_names_the_order(books: Books, command: Cal
             "Orders: 1. Payments: 1. Mismatches: 1.",
         ],
     )
+
+
+def test_a_skipped_and_a_repeated_invoice_number_are_found(books: Books) -> None:
+    terms = BillTerms(seller=Seller(), tender=Tender.CASH)
+    for number, last_issued in enumerate((0, 2, 2), 1):
+        books.queue.machine.ledger.issued["INV"] = last_issued
+        books.queue.put(replace(words.billed(number, PaymentMethod.ON_COLLECTION), terms=terms))
+        books.queue.execute(words.order_id(number))
+    assert [it.detail for it in audit(books.shop).mismatches] == ["INV-000002 is missing", "INV-000003 is repeated"]
+
+
+def test_a_payment_without_its_entry_is_found(books: Books) -> None:
+    books.queue.put(replace(words.billed(1, PaymentMethod.PREPAYMENT), terms=BillTerms(seller=Seller())))
+    books.queue.execute(words.order_id(1))
+    books.happens(1, Received(1_000))
+    assert books.found() == []
+    books.queue.machine.ledger.is_open = False
+    books.happens(1, Received(1_500))
+    assert books.found() == [(1, Rule.ENTRIES)]
 
 
 def test_each_disagreement_is_found(books: Books, database: LocalDatabase) -> None:
