@@ -19,6 +19,8 @@ from utils.domain import audit
 from utils.domain.bill import REVIEW, Bill, BillRefund, BillState, Closing, DisputeState, RefundState
 from utils.domain.bill_events import WHOLE, Refund, refund_id_of
 from utils.domain.bill_steps import next_step
+from utils.domain.entries import EntryKind, merged
+from utils.domain.ledger import entries_of, sum_of
 from utils.domain.mail import MailKind, MailState
 from utils.domain.order_record import OrderRecord
 
@@ -45,6 +47,9 @@ class LiveRule(enum.StrEnum):
     SHELF = "the stock is not the shelf less the committed copies"
     MOVEMENT = "a delivery or a count is not among the movements exactly once"
     AUDIT = "the audit's check of the stock is not clean"
+    ENTRIES = "an order's entries differ from its money"
+    NUMBERS = audit.Rule.NUMBERS
+    REPORT = "the report of a past period differs from that period's final entries"
 
 
 @dataclass
@@ -89,6 +94,8 @@ def check_live(history: History, outcome: Outcome) -> list[Violation]:
         violations.append(Violation(LiveRule.MONEY_KEPT, order_id, "no client was told of its approval"))
     return [
         *violations,
+        *(violation for order in orders for violation in _entries_add_up(order)),
+        *_numbers_and_reports_hold(outcome),
         *_rejections_are_justified(history),
         *_each_refund_reached_stripe_once(outcome),
         *_stock_adds_up(history, outcome, orders),
@@ -120,8 +127,31 @@ def _ledgers_agree(order: _Order) -> Iterator[Violation]:
             yield order.violation(LiveRule.LEDGER, f"{what}: {theirs}, and the shop has {ours}")
 
 
+def _entries_add_up(order: _Order) -> Iterator[Violation]:
+    """At the end, nothing is owed, so the money that a paid order has left is what it sold."""
+    entries, kept_cents = entries_of(order.record), order.paid_cents - order.returned_cents
+    for is_money, expected in ((True, kept_cents), (False, kept_cents * order.bill.is_paid)):
+        if (cents := sum(it.amount_cents for it in entries if it.kind.is_money == is_money)) != expected:
+            yield order.violation(LiveRule.ENTRIES, f"{'money' if is_money else 'sales'} of {cents}, not {expected}")
+    for entry in entries:
+        if bool(entry.document) != (entry.kind in (EntryKind.SALE, EntryKind.CANCELLATION)):
+            yield order.violation(LiveRule.NUMBERS, str(entry))
+
+
+def _numbers_and_reports_hold(outcome: Outcome) -> Iterator[Violation]:
+    entries = [(record, entry) for record in outcome.records.values() for entry in entries_of(record)]
+    for document, times in audit.misnumbered(entry.document for _, entry in entries).items():
+        yield Violation(LiveRule.NUMBERS, document, f"it was issued {times} times")
+    for report in outcome.reports:
+        final = merged(
+            sum_of(record, entry) for record, entry in entries if report.start_ms <= entry.at_ms < report.end_ms
+        )
+        if final != report.sums:
+            yield Violation(LiveRule.REPORT, str(report.end_ms), str(set(final) ^ set(report.sums)))
+
+
 def _paid_means_paid(order: _Order) -> Iterator[Violation]:
-    bill, amount_cents = order.bill, order.purchase.amount_cents
+    bill, amount_cents = order.bill, order.purchase.amount_cents - order.account.written_off_cents
     was_called_paid = any(it.bill_state == BillState.PAID or it.confirmation_code for it in order.exchanges)
     if (bill.is_paid or was_called_paid) and (order.paid_cents != amount_cents or bill.closing):
         yield order.violation(LiveRule.WRONGLY_PAID, f"{order.paid_cents} of {amount_cents}, {bill.state}")
@@ -237,7 +267,7 @@ def _outbox_is_complete(order: _Order) -> Iterator[Violation]:
     returned = sum(r.amount_cents > 0 and r.state in (RefundState.SUCCEEDED, RefundState.REPAID) for r in bill.refunds)
     # The least and the most of each kind. A refund can be announced, fail, and be announced again once it is repaid.
     expected = {
-        MailKind.INSTRUCTIONS: (is_manual,) * 2,
+        MailKind.INSTRUCTIONS: (is_manual + order.account.shortfalls,) * 2,
         MailKind.RECEIPT: (bill.is_paid,) * 2,
         MailKind.NEW_ORDER: (is_manual or bill.is_paid,) * 2,
         MailKind.SHIPPED: (order.record.is_sent,) * 2,

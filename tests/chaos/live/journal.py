@@ -9,6 +9,7 @@ from bookstore.shop.checks.audit_stock import StockReport
 from tests.support.fake_stripe import Entry
 from utils.domain.bill_events import Refund
 from utils.domain.copies import MovementKind
+from utils.domain.entries import EntrySum
 from utils.domain.order_record import OrderRecord
 
 
@@ -23,6 +24,9 @@ class Deed(enum.StrEnum):
     TRANSFER = "owner recorded the right amount"
     WRONG_TRANSFER = "owner recorded a wrong amount"
     LATE_TRANSFER = "owner recorded money for a cancelled order"
+    REVERSED = "owner reversed a mistyped transfer"
+    WROTE_OFF = "owner wrote off a difference"
+    REPORTED = "owner printed the report of a past period"
     CANCELLED = "owner cancelled"
     PACKED = "owner packed"
     NOT_PACKED = "owner was not allowed to pack"
@@ -53,6 +57,9 @@ class Account:
     dispute_id: str = ""
     # The copies of the refunds that the shop accepted, by title.
     refunded_copies: Counter[str] = field(default_factory=Counter)
+    written_off_cents: int = 0
+    # How often a record left the bill partly paid. The customer is told each time.
+    shortfalls: int = 0
 
 
 @dataclass(frozen=True)
@@ -99,6 +106,15 @@ class Stockroom:
     audit: StockReport
 
 
+@dataclass(frozen=True)
+class Report:
+    """The sums that the shop reported as soon as the period had ended."""
+
+    start_ms: int
+    end_ms: int
+    sums: list[EntrySum]
+
+
 @dataclass
 class Outcome:
     """The state after a run. `records` and `stock` are the shop's. Dictionaries other than `stock` are by order id."""
@@ -111,6 +127,7 @@ class Outcome:
     letters: list[Letter]
     # None if nobody took deliveries or counted.
     stockroom: Stockroom | None = None
+    reports: list[Report] = field(default_factory=list)
 
 
 class Deeds:

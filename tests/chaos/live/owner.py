@@ -2,6 +2,7 @@
 
 import random
 import threading
+import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -11,27 +12,30 @@ from msgspec.structs import replace
 
 from tests.chaos.actor import Actor
 from tests.chaos.history import APPROVED, Recorder
-from tests.chaos.live.journal import Account, Deed, Deeds
+from tests.chaos.live.journal import Account, Deed, Deeds, Report
 from tests.chaos.live.shelf import Shelf
 from tests.chaos.observer import Observer
 from tests.support.fake_stripe import FakeStripe
 from tests.support.fake_stripe.parameters import Refusal
-from utils.domain.bill import OWED, Bill, RefundState
+from utils.domain.bill import OWED, Bill, BillState, RefundState
 from utils.domain.bill_events import WHOLE, Cancel, OwnerRequest, Received, Refund, Release, Repaid, refund_id_of
+from utils.domain.bookings import Booking, Payment, Reversal, Settlement
+from utils.domain.entries import EntrySum
 from utils.domain.order_record import OrderRecord
-from utils.pb.billing_pb2 import ChangeBillRequest
+from utils.pb.billing_pb2 import AddBookingRequest, ChangeBillRequest
 from utils.pb.billing_pb2_grpc import BillServiceStub
-from utils.pb.fulfilment_pb2 import MarkSentRequest
+from utils.pb.fulfilment_pb2 import MarkSentRequest, SumSalesRequest
 from utils.pb.fulfilment_pb2_grpc import FulfilmentServiceStub
 from utils.pb.order_queue_pb2 import GetOrderRequest
 from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
 from utils.rpc.convert import order_record_from_proto
 from utils.rpc.errors import FailedPrecondition, ServiceError
-from utils.rpc.mirror import event_to_proto
+from utils.rpc.mirror import booking_to_proto, event_to_proto, struct_from_proto
 
 OPERATOR = "chaos"
 THINK_S = (0.0, 0.1)
 RETRY_S = (0.1, 0.5)
+PERIOD_S = (0.5, 3.0)
 ASK_AGAIN_SHARE = 0.3
 # The owner mostly looks at this many of the latest orders, and does several things to one of them.
 RECENT = 40
@@ -47,6 +51,7 @@ class Desk:
 
     def __init__(self, recorder: Recorder) -> None:
         self.accounts: dict[str, Account] = {}
+        self.reports: list[Report] = []
         self.shelf = Shelf(recorder.history.initial_stock)
         self._recorder = recorder
         self._looked_at = 0
@@ -98,6 +103,8 @@ class Owner(Actor):
             self._refund_all: 1,
             self._refund_part: 4 * bill.is_paid,
             self._record_money: 0 if is_hosted or bill.is_paid else 2 if bill.closing else 8,
+            self._mistype: 0 if is_hosted else 2,
+            self._write_off: 6 * (not is_hosted and bill.state is BillState.DUE and bill.received_cents > 0),
             self._release: 3 * bool(bill.open_notices),
             self.repay: 10 * bool(bill.owed_cents),
             self._refund_in_dashboard: is_hosted and bill.is_paid,
@@ -126,10 +133,25 @@ class Owner(Actor):
     def _record_money(self, record: OrderRecord, account: Account) -> None:
         missing_cents = record.bill.amount_cents - account.received_cents
         is_right = missing_cents > 0 and self._random.random() < 0.7
-        account.received_cents += missing_cents if is_right else self._random.randint(1, 2 * record.bill.amount_cents)
-        self._change(record, Received(account.received_cents))
+        amount_cents = missing_cents if is_right else self._random.randint(1, 2 * record.bill.amount_cents)
+        account.received_cents += amount_cents
+        payment = Payment(f"up to {account.received_cents}", amount_cents)
+        self._change(record, self._random.choice((payment, Received(account.received_cents))))
+        account.shortfalls += _is_short(record, account)
         deed = Deed.TRANSFER if is_right else Deed.WRONG_TRANSFER
         self._deeds.add(Deed.LATE_TRANSFER if record.bill.closing else deed)
+
+    def _mistype(self, record: OrderRecord, account: Account) -> None:
+        number = len(record.entries) + 1
+        self._change(record, Payment(f"mistake {number}", 100 * record.bill.amount_cents))
+        self._change(record, Reversal(number))
+        account.shortfalls += _is_short(record, account)
+        self._deeds.add(Deed.REVERSED)
+
+    def _write_off(self, record: OrderRecord, account: Account) -> None:
+        account.written_off_cents = record.bill.amount_cents - account.received_cents
+        self._change(record, Settlement(-account.written_off_cents))
+        self._deeds.add(Deed.WROTE_OFF)
 
     def _refund_all(self, record: OrderRecord, account: Account) -> None:
         request = account.requests.get(WHOLE) or Refund(WHOLE, OPERATOR, "A test.", self._random.random() < 0.6)
@@ -220,11 +242,15 @@ class Owner(Actor):
     def _paid_at_stripe(self, order_id: str) -> int:
         return sum(page["amount_total"] for page in self._stripe.sessions(order_id) if page["status"] == "complete")
 
-    def _change(self, record: OrderRecord, event: OwnerRequest) -> OrderRecord | None:
+    def _change(self, record: OrderRecord, event: OwnerRequest | Booking) -> OrderRecord | None:
         """Returns the changed order, or None if the shop refused the event. Some requests are sent twice."""
-        request = ChangeBillRequest(order_id=record.order_id, event=event_to_proto(event), operator=OPERATOR)
+        if isinstance(event, Booking):
+            method, request = "AddBooking", AddBookingRequest(booking=booking_to_proto(event))
+        else:
+            method, request = "ChangeBill", ChangeBillRequest(event=event_to_proto(event))
+        request.order_id, request.operator = record.order_id, OPERATOR
         times = 1 + (self._random.random() < ASK_AGAIN_SHARE)
-        responses = [self._ask(BillServiceStub, "ChangeBill", request) for _ in range(times)]
+        responses = [self._ask(BillServiceStub, method, request) for _ in range(times)]
         return next((order_record_from_proto(it.record) for it in responses if it is not None), None)
 
     def _ask(self, stub: Callable[[Any], Any], method: str, request: Any) -> Any:
@@ -239,6 +265,27 @@ class Owner(Actor):
                     raise
                 if self._abandon.wait(self._random.uniform(*RETRY_S)):
                     raise Abandoned from error
+
+
+class Bookkeeper(Owner):
+    """Prints a report about the time since the last one, while that time's last changes are still in flight."""
+
+    def _work(self) -> None:
+        start_ms = 0
+        with suppress(Abandoned):
+            while not self._closing.wait(self._random.uniform(*PERIOD_S)):
+                end_ms = time.time_ns() // 1_000_000
+                found = self._ask(
+                    FulfilmentServiceStub, "SumEntries", SumSalesRequest(boundaries_ms=[start_ms, end_ms])
+                )
+                sums = [struct_from_proto(one, EntrySum) for one in found.sums]
+                self._desk.reports.append(Report(start_ms, end_ms, sums))
+                self._deeds.add(Deed.REPORTED)
+                start_ms = end_ms
+
+
+def _is_short(record: OrderRecord, account: Account) -> bool:
+    return record.bill.state is BillState.DUE and 0 < account.received_cents < record.bill.amount_cents
 
 
 def _unrefunded(record: OrderRecord, account: Account) -> Counter[str]:

@@ -3,7 +3,7 @@
 import gc
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from email.parser import BytesHeaderParser
@@ -16,8 +16,8 @@ from tests.chaos.checker import Violation, check_orders
 from tests.chaos.history import APPROVED, PENDING, REJECTED, Exchange, History, PaymentMethod
 from tests.chaos.live.checker import OWNER_EMAIL, check_live
 from tests.chaos.live.customer import Customer
-from tests.chaos.live.journal import Account, Deed, Deeds, Letter, Outcome, ProviderRefund
-from tests.chaos.live.owner import Desk, Owner
+from tests.chaos.live.journal import Account, Deed, Deeds, Letter, Outcome, ProviderRefund, Report
+from tests.chaos.live.owner import Bookkeeper, Desk, Owner
 from tests.chaos.live.providers import EmailFlows, Providers
 from tests.chaos.live.stockkeeper import Stockkeeper
 from tests.chaos.observer import Observer
@@ -94,9 +94,10 @@ def run(plan: Plan, directory: Path, say: Callable[[str], None]) -> Verdict:
             for number in range(OWNERS + 1)
         )
         keeper = Stockkeeper(plan.seed, stage, machines, desk.shelf, deeds)
-        actors = [providers, *customers, *stage.browsers(), *owners, keeper]
+        bookkeeper = Bookkeeper(plan.seed + 1, stage.closing, desk=desk, observer=observer, stripe=stripe, deeds=deeds)
+        actors = [providers, *customers, *stage.browsers(), *owners, keeper, bookkeeper]
         stage.perform(_faults(plan, machines), actors, lambda: _linger(history, deeds))
-        world = World(observer, stripe, mail, desk.accounts, keeper)
+        world = World(observer, stripe, mail, desk.accounts, keeper, desk.reports)
         outcome, violations = settle(stage, world, providers, last_owner)
         evidence = stage.gather(directory)
     (directory / "outcome.json").write_bytes(msgspec.json.encode(outcome))
@@ -120,8 +121,9 @@ class World:
         mail: MailServer,
         accounts: dict[str, Account],
         keeper: Stockkeeper | None = None,
+        reports: Sequence[Report] = (),
     ) -> None:
-        self._keeper = keeper
+        self._keeper, self._reports = keeper, list(reports)
         self._observer, self._stripe, self._mail, self._accounts = observer, stripe, mail, accounts
         self._letters: list[Letter] = []
 
@@ -143,7 +145,8 @@ class World:
         tags = [refund["metadata"] for refund in self._stripe.refunds()]
         refunds = [ProviderRefund(tag.get("order_id", ""), tag.get("refund_id", "")) for tag in tags]
         stock, stockroom = self._observer.stock(), self._keeper.stockroom() if self._keeper else None
-        return Outcome(records, stock, self._accounts, self._stripe.ledger(), refunds, self._letters, stockroom)
+        ledger = self._stripe.ledger()
+        return Outcome(records, stock, self._accounts, ledger, refunds, self._letters, stockroom, self._reports)
 
     def _records(self) -> Iterator[OrderRecord]:
         request = ListOrdersRequest()
@@ -212,9 +215,11 @@ def _with_figures(verdict: Verdict, history: History, outcome: Outcome, provider
     ours = [sum(through_provider(record)[column] for record in records) for column in (0, 1)]
     theirs = [sum(entry.paid for entry in entries), sum(entry.refunded for entry in entries)]
     distinct = len({letter.message_id for letter in outcome.letters})
+    documents = [entry.document for record in records for entry in record.entries]
     details = (
         *(f"  {count:6} faults: {kind}" for kind, count in (*faults.most_common(), *sorted(provider_faults.items()))),
         *(f"  {count:6} bills: {state}" for state, count in sorted(states.items())),
+        f"  {len(documents):6} entries, {sum(map(bool, documents))} of them with an invoice or a credit note",
         f"  {distinct:6} emails arrived, and {len(outcome.letters) - distinct} repeats",
         *(
             f"  {whose} ledger: {paid} cents paid, {refunded} refunded, {paid - refunded} kept"

@@ -11,12 +11,13 @@ from orchestrator.mail.message import message_id
 from tests.chaos.checker import Rule
 from tests.chaos.history import APPROVED, REJECTED, Exchange, History, PaymentMethod, Purchase, Route
 from tests.chaos.live.checker import OWNER_EMAIL, LiveRule, check_live
-from tests.chaos.live.journal import Account, Count, Letter, Outcome, ProviderRefund, StockEntry, Stockroom
+from tests.chaos.live.journal import Account, Count, Letter, Outcome, ProviderRefund, Report, StockEntry, Stockroom
 from tests.support.fake_stripe import Entry
 from utils.domain import audit, order as domain
 from utils.domain.bill import Bill, BillRefund, Closing, Notice, RefundState
 from utils.domain.bill_events import WHOLE, Refund, refund_id_of
 from utils.domain.copies import MovementKind
+from utils.domain.ledger import entries_of
 from utils.domain.mail import Mail, MailKind, MailState
 from utils.domain.order_record import OrderRecord, OrderState, Sent
 
@@ -44,6 +45,8 @@ class Run:
             (MailKind.RECEIPT, MailKind.NEW_ORDER, MailKind.SHIPPED, MailKind.REFUNDED),
         )
         self.change_record("sold", sent=Sent("chaos", "list", 0))
+        self.change_entry("sold", 1, document="INV-000001")
+        self.change_entry("sold", 2, document="CN-000001")
         self.outcome.ledger["sold"] = Entry("eur", [2000], [1000])
         self.outcome.refunds.append(ProviderRefund("sold", PART_ID))
         lapsed = Bill(2000, session_id="cs_2", url="page 2", closing=Closing.EXPIRED, restocked=True)
@@ -82,6 +85,11 @@ class Run:
 
     def change_refund(self, name: str, times: int = 1, **fields: object) -> None:
         self.change_bill(name, refunds=(replace(self.outcome.records[name].bill.refunds[0], **fields),) * times)
+
+    def change_entry(self, name: str, index: int, **fields: object) -> None:
+        entries = list(entries_of(self.outcome.records[name]))
+        entries[index] = replace(entries[index], **fields)
+        self.change_record(name, entries=tuple(entries))
 
     def change_account(self, name: str, **fields: object) -> None:
         vars(self.outcome.accounts[name]).update(fields)
@@ -165,6 +173,12 @@ MISTAKES: dict[str, tuple[Rule | LiveRule, Callable[[Run], object]]] = {
     "a movement repeated": (LiveRule.MOVEMENT, lambda run: run.room.movements.append(run.room.entries[0])),
     "a mismatch": (LiveRule.AUDIT, lambda run: run.room.audit.mismatches.append((audit.Rule.MOVEMENTS, BOOK))),
     "a book not audited": (LiveRule.AUDIT, lambda run: setattr(run.room, "audit", StockReport(0, [], []))),
+    "a wrong payment entry": (LiveRule.ENTRIES, lambda run: run.change_entry("sold", 0, amount_cents=1999)),
+    "a wrong sale entry": (LiveRule.ENTRIES, lambda run: run.change_entry("sold", 1, amount_cents=1999)),
+    "no invoice": (LiveRule.NUMBERS, lambda run: run.change_entry("sold", 1, document="")),
+    "a gap": (LiveRule.NUMBERS, lambda run: run.change_entry("sold", 1, document="INV-000002")),
+    "a repeated number": (LiveRule.NUMBERS, lambda run: run.change_entry("sold", 2, document="INV-000001")),
+    "entries after the report": (LiveRule.REPORT, lambda run: run.outcome.reports.append(Report(0, 1, []))),
     "not in the outbox": (LiveRule.MAIL_LOST, lambda run: run.change_record("lapsed", mails=())),
     "not at the server": (LiveRule.MAIL_LOST, lambda run: run.outcome.letters.pop()),
     "still waiting": (LiveRule.MAIL_LOST, lambda run: run.change_first_mail("sold", MailState.WAITING)),
