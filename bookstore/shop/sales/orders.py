@@ -36,6 +36,7 @@ class OrderFilter(msgspec.Struct, frozen=True):
     `state` is compared with `status_of`. `overdue` selects unpaid orders past their deadline, and `attention` the
     orders that have `problems`. `first_day` and `last_day` are inclusive. `review` selects the orders that fraud
     detection marked and that still await a decision, and `mail_waiting` those with an email that has not been sent yet.
+    `to_pack` selects the orders that need their packing slip, and `ready` those that are packed and await collection.
 
     `contact` is a whole email address or phone number. `customer` is one of these, a name or a postcode, so it can
     match several people.
@@ -57,6 +58,8 @@ class OrderFilter(msgspec.Struct, frozen=True):
     mail_waiting: bool = False
     lab: bool | None = False
     customer: str | None = None
+    to_pack: bool = False
+    ready: bool = False
 
 
 class OrderPage(msgspec.Struct, frozen=True):
@@ -203,6 +206,8 @@ def _request(shop: Shop, wanted: OrderFilter, time_zone: str) -> ListOrdersReque
         needs_attention=wanted.attention,
         needs_review=wanted.review,
         has_waiting_mail=wanted.mail_waiting,
+        to_be_packed=wanted.to_pack,
+        is_ready=wanted.ready,
         from_lab=None if wanted.id_prefix and not wanted.lab else wanted.lab,
     )
 
