@@ -1,0 +1,57 @@
+"""Invoices and credit notes: one document, or all those of a range of days."""
+
+import io
+from datetime import date
+
+from flask import Blueprint, render_template, request, send_file
+from werkzeug import Response
+
+from bookstore.back_office import forms
+from bookstore.back_office.context import display_settings, settings, shop
+from bookstore.shop.errors import InvalidInputError, ShopError
+from bookstore.shop.sales import invoices, orders, reports
+from utils.invoices import rendering
+from utils.invoices.document import Document
+
+blueprint = Blueprint("invoices", __name__)
+
+
+@blueprint.get("/orders/<order_id>/invoices/<int:number>")
+def show(order_id: str, number: int) -> str:
+    """`order_id` can also be the order's number. `number` is the entry's."""
+    document = invoices.get_document(shop(), orders.resolve_order_id(shop(), order_id), number)
+    return render_template("invoices/show.html", document=document, sheets=rendering.render_documents([document]))
+
+
+@blueprint.get("/accounts/invoices")
+def index() -> Response | str:
+    """With the parameter `download`, it sends the documents as one file."""
+    today = reports.today(display_settings().time_zone)
+    typed = {"first_day": today.replace(day=1).isoformat(), "last_day": today.isoformat(), "simulated": ""}
+    typed = {name: request.args.get(name, default) for name, default in typed.items()}
+    documents: list[Document] = []
+    try:
+        first, last = _day(typed["first_day"], "first"), _day(typed["last_day"], "last")
+        documents = invoices.list_documents(
+            shop(), first, last, settings().time_zone, simulated=bool(typed["simulated"])
+        )
+        if documents and "download" in request.args:
+            page = rendering.render_page(f"Invoices and credit notes, {first} to {last}", documents)
+            name = f"{'test-' if typed['simulated'] else ''}invoices-{first}-{last}.html"
+            return send_file(io.BytesIO(page.encode()), as_attachment=True, download_name=name)
+    except ShopError as error:
+        forms.show_error(error)
+    sheets = rendering.render_documents(documents)
+    return render_template("invoices/index.html", entered=typed, documents=documents, sheets=sheets)
+
+
+@blueprint.get("/invoices.css")
+def stylesheet() -> Response:
+    return Response(rendering.stylesheet(), mimetype="text/css")
+
+
+def _day(text: str, which: str) -> date:
+    try:
+        return date.fromisoformat(text.strip())
+    except ValueError:
+        raise InvalidInputError(f"enter the {which} day as a date, such as 2030-01-31") from None
