@@ -8,6 +8,7 @@ from typing import Any
 from orchestrator.mail import no_server
 from orchestrator.mail.outbox import Outbox
 from orchestrator.mail.smtp_url import is_off, parse_smtp_url
+from orchestrator.order_links import OrderLinks
 from utils.domain.settings import ShopSettings
 from utils.pb.outbox_pb2_grpc import OutboxServiceStub
 from utils.rpc.blocking import BlockingRuntime
@@ -49,8 +50,8 @@ def start_mailer(
 ) -> MailTasks:
     """Sends mail in the background until the result is closed. Raises ConfigError if `smtp_url` is invalid.
 
-    `settings` must not block. It returns None while the settings are unknown, and no mail is sent meanwhile. `key` is a
-    secret of all orchestrators. Without it, the queue could guess the password from the hash of `smtp_url`.
+    `settings` must not block. It returns None while the settings are unknown, and no mail is sent meanwhile. `key` is
+    ORDER_ID_KEY. Without it, the queue could guess the password from the hash of `smtp_url`, and no invoice is linked.
     """
     account = hmac.new(key.encode(), f"mail account\0{smtp_url}".encode(), "sha256").hexdigest()[:32]
     outbox = Outbox(OutboxServiceStub(runtime.open(ClusterChannel, queue_addresses)), account)  # type: ignore[arg-type]
@@ -62,6 +63,7 @@ def start_mailer(
             return [no_server.keep_reporting(outbox, settings, ""), no_server.keep_skipping(outbox)]
         from orchestrator.mail.mailer import Mailer  # noqa: PLC0415 - a shop without email does not load its libraries
 
-        return Mailer(outbox, parse_smtp_url(smtp_url), sealer, settings, back_office_url).loops()
+        links = OrderLinks(key) if key else None
+        return Mailer(outbox, parse_smtp_url(smtp_url), sealer, settings, back_office_url, links=links).loops()
 
     return MailTasks(runtime, loops)

@@ -1,4 +1,4 @@
-"""What a message says. It is rendered from the order's current record, which may have changed since it was queued.
+"""What a message says. The order may have changed since it was queued, so templates take past amounts from `then`.
 
 Each kind has one template, which is rendered twice: with the macros of text.jinja, and with those of html.jinja.
 """
@@ -14,7 +14,10 @@ import jinja2
 from babel import Locale
 from babel.dates import format_date
 
+from orchestrator.mail.moment import Moment, items_at, moment_of
+from orchestrator.order_links import OrderLinks
 from utils.domain.delivery import Delivery, is_tracking_url
+from utils.domain.ledger import entries_of
 from utils.domain.mail import MailState
 from utils.domain.money import format_cents
 from utils.domain.order import Confidential
@@ -27,6 +30,7 @@ from utils.domain.outbox import (
 from utils.domain.settings import ShopSettings
 from utils.i18n.addresses import address_lines
 from utils.i18n.money_text import display_amount
+from utils.invoices.document import title_of
 
 
 class Content(Confidential, frozen=True):
@@ -37,7 +41,13 @@ class Content(Confidential, frozen=True):
 
 
 def render(
-    record: OrderRecord, number: int, delivery: Delivery | None, settings: ShopSettings, back_office_url: str = ""
+    record: OrderRecord,
+    number: int,
+    delivery: Delivery | None,
+    settings: ShopSettings,
+    back_office_url: str = "",
+    *,
+    links: OrderLinks | None = None,
 ) -> Content:
     order, mail = record.order, record.mails[number]
     assert order is not None, "only an approved order has mail"
@@ -45,10 +55,14 @@ def render(
     earlier = (it for it in record.mails[:number] if not it.kind.is_for_owner)
     original = next((it for it in record.mails[:number] if it.resent_as == number), None)
     number_text = order_number(record.position)
+    then = moment_of(record, mail)
     values = {
         "record": record,
         "order": order,
         "bill": record.bill,
+        "then": then,
+        "missing_cents": Moment(record, entries_of(record)).missing_cents,
+        "document_link": _document_link(record, then.document, settings.url, links),
         "method": order.instrument.method,
         "refund": refund_of(record, mail),
         "delivery": delivery,
@@ -70,6 +84,13 @@ def render(
     return Content(text.subject, re.sub(r"\n{3,}", "\n\n", str(text)).strip() + "\n", str(html))
 
 
+def _document_link(record: OrderRecord, number: int, shop_url: str, links: OrderLinks | None) -> tuple[str, str] | None:
+    """Returns the title and the address of the entry's document, if it has one."""
+    if not (number and shop_url and links) or not (entry := entries_of(record)[number - 1]).document:
+        return None
+    return title_of(entry), shop_url + links.document_path(record.order_id, number)
+
+
 def _one_line(text: str) -> str:
     """Removes line breaks, with which a name could imitate the shop's own text, and control and bidi characters."""
     return re.sub(r"[\x00-\x20\x7f-\x9f\u2028-\u202e\u2066-\u2069]+", " ", text).strip()
@@ -87,6 +108,6 @@ def _environment(form: str) -> jinja2.Environment:
     wrap = functools.partial(textwrap.fill, width=76, break_long_words=False, break_on_hyphens=False)
     environment.filters |= {"one_line": _one_line, "wrap": wrap}
     environment.tests["tracking_url"] = is_tracking_url
-    environment.globals["address_lines"] = address_lines
+    environment.globals |= {"address_lines": address_lines, "items_at": items_at}
     environment.globals["ui"] = environment.get_template(f"{form}.jinja").module
     return environment

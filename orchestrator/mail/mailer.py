@@ -11,6 +11,7 @@ from orchestrator.mail.outbox import Outbox
 from orchestrator.mail.replies import Blame
 from orchestrator.mail.smtp import LoginPausedError, RecipientRefusedError, SendError, ServerUnusableError, SmtpClient
 from orchestrator.mail.smtp_url import SmtpServer
+from orchestrator.order_links import OrderLinks
 from utils.domain.mail import MailState
 from utils.domain.settings import ShopSettings
 from utils.observe.logging import get_logger
@@ -35,9 +36,11 @@ class Mailer:
         sealer: Sealer,
         settings: Callable[[], ShopSettings | None],
         back_office_url: str = "",
+        *,
+        links: OrderLinks | None = None,
     ) -> None:
         self._outbox, self._server, self._sealer, self._settings = outbox, server, sealer, settings
-        self._back_office_url = back_office_url
+        self._back_office_url, self._links = back_office_url, links
         self._smtp = SmtpClient(server)
         self._monitor = Monitor(outbox, self._smtp, lambda: sender_of(it, server) if (it := settings()) else None)
 
@@ -74,6 +77,7 @@ class Mailer:
                 self._server,
                 self._sealer,
                 back_office_url=self._back_office_url,
+                links=self._links,
             )
             await self._smtp.send(message)
         except SkippedError as error:

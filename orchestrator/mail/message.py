@@ -14,12 +14,13 @@ from typing import Final
 
 from orchestrator.mail.content import render
 from orchestrator.mail.smtp_url import SmtpServer
+from orchestrator.order_links import OrderLinks
 from utils.domain.delivery import Delivery
 from utils.domain.mail import MailKind
 from utils.domain.mailbox import mailbox
 from utils.domain.order import Confidential
 from utils.domain.order_record import OrderRecord
-from utils.domain.outbox import is_true
+from utils.domain.outbox import is_current
 from utils.domain.settings import ShopSettings
 from utils.storage.sealing import Sealer
 
@@ -56,10 +57,11 @@ def compose(
     sealer: Sealer,
     *,
     back_office_url: str = "",
+    links: OrderLinks | None = None,
 ) -> Message:
     """Builds the message `record.mails[number]`. Raises SkippedError or CannotOpenError."""
     mail = record.mails[number]
-    if not is_true(record, mail):
+    if not is_current(record, number):
         raise SkippedError("the order has changed since")
     delivery = None
     # A warning about money has no personal data, and must reach the owner even after that data is erased.
@@ -74,7 +76,7 @@ def compose(
             "the settings have no email" if mail.kind.is_for_owner else "the contact is no email address"
         )
     sender = sender_of(settings, server)
-    content = render(record, number, delivery, settings, back_office_url)
+    content = render(record, number, delivery, settings, back_office_url, links=links)
     headers = {
         "From": f"{_phrase(settings.name)} <{sender}>",
         "To": recipient,

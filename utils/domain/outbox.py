@@ -10,14 +10,14 @@ def is_true(record: OrderRecord, mail: Mail) -> bool:
     bill = record.bill
     match mail.kind:
         case MailKind.INSTRUCTIONS:
-            return bill is not None and bill.state is BillState.DUE and bill.received_cents < bill.amount_cents
+            return bill is not None and bill.state is BillState.DUE and bill.difference_cents < 0
         case MailKind.RECEIPT:
             # A reversal can make a paid bill due again.
             return bill is None or bill.is_paid
         case MailKind.READY:
             return record.is_ready
         case MailKind.SHIPPED:
-            return record.is_sent and bool(record.items_left)
+            return record.is_sent and not record.is_collected and bool(record.items_left)
         case MailKind.REFUNDED if bill is not None:
             if (refund := refund_of(record, mail)) is None:
                 return False
@@ -26,6 +26,16 @@ def is_true(record: OrderRecord, mail: Mail) -> bool:
         case MailKind.ATTENTION:
             return bill is not None and bool(bill.open_notices or bill.owed_cents)
     return True
+
+
+def is_current(record: OrderRecord, number: int) -> bool:
+    """Whether the message `is_true`, and no later event has caused another in its place, such as a second receipt."""
+    mail, copies = record.mails[number], {it.resent_as for it in record.mails}
+    later = (it for index, it in enumerate(record.mails) if index > number and index not in copies)
+    is_replaced = not mail.kind.is_for_owner and any(
+        (it.kind, it.refund_id) == (mail.kind, mail.refund_id) for it in later
+    )
+    return is_true(record, mail) and not is_replaced
 
 
 def refund_of(record: OrderRecord, mail: Mail) -> BillRefund | None:
@@ -37,8 +47,8 @@ def undelivered(record: OrderRecord) -> list[Mail]:
 
     Nobody can dismiss a failed email, so it stops being a problem when the order is settled.
     """
-    failed = (mail for mail in record.mails if mail.state is MailState.UNDELIVERABLE and not mail.resent_as)
-    return [mail for mail in failed if record.needs_personal_data and is_true(record, mail)]
+    failed = (n for n, mail in enumerate(record.mails) if mail.state is MailState.UNDELIVERABLE and not mail.resent_as)
+    return [record.mails[n] for n in failed if record.needs_personal_data and is_current(record, n)]
 
 
 def why_not_again(record: OrderRecord, number: int) -> str:
@@ -52,4 +62,4 @@ def why_not_again(record: OrderRecord, number: int) -> str:
         return "it is still waiting to be sent"
     if not record.delivery and mail.kind is not MailKind.ATTENTION:
         return "the customer's data was erased"
-    return "" if is_true(record, mail) else "the order has changed, so the message is no longer true"
+    return "" if is_current(record, number) else "the order has changed, so the message is no longer true"

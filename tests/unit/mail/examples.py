@@ -4,6 +4,7 @@ from msgspec.structs import replace
 
 from orchestrator.mail.message import compose
 from orchestrator.mail.smtp_url import parse_smtp_url
+from orchestrator.order_links import OrderLinks
 from tests.support.mail_server import ReceivedMail
 from utils.domain import bill_events
 from utils.domain.delivery import Delivery
@@ -15,6 +16,7 @@ from utils.storage.sealing import Sealer
 
 ORDER_ID = "0123456789abcdef" * 2
 SEALER = Sealer(["a key for the tests of email"])
+LINKS = OrderLinks("a key for the tests of links")
 # 30 June 2026, 23:30 UTC, which is already 1 July in London.
 ORDERED_AT_MS = 1_782_862_200_000
 DAY_MS = 86_400_000
@@ -78,7 +80,17 @@ def mail_about(
     """Adds a message to the outbox, and returns it as its recipient would get it."""
     refund_id = record.bill.refunds[-1].refund_id if kind is MailKind.REFUNDED and record.bill else ""
     record = replace(record, mails=(*record.mails, Mail(kind, refund_id=refund_id)))
+    return mail_at(record, len(record.mails) - 1, shop, smtp_url, back_office_url)
+
+
+def mail_at(
+    record: OrderRecord,
+    number: int,
+    shop: ShopSettings = SHOP,
+    smtp_url: str = "smtp://localhost",
+    back_office_url: str = "",
+) -> ReceivedMail:
     message = compose(
-        record, len(record.mails) - 1, shop, parse_smtp_url(smtp_url), SEALER, back_office_url=back_office_url
+        record, number, shop, parse_smtp_url(smtp_url), SEALER, back_office_url=back_office_url, links=LINKS
     )
     return ReceivedMail(message.sender, (message.recipient,), message.content)

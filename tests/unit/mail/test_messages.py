@@ -115,7 +115,7 @@ def test_a_shipping_notice_lists_only_the_books_that_were_not_refunded() -> None
     assert mail.subject == "Order 001-041 has been shipped"
     expect(mail, "on 3 July 2026. 1 × Emma (paperback) 1 × Persuasion", "Bob Reader")
     mail = mail_about(replace(record_of(STRIPE, *PAID, delivery=COLLECTION), sent=SENT), MailKind.SHIPPED)
-    assert mail.subject == "Order 001-041 is ready for collection"
+    assert mail.subject == "Order 001-041 has been packed"
     expect(mail, "Collect your books at", never=("shipped",))
 
 
@@ -148,7 +148,7 @@ def test_the_owner_is_warned_that_an_owed_refund_may_have_been_made() -> None:
         (record_of(STRIPE, events.NotOpened()), ("This was our fault", "not been charged")),
         (record_of(STRIPE, OPENED, events.Expired("cs_1")), ("time to pay for order 001-041 has run out",)),
         (record_of(PREPAYMENT, events.Cancel()), ("We have cancelled order 001-041. Please do not pay",)),
-        (record_of(PREPAYMENT, events.Cancel(), events.Received(3_590)), ("We owe you £35.90",)),
+        (record_of(PREPAYMENT, events.Cancel(), events.Received(3_590)), ("You had paid £35.90. We return all",)),
     ],
 )
 def test_a_lapse_notice_gives_the_cause(record: OrderRecord, phrases: tuple[str, ...]) -> None:
@@ -323,5 +323,5 @@ def test_no_email_promises_or_demands_the_money_of_a_disputed_payment() -> None:
     refund_id = record_of(STRIPE, *late).bill.refunds[0].refund_id
     refused = events.RefundReported(RefundState.OWED, refund_id, obstacle=events.Obstacle.DISPUTE)
     record = record_of(STRIPE, *late, refused)
-    expect(mail_about(record, MailKind.LAPSED), "your bank decides", never=(" owe ",))
+    expect(mail_about(record, MailKind.LAPSED), "your bank decides", never=(" owe ", "We return"))
     expect(mail_about(record, MailKind.ATTENTION), "Return no money", never=(" owe ",))
