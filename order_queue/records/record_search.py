@@ -1,8 +1,8 @@
 """Searches and sums the orders in PostgreSQL. A page of results costs about the same for any number of orders.
 
 Each filter has an index that is sorted by position, so a search reads only the rows of its page. The exceptions are a
-range of days, a part of a title and a book, which are explained below. Rules that SQL cannot easily express are
-evaluated when a row is written, and stored in `COLUMNS`.
+range of days, a part of a title, a book and a period of entries, which are explained below. Rules that SQL cannot
+easily express are evaluated when a row is written, and stored in `COLUMNS`.
 """
 
 # Queries are put together from the constants of this file. Values are always passed as parameters.
@@ -36,7 +36,7 @@ COLUMNS: Final = (
 )  # fmt: skip
 # The year 9000, which Python and PostgreSQL can both represent.
 TIME_MS_MAX: Final = 222 * 10**12
-# A search for a title or a book reads this many orders before it uses a GIN index.
+# A search for a title, a book or entries reads this many orders before it uses a GIN or GiST index.
 _NEARBY: Final = 2_000
 # A sum uses the index of books for at most this many. PostgreSQL compares each row that it finds there with every key.
 _INDEXED_KEYS_MAX: Final = 20
@@ -76,7 +76,6 @@ _DERIVED_CONDITIONS: Final[dict[str, str]] = {
     "has_committed_copies": "committed_copies IS NOT NULL",
     "to_be_packed": f"is_to_be_packed AND {_IS_NO_TEST}",
     "is_ready": f"is_ready AND {_IS_NO_TEST}",
-    "entries_before_ms": "entry_times && int8range(%(entries_start)s, %(entries_end)s)",
 }
 
 _DAY: Final = "(accepted_at AT TIME ZONE 'UTC')::date"
@@ -212,7 +211,7 @@ async def _positions(cursor: _Cursor, first: date, end: date) -> _Row:
 
 
 def _unsorted_conditions(wanted: OrderFilter, *, is_derived: bool) -> dict[str, str]:
-    """Maps each condition that has no sorted index to a condition with which a GIN index finds its candidates."""
+    """Maps each condition that has no sorted index to a condition with which another index finds its candidates."""
     conditions: dict[str, str] = {}
     if wanted.title_part and is_derived:
         conditions["strpos(titles, %(title_part)s) > 0"] = "title_trigrams @@ %(trigrams)s"
@@ -220,6 +219,10 @@ def _unsorted_conditions(wanted: OrderFilter, *, is_derived: bool) -> dict[str, 
         has_book = f"{_BOOK_KEYS} ? %(book_key)s"
         is_committed = wanted.has_committed_copies and is_derived
         conditions["committed_copies ? %(book_key)s" if is_committed else has_book] = has_book
+    if wanted.entries_before_ms and is_derived:
+        # Left to itself, PostgreSQL reads by position, through all orders before and after the period.
+        overlaps = "entry_times && int8range(%(entries_start)s, %(entries_end)s)"
+        conditions[overlaps] = overlaps
     return conditions
 
 
@@ -232,10 +235,10 @@ async def _first(cursor: _Cursor, where: str, order: str, unsorted: dict[str, st
     page = f"{order} FETCH FIRST %(count)s ROWS WITH TIES"
     if not unsorted:
         return await _rows(cursor, f"SELECT * FROM order_records WHERE {where} {page}", values)
-    # A GIN index returns all matches, unsorted. That is slow for a bestseller, but a bestseller fills the
+    # A GIN or GiST index returns all matches, unsorted. That is slow for a bestseller, but a bestseller fills the
     # page from the nearest orders. PostgreSQL's statistics cannot tell the two cases apart.
     matches, is_candidate = " AND ".join(unsorted), " AND ".join(unsorted.values())
-    select = f"SELECT position, titles, items, committed_copies FROM order_records WHERE {where}"
+    select = f"SELECT position, titles, items, committed_copies, entry_times FROM order_records WHERE {where}"
     nearby, indexed = f"{select} {order} LIMIT %(nearby)s", f"{select} AND {is_candidate} OFFSET 0"
     for candidates in (nearby, indexed):
         query = f"SELECT position FROM ({candidates}) AS candidates WHERE {matches} {order} LIMIT %(count)s"
