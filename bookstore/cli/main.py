@@ -19,6 +19,7 @@ from bookstore.cli import (
     cluster,
     database,
     hints,
+    ledger,
     orders,
     payments,
     secrets,
@@ -56,7 +57,7 @@ def main() -> None:
     status = commands.add_parser("status", help="show every process, its health and its memory (PSS)")
     status.set_defaults(run=_status)
     commands.add_parser("reset", help="stop the bookstore and delete its data").set_defaults(run=_reset)
-    for module in (database, cluster, settings, secrets, books, orders, payments, back_office, audit, backup):
+    for module in (database, cluster, settings, secrets, books, orders, ledger, payments, back_office, audit, backup):
         module.add_parser(commands)
     arguments, surplus = parser.parse_known_args()
     if surplus:

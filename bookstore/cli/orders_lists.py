@@ -1,6 +1,7 @@
 """The actions of `bookstore orders` that list, export or add up orders."""
 
 import argparse
+import sys
 from datetime import date
 from pathlib import Path
 from typing import Final, get_args
@@ -21,10 +22,11 @@ from utils.i18n.money_text import display_amount
 
 def add_parsers(actions: Commands) -> None:
     _add_filters(actions.add_parser("list", help="list orders, oldest first"))
-    export = actions.add_parser("export", help="export orders for accounting")
+    export = actions.add_parser("export", help="export orders as they are now (for accounting, see `ledger export`)")
     export.add_argument("file", type=Path, help="CSV, or an Excel workbook if its name ends in .xlsx")
     _add_filters(export)
-    _add_days(actions.add_parser("totals", help="add up the sales of a range of days (default: this month)"))
+    export.add_argument("--simulated", action="store_true", help="only the orders whose payment is simulated")
+    add_days(actions.add_parser("totals", help="add up payments and refunds by their dates (default: this month)"))
 
 
 def _add_filters(parser: argparse.ArgumentParser) -> None:
@@ -42,16 +44,27 @@ def _add_filters(parser: argparse.ArgumentParser) -> None:
     sent = parser.add_mutually_exclusive_group()
     sent.add_argument("--sent", action="store_const", const=True, help="only shipped orders")
     sent.add_argument("--unsent", action="store_const", const=False, dest="sent", help="only orders waiting to ship")
+    parser.add_argument("--to-pack", action="store_true", help="only orders that need their packing slip")
+    parser.add_argument("--ready", action="store_true", help="only orders that are ready for collection")
     parser.add_argument("--day", type=_day, metavar="YYYY-MM-DD", help="the day on which the order was placed")
-    _add_days(parser)
+    add_days(parser)
     parser.add_argument("--title", help="part of a book's title, as it was sold")
     parser.add_argument("--id", help="the start of the order id")
     parser.add_argument("--customer", metavar="TEXT", help="an email address, a phone number, a name or a postcode")
 
 
-def _add_days(parser: argparse.ArgumentParser) -> None:
+def add_days(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--from", dest="first_day", type=_day, metavar="YYYY-MM-DD", help="the first day of a range")
     parser.add_argument("--to", dest="last_day", type=_day, metavar="YYYY-MM-DD", help="the last day of a range")
+
+
+def chosen_days(given: argparse.Namespace, time_zone: str) -> tuple[date, date]:
+    """Returns the days of `add_days`. The last defaults to today, and the first to the start of the last's month."""
+    last_day = given.last_day or reports.today(time_zone)
+    first_day = given.first_day or last_day.replace(day=1)
+    if last_day < first_day:
+        sys.exit(f"the last day must not be before the first day (--from {first_day} --to {last_day})")
+    return first_day, last_day
 
 
 def _day(text: str) -> date:
@@ -68,7 +81,7 @@ def _list(shop: Shop, arguments: argparse.Namespace) -> None:
 
 def _filtered(shop: Shop, given: argparse.Namespace, time_zone: str, *, lab: bool | None) -> list[OrderRecord]:
     wanted = orders.OrderFilter(given.state, given.sent, given.day, given.title, given.id, customer=given.customer)
-    wanted = replace(wanted, overdue=given.overdue, attention=given.attention)
+    wanted = replace(wanted, overdue=given.overdue, attention=given.attention, to_pack=given.to_pack, ready=given.ready)
     wanted = replace(wanted, first_day=given.first_day, last_day=given.last_day, review=given.review, lab=lab)
     return orders.list_orders(shop, wanted, time_zone)
 
@@ -77,20 +90,21 @@ def _export(shop: Shop, arguments: argparse.Namespace) -> None:
     time_zone = read_settings_or_warn(shop).time_zone
     # The lab's orders are fetched in any case, to report how many are left out.
     records = _filtered(shop, arguments, time_zone, lab=arguments.lab or None)
-    data = exports.export_orders(records, arguments.file.suffix, time_zone, with_tests=arguments.lab)
-    write_export(arguments.file, data)
-    tests = 0 if arguments.lab else sum(record.is_test for record in records)
-    print(f"Exported {len(records) - tests} orders to {arguments.file}")
-    if tests:
+    if arguments.simulated or arguments.lab:
+        records = chosen = list(filter(exports.has_simulated_payment, records))
+    else:
+        chosen = list(exports.without_tests(records))
+    write_export(arguments.file, exports.export_orders(chosen, arguments.file.suffix, time_zone, with_tests=True))
+    print(f"Exported {len(chosen)} orders to {arguments.file}")
+    if tests := len(records) - len(chosen):
         print(f"Test orders left out: {tests}")
 
 
 def _totals(shop: Shop, given: argparse.Namespace) -> None:
     time_zone = read_settings_or_warn(shop).time_zone
-    last_day = given.last_day or reports.today(time_zone)
-    first_day = given.first_day or last_day.replace(day=1)
+    first_day, last_day = chosen_days(given, time_zone)
     totals = reports.sales_totals(shop, first_day, last_day, time_zone)
-    print(f"{'Sales' if totals else 'No sales'} from {first_day} to {last_day}")
+    print(f"{'Payments and refunds' if totals else 'No payments or refunds'} from {first_day} to {last_day}")
     for sales in totals:
         amounts = {"paid": sales.paid_cents, "refunded": sales.refunded_cents, "net": sales.net_cents}
         amounts |= {"tax": sales.tax_cents, "tax refunded": sales.tax_refunded_cents}

@@ -4,6 +4,8 @@ import csv
 import functools
 import io
 import re
+import shutil
+import zipfile
 from collections.abc import Iterable, Sequence
 from decimal import Decimal
 from typing import Any, Final
@@ -12,6 +14,7 @@ import msgspec
 from babel import Locale
 from openpyxl import Workbook
 from openpyxl.cell import WriteOnlyCell
+from openpyxl.xml.constants import ARC_CORE, COREPROPS_NS
 
 _FORMULA: Final = ("=", "+", "-", "@", "\t", "\r")
 # A spreadsheet reads dates and truth values in the language of its user.
@@ -88,6 +91,21 @@ def workbook(name: str, columns: Sequence[str], rows: Iterable[Sequence[Value]])
         sheet.append([_workbook_cell(sheet, _encodable(value)) for value in row])
     content = io.BytesIO()
     book.save(content)
+    return _without_times(content)
+
+
+def _without_times(saved: io.BytesIO) -> bytes:
+    """Removes the time of writing from a workbook's properties and ZIP headers, so equal tables give equal files."""
+    content = io.BytesIO()
+    with zipfile.ZipFile(saved) as source, zipfile.ZipFile(content, "w") as target:
+        for name in source.namelist():
+            header = zipfile.ZipInfo(name)
+            header.compress_type = zipfile.ZIP_DEFLATED
+            if name == ARC_CORE:
+                target.writestr(header, f'<cp:coreProperties xmlns:cp="{COREPROPS_NS}"/>')
+                continue
+            with source.open(name) as original, target.open(header, "w") as copy:
+                shutil.copyfileobj(original, copy)
     return content.getvalue()
 
 

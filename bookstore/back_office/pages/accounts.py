@@ -1,4 +1,4 @@
-"""Accounts: the totals of any range of days, and its orders as a file."""
+"""Accounts: the totals of any range of days, and its entries or orders as a file."""
 
 import io
 from datetime import date, timedelta
@@ -10,37 +10,54 @@ from werkzeug import Response
 from bookstore.back_office import forms
 from bookstore.back_office.context import display_settings, settings, shop
 from bookstore.shop.errors import InvalidInputError, ShopError
-from bookstore.shop.sales import exports, orders, reports
+from bookstore.shop.sales import accounts, exports, ledger_export, orders, reports
 
 blueprint = Blueprint("accounts", __name__, url_prefix="/accounts")
 
 _MEDIA_TYPES: Final = {"csv": "text/csv", "xlsx": "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"}
+# What each value of the parameter `download` sends, and in which format.
+_DOWNLOADS: Final = {
+    f"{prefix}{kind}": (what, kind)
+    for prefix, what in (("", "orders"), ("ledger-", "ledger"), ("simulated-", "simulated"))
+    for kind in _MEDIA_TYPES
+}
 
 
 @blueprint.get("/")
 def index() -> Response | str:
-    """Shows the totals. With the parameter `download`, it sends the orders of the same days instead."""
+    """Shows the totals. With the parameter `download`, it sends a file about the same days instead."""
     today = reports.today(display_settings().time_zone)
     typed = {"first_day": today.replace(day=1).isoformat(), "last_day": today.isoformat()}
     typed = {name: request.args.get(name, default) for name, default in typed.items()}
-    days, totals = None, None
+    days, statements = None, None
     try:
-        first, last = days = _day(typed["first_day"], "first"), _day(typed["last_day"], "last")
-        # The wrong time zone would put orders into the wrong period, so the last known settings are not good enough.
+        first, last = days = parse_day(typed["first_day"], "first"), parse_day(typed["last_day"], "last")
+        # The wrong time zone would put entries into the wrong period, so the last known settings are not good enough.
         time_zone = settings().time_zone
-        if (kind := request.args.get("download", "")) in _MEDIA_TYPES:
-            records = orders.iter_matching(shop(), orders.OrderFilter(first_day=first, last_day=last), time_zone)
-            data = io.BytesIO(exports.export_orders(records, f".{kind}", time_zone))
-            return send_file(
-                data, _MEDIA_TYPES[kind], as_attachment=True, download_name=f"orders-{first}-{last}.{kind}"
-            )
-        totals = reports.sales_totals(shop(), first, last, time_zone)
+        if download := _DOWNLOADS.get(request.args.get("download", "")):
+            return _file(*download, first, last)
+        statements = accounts.statements(accounts.entry_sums(shop(), first, last, time_zone))
     except ShopError as error:
         forms.show_error(error)
-    return render_template("accounts/index.html", entered=typed, days=days, totals=totals, periods=_periods(today))
+    return render_template(
+        "accounts/index.html", entered=typed, days=days, statements=statements, periods=_periods(today)
+    )
 
 
-def _day(text: str, which: str) -> date:
+def _file(what: str, kind: str, first: date, last: date) -> Response:
+    if what == "orders":
+        time_zone = settings().time_zone
+        records = orders.iter_matching(shop(), orders.OrderFilter(first_day=first, last_day=last), time_zone)
+        name, content = what, exports.export_orders(records, f".{kind}", time_zone)
+    else:
+        file = ledger_export.export_ledger(shop(), first, last, f".{kind}", settings(), simulated=what == "simulated")
+        name, content = "simulated-ledger" if file.is_simulated else "ledger", file.content
+    return send_file(
+        io.BytesIO(content), _MEDIA_TYPES[kind], as_attachment=True, download_name=f"{name}-{first}-{last}.{kind}"
+    )
+
+
+def parse_day(text: str, which: str) -> date:
     try:
         return date.fromisoformat(text.strip())
     except ValueError:

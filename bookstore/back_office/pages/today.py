@@ -1,11 +1,11 @@
-"""Today: what to pack, what is unpaid, what needs attention, low stock, and a chart of sales.
+"""Today: what to pack, what is ready or unpaid, what needs attention, low stock, and a chart of sales.
 
 The parts of the page are loaded concurrently. A part whose service is down or slow says so, and the others still show.
 """
 
 import concurrent.futures
+import math
 from dataclasses import dataclass
-from datetime import date
 from typing import Any, Final
 
 from flask import Blueprint, render_template
@@ -15,11 +15,10 @@ from bookstore.shop.books import browsing, levels
 from bookstore.shop.checks import health, public_certificate
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
-from bookstore.shop.sales import order_facts, orders, reports
+from bookstore.shop.sales import accounts, order_facts, orders, reports
 from bookstore.shop.sales.orders import OrderFilter
 from utils.cluster.topology import split_addresses
 from utils.domain.order_record import OrderRecord
-from utils.domain.sales import Sales
 
 blueprint = Blueprint("today", __name__)
 
@@ -29,7 +28,8 @@ _SHOWN: Final = 5
 # A call to a cluster that is down retries for longer than anybody would wait for this page.
 _WAIT_S: Final = 8.0
 _LISTS: Final = {
-    "to_pack": OrderFilter(sent=False),
+    "to_pack": OrderFilter(to_pack=True),
+    "ready": OrderFilter(ready=True),
     "unpaid": OrderFilter(state="unpaid"),
     "attention": OrderFilter(attention=True),
     "review": OrderFilter(review=True),
@@ -38,9 +38,13 @@ _LISTS: Final = {
 
 @dataclass(frozen=True)
 class _Chart:
-    days: dict[date, Sales]
-    # The amount at the top of the chart.
-    top_cents: int
+    # The amounts at the horizontal lines, from the top down. They are evenly spaced, and include 0.
+    lines_cents: range
+
+    def y(self, amount_cents: int) -> float:
+        """Returns the distance from the top, in percent."""
+        top, bottom = self.lines_cents[0], self.lines_cents[-1]
+        return round(100 * (top - amount_cents) / (top - bottom), 1)
 
 
 @blueprint.get("/")
@@ -58,9 +62,7 @@ def index() -> str:
     settings = display_settings()
     calls["problems"] = pool.submit(health.problems, connection, _nodes(), settings)
     today = reports.today(settings.time_zone)
-    calls["sales"] = pool.submit(
-        reports.daily_sales, connection, today, _CHART_DAYS, settings.currency, settings.time_zone
-    )
+    calls["sales"] = pool.submit(accounts.daily_totals, connection, today, _CHART_DAYS, settings)
     pool.shutdown(wait=False)
     concurrent.futures.wait(calls.values(), _WAIT_S)
     parts = {name: _result(call) for name, call in calls.items()}
@@ -116,8 +118,11 @@ def _titles(record: OrderRecord) -> str:
     return f"{first.display_title} and {len(others)} more" if others else first.display_title
 
 
-def _chart(days: dict[date, Sales]) -> _Chart:
-    highest = max(sales.net_cents for sales in days.values())
-    magnitude = 10 ** (len(str(highest)) - 1)
-    # The top is a round amount whose half is round too.
-    return _Chart(days, next(step * magnitude for step in (2, 4, 6, 8, 10) if step * magnitude >= highest))
+def _chart(sales: accounts.DailyTotals) -> _Chart:
+    amounts = [total.sales_cents for total in sales.days.values()]
+    largest = max(map(abs, amounts))
+    magnitude = 10 ** (len(str(largest)) - 1)
+    # The step is a round amount, and the longest bar needs at most two steps.
+    step = next(digit * magnitude for digit in range(1, 6) if 2 * digit * magnitude >= largest)
+    top, bottom = math.ceil(max(1, *amounts) / step), math.floor(min(0, *amounts) / step)
+    return _Chart(range(top * step, bottom * step - 1, -step))

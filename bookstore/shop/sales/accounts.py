@@ -4,20 +4,27 @@ An entry counts on its own day, so the sums of days that have ended never change
 defaults to this machine's.
 """
 
-from collections.abc import Sequence
+import itertools
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import date
-from typing import Final
+from decimal import Decimal
+from typing import Final, TypeVar
+
+import msgspec
 
 from bookstore.shop.connection import Shop
-from bookstore.shop.errors import ShopError, UnavailableError
-from bookstore.shop.sales.order_facts import day_start_ms
-from bookstore.shop.sales.orders import FULFILMENT_TIMEOUT_S, check_days
-from utils.domain.entries import BY_HAND, Entry, EntrySum
+from bookstore.shop.sales import reports
+from bookstore.shop.sales.orders import FULFILMENT_TIMEOUT_S
+from utils.domain.entries import BY_HAND, Entry, EntryKind, EntrySum
 from utils.domain.order import IN_SHOP, PaymentMethod, Tender
+from utils.domain.order_record import OrderRecord
+from utils.domain.settings import ShopSettings
 from utils.i18n.countries import country_name
-from utils.pb.fulfilment_pb2 import SumSalesRequest
+from utils.pb.fulfilment_pb2 import ListOrdersRequest
+from utils.rpc.convert import order_record_from_proto
 from utils.rpc.mirror import struct_from_proto
 
+_Key = TypeVar("_Key", str, int, Decimal, tuple[bool, str])
 _METHODS: Final[dict[str, str]] = {
     PaymentMethod.CARD: "Card (test)",
     PaymentMethod.BANK_TRANSFER: "Bank transfer (test)",
@@ -28,6 +35,42 @@ _METHODS: Final[dict[str, str]] = {
     Tender.TERMINAL: "Card terminal",
     BY_HAND: "Outside Stripe",
 }
+
+
+class Total(msgspec.Struct, frozen=True):
+    """Any of these can be negative, if a period corrects or refunds more than it sells."""
+
+    # The number of sales, including those that were cancelled later.
+    orders: int = 0
+    # The sales less cancellations and write-offs, including tax.
+    sales_cents: int = 0
+    tax_cents: int = 0
+    # The payments less refunds and chargebacks.
+    money_cents: int = 0
+
+    @property
+    def amounts_cents(self) -> tuple[int, int, int]:
+        return self.sales_cents, self.tax_cents, self.money_cents
+
+
+class Statement(msgspec.Struct, frozen=True):
+    """The real or the simulated entries in one currency. All keys are words for the owner."""
+
+    currency: str
+    is_simulated: bool
+    total: Total
+    # These two have the totals by kind. A reversal counts under the kind that it reverses.
+    sales: dict[str, Total]
+    money: dict[str, Total]
+    # The totals by "tax rate", by "country" and by "payment method".
+    breakdowns: dict[str, dict[str, Total]]
+
+
+class DailyTotals(msgspec.Struct, frozen=True):
+    days: dict[date, Total]
+    is_simulated: bool
+    # True if the days also have simulated entries, which are not counted.
+    omits_simulated: bool
 
 
 def kind_label(entry: Entry) -> str:
@@ -50,16 +93,73 @@ def entry_sums(shop: Shop, first_day: date, last_day: date, time_zone: str = "")
 
     Raises UnavailableError if the sums might lack an order.
     """
-    check_days(first_day, last_day)
-    return _sums(shop, [day_start_ms(first_day, time_zone), day_start_ms(last_day, time_zone, days_later=1)])
+    return period_sums(shop, reports.period_ms(first_day, last_day, time_zone))
 
 
-def _sums(shop: Shop, boundaries_ms: Sequence[int]) -> list[EntrySum]:
-    request = SumSalesRequest(boundaries_ms=boundaries_ms)
-    try:
-        response = shop.run(shop.fulfilment.SumEntries, request, timeout=FULFILMENT_TIMEOUT_S)
-    except ShopError as error:
-        if error.code == "unimplemented":
-            raise UnavailableError("totals are available once all parts of the shop have been upgraded") from error
-        raise
+def period_sums(shop: Shop, boundaries_ms: Sequence[int]) -> list[EntrySum]:
+    """Like `entry_sums`, for the periods between ascending Unix times."""
+    response = reports.request_sums(shop, shop.fulfilment.SumEntries, boundaries_ms)
     return [struct_from_proto(one, EntrySum) for one in response.sums]
+
+
+def orders_with_entries(shop: Shop, start_ms: int, end_ms: int) -> Iterator[OrderRecord]:
+    """Yields the orders that have an entry in the period. Sum it first, because only that notices lost records."""
+    request = ListOrdersRequest(entries_from_ms=start_ms, entries_before_ms=end_ms)
+    while True:
+        page = shop.run(shop.fulfilment.ListOrders, request, timeout=FULFILMENT_TIMEOUT_S)
+        yield from map(order_record_from_proto, page.orders)
+        if not page.next:
+            return
+        request.after = page.next
+
+
+def is_demonstration(settings: ShopSettings, sums: Iterable[EntrySum]) -> bool:
+    """Whether the shop is not live, and has simulated entries but no real ones among `sums`."""
+    return not settings.is_live and {one.is_simulated for one in sums} == {True}
+
+
+def daily_totals(shop: Shop, last_day: date, days: int, settings: ShopSettings) -> DailyTotals:
+    """Returns the `days` days up to `last_day` in the shop's currency. The money is real, unless `is_demonstration`."""
+    dates, boundaries = reports.days_until(last_day, days, settings.time_zone)
+    sums = [one for one in period_sums(shop, boundaries) if one.currency == settings.currency]
+    is_simulated = is_demonstration(settings, sums)
+    counted = [one for one in sums if one.is_simulated == is_simulated]
+    totals = _totals_by(counted, lambda one: one.period)
+    by_day = {day: totals.get(number, Total()) for number, day in enumerate(dates)}
+    return DailyTotals(by_day, is_simulated, len(counted) < len(sums))
+
+
+def statements(sums: Iterable[EntrySum]) -> list[Statement]:
+    """Returns a statement for each currency with real entries, followed by those of the simulated entries."""
+    return [_statement(group) for group in _grouped(sums, lambda one: (one.is_simulated, one.currency)).values()]
+
+
+def _statement(sums: list[EntrySum]) -> Statement:
+    sales: dict[str, Total] = {}
+    money: dict[str, Total] = {}
+    for kind in EntryKind:
+        (money if kind.is_money else sales)[f"{kind.capitalize()}s"] = _total([one for one in sums if one.kind is kind])
+    rates = _totals_by(sums, lambda one: Decimal(one.tax_percent or 0).normalize())
+    breakdowns = {
+        "tax rate": {f"{rate:f}%": total for rate, total in rates.items()},
+        "country": _totals_by(sums, lambda one: country_label(one.country)),
+        "payment method": _totals_by(sums, lambda one: method_label(one.method)),
+    }
+    return Statement(sums[0].currency, sums[0].is_simulated, _total(sums), sales, money, breakdowns)
+
+
+def _grouped(sums: Iterable[EntrySum], key: Callable[[EntrySum], _Key]) -> dict[_Key, list[EntrySum]]:
+    return {name: list(group) for name, group in itertools.groupby(sorted(sums, key=key), key)}
+
+
+def _totals_by(sums: Iterable[EntrySum], key: Callable[[EntrySum], _Key]) -> dict[_Key, Total]:
+    return {name: _total(group) for name, group in _grouped(sums, key).items()}
+
+
+def _total(sums: list[EntrySum]) -> Total:
+    return Total(
+        orders=sum(one.count for one in sums if one.kind is EntryKind.SALE),
+        sales_cents=sum(one.amount_cents for one in sums if not one.kind.is_money),
+        tax_cents=sum(one.tax_cents for one in sums),
+        money_cents=sum(one.amount_cents for one in sums if one.kind.is_money),
+    )

@@ -1,13 +1,13 @@
-"""Sums of sales, and the email that is late.
+"""The periods of reports, a short summary of money, and the email that is late. accounts.py has the full accounts.
 
-An order counts on the day on which it was placed, together with its later payment and refunds, as in the export. Days
-are in `time_zone`, which defaults to this machine's. Test orders are left out.
+Each payment and refund counts on its own day. Days are in `time_zone`, which defaults to this machine's. Simulated
+money counts only in a shop that has never been live.
 """
 
 import time
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from datetime import date, datetime, timedelta
-from typing import Final
+from typing import Final, TypeVar
 from zoneinfo import ZoneInfo
 
 from bookstore.shop.connection import Shop
@@ -22,26 +22,48 @@ from utils.rpc.mirror import struct_from_proto
 
 DAYS_MAX: Final = 366
 MAIL_LATE_AFTER_S: Final = 15 * 60
+_Response = TypeVar("_Response")
 
 
 def today(time_zone: str = "") -> date:
     return datetime.now(ZoneInfo(time_zone) if time_zone else None).date()
 
 
-def sales_totals(shop: Shop, first_day: date, last_day: date, time_zone: str = "") -> list[Sales]:
-    """Returns one sum for each currency. Both days are included."""
+def period_ms(first_day: date, last_day: date, time_zone: str = "") -> tuple[int, int]:
+    """Returns the Unix times at which the first day begins and the last day ends."""
     check_days(first_day, last_day)
-    return _sums(shop, [day_start_ms(first_day, time_zone), day_start_ms(last_day, time_zone, days_later=1)])
+    return day_start_ms(first_day, time_zone), day_start_ms(last_day, time_zone, days_later=1)
 
 
-def daily_sales(shop: Shop, last_day: date, days: int, currency: str, time_zone: str = "") -> dict[date, Sales]:
-    """Returns the sales in one currency for each of the `days` days up to `last_day`, oldest first."""
+def days_until(last_day: date, days: int, time_zone: str = "") -> tuple[list[date], list[int]]:
+    """Returns the `days` days up to `last_day`, oldest first, and their boundaries in Unix milliseconds."""
     if not 1 <= days <= DAYS_MAX:
         raise InvalidInputError(f"a report can have 1 to {DAYS_MAX} days", argument="days")
     first_day = last_day - timedelta(days - 1)
     boundaries = [day_start_ms(first_day, time_zone, days_later=number) for number in range(days + 1)]
+    return [first_day + timedelta(number) for number in range(days)], boundaries
+
+
+def request_sums(shop: Shop, method: Callable[..., Awaitable[_Response]], boundaries_ms: Sequence[int]) -> _Response:
+    """Calls SumSales or SumEntries. Raises UnavailableError if the queue is too old to have the method."""
+    try:
+        return shop.run(method, SumSalesRequest(boundaries_ms=boundaries_ms), timeout=FULFILMENT_TIMEOUT_S)
+    except ShopError as error:
+        if error.code == "unimplemented":
+            raise UnavailableError("totals are available once all parts of the shop have been upgraded") from error
+        raise
+
+
+def sales_totals(shop: Shop, first_day: date, last_day: date, time_zone: str = "") -> list[Sales]:
+    """Returns the payments and refunds in each currency. Both days are included, and refunds include chargebacks."""
+    return _sums(shop, period_ms(first_day, last_day, time_zone))
+
+
+def daily_sales(shop: Shop, last_day: date, days: int, currency: str, time_zone: str = "") -> dict[date, Sales]:
+    """Returns the `sales_totals` in one currency for each of the `days` days up to `last_day`, oldest first."""
+    dates, boundaries = days_until(last_day, days, time_zone)
     found = {sales.period: sales for sales in _sums(shop, boundaries) if sales.currency == currency}
-    return {first_day + timedelta(number): found.get(number, Sales(number, currency)) for number in range(days)}
+    return {day: found.get(number, Sales(number, currency)) for number, day in enumerate(dates)}
 
 
 def orders_with_late_mail(shop: Shop) -> list[OrderRecord]:
@@ -65,11 +87,5 @@ def _last_event_ms(record: OrderRecord, now_ms: int) -> int:
 
 
 def _sums(shop: Shop, boundaries_ms: Sequence[int]) -> list[Sales]:
-    request = SumSalesRequest(boundaries_ms=boundaries_ms)
-    try:
-        response = shop.run(shop.fulfilment.SumSales, request, timeout=FULFILMENT_TIMEOUT_S)
-    except ShopError as error:
-        if error.code == "unimplemented":
-            raise UnavailableError("totals are available once all parts of the shop have been upgraded") from error
-        raise
+    response = request_sums(shop, shop.fulfilment.SumSales, boundaries_ms)
     return [struct_from_proto(sales, Sales) for sales in response.sales]

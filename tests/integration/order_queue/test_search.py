@@ -19,23 +19,27 @@ from bookstore.shop import connection
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, UnavailableError
-from bookstore.shop.sales import exports, orders, reports
+from bookstore.shop.sales import accounts, exports, ledger_export, orders, reports
 from bookstore.shop.sales.orders import OrderFilter
 from order_queue import commands
 from order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
 from order_queue.records import record_search, record_store
+from order_queue.records.archive_keeper import ArchiveKeeper
+from order_queue.records.archive_store import ArchiveStore
 from order_queue.records.record_store import RecordStore
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually
 from tests.unit.bookstore.local_queue import ADA, KEY, LAB_BOOK, NOW_MS, LocalQueue
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context
-from utils.domain import bill_events as events
+from utils.domain import bill_events as events, bookings
+from utils.domain.entries import EntryKind, EntrySum
 from utils.domain.mail import MailState
 from utils.domain.order import BillTerms, Customer, PricedItem, Reason
 from utils.domain.order_number import order_number
-from utils.domain.order_record import Sent
+from utils.domain.order_record import Ready, Sent
 from utils.domain.sales import Sales
+from utils.domain.settings import ShopSettings
 from utils.pb import fulfilment_pb2 as pb
 
 DAY, DAY_MS = date(2030, 3, 17), 86_400_000
@@ -84,6 +88,12 @@ class History:
     async def SumSales(self, request: pb.SumSalesRequest, timeout: float) -> pb.SumSalesResponse:
         return await self.servicer.SumSales(request, Context())
 
+    async def SumEntries(self, request: pb.SumSalesRequest, timeout: float) -> pb.SumEntriesResponse:
+        return await self.servicer.SumEntries(request, Context())
+
+    def ledger(self, day: date) -> bytes:
+        return ledger_export.export_ledger(self.shop, day, day, ".csv", ShopSettings(time_zone="UTC")).content
+
     def record(self, count: int = 99) -> None:
         """Moves the oldest changes to PostgreSQL, as the recorder does."""
         records = self.queue.harness.machine.first_unrecorded(count)
@@ -118,6 +128,7 @@ FOUND = [
     (OrderFilter(state="pending"), "pending"),
     (OrderFilter(sent=True), "shipped"),
     (OrderFilter(sent=False), "simulated mailed bounced"),
+    (OrderFilter(to_pack=True), "simulated mailed bounced"),
     (OrderFilter(overdue=True), "overdue"),
     (OrderFilter(attention=True), "underpaid held bounced"),
     (OrderFilter(review=True), "simulated held"),
@@ -339,6 +350,50 @@ def test_sums_follow_the_days_of_the_shop_and_equal_those_of_the_export(history:
     columns = ("amount paid", "amount refunded", "net", "tax", "tax refunded")
     sums = [sum(Decimal(row[name]) * 100 for row in rows if row["currency"] == "GBP") for name in columns]
     assert sums == [14_950, 2_790, 12_160, 930, 465]
+
+
+def test_the_queue_postgres_and_rows_of_an_earlier_version_give_the_same_ledger_and_collections(
+    history: History, postgres: PostgresServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("order_queue.fulfilment.listing_servicer._LISTED_MAX", 2)
+    queue, shop, days = history.queue, history.shop, [DAY + timedelta(number) for number in range(3)]
+    # These two orders store their entries. Those of the others are implied, as before the ledger.
+    for name in ("ready", "unpacked"):
+        number = queue.order("onCollection", terms=BillTerms(country="GB"), tax_cents=465, tax_percent="20")
+        history.ids[name] = queue.record(number).order_id
+    ready, midnight_ms = history.ids["ready"], (NOW_MS // DAY_MS + 1) * DAY_MS
+    queue.harness.commit(
+        commands.MarkReady(ready, Ready("ada", "tuesday", NOW_MS), words.BOUNDS),
+        commands.AddBooking(ready, bookings.Payment("typo", 2_790), midnight_ms - 1, "ada"),
+        commands.AddBooking(ready, bookings.Reversal(1), midnight_ms + DAY_MS, "ada"),
+    )
+    sums, files = [accounts.entry_sums(shop, day, day, "UTC") for day in days], [history.ledger(day) for day in days]
+    group = (0, "GBP", False, "onCollection", "20", "GB")
+    reversals = [EntrySum(EntryKind.PAYMENT, *group, -1, -2_790), EntrySum(EntryKind.SALE, *group, -1, -2_790, -465)]
+    assert sums[1:] == [[], reversals]
+    assert [len(file.splitlines()) - 1 for file in files] == [15, 0, 2]
+    for move in (lambda: history.record(5), history.record, lambda: as_an_earlier_version_wrote_them(postgres)):
+        move()
+        assert [accounts.entry_sums(shop, day, day, "UTC") for day in days] == sums
+        assert [history.ledger(day) for day in days] == files
+        assert history.pages(OrderFilter(ready=True), 9) == ["ready"]
+        assert history.pages(OrderFilter(to_pack=True), 9) == ["unpacked bounced mailed simulated"]
+        assert history.names(list(orders.iter_orders(shop, packing_list="tuesday"))) == "ready"
+
+
+def test_lost_records_refuse_a_report(history: History, postgres: PostgresServer) -> None:
+    harness, store = history.queue.harness, ArchiveStore(postgres.dsn)
+    keeper = ArchiveKeeper(harness.consensus, harness.machine, harness.wakeups, store)
+    history.servicer = FulfilmentServicer(*harness.shared, archive=history.store, keeper=keeper)
+    history.record()
+    harness.commit(words.evict(harness.consensus.status.last_applied))
+    try:
+        assert b"sale" in history.ledger(DAY)
+        postgres.sql("TRUNCATE order_records")
+        with pytest.raises(UnavailableError, match="has lost order records"):
+            history.ledger(DAY)
+    finally:
+        history.shop.run(store.close)
 
 
 @pytest.mark.parametrize("wanted", [OrderFilter(id_prefix="a\0"), OrderFilter(title_part="a" * 401)])

@@ -1,11 +1,14 @@
 import csv
 import io
+import re
 import threading
 import time
 from datetime import date
 from typing import Any, NoReturn
+from unittest import mock
 
 import pytest
+from msgspec.structs import replace
 from openpyxl import load_workbook
 
 from bookstore.back_office import context
@@ -13,11 +16,15 @@ from bookstore.back_office.pages import today
 from bookstore.shop.books import browsing, catalogue
 from bookstore.shop.checks import health
 from bookstore.shop.sales import reports
+from order_queue import commands
 from tests.unit.back_office.local_office import LocalOffice
+from tests.unit.bookstore.local_queue import ADA, NOW_MS
+from tests.unit.order_queue import words
 from utils.domain import bill_events as events
 from utils.domain.bill import RefundState
-from utils.domain.order import BillTerms, PricedItem, Reason
-from utils.domain.settings import ShopSettings
+from utils.domain.order import IN_SHOP, BillTerms, PricedItem, Reason
+from utils.domain.order_record import Ready
+from utils.domain.settings import OnCollection, ShopSettings
 from utils.rpc.errors import Unavailable
 
 DAY_MS = 86_400_000
@@ -80,7 +87,7 @@ def test_the_chart_follows_a_change_of_currency(office: LocalOffice, monkeypatch
 
 def test_stock_shows_while_the_orders_are_unavailable(office: LocalOffice) -> None:
     catalogue.add_book(office.shop, "Persuasion", price="9", copies="1")
-    office.shop.fulfilment.ListOrders = office.shop.fulfilment.SumSales = down
+    office.shop.fulfilment.ListOrders = office.shop.fulfilment.SumEntries = down
     page = office.get("/office/")
     assert page.status == 200
     assert "To pack – Unpaid – Needs attention – Sales today –" in page.text
@@ -109,9 +116,9 @@ def test_accounts_show_the_totals_of_each_currency(office: LocalOffice) -> None:
     office.queue.paid_order(currency="JPY")
     office.queue.order()
     text = office.get("/office/accounts").text
-    pounds = "in GBP Paid orders 1 Payments £27.90 Refunds £9.30 Net sales £18.60 Tax in net sales £3.10"
+    pounds = "in GBP Paid orders 1 Net sales £18.60 Tax in net sales £3.10 Money received £18.60"
     assert f"1 Mar 2030 to 31 Mar 2030, {pounds}" in text
-    assert "in JPY Paid orders 1 Payments ¥2,790" in text
+    assert "in JPY Paid orders 1 Net sales ¥2,790" in text
     assert "No sales" in office.get("/office/accounts", first_day="2030-02-01", last_day="2030-02-28").text
 
 
@@ -136,16 +143,69 @@ def test_accounts_refuse_impossible_days_and_keep_them(office: LocalOffice, firs
     assert error in page.text
 
 
-def test_accounts_send_no_partial_file_while_the_orders_are_unavailable(office: LocalOffice) -> None:
+@pytest.mark.parametrize("download", ["csv", "ledger-csv"])
+def test_accounts_send_no_partial_file_while_the_orders_are_unavailable(office: LocalOffice, download: str) -> None:
     office.shop.fulfilment.ListOrders = down
-    page = office.get("/office/accounts", download="csv")
+    page = office.get("/office/accounts", download=download)
     assert page.status == 503
     assert "A part of the shop is not responding." in page.text
 
 
-@pytest.mark.parametrize("path", ["/office/", "/office/accounts"])
-def test_sales_say_that_sandbox_payments_count(office: LocalOffice, path: str) -> None:
-    office.queue.paid_order(page="cs_test_1", currency="EUR")
-    text = office.get(path).text
-    assert "€27.90" in text
-    assert "Any payments in Stripe's sandbox are included, although they are not real money." in text
+def test_accounts_show_sales_apart_from_money_by_rate_country_and_method(office: LocalOffice) -> None:
+    queue = office.queue
+    queue.paid_order(tax_cents=465, tax_percent="20", terms=BillTerms(country="GB"))
+    owed = queue.paid_order("prepayment", tax_cents=145, tax_percent="5.5", terms=BillTerms(country=IN_SHOP))
+    queue.happens(owed, events.Refund())
+    queue.happens(queue.order(), events.Received(1_000))
+    text = office.get("/office/accounts").text
+    assert "Sales £55.80 Cancellations -£27.90 Write-offs £0.00 Net sales £27.90" in text
+    assert "Payments £65.80 Refunds £0.00 Chargebacks £0.00 Money received £65.80" in text
+    assert "0% £0.00 £0.00 £10.00 5.5% £0.00 £0.00 £27.90 20% £27.90 £4.65 £27.90" in text
+    assert "In the shop £0.00 £0.00 £27.90 Not recorded £0.00 £0.00 £10.00 United Kingdom £27.90 £4.65 £27.90" in text
+    assert "Bank transfer £0.00 £0.00 £37.90 Stripe £27.90 £4.65 £27.90" in text
+
+
+def test_simulated_money_has_its_own_section_and_file(office: LocalOffice) -> None:
+    tests = {office.queue.paid_order(page="cs_test_1"), office.queue.order("card")}
+    number, page = office.queue.paid_order(), office.get("/office/accounts")
+    real, simulated = page.text.split("Simulated money, 1 Mar 2030 to 31 Mar 2030 This is not real money.")
+    assert "Paid orders 1 Net sales £27.90" in real
+    assert "Paid orders 2 Net sales £55.80" in simulated
+    (link,) = re.findall(r'href="([^"]+)">CSV<', page.html)
+    for file, name, numbers in (
+        (office.submit(page, "Ledger as CSV"), "ledger", {number}),
+        (office.get(link.replace("&amp;", "&")), "simulated-ledger", tests),
+    ):
+        assert file.response.headers["Content-Disposition"] == f"attachment; filename={name}-2030-03-01-2030-03-31.csv"
+        assert {row["number"] for row in csv.DictReader(file.html.splitlines())} == numbers
+
+
+def test_today_shows_simulated_money_only_in_a_demonstration(office: LocalOffice) -> None:
+    office.queue.order("card", currency="EUR", accepted_at_ms=NOW_MS + 14 * DAY_MS - DAY_MS // 2)
+    with mock.patch.object(context, "read_settings", return_value=ShopSettings(time_zone="UTC")):
+        assert "Simulated sales today €27.90" in office.get("/office/").text
+    with mock.patch.object(context, "read_settings", return_value=ShopSettings(on_collection=OnCollection())):
+        assert "There were no sales in the last 30 days. Simulated money, such as" in office.get("/office/").text
+    office.queue.paid_order(currency="EUR")
+    assert "€27.90 from 1 paid order" in office.get("/office/").text
+
+
+def test_a_refund_lowers_the_chart_on_its_own_day(office: LocalOffice) -> None:
+    order_id = office.queue.record(office.queue.paid_order(currency="EUR")).order_id
+    refund = events.Refund("part", amount_cents=1_500)
+    office.queue.harness.commit(commands.ChangeBill(order_id, refund, NOW_MS + DAY_MS, None))
+    page = office.get("/office/")
+    assert "€40.00€20.00€0.00-€20.00" in page.text
+    bars = re.findall(r'<rect.* y="(.*?)".* height="(.*?)".*: (.*)</title>', page.html)
+    assert bars == [("20.2", "46.5", "€27.90"), ("66.7", "25.0", "-€15.00")]
+
+
+def test_an_order_for_collection_is_to_be_packed_and_then_ready_before_it_is_paid(office: LocalOffice) -> None:
+    queue = office.queue
+    ready, to_pack = (queue.order("onCollection", replace(ADA, collect=True)) for _ in range(2))
+    queue.harness.commit(commands.MarkReady(queue.record(ready).order_id, Ready("ada", "monday", 1), words.BOUNDS))
+    text = office.get("/office/").text
+    assert "To pack 1 Unpaid 2" in text
+    for title, flag, number in (("To pack", "--to-pack", to_pack), ("Ready for collection", "--ready", ready)):
+        assert f"{title} {number} Emma and 1 more Unpaid £27.90" in text
+        assert [line.split()[1] for line in queue.output("list", flag).splitlines()[1:]] == [number]

@@ -48,7 +48,7 @@ def test_orders_are_listed_by_review_and_by_a_range_of_days(queue: LocalQueue) -
 def test_totals_add_up_a_range_of_days(queue: LocalQueue) -> None:
     queue.output("refund", queue.paid_order(), "--amount", "3", "--reason", "Torn.")
     assert queue.output("totals", "--to", "2030-03-31").splitlines() == [
-        "Sales from 2030-03-01 to 2030-03-31",
+        "Payments and refunds from 2030-03-01 to 2030-03-31",
         "  GBP: orders 1, paid £27.90, refunded £3.00, net £24.90, tax £0.00, tax refunded £0.00",
     ]
-    assert queue.output("totals", "--to", "2030-02-28") == "No sales from 2030-02-01 to 2030-02-28\n"
+    assert queue.output("totals", "--to", "2030-02-28") == "No payments or refunds from 2030-02-01 to 2030-02-28\n"
