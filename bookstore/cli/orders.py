@@ -4,9 +4,13 @@
     python -m bookstore orders list --attention
     python -m bookstore orders list --customer "Ada Lovelace"
     python -m bookstore orders export orders.csv --from 2026-10-01 --to 2026-12-31
-    python -m bookstore orders paid ORDER --amount 12.50
+    python -m bookstore orders payment ORDER --amount 12.50 --method transfer
+    python -m bookstore orders reverse ORDER 1
+    python -m bookstore orders settle ORDER --write-off 0.15
     python -m bookstore orders cancel ORDER
     python -m bookstore orders pack
+    python -m bookstore orders collected ORDER --method cash
+    python -m bookstore orders note ORDER "Her brother collects it."
     python -m bookstore orders address ORDER --street "12 High Street"
     python -m bookstore orders ship ORDER --tracking-url https://carrier.example/123
     python -m bookstore orders contact ORDER ada@example.com
@@ -26,7 +30,7 @@ ORDER is an order number, such as 001-041, or an order id. Amounts are in the or
 --no-restock. A requested refund continues even if you stop the command; repeat it to see the status. Repeating a
 command never refunds twice. The customer sees the reason only while payments are simulated.
 
-`pack` writes a page of packing slips for the paid, unshipped orders, and marks them as shipped. `slips` writes the
+`pack` writes a page of packing slips, and marks their orders as shipped, or as ready for collection. `slips` writes the
 same page without marking them. `erase` removes a customer's personal data from their orders.
 
 The command connects to the local shop, or to the order_queue nodes given by --nodes. Under Compose, the nodes are at
@@ -49,7 +53,7 @@ from bookstore.cli.nodes import (
     is_remote,
     parse_addresses,
 )
-from bookstore.cli.orders_output import read_settings_or_warn, show_delivery, show_order
+from bookstore.cli.orders_output import read_settings_or_warn, show_delivery, show_note, show_order
 from bookstore.launcher.system import ORCHESTRATOR, PORTS
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
@@ -62,6 +66,12 @@ from utils.config import ConfigError, from_environment, variable
 
 _RESUME = " Repeat the command to resume."
 _REPEAT = " The change may have been made: it is safe to repeat the command."
+# These arguments of the library have no option of the same name.
+_ADVICE = {
+    "tender": " Take the payment with `orders collected ORDER --method cash`, `terminal` or `transfer`.",
+    "number": " `orders show` lists the entries.",
+    "note": "",
+}
 _CHANGES = orders_money.ACTIONS | orders_shipping.ACTIONS | orders_emails.ACTIONS
 _RETRY_HINTS = {
     **dict.fromkeys(_CHANGES, _REPEAT),
@@ -82,18 +92,18 @@ def add_parser(commands: Commands) -> None:
     commands.choices["orders"].add_argument(
         "--database-nodes", type=parse_addresses, metavar="HOST:PORT", help="the database's nodes, for the settings"
     )
-    show = actions.add_parser("show", help="show an order, its bill, its address and its history")
+    show = actions.add_parser("show", help="show an order, its entries, its address, its note and its history")
     show.add_argument("order_id", metavar="ORDER")
     orders_lists.add_parsers(actions)
-    pack = actions.add_parser("pack", help="write packing slips for paid orders, and mark them as shipped")
+    pack = actions.add_parser("pack", help="write packing slips, and mark the orders as shipped or ready")
     pack.add_argument("order_id", nargs="*", metavar="ORDER", help="pack only these orders")
     pack.add_argument("--again", metavar="PACKING_LIST", help="only reprint the slips of this packing list")
     pack.add_argument("--operator", help="who is packing (default: your user name)")
-    slips = actions.add_parser("slips", help="write packing slips, without marking the orders as shipped")
+    slips = actions.add_parser("slips", help="write packing slips, without marking the orders")
     slips.add_argument("order_id", nargs="*", metavar="ORDER", help="only these orders")
     orders_shipping.add_parsers(actions)
     orders_emails.add_parsers(actions)
-    unsend = actions.add_parser("unsend", help="mark orders as not shipped")
+    unsend = actions.add_parser("unsend", help="mark orders as not shipped, so that they are packed again")
     unsend.add_argument("order_id", nargs="*", metavar="ORDER")
     unsend.add_argument("--packing-list", default="", help="all orders of this packing list")
     unsend.add_argument("--operator", help="who is making the correction (default: your user name)")
@@ -120,7 +130,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     except UnavailableError as error:
         sys.exit(f"{error_text(error)}.{_RETRY_HINTS.get(arguments.action, '')}")
     except ShopError as error:
-        sys.exit(error_text(error))
+        sys.exit(f"{error}.{_ADVICE[error.argument]}" if error.argument in _ADVICE else error_text(error))
     except KeyboardInterrupt:
         hints = _RETRY_HINTS | {"refund": " A requested refund continues in the background."}
         sys.exit(f"Stopped.{hints.get(arguments.action, '')}")
@@ -136,7 +146,7 @@ def _customers(data_directory: Path, arguments: argparse.Namespace) -> CustomerD
         raise ConfigError("ORDER_ID_KEY_FILE must name a copy of the orchestrator's key (docs/containers.md)")
     except ConfigError as error:
         names_customer = any(getattr(arguments, name, None) for name in ("customer", "contact"))
-        if arguments.action in ("pack", "slips", "address", "resend") or names_customer:
+        if arguments.action in ("pack", "slips", "address", "resend", "note") or names_customer:
             sys.exit(str(error))
         return None
 
@@ -156,6 +166,7 @@ def _act(shop: Shop, slips_folder: Path, arguments: argparse.Namespace) -> None:
             record = orders.get_order(shop, arguments.order_id)
             show_order(record, read_settings_or_warn(shop).time_zone)
             show_delivery(record, shop.customers)
+            show_note(record, shop.customers)
         case action if action in orders_lists.ACTIONS:
             orders_lists.ACTIONS[action](shop, arguments)
         case "pack" if arguments.again:

@@ -6,17 +6,20 @@ import sys
 from collections.abc import Sequence
 from typing import Final
 
-from bookstore.cli.nodes import Commands
+from bookstore.cli.nodes import Commands, error_text
 from bookstore.cli.orders_output import read_settings_or_warn, say, show_order
 from bookstore.shop.connection import Shop
+from bookstore.shop.errors import RefusedError
 from bookstore.shop.sales import bills, orders, refunds
-from bookstore.shop.sales.order_facts import money, unshipped_leftovers
+from bookstore.shop.sales.order_facts import due_cents, money, unshipped_leftovers
 from utils.domain.bill import OWED, RETURNED, Bill, BillRefund, BillState, RefundState
+from utils.domain.ledger import entries_of
 from utils.domain.money import format_cents
-from utils.domain.order import PaymentMethod
+from utils.domain.order import PaymentMethod, Tender
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 
+TENDERS: Final = {tender.name.lower(): tender for tender in Tender}
 _WAIT_S: Final = 30.0
 _WAIT_S_MAX: Final = 86_400
 
@@ -31,7 +34,19 @@ def add_parsers(actions: Commands) -> None:
             parser.add_argument("--wait", type=_seconds, default=_WAIT_S, metavar="SECONDS", help=text)
         return parser
 
-    paid = add("paid", "record a bank transfer or a payment at the counter")
+    payment = add("payment", "record one payment, in addition to earlier ones")
+    payment.add_argument("--amount", required=True, help="the amount of this payment, in the order's currency")
+    payment.add_argument("--method", choices=TENDERS, help="how the money arrived (default: the order's method)")
+    payment.add_argument("--key", default="", help="any new word, to record a second payment of the same amount")
+    reverse = add("reverse", "correct a wrong entry by adding its opposite")
+    reverse.add_argument("entry", type=int, metavar="ENTRY", help="the entry's number, which `show` prints")
+    how = add("settle", "settle the difference between the money and the price").add_mutually_exclusive_group(
+        required=True
+    )
+    how.add_argument("--write-off", metavar="AMOUNT", help="do without the amount that is missing")
+    how.add_argument("--keep", metavar="AMOUNT", help="keep the amount that was paid too much")
+    how.add_argument("--repay", metavar="AMOUNT", help="owe the customer the amount that was paid too much")
+    paid = add("paid", "set the total that an unpaid order has received")
     paid.add_argument("--amount", required=True, help="the total received so far, in the order's currency")
     add("cancel", "cancel an unpaid order, and return its copies to stock")
     refund = add("refund", "refund an approved order, in full or in part")
@@ -57,30 +72,86 @@ def _seconds(text: str) -> float:
 
 
 def _paid(shop: Shop, given: argparse.Namespace, operator: str) -> None:
-    earlier_cents = bills.require_bill(orders.get_order(shop, given.order_id)).received_cents
-    record = bills.record_payment(shop, given.order_id, given.amount, operator=operator, wait_s=given.wait)
-    bill, number = bills.require_bill(record), order_number(record.position)
+    before = orders.get_order(shop, given.order_id)
+    earlier_cents, number = bills.require_bill(before).received_cents, order_number(before.position)
+    others = f"`orders payment {number} --amount AMOUNT` adds a payment, and {_how_to_reverse(number)}"
+    try:
+        record = bills.record_payment(shop, given.order_id, given.amount, operator=operator, wait_s=given.wait)
+    except RefusedError as error:
+        if before.order and before.order.instrument.method.is_hosted:
+            raise
+        sys.exit(f"{error_text(error)}. {others}")
+    bill = bills.require_bill(record)
     if earlier_cents not in (0, bill.received_cents) and not bill.is_paid:
         print(f"This replaces the {money(record, earlier_cents)} recorded earlier: --amount is the total received.")
-    received, total = money(record, bill.received_cents), money(record, bill.amount_cents)
-    if bill.is_paid:
-        refunds_note = " It has refunds: `orders show` lists them." if bill.refunds else ""
-        print(f"Order {number} is paid: {received} received.{refunds_note}")
-        return
-    if bill.closing:
-        left_cents = bill.received_cents - bill.refunded_cents
-        advice = _how_to_repay(record, left_cents) if left_cents > 0 else "Nothing is owed to the customer."
-        sys.exit(f"Order {number} was cancelled, and stays cancelled. It has received {received}. {advice}")
-    difference = money(record, abs(bill.amount_cents - bill.received_cents))
-    if bill.received_cents < bill.amount_cents:
-        advice = f"{difference} is missing. When the rest arrives, record the total"
-    else:
-        advice = f"that is {difference} too much. Return the difference to the customer, and record what you keep"
-    exact = format_cents(bill.amount_cents, record.currency)
-    sys.exit(
-        f"Order {number} is still unpaid. {received} is recorded, but the bill is {total}: {advice} with "
-        f"`orders paid {number} --amount {exact}`. Or give up the order with `orders cancel {number}`."
+    if not bill.is_paid:
+        sys.exit(_standing(record))
+    print(_standing(record))
+
+
+def _payment(shop: Shop, given: argparse.Namespace, operator: str) -> None:
+    before, tender = orders.get_order(shop, given.order_id), TENDERS.get(given.method)
+    key = bills.payment_key(before, given.amount, tender, given.key)
+    record = bills.add_payment(
+        shop, given.order_id, given.amount, key=key, operator=operator, tender=tender, wait_s=given.wait
     )
+    if bills.has_payment(before, key):
+        print("This payment was recorded before, and is not recorded twice.")
+        print("If the same amount has arrived again, add --key with a new word, such as --key second.")
+    print(_standing(record))
+
+
+def _reverse(shop: Shop, given: argparse.Namespace, operator: str) -> None:
+    record = bills.reverse_entry(shop, given.order_id, given.entry, operator=operator, wait_s=given.wait)
+    entry = entries_of(record)[given.entry - 1]
+    print(f"Entry {given.entry}, the {entry.kind} of {money(record, abs(entry.amount_cents))}, is reversed.")
+    print(_standing(record))
+
+
+def _settle(shop: Shop, given: argparse.Namespace, operator: str) -> None:
+    record = orders.get_order(shop, given.order_id)
+    cents = bills.amount_in_currency_of(record, given.write_off or given.keep or given.repay or "")
+    if not (difference := bills.require_bill(record).difference_cents):
+        print("No difference is left to settle.")
+    elif difference != (-cents if given.write_off else cents):
+        sys.exit(f"That is not the difference, so nothing was changed. {_standing(record)}")
+    else:
+        record = bills.settle_difference(
+            shop, given.order_id, difference, operator=operator, repay=bool(given.repay), wait_s=given.wait
+        )
+    print(_standing(record))
+
+
+def _standing(record: OrderRecord) -> str:
+    """Says where the order's money stands, and which commands come next."""
+    bill, number = bills.require_bill(record), order_number(record.position)
+    received, difference = money(record, bill.received_cents), money(record, abs(bill.difference_cents))
+    if bill.closing:
+        advice = "Nothing is owed to the customer."
+        if (left_cents := bill.received_cents - bill.refunded_cents) > 0:
+            advice = f"{_how_to_repay(record, left_cents)} If you mistyped, {_how_to_reverse(number)}"
+        return f"Order {number} was cancelled, and stays cancelled. It has received {received}. {advice}"
+    exact = format_cents(abs(bill.difference_cents), record.currency)
+    state = "paid" if bill.is_paid else "still unpaid"
+    start = f"Order {number} is {state}. {received} is recorded, but the bill is {money(record, bill.price_cents)}"
+    if due_cents(record):
+        return (
+            f"{start}: {difference} is missing. When it arrives, run `orders payment {number} --amount {exact}`. "
+            f"To do without it, run `orders settle {number} --write-off {exact}`."
+        )
+    if bill.difference_cents:
+        return (
+            f"{start}: that is {difference} too much. Run `orders settle {number}` with `--repay {exact}` or "
+            f"`--keep {exact}`. If you mistyped, {_how_to_reverse(number)}"
+        )
+    paid = f"Order {number} is paid: {received} received."
+    if bill.owed_cents:
+        return f"{paid} {_how_to_repay(record, bill.owed_cents)}"
+    return f"{paid} It has refunds: `orders show` lists them." if bill.refunds else paid
+
+
+def _how_to_reverse(number: str) -> str:
+    return f"`orders reverse {number} ENTRY` reverses an entry that `orders show {number}` lists."
 
 
 def _cancel(shop: Shop, given: argparse.Namespace, operator: str) -> None:
@@ -187,8 +258,17 @@ def _release(shop: Shop, given: argparse.Namespace, operator: str) -> None:
         say(f"Released: {notice.text}")
     if bills.require_bill(record).open_notices:
         sys.exit(f"A new notice holds order {number}: see `orders show {number}`.")
-    if record.is_sold and not record.is_sent:
+    if orders.get_order(shop, given.order_id).is_to_be_packed:
         print(f"Order {number} can be packed.")
 
 
-ACTIONS: Final = {"paid": _paid, "cancel": _cancel, "refund": _refund, "refunded": _refunded, "release": _release}
+ACTIONS: Final = {
+    "payment": _payment,
+    "reverse": _reverse,
+    "settle": _settle,
+    "paid": _paid,
+    "cancel": _cancel,
+    "refund": _refund,
+    "refunded": _refunded,
+    "release": _release,
+}

@@ -9,11 +9,23 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData, address_lines
 from bookstore.shop.errors import NotConfiguredError, ShopError
 from bookstore.shop.fulfilment.packing import tracking_label
+from bookstore.shop.sales.accounts import kind_label, method_label
 from bookstore.shop.sales.exports import summary
-from bookstore.shop.sales.order_facts import is_overdue, local_time, money, problems, sandbox_warning
+from bookstore.shop.sales.order_facts import (
+    due_cents,
+    is_counter_sale,
+    is_overdue,
+    local_time,
+    money,
+    origin,
+    problems,
+    sandbox_warning,
+)
 from bookstore.shop.sales.order_timeline import CLOSINGS
 from bookstore.shop.settings import read_settings
 from utils.domain.bill import OWED, Bill, BillRefund, BillState, RefundState
+from utils.domain.entries import EntryKind
+from utils.domain.ledger import entries_of
 from utils.domain.money import CURRENCY_CODE, format_cents
 from utils.domain.order import QueuedOrder
 from utils.domain.order_number import order_number
@@ -21,6 +33,7 @@ from utils.domain.order_record import OrderRecord, OrderState
 from utils.domain.order_status import status_of
 from utils.domain.settings import ShopSettings
 from utils.i18n import addresses
+from utils.invoices.document import title_of
 
 # Control characters and direction overrides, with which a customer's text could rewrite the screen.
 _CONTROLS: Final = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
@@ -63,9 +76,15 @@ def show_list(records: list[OrderRecord], time_zone: str) -> None:
         is_refunded &= row["bill state"] in ("", "refunded")
         state = "test" if record.is_test else "refunded" if is_refunded else row["state"]
         start = (row["order"], row["number"], row["placed"][:10], state, _payment(record))
-        say(line.format(*start, row["total"], row["currency"], row["sent"][:10], row["books"]))
+        say(line.format(*start, row["total"], row["currency"], _handover(record) or row["sent"][:10], row["books"]))
         for problem in problems(record):
             say(f"  ! {problem}")
+
+
+def _handover(record: OrderRecord) -> str:
+    if record.is_collected:
+        return "counter" if is_counter_sale(record) else "collected"
+    return "ready" if record.is_ready else ""
 
 
 def _payment(record: OrderRecord) -> str:
@@ -94,12 +113,37 @@ def show_order(record: OrderRecord, time_zone: str = "") -> None:
         copies = "the copies return to stock" if refund.restock else "the copies are lost"
         say(f"  refund requested by {refund.operator} at {at}: {refund.reason}")
         print(f"  {copies}; " + (f"done, {refund.refund_code}" if refund.refund_code else "not done yet"))
-    if sent := record.sent:
-        say(f"  sent by {sent.operator} at {local_time(sent.sent_at_ms, time_zone)}: {sent.packing_list}")
-        if sent.tracking_url:
-            say(f"  {tracking_label(sent.tracking_url)}: {sent.tracking_url}")
+    _show_entries(record, time_zone)
+    _show_marks(record, time_zone)
     if record.mails:
         print(f"  email: {', '.join(f'{mail.kind} ({mail.state})' for mail in record.mails)}")
+
+
+def _show_entries(record: OrderRecord, time_zone: str) -> None:
+    for number, entry in enumerate(entries_of(record), 1):
+        facts = (
+            local_time(entry.at_ms, time_zone),
+            kind_label(entry) + (f" of entry {entry.reverses}" if entry.reverses else ""),
+            money(record, entry.amount_cents),
+            method_label(entry.method) if entry.kind.is_money else "",
+            entry.author and f"by {entry.author}",
+            entry.document and title_of(entry),
+        )
+        say(f"  entry {number}: {', '.join(filter(None, facts))}")
+
+
+def _show_marks(record: OrderRecord, time_zone: str) -> None:
+    if ready := record.ready:
+        say(f"  marked as ready by {ready.operator} at {local_time(ready.at_ms, time_zone)}: {ready.packing_list}")
+    if (sent := record.sent) is None or is_counter_sale(record):
+        return
+    at = local_time(sent.sent_at_ms, time_zone)
+    if sent.is_collected:
+        say(f"  collected at {at}, handed over by {sent.operator}")
+    else:
+        say(f"  sent by {sent.operator} at {at}: {sent.packing_list}")
+    if sent.tracking_url:
+        say(f"  {tracking_label(sent.tracking_url)}: {sent.tracking_url}")
 
 
 def _show_contents(record: OrderRecord, order: QueuedOrder, time_zone: str) -> None:
@@ -121,18 +165,25 @@ def _show_contents(record: OrderRecord, order: QueuedOrder, time_zone: str) -> N
     if amounts.tax_percent:
         print(f"  the total includes {money(record, amounts.tax_cents)} tax at {amounts.tax_percent} %")
     payment = order.instrument.method if is_billed else f"{order.instrument.brand} {order.instrument.last_four}"
+    if (terms := order.terms) and terms.operator:
+        say(f"  {origin(record).lower()}, entered by {terms.operator}" + " for practice" * terms.is_practice)
+        payment = terms.tender or payment
     code = f", confirmation code {record.confirmation_code}" if record.confirmation_code else ""
     print(f"  placed at {local_time(order.accepted_at_ms, time_zone)}, {payment}{code}")
 
 
-def _show_bill(record: OrderRecord, bill: Bill, time_zone: str) -> None:
+def _bill_facts(record: OrderRecord, bill: Bill, time_zone: str) -> list[str]:
     facts = [_payment(record)]
     if bill.state is BillState.DUE:
         facts.append(f"to be paid by {local_time(bill.due_at_ms, time_zone)}")
     if bill.closing:
         facts.append(CLOSINGS[bill.closing])
     if bill.received_cents:
-        facts.append(f"{money(record, bill.received_cents)} received at {local_time(bill.received_at_ms, time_zone)}")
+        is_single = sum(entry.kind is EntryKind.PAYMENT for entry in entries_of(record)) == 1
+        when = f"at {local_time(bill.received_at_ms, time_zone)}" if is_single else "in total"
+        facts.append(f"{money(record, bill.received_cents)} received {when}")
+    if bill.difference_cents and (bill.received_cents or record.is_sent):
+        facts.append(f"{money(record, abs(bill.difference_cents))} {'missing' if due_cents(record) else 'too much'}")
     if warning := sandbox_warning(record):
         facts.append(warning)
     if bill.refunded_cents:
@@ -141,7 +192,11 @@ def _show_bill(record: OrderRecord, bill: Bill, time_zone: str) -> None:
         facts.append(f"{money(record, bill.owed_cents)} owed to the customer")
     if bill.dispute:
         facts.append(f"dispute {bill.dispute}")
-    print(f"  bill: {'; '.join(facts)}")
+    return facts
+
+
+def _show_bill(record: OrderRecord, bill: Bill, time_zone: str) -> None:
+    print(f"  bill: {'; '.join(_bill_facts(record, bill, time_zone))}")
     if provider_id := bill.payment_id or bill.session_id:
         print(f"  at the provider: {provider_id}")
     for refund in bill.refunds:
@@ -165,6 +220,12 @@ def _show_refund(record: OrderRecord, bill: Bill, refund: BillRefund, time_zone:
     if books := ", ".join(f"{refund.copies[item.title]} × {item.display_title}" for item in items):
         stock = "back in stock" if refund.restocked else "returning to stock" if refund.restock else "not restocked"
         say(f"    {books}: {stock}")
+
+
+def show_note(record: OrderRecord, customers: CustomerData | None) -> None:
+    if record.note:
+        text = customers and customers.note(record)
+        say(f"  private note: {text}" if text else "  the private note is encrypted with another key")
 
 
 def show_delivery(record: OrderRecord, customers: CustomerData | None) -> None:

@@ -1,4 +1,4 @@
-"""The actions of `bookstore orders` that ship or readdress one order."""
+"""The actions of `bookstore orders` that ship, hand over, readdress or annotate one order."""
 
 import argparse
 import sys
@@ -7,10 +7,12 @@ from typing import Final
 from msgspec.structs import replace
 
 from bookstore.cli.nodes import Commands
+from bookstore.cli.orders_money import TENDERS
 from bookstore.cli.orders_output import say, show_delivery
 from bookstore.shop.connection import Shop
-from bookstore.shop.fulfilment import delivery, packing
-from bookstore.shop.sales import orders
+from bookstore.shop.fulfilment import collection, delivery, packing
+from bookstore.shop.sales import notes, orders
+from bookstore.shop.sales.order_facts import due_cents, money
 from utils.domain.order import Address
 from utils.domain.order_number import order_number
 
@@ -23,16 +25,53 @@ def add_parsers(actions: Commands) -> None:
     address.add_argument("--name", help="the recipient")
     for field in Address.__struct_fields__:
         address.add_argument(f"--{field}")
-    for parser in (ship, address):
+    ready = actions.add_parser("ready", help="mark an order as ready for collection, and tell the customer")
+    ready.add_argument("--undo", action="store_true", help="remove the mark")
+    collected = actions.add_parser("collected", help="take what is left to pay, and mark an order as collected")
+    either = collected.add_mutually_exclusive_group()
+    either.add_argument("--method", choices=TENDERS, help="how the customer pays, if the order is unpaid")
+    either.add_argument("--undo", action="store_true", help="remove the mark; the payment stays")
+    note = actions.add_parser("note", help="write a private note, which `show` prints")
+    for parser in (ship, address, ready, collected, note):
         parser.add_argument("order_id", metavar="ORDER", help="the order number or the order id")
         parser.add_argument("--operator", help="who is making the change (default: your user name)")
+    note.add_argument("text", metavar="TEXT", help='replaces the earlier note; "" deletes it')
 
 
 def _ship(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     record = packing.mark_shipped(shop, given.order_id, operator=operator, tracking_url=given.tracking.strip())
     if tracking := record.tracking_url:
         tracking = f" {packing.tracking_label(tracking).capitalize()}: {tracking}"
-    say(f"Order {order_number(record.position)} is marked as shipped.{tracking}")
+    mark = "collected" if record.is_collected else "shipped"
+    say(f"Order {order_number(record.position)} is marked as {mark}.{tracking}")
+
+
+def _ready(shop: Shop, given: argparse.Namespace, operator: str) -> None:
+    if given.undo:
+        record = collection.mark_not_ready(shop, given.order_id, operator=operator)
+    else:
+        record = collection.mark_ready(shop, given.order_id, operator=operator, packing_list=packing.new_packing_list())
+    print(f"Order {order_number(record.position)} is marked as {'not ' * given.undo}ready for collection.")
+
+
+def _collected(shop: Shop, given: argparse.Namespace, operator: str) -> None:
+    if given.undo:
+        record = collection.mark_not_collected(shop, given.order_id, operator=operator)
+        print(f"Order {order_number(record.position)} is marked as not collected. Its payments stay.")
+        return
+    before, tender, name = orders.get_order(shop, given.order_id), TENDERS.get(given.method), packing.new_packing_list()
+    record = collection.mark_collected(shop, given.order_id, operator=operator, packing_list=name, tender=tender)
+    taken_cents = due_cents(before) - due_cents(record)
+    payment = f"A payment of {money(record, taken_cents)} is recorded." if taken_cents else "No payment was added."
+    print(f"Order {order_number(record.position)} is marked as collected. {payment}")
+
+
+def _note(shop: Shop, given: argparse.Namespace, operator: str) -> None:
+    before = orders.get_order(shop, given.order_id)
+    record = notes.set_note(shop, given.order_id, given.text, version=notes.note_version(before), operator=operator)
+    print(f"The note of order {order_number(record.position)} is {'saved' if record.note else 'deleted'}.")
+    if record.note != before.note and (earlier := shop.require_customers().note(before)):
+        say(f"  the earlier note was: {earlier}")
 
 
 def _address(shop: Shop, given: argparse.Namespace, operator: str) -> None:
@@ -51,4 +90,4 @@ def _address(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     show_delivery(record, shop.customers)
 
 
-ACTIONS: Final = {"ship": _ship, "address": _address}
+ACTIONS: Final = {"ship": _ship, "ready": _ready, "collected": _collected, "address": _address, "note": _note}

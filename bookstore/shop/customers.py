@@ -27,6 +27,16 @@ class CustomerData:
     def sealed(self, delivery: Delivery, order_id: str) -> bytes:
         return self._sealer.seal(delivery.encoded(), order_id)
 
+    def note(self, record: OrderRecord) -> str | None:
+        """Returns the owner's private note, which may be empty, or None if it was encrypted with another key."""
+        try:
+            return self._sealer.open(record.note, _note_owner(record.order_id)).decode() if record.note else ""
+        except CannotOpenError:
+            return None
+
+    def sealed_note(self, text: str, order_id: str) -> bytes:
+        return self._sealer.seal(text.encode(), _note_owner(order_id)) if text else b""
+
     def hash_of(self, contact: str) -> str:
         """Returns the `customer_hash` of orders that were placed with this email address or phone number."""
         return customer_hash(self._order_id_key, spelling.code(contact))
@@ -45,6 +55,11 @@ class CustomerData:
             return True
         delivery = None if "@" in text else self.delivery(record)
         return delivery is not None and customer_matching.mentions(delivery, text)
+
+
+def _note_owner(order_id: str) -> str:
+    """Differs from the address's owner, so that neither ciphertext can be decrypted in place of the other."""
+    return f"note of {order_id}"
 
 
 def address_lines(delivery: Delivery) -> list[str]:

@@ -212,7 +212,7 @@ def approve_and_mark_paid(owner: Bookseller, number: str) -> None:
     owner.follow(number)
     owner.sees("This order may be fraudulent")
     owner.look("order-to-review")
-    owner.press("Mark as paid", f"Marked order {number} as paid: £452.90 received.")
+    owner.press("Record payment", f"Recorded a payment of £452.90 for order {number}, which is paid.")
     expect(owner.page.get_by_role("button", name="Mark as shipped")).to_have_count(0)
     owner.press("Approve order", f"Approved order {number}")
     owner.press("Mark as shipped", f"Marked order {number} as shipped.")

@@ -15,18 +15,21 @@ from bookstore.back_office.context import config, display_settings, office, shop
 from bookstore.shop.books import levels
 from bookstore.shop.customers import address_lines
 from bookstore.shop.errors import InvalidInputError, NotFoundError
-from bookstore.shop.fulfilment import parcels, slips
-from bookstore.shop.sales import emails, order_facts, order_timeline, orders
+from bookstore.shop.fulfilment import packing, parcels, slips
+from bookstore.shop.sales import accounts, bills, emails, notes, order_facts, order_timeline, orders
 from bookstore.shop.sales.order_search import QUERY_LENGTH_MAX, search_orders
 from bookstore.shop.sales.orders import OrderFilter, OrderPage
 from utils.domain.bill import OWED, REVIEW, Bill, BillState
+from utils.domain.bookings import Reversal, Settlement
 from utils.domain.lab_orders import is_lab_order
-from utils.domain.order import ORDER_ID, PaymentMethod
+from utils.domain.ledger import entries_of
+from utils.domain.order import ORDER_ID, Tender
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_status import needs_attention, status_of
 from utils.domain.outbox import undelivered
 from utils.i18n import addresses
+from utils.invoices.document import title_of
 from utils.storage.sealing import CannotOpenError, Sealer
 
 blueprint = Blueprint("orders", __name__, url_prefix="/orders")
@@ -35,22 +38,16 @@ SLIPS_MAX: Final = 100
 # Each view has a label, a filter, and the heading that it shows when it is empty.
 _VIEWS: Final = {
     "": ("All", OrderFilter(), "No orders yet"),
-    "to-pack": ("To pack", OrderFilter(sent=False), "Nothing to pack"),
+    "to-pack": ("To pack", OrderFilter(to_pack=True), "Nothing to pack"),
+    "ready": ("Ready", OrderFilter(ready=True), "No order waits for collection"),
     "unpaid": ("Unpaid", OrderFilter(state="unpaid"), "No unpaid orders"),
     "overdue": ("Overdue", OrderFilter(overdue=True), "No payment is overdue"),
     "review": ("Fraud review", OrderFilter(review=True), "Nothing to review"),
     "attention": ("Needs attention", OrderFilter(attention=True), "No order needs attention"),
-    "shipped": ("Shipped", OrderFilter(sent=True), "No shipped orders"),
+    "shipped": ("Shipped or collected", OrderFilter(sent=True), "No order has left the shop"),
     "cancelled": ("Cancelled", OrderFilter(state="lapsed"), "No cancelled orders"),
     "rejected": ("Rejected", OrderFilter(state="rejected"), "No rejected orders"),
     "lab": ("Lab tests", OrderFilter(lab=True), "The lab has placed no test orders"),
-}
-_METHODS: Final = {
-    PaymentMethod.CARD: "Card (test)",
-    PaymentMethod.BANK_TRANSFER: "Bank transfer (test)",
-    PaymentMethod.STRIPE: "Stripe",
-    PaymentMethod.PREPAYMENT: "Bank transfer",
-    PaymentMethod.ON_COLLECTION: "Pay on collection",
 }
 _BILL_BADGES: Final = {
     BillState.DUE: ("Unpaid", "warning"),
@@ -72,11 +69,28 @@ class Order:
         self.bill, self.state = record.bill, status_of(record)
         self.items, self.currency = record.items, record.currency
         self.delivery = shop().require_customers().delivery(record) if record.delivery else None
-        self.method = _METHODS[record.order.instrument.method] if record.order else ""
+        self.origin, self.is_counter_sale = order_facts.origin(record), order_facts.is_counter_sale(record)
+        self.due_cents = order_facts.due_cents(record)
         self.is_from_lab = is_lab_order(record.order)
         self.version = order_timeline.version(record)
         self.has_slip = self.delivery is not None and not parcels.why_no_slip(record)
         self.holds = [notice for notice in (self.bill or Bill()).open_notices if notice.key != REVIEW]
+
+    @property
+    def method(self) -> str:
+        """The PaymentMethod that the customer chose, or the Tender of a counter sale."""
+        placed = self.record.order
+        return ((placed.terms.tender if placed.terms else None) or placed.instrument.method) if placed else ""
+
+    @property
+    def is_for_collection(self) -> bool:
+        return parcels.is_for_collection(shop(), self.record)
+
+    def can_reverse(self, number: int) -> bool:
+        return bills.allows(self.record, Reversal(number))
+
+    def can_settle(self, *, repay: bool = False) -> bool:
+        return self.bill is not None and bills.allows(self.record, Settlement(self.bill.difference_cents, repay))
 
     @property
     def can_be_refunded(self) -> bool:
@@ -87,7 +101,7 @@ class Order:
 
     @property
     def can_be_readdressed(self) -> bool:
-        will_ship = self.state == "unpaid" or (self.record.is_sold and not self.record.is_sent)
+        will_ship = (self.state == "unpaid" or self.record.is_sold) and not self.record.is_sent
         return will_ship and self.delivery is not None and not self.delivery.collect
 
     @property
@@ -110,19 +124,23 @@ class Order:
             badges.append(("Needs attention", "bad"))
         elif record.order and record.order.review_reasons and self.bill is None:
             badges.append(("Fraud risk", "bad"))
-        if record.is_sent:
-            badges.append(("Shipped", ""))
-        elif record.is_to_be_sent:
+        if record.is_sent and not self.is_counter_sale:
+            badges.append(("Collected" if record.is_collected else "Shipped", ""))
+        elif record.is_ready:
+            badges.append(("Ready", "good"))
+        elif record.is_to_be_packed:
             badges.append(("To pack", "warning"))
         return badges
 
     def _payment_badge(self) -> tuple[str, str]:
+        if self.bill is not None and self.bill.difference_cents > 0:
+            return "Overpaid", "bad"
         if order_facts.is_overdue(self.record):
             return "Overdue", "bad"
         if self.bill is not None and self.bill.is_disputed:
             return f"Dispute {self.bill.dispute}", "bad"
         if self.bill is not None:
-            is_part = self.bill.state is BillState.PAID and self.bill.refunded_cents
+            is_part = self.bill.state is BillState.PAID and self.bill.refunded_cents and self.bill.cancelled_cents
             return ("Partly refunded", "") if is_part else _BILL_BADGES[self.bill.state]
         if self.state != "approved":
             return "Processing" if self.state == "pending" else "Rejected", ""
@@ -207,6 +225,13 @@ def show(order_id: str) -> str:
         "orders/order.html",
         order=order,
         billing_address=addresses.address_lines(delivery.customer.name, billing) if delivery and billing else [],
+        entries=entries_of(record),
+        title_of=title_of,
+        kind_label=accounts.kind_label,
+        method_label=accounts.method_label,
+        tenders=[(tender, accounts.method_label(tender)) for tender in Tender],
+        note=shop().require_customers().note(record),
+        note_version=notes.note_version(record),
         events=order_timeline.timeline(record),
         changes=office().store.activity(PAGE_SIZE, link=order.url),
         emails=emails.emails_of(record),
@@ -218,19 +243,19 @@ def show(order_id: str) -> str:
 
 @blueprint.get("/slips")
 def print_slips() -> ResponseReturnValue:
-    """Shows the slips of the chosen orders, or else of the oldest that are ready to ship. It changes nothing."""
+    """Shows the slips of the chosen orders, or else of the oldest that are to be packed. It changes nothing."""
     chosen = list(dict.fromkeys(request.values.getlist("order")))
     if len(chosen) > SLIPS_MAX:
         raise InvalidInputError(f"choose at most {SLIPS_MAX} orders at a time")
-    if not chosen and (ready := list(itertools.islice(orders.iter_orders(shop(), to_be_sent=True), SLIPS_MAX + 1))):
+    if not chosen and (waiting := list(itertools.islice(packing.orders_to_pack(shop()), SLIPS_MAX + 1))):
         # The address names the orders, so that a reload cannot offer to ship one that was never printed.
-        ids = [record.order_id for record in ready[:SLIPS_MAX]]
-        return redirect(url_for(".print_slips", order=ids, more=len(ready) > SLIPS_MAX or None), 303)
+        ids = [record.order_id for record in waiting[:SLIPS_MAX]]
+        return redirect(url_for(".print_slips", order=ids, more=len(waiting) > SLIPS_MAX or None), 303)
     printout = parcels.printout(shop(), [load(each).record for each in chosen], display_settings())
     return render_template(
         "orders/slips.html",
         printout=printout,
-        unshipped=[order for order in map(Order, printout.records) if not order.record.is_sent or new_link(order)],
+        unmarked=[order for order in map(Order, printout.records) if order.record.is_to_be_packed or new_link(order)],
         without_slip=[(order_number(record.position), cause) for record, cause in printout.without_slip],
         sandbox=[order_number(record.position) for record in printout.records if order_facts.sandbox_warning(record)],
         has_more="more" in request.args,

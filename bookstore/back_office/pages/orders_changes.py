@@ -5,6 +5,7 @@ comes back with the current order and the typed values. If the shop's response i
 """
 
 import functools
+from collections import Counter
 from collections.abc import Callable
 from typing import Any, Final
 
@@ -16,11 +17,12 @@ from bookstore.back_office.context import operator, record, settings, shop
 from bookstore.back_office.display import count, money
 from bookstore.back_office.pages.orders import SLIPS_MAX, Order, blueprint, load, new_link, print_slips, show
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
-from bookstore.shop.fulfilment import delivery, packing, privacy
-from bookstore.shop.sales import bills, emails, refunds
+from bookstore.shop.fulfilment import collection, delivery, packing, parcels, privacy
+from bookstore.shop.sales import bills, emails, notes, refunds
 from utils.domain.bill import RETURNED, REVIEW
 from utils.domain.bill_events import WHOLE, refund_id_of
-from utils.domain.order import QUANTITY_MAX, TEXT_LENGTH_MAX, Address
+from utils.domain.ledger import entries_of
+from utils.domain.order import QUANTITY_MAX, TEXT_LENGTH_MAX, Address, Tender
 
 # How long a form waits for a refund or a cancellation, which then continues in the background.
 _WAIT_S: Final = 5.0
@@ -28,7 +30,9 @@ _STALE: Final = "This order has changed since you opened the page, so nothing wa
 _Change = Callable[[Order], str]
 
 
-def _change(path: str, page: Callable[[str], str] = show) -> Callable[[_Change], _Change]:
+def _change(
+    path: str, page: Callable[[str], str] = show, *, checks_version: bool = True
+) -> Callable[[_Change], _Change]:
     """Registers a function that changes an order and describes the change. After an error, `page` is shown again."""
 
     def register(change: _Change) -> _Change:
@@ -37,7 +41,7 @@ def _change(path: str, page: Callable[[str], str] = show) -> Callable[[_Change],
         def view(order_id: str) -> ResponseReturnValue:
             order = load(order_id)
             try:
-                if forms.text("version") != order.version:
+                if checks_version and forms.text("version") != order.version:
                     raise RefusedError(_STALE)
                 message = change(order)
             except ShopError as error:
@@ -58,15 +62,49 @@ def _show_error(order: Order, error: ShopError, field: str = "") -> None:
     forms.show_error(type(error)(text, code=error.code, argument=error.argument), field)
 
 
-@_change("paid")
-def mark_paid(order: Order) -> str:
-    changed = bills.record_payment(shop(), order.id, forms.text("amount"), operator=operator(), wait_s=_WAIT_S)
-    bill = bills.require_bill(changed)
-    received = money(bill.received_cents, order.currency)
-    if bill.is_paid:
-        return f"Marked order {order.number} as paid: {received} received."
-    state = "stays cancelled" if bill.closing else "is still unpaid"
-    return f"Recorded {received} received for order {order.number}, which {state}."
+@_change("payment")
+def add_payment(order: Order) -> str:
+    amount, key = forms.text("amount"), forms.form_token()
+    changed = bills.add_payment(
+        shop(), order.id, amount, key=key, operator=operator(), tender=_tender(), wait_s=_WAIT_S
+    )
+    if bills.has_payment(order.record, key):
+        flash("Your first attempt had succeeded, so the payment was not recorded twice.", "notice")
+    bill, paid = bills.require_bill(changed), money(bills.amount_in_currency_of(changed, amount), order.currency)
+    state = "stays cancelled" if bill.closing else "is paid"
+    if bill.difference_cents:
+        state = "is overpaid" if bill.difference_cents > 0 else "is still unpaid"
+    return f"Recorded a payment of {paid} for order {order.number}, which {state}."
+
+
+def _tender() -> Tender:
+    try:
+        return Tender(forms.text("tender"))
+    except ValueError:
+        raise InvalidInputError("choose how the customer paid", argument="tender") from None
+
+
+@_change("reverse")
+def reverse_entry(order: Order) -> str:
+    number = forms.whole_number("entry")
+    entry = entries_of(bills.reverse_entry(shop(), order.id, number, operator=operator(), wait_s=_WAIT_S))[number - 1]
+    return f"Reversed the {entry.kind} of {money(abs(entry.amount_cents), order.currency)} in order {order.number}."
+
+
+@_change("settle")
+def settle(order: Order) -> str:
+    # The form's version shows that this is the difference that the owner saw.
+    difference, repay = bills.require_bill(order.record).difference_cents, "repay" in request.form
+    bills.settle_difference(shop(), order.id, difference, operator=operator(), repay=repay, wait_s=_WAIT_S)
+    action = "Requested a refund of" if repay else "Kept an overpayment of" if difference > 0 else "Wrote off"
+    return f"{action} {money(abs(difference), order.currency)} for order {order.number}."
+
+
+@_change("note", checks_version=False)
+def save_note(order: Order) -> str:
+    version = forms.text("note_version")
+    changed = notes.set_note(shop(), order.id, forms.text("note"), version=version, operator=operator())
+    return f"{'Saved' if changed.note else 'Deleted'} the note of order {order.number}."
 
 
 @_change("cancel")
@@ -94,13 +132,19 @@ def ship(order: Order) -> str:
     if order.record.is_sent and not link:
         raise InvalidInputError("enter the tracking number or link", argument="tracking_url")
     packing.mark_shipped(shop(), order.id, operator=operator(), tracking_url=link)
-    return _shipped(order, link)
+    return _packed(order, link)
 
 
-def _shipped(order: Order, link: str) -> str:
+def _packed(order: Order, link: str = "") -> str:
     if order.record.is_sent:
         return f"Saved the {packing.tracking_label(link)} of order {order.number}."
-    return f"Marked order {order.number} as shipped."
+    return f"Marked order {order.number} as {_mark(order)}."
+
+
+def _mark(order: Order) -> str:
+    if order.record.is_sent:
+        return "collected" if order.record.is_collected else "shipped"
+    return "ready for collection" if order.is_for_collection else "shipped"
 
 
 @_change("unship")
@@ -111,38 +155,68 @@ def unship(order: Order) -> str:
     return f"Marked order {order.number} as not shipped."
 
 
+@_change("ready")
+def mark_ready(order: Order) -> str:
+    collection.mark_ready(shop(), order.id, operator=operator(), packing_list=packing.new_packing_list())
+    return _packed(order)
+
+
+@_change("not-ready")
+def mark_not_ready(order: Order) -> str:
+    collection.mark_not_ready(shop(), order.id, operator=operator())
+    return f"Marked order {order.number} as not ready."
+
+
+@_change("collected")
+def mark_collected(order: Order) -> str:
+    tender, name = _tender() if order.due_cents else None, packing.new_packing_list()
+    collection.mark_collected(shop(), order.id, operator=operator(), packing_list=name, tender=tender)
+    payment = f", with a payment of {money(order.due_cents, order.currency)}" if tender else ""
+    return f"Marked order {order.number} as collected{payment}."
+
+
+@_change("not-collected")
+def mark_not_collected(order: Order) -> str:
+    collection.mark_not_collected(shop(), order.id, operator=operator())
+    return f"Marked order {order.number} as not collected. Its payments stay."
+
+
 @blueprint.post("/ship")
 def ship_many() -> ResponseReturnValue:
-    """Ships the parcels of a printout. After an error, the form comes back with the orders that are left."""
+    """Marks the orders of a printout as shipped or ready. After an error, the form returns with those that are left."""
     if not 0 < len(order_ids := request.form.getlist("order")) <= SLIPS_MAX:
         raise InvalidInputError(f"choose from 1 to {SLIPS_MAX} orders")
-    packing_list, shipped, is_complete = packing.new_packing_list(), 0, True
+    unfillable = parcels.unfillable_orders(shop(), [load(order_id).record for order_id in order_ids])
+    name, marked, is_complete = packing.new_packing_list(), Counter[str](), True
+    # Each order is read again, because it can change while the earlier ones are marked.
     for order in map(load, order_ids):
         field, link = f"tracking_url_{order.id}", new_link(order)
-        if order.record.is_sent and not link:
-            flash(f"Order {order.number} was already marked as shipped.", "notice")
+        if (order.record.is_sent or order.record.is_ready) and not link:
+            flash(f"Order {order.number} was already marked as {_mark(order)}.", "notice")
             continue
         try:
+            if order.id in unfillable:
+                raise RefusedError(f"order {order.number} was not marked as {_mark(order)}: {parcels.MISSING}")
             if forms.text(f"version_{order.id}") != order.version:
                 _check_changed(order)
-            packing.mark_shipped(shop(), order.id, operator=operator(), tracking_url=link, packing_list=packing_list)
+            packing.mark_packed(shop(), order.record, operator=operator(), tracking_url=link, packing_list=name)
         except ShopError as error:
             _show_error(order, error, field)
             is_complete = False
             if isinstance(error, UnavailableError):
                 break
         else:
-            record(_shipped(order, link), order.url)
-            shipped += 1
-    if shipped:
-        flash(f"Marked {count(shipped, 'order')} as shipped.")
+            record(_packed(order, link), order.url)
+            marked[_mark(order)] += 1
+    for mark, number in marked.items():
+        flash(f"Marked {count(number, 'order')} as {mark}.")
     return redirect(url_for("orders.index", view="to-pack"), 303) if is_complete else print_slips()
 
 
 def _check_changed(order: Order) -> None:
     """Of the orders that have changed since the printout, only a shipped one without a link accepts the form."""
     if not order.record.is_sent:
-        raise RefusedError(f"order {order.number} has changed, and was not marked as shipped. Check its slip")
+        raise RefusedError(f"order {order.number} has changed, and was not marked as {_mark(order)}. Check its slip")
     if tracking := order.record.tracking_url:
         other = f"another {packing.tracking_label(tracking)}"
         raise RefusedError(f"order {order.number} was shipped with {other}. Send yours again to replace it")
@@ -227,7 +301,7 @@ def erase(order: Order) -> str:
         return f"Erased the customer's data from order {order.number}."
     outcomes = privacy.erase_customer(shop(), order.delivery.customer.contact)
     kept = [load(outcome.order_id).number for outcome in outcomes if outcome.error]
-    advice = f"the customer's data is still needed for order {', '.join(kept)}. Ship, cancel or refund it first"
+    advice = f"the customer's data is still needed for order {', '.join(kept)}. Complete, cancel or refund it first"
     if len(kept) == len(outcomes) and kept:
         raise RefusedError(f"nothing was erased, because {advice}")
     if kept:

@@ -1,4 +1,4 @@
-"""Marks orders as shipped, and saves their packing slips as an HTML page. File errors are raised as OSError.
+"""Marks orders as shipped or ready, and saves their packing slips as an HTML page. File errors are raised as OSError.
 
 Marking an order assigns it to a packing list, and the first assignment wins, so two people who pack concurrently get
 different orders. The page shows the orders that are assigned to the list. After a crash, the next call resumes the
@@ -20,12 +20,31 @@ import msgspec
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
-from bookstore.shop.fulfilment.parcels import HELD, UNPAID, WRONG_KEY, Printout, printout
+from bookstore.shop.fulfilment import collection
+from bookstore.shop.fulfilment.parcels import (
+    HELD,
+    MISSING,
+    UNPAID,
+    WRONG_KEY,
+    Printout,
+    is_for_collection,
+    printout,
+    unfillable_orders,
+    why_no_slip,
+)
 from bookstore.shop.fulfilment.slips import as_page
-from bookstore.shop.sales.order_facts import sandbox_warning
-from bookstore.shop.sales.orders import FULFILMENT_TIMEOUT_S, OrderOutcome, get_order, iter_orders
+from bookstore.shop.sales.order_facts import is_counter_sale, sandbox_warning
+from bookstore.shop.sales.orders import (
+    FULFILMENT_TIMEOUT_S,
+    OrderFilter,
+    OrderOutcome,
+    get_order,
+    iter_matching,
+    iter_orders,
+)
 from utils.domain.bill import BillState
 from utils.domain.delivery import TRACKING_URL_LENGTH_MAX, is_tracking, is_tracking_url
+from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.settings import ShopSettings
 from utils.pb.fulfilment_pb2 import MarkSentRequest, TakeBackSentRequest
@@ -54,15 +73,15 @@ def pack(
     deliver: Callable[[PackingResult], None] = lambda _: None,
     settings: ShopSettings | None = None,
 ) -> PackingResult:
-    """Packs all paid, unshipped orders, or those in `only`. Raises RefusedError if another call is using `folder`.
+    """Packs all orders that need it, or those in `only`. Raises RefusedError if another call is using `folder`.
 
     If the process crashes before `deliver` returns, the next call resumes the packing list, so no slips are lost.
     """
     customers = shop.require_customers()
     with _open_packing_list(folder) as (name, is_resumed):
         notes = [f"Resumed the interrupted packing list {name}. Discard any earlier printout."] if is_resumed else []
-        waiting = {record.order_id: record for record in iter_orders(shop, to_be_sent=True)}
-        blocked = _blocked_orders(shop)
+        waiting = {record.order_id: record for record in orders_to_pack(shop)}
+        blocked, unfillable = _blocked_orders(shop), unfillable_orders(shop, waiting.values())
         skipped = sorted(set(only or ()) - waiting.keys())
         notes += [f"Order {order_id} is {blocked.get(order_id, 'not waiting to be shipped')}." for order_id in skipped]
         for cause, count in Counter(blocked.values() if only is None else ()).items():
@@ -73,8 +92,12 @@ def pack(
             if customers.delivery(record) is None:
                 notes.append(f"Order {order_id} was not packed: {WRONG_KEY}.")
                 continue
+            if order_id in unfillable:
+                notes.append(f"Order {order_id} was not packed: {MISSING}.")
+                continue
             try:
-                mark_shipped(shop, order_id, operator=operator, packing_list=name)
+                if mark_packed(shop, record, operator=operator, packing_list=name).is_ready:
+                    notes.append(f"Order {order_number(record.position)} is marked as ready for collection.")
             except RefusedError as error:
                 # The order was refunded or held after we fetched the unshipped orders.
                 notes.append(str(error))
@@ -86,6 +109,10 @@ def pack(
     return result
 
 
+def orders_to_pack(shop: Shop) -> Iterator[OrderRecord]:
+    return iter_matching(shop, OrderFilter(to_pack=True))
+
+
 def reprint(shop: Shop, folder: Path, packing_list: str, settings: ShopSettings | None = None) -> PackingResult:
     """Saves the slips of an existing packing list, without changing any order."""
     records = iter_orders(shop, packing_list=packing_list) if packing_list else ()
@@ -95,8 +122,8 @@ def reprint(shop: Shop, folder: Path, packing_list: str, settings: ShopSettings 
 def save_slips(
     shop: Shop, folder: Path, only: Collection[str] | None = None, settings: ShopSettings | None = None
 ) -> PackingResult:
-    """Saves the slips of all orders that are ready to ship, or of those in `only`, without changing any order."""
-    records = iter_orders(shop, to_be_sent=True) if only is None else (get_order(shop, each) for each in only)
+    """Saves the slips of all orders that are to be packed, or of those in `only`, without changing any order."""
+    records = orders_to_pack(shop) if only is None else (get_order(shop, each) for each in only)
     return _save(folder, "", printout(shop, records, settings))
 
 
@@ -106,13 +133,33 @@ def mark_shipped(
     """Marks an order as shipped, on a packing list of its own unless one is named. Idempotent.
 
     `tracking_url` is a tracking link or a tracking number, and replaces that of an order that is already shipped.
-    Raises RefusedError if the order cannot be shipped.
+    Without it, an order for collection is marked as collected. Raises RefusedError if the order cannot be shipped.
     """
+    record, name = get_order(shop, order_id), packing_list or new_packing_list()
+    number = order_number(record.position)
+    if is_for_collection(shop, record) and not (tracking_url or record.is_sent):
+        return collection.mark_collected(shop, order_id, operator=operator, packing_list=name)
+    if record.is_collected and tracking_url:
+        raise RefusedError(f"order {number} was collected, so it has no parcel to track")
+    if order_id in unfillable_orders(shop, [record]):
+        raise RefusedError(f"order {number} cannot be shipped: {MISSING}")
+    return _mark_sent(shop, order_id, operator, name, tracking_url)
+
+
+def mark_packed(
+    shop: Shop, record: OrderRecord, *, operator: str, packing_list: str, tracking_url: str = ""
+) -> OrderRecord:
+    """Marks one order of a batch as shipped, or as ready for collection. Leave out the batch's `unfillable_orders`."""
+    if is_for_collection(shop, record):
+        return collection.set_ready(shop, record.order_id, operator=operator, packing_list=packing_list)
+    return _mark_sent(shop, record.order_id, operator, packing_list, tracking_url)
+
+
+def _mark_sent(shop: Shop, order_id: str, operator: str, name: str, tracking_url: str) -> OrderRecord:
     if tracking_url and not is_tracking(tracking_url):
         link = f"a web address that starts with https://, and has at most {TRACKING_URL_LENGTH_MAX:,} characters"
         message = f"enter a tracking number, such as RR123456785GB, or a link. A link must be {link}"
         raise InvalidInputError(message, argument="tracking_url")
-    name = packing_list or new_packing_list()
     request = MarkSentRequest(order_id=order_id, operator=operator, packing_list=name, tracking_url=tracking_url)
     return shop.run_for_order(shop.fulfilment.MarkSent, request, timeout=FULFILMENT_TIMEOUT_S)
 
@@ -133,20 +180,35 @@ def mark_not_shipped(
     operator: str,
     on_progress: Callable[[OrderOutcome], None] = lambda _: None,
 ) -> list[OrderOutcome]:
-    """Marks the orders in `order_ids` and on `packing_list` as not shipped, continuing if one is refused."""
+    """Marks the orders in `order_ids` and on `packing_list` as not shipped, continuing if one is refused.
+
+    An order for collection loses both its marks, so that it is packed again. If it has been collected since it was on
+    `packing_list`, it is refused.
+    """
     listed = [record.order_id for record in iter_orders(shop, packing_list=packing_list)] if packing_list else []
     outcomes = []
     for order_id in dict.fromkeys((*order_ids, *listed)):
         # Say which packing list we expect, so that the order stays marked as shipped if it has moved to another one.
         expected = "" if order_id in order_ids else packing_list
-        request = TakeBackSentRequest(order_id=order_id, operator=operator, packing_list=expected)
         try:
-            record = shop.run_for_order(shop.fulfilment.TakeBackSent, request, timeout=FULFILMENT_TIMEOUT_S)
+            record = _unpack(shop, get_order(shop, order_id), operator, expected)
             outcomes.append(OrderOutcome(order_id, None, record.packing_list or None))
         except (InvalidInputError, NotFoundError, RefusedError) as error:
             outcomes.append(OrderOutcome(order_id, error))
         on_progress(outcomes[-1])
     return outcomes
+
+
+def _unpack(shop: Shop, record: OrderRecord, operator: str, expected: str) -> OrderRecord:
+    if is_counter_sale(record):
+        raise RefusedError(f"order {order_number(record.position)} is a counter sale, so refund it instead")
+    # The queue refuses this call for an unpaid order that never left the shop.
+    if not (record.is_ready or record.is_to_be_packed):
+        request = TakeBackSentRequest(order_id=record.order_id, operator=operator, packing_list=expected)
+        record = shop.run_for_order(shop.fulfilment.TakeBackSent, request, timeout=FULFILMENT_TIMEOUT_S)
+    if record.ready and expected in ("", record.ready.packing_list):
+        return collection.mark_not_ready(shop, record.order_id, operator=operator)
+    return record
 
 
 def delete_slips(folder: Path, *, older_than_s: float = 0) -> None:
@@ -173,10 +235,10 @@ def _blocked_orders(shop: Shop) -> dict[str, str]:
     blocked = {}
     states = (BillState.DUE, BillState.PAID, BillState.REFUNDING, BillState.REFUND_OWED)
     for record in iter_orders(shop, bill_states=states):
-        if record.is_sent or (bill := record.bill) is None:
+        if record.is_sent or record.is_ready or record.is_to_be_packed or (bill := record.bill) is None:
             continue
         if bill.state is BillState.DUE:
-            blocked[record.order_id] = UNPAID
+            blocked[record.order_id] = HELD if HELD in why_no_slip(record) else UNPAID
         elif bill.open_notices and record.is_sold:
             blocked[record.order_id] = HELD
     return blocked

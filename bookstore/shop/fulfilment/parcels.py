@@ -1,5 +1,6 @@
 """Decides which orders get a packing slip, and what each slip shows. It changes no order and writes no file."""
 
+import contextlib
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
@@ -7,13 +8,17 @@ import msgspec
 from markupsafe import Markup
 from msgspec.structs import replace
 
+from bookstore.shop.books import levels
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotConfiguredError, NotFoundError, ShopError
 from bookstore.shop.fulfilment.slips import Parcel, is_gift, render_sheets
+from bookstore.shop.sales.order_facts import due_cents, is_counter_sale
 from bookstore.shop.storage import samples
 from utils.catalogue.details import BookDetails, decode, details_of
-from utils.db_client.keys import details_key
+from utils.db_client.keys import details_key, stock_key
 from utils.domain.delivery import Delivery
+from utils.domain.ledger import country_of
+from utils.domain.order import IN_SHOP, PaymentMethod
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_status import status_of
@@ -22,6 +27,7 @@ from utils.i18n.money_text import display_amount
 
 HELD: Final = "held by a notice"
 UNPAID: Final = "waiting for payment"
+MISSING: Final = "a count did not find its copies. If they exist, count the book again"
 WRONG_KEY: Final = "its address cannot be decrypted with this key"
 # Parcels can be packed without authors and ISBNs, so the packer does not wait long for them.
 _DETAILS_TIMEOUT_S: Final = 5.0
@@ -45,9 +51,12 @@ def printout(
 ) -> Printout:
     customers, printed, parcels, without_slip = shop.require_customers(), {}, [], []
     locale = (settings or ShopSettings()).locale
+    unfillable = unfillable_orders(shop, records := list(records))
     for record in records:
         if cause := why_no_slip(record):
             without_slip.append((record, cause))
+        elif record.order_id in unfillable:
+            without_slip.append((record, MISSING))
         elif (delivery := customers.delivery(record)) is None:
             without_slip.append((record, WRONG_KEY))
         else:
@@ -60,18 +69,48 @@ def printout(
 
 
 def why_no_slip(record: OrderRecord) -> str:
-    """Returns "" if the order is ready to ship, or is shipped and can get its slip again."""
+    """Returns "" if the order is to be packed, or is packed and can get its slip again."""
     if record.is_test:
         return "it is a test order"
-    if (state := status_of(record)) != "approved":
-        return f"it is {UNPAID if state == 'unpaid' else state}"
-    if record.refund or not record.is_sold:
+    if is_counter_sale(record):
+        return "it is a counter sale"
+    if (state := status_of(record)) == "unpaid":
+        if not (_is_paid_on_collection(record) or record.is_ready):
+            return f"it is {UNPAID}"
+    elif state != "approved":
+        return f"it is {state}"
+    elif record.refund or not record.is_sold:
         return "it was refunded"
     if record.bill and record.bill.open_notices:
         return f"it is {HELD}"
     if not record.delivery:
         return "the customer's data was erased" if record.is_erased else "it has no address"
     return ""
+
+
+def is_for_collection(shop: Shop, record: OrderRecord) -> bool:
+    """Without the key to the address, this can miss a prepaid order that an earlier version accepted."""
+    if shop.customers and (delivery := shop.customers.delivery(record)):
+        return delivery.collect
+    return record.ready is not None or country_of(record) == IN_SHOP or _is_paid_on_collection(record)
+
+
+def unfillable_orders(shop: Shop, records: Iterable[OrderRecord]) -> set[str]:
+    """Returns the ids of the orders that are known to lack a copy of a book in `records`.
+
+    The first error ends the check, so that packing waits only once for a database that is down.
+    """
+    found: set[str] = set()
+    with contextlib.suppress(ShopError):
+        for key in {item.title for record in records if not record.is_sent for item in record.items_left}:
+            with contextlib.suppress(NotFoundError):
+                if missing := shop.run(shop.database.read, stock_key(key), timeout_s=levels.DISPLAY_TIMEOUT_S).missing:
+                    found.update(held.record.order_id for held in levels.holders(shop, key, missing) if held.missing)
+    return found
+
+
+def _is_paid_on_collection(record: OrderRecord) -> bool:
+    return record.order is not None and record.order.instrument.method is PaymentMethod.ON_COLLECTION
 
 
 def _read_books(shop: Shop, keys: Collection[str]) -> tuple[dict[str, BookDetails], str]:
@@ -93,11 +132,12 @@ def _read_books(shop: Shop, keys: Collection[str]) -> tuple[dict[str, BookDetail
 def _parcel(record: OrderRecord, delivery: Delivery, locale: str) -> Parcel:
     assert record.order is not None, "an approved order has its content"
     paid = ""
-    if (bill := record.bill) is not None and not is_gift(delivery):
+    if (bill := record.bill) is not None and (bill.is_paid or bill.received_cents) and not is_gift(delivery):
         refunds_cents = bill.received_cents - bill.refundable_cents
         paid = display_amount(bill.received_cents, record.currency, locale)
         paid += f", less refunds of {display_amount(refunds_cents, record.currency, locale)}" if refunds_cents else ""
-    return Parcel(replace(record.order, items=record.items_left), delivery, order_number(record.position), paid)
+    due = display_amount(due_cents(record), record.currency, locale) if due_cents(record) else ""
+    return Parcel(replace(record.order, items=record.items_left), delivery, order_number(record.position), paid, due)
 
 
 def _by_urgency(parcels: list[Parcel]) -> list[Parcel]:

@@ -53,9 +53,9 @@ def erase_customer(
 
 
 def erase_order(shop: Shop, order_id: str) -> OrderRecord:
-    """Erases the personal data of one order, with its refund reasons, tracking link and waiting email. Idempotent.
+    """Erases the personal data of one order, with its note, refund reasons, tracking link and waiting email.
 
-    Raises RefusedError, which says what to do, if the shop still needs the data.
+    Idempotent. Raises RefusedError, which says what to do, if the shop still needs the data.
     """
     request = ErasePersonalDataRequest(order_id=order_id)
     try:
@@ -81,6 +81,10 @@ def _explained(record: OrderRecord, error: RefusedError) -> RefusedError:
     if (bill := record.bill) is not None and bill.state in _OPEN_BILLS:
         state, advice = _OPEN_BILLS[bill.state]
         cause = f"order {record.order_id} {state}"
+    elif bill is not None and bill.difference_cents > 0:
+        cause, advice = f"order {record.order_id} has received too much", "Repay or keep the difference"
+    elif record.is_ready:
+        cause, advice = f"order {record.order_id} waits for collection", "Mark it as collected, or refund it"
     elif bill is not None and bill.unreturned_cents and bill.dispute is DisputeState.OPEN:
         cause = f"order {record.order_id} has a disputed payment"
         advice = "Wait until the dispute is closed, or run `orders refunded` if the customer already has the money"

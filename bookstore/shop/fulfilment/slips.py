@@ -26,12 +26,13 @@ _NUMBER: Final = re.compile(r"([0-9]+)")
 
 
 class Parcel(NamedTuple):
-    """`order` holds only the copies to pack. `paid` is the amount that the slip shows, if any."""
+    """`order` holds only the copies to pack. `paid` and `due` are the amounts that the slip shows, if any."""
 
     order: QueuedOrder
     delivery: Delivery
     number: str = ""
     paid: str = ""
+    due: str = ""
 
 
 def is_gift(delivery: Delivery) -> bool:

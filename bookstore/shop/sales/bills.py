@@ -3,15 +3,17 @@
 Every operation is idempotent, and raises RefusedError if the order has no bill or its bill does not allow the change.
 """
 
+import hashlib
 from collections.abc import Collection
 
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.sales.orders import get_order
-from utils.domain import spelling
+from utils.domain import bookings, spelling
 from utils.domain.bill import Bill
-from utils.domain.bill_events import Cancel, OwnerRequest, Received, Release, Repaid
+from utils.domain.bill_events import BillRefusedError, Cancel, OwnerRequest, Received, Release, Repaid
 from utils.domain.bookings import Booking, Payment, Reversal, Settlement
+from utils.domain.entries import EntryKind
 from utils.domain.ledger import entries_of
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import Tender
@@ -44,6 +46,30 @@ def add_payment(
     if not (amount_cents := amount_in_currency_of(record, amount)):
         raise InvalidInputError("a payment must be more than 0", argument="amount")
     return _book(shop, order_id, Payment(key, amount_cents, tender), operator, wait_s)
+
+
+def payment_key(record: OrderRecord, amount: str, tender: Tender | None, word: str = "") -> str:
+    """Derives a key for `add_payment`, for a caller that cannot remember one. A new `word` gives a new key.
+
+    So does the payment's reversal, because the same amount may then really arrive.
+    """
+    identity = word or (amount_in_currency_of(record, amount), str(tender or ""))
+    stem = hashlib.sha256(ascii(identity).encode()).hexdigest()[:16]
+    return f"{stem}-{sum(entry.reference.startswith(stem) for entry in entries_of(record) if entry.reverses)}"
+
+
+def has_payment(record: OrderRecord, key: str) -> bool:
+    return any(entry.kind is EntryKind.PAYMENT and entry.reference == key for entry in entries_of(record))
+
+
+def allows(record: OrderRecord, booking: Booking) -> bool:
+    """Returns whether the booking would take effect on the order as it is in `record`."""
+    if record.order is None or record.bill is None:
+        return False
+    try:
+        return bookings.apply(record.order, record.bill, entries_of(record), booking, 0) != record.bill
+    except BillRefusedError:
+        return False
 
 
 def reverse_entry(shop: Shop, order_id: str, number: int, *, operator: str, wait_s: float = 0) -> OrderRecord:

@@ -34,6 +34,22 @@ def is_overdue(record: OrderRecord) -> bool:
     return is_due_before(record, time.time_ns() // 1_000_000)
 
 
+def due_cents(record: OrderRecord) -> int:
+    """The money that the customer still has to pay."""
+    return max(0, -record.bill.difference_cents) if record.bill else 0
+
+
+def origin(record: OrderRecord) -> str:
+    """Returns "Counter sale", "Telephone order", or "" for an online order."""
+    if record.order is None or (terms := record.order.terms) is None or not terms.operator:
+        return ""
+    return "Counter sale" if terms.tender else "Telephone order"
+
+
+def is_counter_sale(record: OrderRecord) -> bool:
+    return bool(record.order and record.order.terms and record.order.terms.tender)
+
+
 def problems(record: OrderRecord, *, with_commands: bool = True) -> list[str]:
     """Describes what the owner has to deal with."""
     return [_sentence(record, finding, with_commands) for finding in findings(record)]

@@ -31,7 +31,7 @@ _POSITION_MAX: Final = 2**63 - 1
 
 
 class OrderFilter(msgspec.Struct, frozen=True):
-    """An order must match every field that is set. `sent=False` selects the orders that are waiting to be shipped.
+    """An order must match every field that is set. `sent=False` selects the paid orders that are still in the shop.
 
     `state` is compared with `status_of`. `overdue` selects unpaid orders past their deadline, and `attention` the
     orders that have `problems`. `first_day` and `last_day` are inclusive. `review` selects the orders that fraud
@@ -110,10 +110,19 @@ def get_order(shop: Shop, order_id: str) -> OrderRecord:
 
 
 def iter_orders(
-    shop: Shop, *, to_be_sent: bool = False, packing_list: str = "", bill_states: Collection[BillState] = ()
+    shop: Shop,
+    *,
+    to_be_sent: bool = False,
+    packing_list: str = "",
+    bill_states: Collection[BillState] = (),
+    entries_ms: tuple[int, int] = (0, 0),
 ) -> Iterator[OrderRecord]:
-    """Yields orders, oldest first, fetching one page at a time. The lab's orders are included, except for packing."""
+    """Yields orders, oldest first, fetching one page at a time. The lab's orders are included, except for packing.
+
+    `entries_ms` selects the orders that have an entry from its first time on, and before its second.
+    """
     request = ListOrdersRequest(to_be_sent=to_be_sent, packing_list=packing_list, bill_states=bill_states)
+    request.entries_from_ms, request.entries_before_ms = entries_ms
     if to_be_sent or packing_list:
         request.from_lab = False
     return filter(_matcher(shop, request), _all(shop, request))

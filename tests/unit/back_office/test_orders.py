@@ -115,7 +115,8 @@ def test_an_order_shows_its_history(office: LocalOffice) -> None:
     office.queue.happens(number, events.Refund("k", "Bob", "Torn.", restock=True, copies={"Emma": 1}))
     office.queue.work()
     history = re.sub(r" [0-9]+ Mar 2030, [0-9:]+", "", office.get(f"/office/orders/{number}").text)
-    assert "A payment of £27.90 was received. £10.00 was refunded. Torn. 1 × Emma: restocked By Bob" in history
+    request = "A refund of £10.00 was requested. Torn. 1 × Emma: restocked By Bob"
+    assert f"A payment of £27.90 was received. {request} £10.00 was refunded." in history
     assert "Received £27.90 Refunded £10.00 Net payment £17.90" in history
 
 

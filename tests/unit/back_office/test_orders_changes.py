@@ -24,21 +24,21 @@ def press(office: LocalOffice, number: str, button: str, **typed: Any) -> Page:
 
 def test_a_transfer_pays_the_order_once_it_is_complete(office: LocalOffice) -> None:
     number = office.queue.order()
-    page = press(office, number, "Mark as paid", amount="twenty")
+    page = press(office, number, "Record payment", amount="twenty")
     assert (page.status, page.value("amount")) == (422, "twenty")
-    page = office.submit(page, "Mark as paid", amount="20")
-    assert "£7.90 is missing." in page.text
-    assert "Paid To pack" in office.submit(page, "Mark as paid").text
+    page = office.submit(page, "Record payment", amount="20")
+    assert "£7.90 is missing" in page.text
+    assert "Paid To pack" in office.submit(page, "Record payment").text
     assert office.activity() == [
-        f"Recorded £20.00 received for order {number}, which is still unpaid.",
-        f"Marked order {number} as paid: £27.90 received.",
+        f"Recorded a payment of £20.00 for order {number}, which is still unpaid.",
+        f"Recorded a payment of £7.90 for order {number}, which is paid.",
     ]
 
 
-def test_a_stale_form_does_not_overwrite_a_newer_payment(office: LocalOffice) -> None:
+def test_a_stale_form_does_not_add_to_a_newer_payment(office: LocalOffice) -> None:
     stale = opened(office, number := office.queue.order())
-    press(office, number, "Mark as paid", amount="20")
-    page = office.submit(stale, "Mark as paid", amount="5")
+    press(office, number, "Record payment", amount="20")
+    page = office.submit(stale, "Record payment", amount="5")
     assert (page.status, STALE in page.text, page.value("amount")) == (409, True, "5")
     assert STALE in office.submit(stale, "Cancel order").text
     assert office.queue.bill(number).received_cents == 2_000

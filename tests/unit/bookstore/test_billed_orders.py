@@ -59,7 +59,7 @@ def test_only_the_exact_total_pays_a_bill(queue: LocalQueue) -> None:
     number = queue.order()
     _, error = queue.run("paid", number, "--amount", "20")
     assert "still unpaid. £20.00 is recorded, but the bill is £27.90: £7.90 is missing" in error
-    assert f"`orders paid {number} --amount 27.90`" in error
+    assert f"`orders payment {number} --amount 7.90`" in error
     assert "! £20.00 was received instead of £27.90" in queue.output("list", "--attention")
     assert "£2.10 too much" in queue.run("paid", number, "--amount", "30")[1]
     assert queue.bill(number).state is BillState.DUE

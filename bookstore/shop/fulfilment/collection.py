@@ -1,0 +1,97 @@
+"""Orders that the customer collects: to pack, then ready, then collected. Every operation is idempotent.
+
+The copies stay committed until the order is collected. Only the mark "ready" sends an email.
+"""
+
+from typing import Final
+
+from bookstore.shop.connection import Shop
+from bookstore.shop.errors import RefusedError
+from bookstore.shop.fulfilment import parcels
+from bookstore.shop.sales import bills
+from bookstore.shop.sales.order_facts import due_cents, is_counter_sale, money
+from bookstore.shop.sales.orders import FULFILMENT_TIMEOUT_S, get_order
+from utils.domain.ledger import entries_of
+from utils.domain.money import format_cents
+from utils.domain.order import Tender
+from utils.domain.order_number import order_number
+from utils.domain.order_record import OrderRecord
+from utils.domain.order_status import status_of
+from utils.pb.fulfilment_pb2 import MarkReadyRequest, MarkSentRequest, TakeBackSentRequest
+
+_POSTED: Final = "it is not for collection"
+
+
+def mark_ready(shop: Shop, order_id: str, *, operator: str, packing_list: str) -> OrderRecord:
+    """Raises RefusedError if the order is not for collection, or cannot be packed."""
+    if (record := get_order(shop, order_id)).is_ready:
+        return record
+    if cause := parcels.why_no_slip(record) or _why_not_here(shop, record):
+        raise _refused(record, "ready", cause)
+    return set_ready(shop, order_id, operator=operator, packing_list=packing_list)
+
+
+def set_ready(shop: Shop, order_id: str, *, operator: str, packing_list: str) -> OrderRecord:
+    """Sets the mark without the checks of `mark_ready`, or removes it if `packing_list` is empty."""
+    request = MarkReadyRequest(order_id=order_id, operator=operator, packing_list=packing_list)
+    return shop.run_for_order(shop.fulfilment.MarkReady, request, timeout=FULFILMENT_TIMEOUT_S)
+
+
+def mark_not_ready(shop: Shop, order_id: str, *, operator: str) -> OrderRecord:
+    """Raises RefusedError if the order is collected."""
+    return set_ready(shop, order_id, operator=operator, packing_list="")
+
+
+def mark_collected(
+    shop: Shop, order_id: str, *, operator: str, packing_list: str, tender: Tender | None = None
+) -> OrderRecord:
+    """Records what is left to pay as a payment in `tender`, and hands the order over. It need not be ready.
+
+    These are two changes. After a failure between them the order is paid, so a repeated call only hands it over.
+    """
+    if (record := get_order(shop, order_id)).is_collected:
+        return record
+    if cause := _why_not_payable(record) or _why_not_here(shop, record):
+        raise _refused(record, "collected", cause)
+    if due := due_cents(record):
+        if tender is None:
+            raise _refused(record, "collected", f"{money(record, due)} is still to pay", "tender")
+        # Two people who hand the order over concurrently use the same key.
+        key = f"collection-{len(entries_of(record))}"
+        bills.add_payment(shop, order_id, format_cents(due, record.currency), key=key, operator=operator, tender=tender)
+    request = MarkSentRequest(order_id=order_id, operator=operator, packing_list=packing_list, is_collected=True)
+    return shop.run_for_order(shop.fulfilment.MarkSent, request, timeout=FULFILMENT_TIMEOUT_S)
+
+
+def mark_not_collected(shop: Shop, order_id: str, *, operator: str) -> OrderRecord:
+    """The payment stays, and so does the mark "ready"."""
+    record = get_order(shop, order_id)
+    if is_counter_sale(record):
+        raise _refused(record, "not collected", "it is a counter sale, so refund it instead")
+    if not parcels.is_for_collection(shop, record):
+        raise _refused(record, "not collected", _POSTED)
+    if not record.is_sent:
+        return record
+    request = TakeBackSentRequest(order_id=order_id, operator=operator)
+    return shop.run_for_order(shop.fulfilment.TakeBackSent, request, timeout=FULFILMENT_TIMEOUT_S)
+
+
+def _why_not_payable(record: OrderRecord) -> str:
+    """Checks in advance what the queue would refuse only after the payment has been recorded."""
+    if record.bill is None or status_of(record) != "unpaid":
+        return parcels.why_no_slip(record)
+    if record.bill.open_notices:
+        return f"it is {parcels.HELD}"
+    return "" if due_cents(record) else "too much was paid, so settle the difference first"
+
+
+def _why_not_here(shop: Shop, record: OrderRecord) -> str:
+    if not parcels.is_for_collection(shop, record):
+        return _POSTED
+    if record.is_sent:
+        return "its books have left the shop"
+    return parcels.MISSING if record.order_id in parcels.unfillable_orders(shop, [record]) else ""
+
+
+def _refused(record: OrderRecord, mark: str, cause: str, argument: str = "") -> RefusedError:
+    return RefusedError(f"order {order_number(record.position)} cannot be marked as {mark}: {cause}", argument=argument)
