@@ -8,15 +8,9 @@ import msgspec
 from orchestrator.model.catalogue import Entry
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.model.schemas import RequestedItem, field_invalid
+from utils.catalogue.order_items import priced_item
 from utils.domain.lab_orders import is_lab_key
-from utils.domain.order import (
-    ATTRIBUTE_LENGTH_MAX,
-    LABEL_LENGTH_MAX,
-    QUANTITY_MAX,
-    TITLE_LENGTH_MAX,
-    OrderItem,
-    PricedItem,
-)
+from utils.domain.order import QUANTITY_MAX, TITLE_LENGTH_MAX, OrderItem, PricedItem
 from utils.domain.settings import ShopSettings
 
 
@@ -78,22 +72,4 @@ def check_currency(currency: str, settings: Callable[[], ShopSettings]) -> None:
 
 def _priced(entry: Entry, quantity: int, books: Books) -> PricedItem:
     assert entry.price_cents is not None, "a book that is for sale has no price"
-    book = entry.book()
-    attributes = [book.format, book.condition]
-    if not book.sku and books.has_namesake(entry):
-        # Without the author and ISBN, the packer could not distinguish two books that have the same title.
-        attributes += [book.author, book.isbn]
-    label = f"{book.title} ({', '.join(filter(None, attributes))})" if any(attributes) else book.title
-    return PricedItem(
-        entry.key,
-        quantity,
-        entry.price_cents,
-        label="" if label == entry.key else _storable(label, LABEL_LENGTH_MAX),
-        sku=_storable(book.sku, ATTRIBUTE_LENGTH_MAX),
-        location=_storable(book.location, ATTRIBUTE_LENGTH_MAX),
-    )
-
-
-def _storable(text: str, length_max: int) -> str:
-    """Removes NUL characters and truncates the text, because the queue would otherwise refuse the order."""
-    return text.replace("\0", "")[:length_max]
+    return priced_item(entry.key, entry.book(), quantity, entry.price_cents, lambda: books.has_namesake(entry))

@@ -3,7 +3,7 @@
 from bookstore.shop import customer_matching
 from utils.domain import spelling
 from utils.domain.delivery import Delivery
-from utils.domain.keyed_hashes import customer_hash
+from utils.domain.keyed_hashes import customer_hash, keyed_hash
 from utils.domain.order_record import OrderRecord
 from utils.i18n import addresses
 from utils.storage.sealing import CannotOpenError, Sealer
@@ -40,6 +40,9 @@ class CustomerData:
     def hash_of(self, contact: str) -> str:
         """Returns the `customer_hash` of orders that were placed with this email address or phone number."""
         return customer_hash(self._order_id_key, spelling.code(contact))
+
+    def keyed_hash(self, purpose: str, data: bytes) -> bytes:
+        return keyed_hash(self._order_id_key, purpose, data)
 
     def was_placed_by(self, record: OrderRecord, contact: str) -> bool:
         """Returns whether the order belongs to the customer with this email address or phone number."""

@@ -56,6 +56,13 @@ class CatalogueCache:
         keys = {key for code in codes for key in self._keys_by_code.get(names.sku_key(code), ())}
         return [self._rows_by_key[key][2] for key in keys]
 
+    def has_namesake(self, book: ShopBook) -> bool:
+        """Returns whether the shop sells another book with the same title."""
+        title = lookup.search_text(book).partition("\n")[0]
+        # A line feed ends the title in a search text, and the vertical tab is the next character.
+        rows = self.rows.irange((f"{title}\n", "", book), (f"{title}\v", "", book))
+        return any(key != book.key and it.title == book.title and not it.details.removed for _, key, it in rows)
+
     def catch_up(self, shop: Shop, revision: int, currency: str) -> None:
         deadline = time.monotonic() + storage.READ_ALL_TIMEOUT_S
         # A replica may lag, but the watcher asks the nodes in turn, so it soon reaches the primary.

@@ -4,6 +4,7 @@ from pathlib import Path
 import pytest
 
 from tests.unit.back_office.local_office import LocalOffice, local_office
+from tests.unit.bookstore.local_executors import LocalExecutors
 
 
 @pytest.fixture
@@ -12,3 +13,8 @@ def office(tmp_path: Path) -> Iterator[LocalOffice]:
     with local_office(tmp_path) as office:
         office.log_in()
         yield office
+
+
+@pytest.fixture
+def executors(office: LocalOffice) -> LocalExecutors:
+    return LocalExecutors(office.queue, office.database)

@@ -1,0 +1,234 @@
+"""Sells at the counter, and enters telephone orders. Both go through the order queue and two-phase commit.
+
+`copies` maps book ids to quantities. The order id is derived from `key`, so a repeated call never orders twice. If
+`shown_total_cents` is given, the order is placed only at that total.
+
+| result | meaning | what to do next |
+|---|---|---|
+| a record | The order is approved. | |
+| UnavailableError | The outcome is unknown. | Repeat the call unchanged. |
+| RejectedError | The order was rejected, usually because a copy is gone. | Use a new key. |
+| KeyUsedError | An earlier call placed another order with this key. | Show that order. |
+| InvalidInputError, another RefusedError | This call ordered nothing. | Keep the key. |
+"""
+
+import time
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Final, NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from bookstore.shop.books import catalogue_cache
+from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, ShopError, UnavailableError
+from bookstore.shop.sales import telephone
+from bookstore.shop.settings import read_settings
+from bookstore.shop.shop_book import ShopBook
+from utils.catalogue.order_items import priced_item
+from utils.domain.amounts import Amounts
+from utils.domain.bill_terms import terms_for
+from utils.domain.charges import charges_for
+from utils.domain.money import AMOUNT_CENTS_MAX
+from utils.domain.order import (
+    IN_SHOP,
+    ITEMS_MAX,
+    QUANTITY_MAX,
+    PaymentInstrument,
+    PaymentMethod,
+    PricedItem,
+    QueuedOrder,
+    Tender,
+)
+from utils.domain.order_number import order_number
+from utils.domain.order_record import OrderRecord, OrderState
+from utils.domain.settings import ShopSettings
+from utils.i18n.money_text import display_amount
+from utils.pb.order_queue_pb2 import EnqueueRequest, GetOrderRequest
+from utils.rpc.convert import queued_order_to_proto
+
+WAIT_S: Final = 8.0
+
+
+class RejectedError(RefusedError):
+    """The order was rejected, and its key is used up."""
+
+
+class KeyUsedError(RefusedError):
+    """`record` is the approved order that the key has placed."""
+
+    def __init__(self, record: OrderRecord) -> None:
+        number = order_number(record.position)
+        super().__init__(f"an earlier attempt went through as order {number}, without your later changes")
+        self.record = record
+
+
+class Line(NamedTuple):
+    book: ShopBook
+    item: PricedItem
+
+    @property
+    def cents(self) -> int:
+        return self.item.quantity * self.item.unit_price_cents
+
+
+def price_lines(shop: Shop, copies: Mapping[str, int]) -> list[Line]:
+    """Returns the lines at the current prices. It leaves out unknown ids, which a restore can leave in a basket."""
+    if not copies:
+        return []
+    with catalogue_cache.current(shop) as cache:
+        books = [(book, quantity) for book_id, quantity in copies.items() if (book := cache.with_id(book_id))]
+        return [
+            Line(it, priced_item(it.key, it.details, quantity, it.price_cents, partial(cache.has_namesake, it)))
+            for it, quantity in books
+        ]
+
+
+def check_copies(copies: Mapping[str, int]) -> None:
+    """Raises InvalidInputError if they do not fit into one order."""
+    if len(copies) > ITEMS_MAX:
+        raise InvalidInputError(f"an order can have at most {ITEMS_MAX} different books")
+    if not all(1 <= quantity <= QUANTITY_MAX for quantity in copies.values()):
+        raise InvalidInputError(f"an order can have 1 to {QUANTITY_MAX:,} copies of a book")
+
+
+def sell_at_counter(
+    shop: Shop,
+    copies: Mapping[str, int],
+    tender: Tender,
+    *,
+    key: str,
+    operator: str,
+    shown_total_cents: int | None = None,
+    wait_s: float = WAIT_S,
+) -> OrderRecord:
+    """Returns an order that is paid and collected. Unless the shop is live, its money counts as simulated."""
+
+    def build(order_id: str) -> tuple[QueuedOrder, bytes]:
+        settings = read_settings(shop)
+        items = _items(shop, copies, settings)
+        amounts = charges_for(items, telephone.COLLECTION, IN_SHOP, settings)
+        order = _order(order_id, items, amounts, PaymentMethod.ON_COLLECTION, settings)
+        terms = terms_for(order, settings, IN_SHOP, settings.url)
+        terms = replace(terms, operator=operator, tender=tender, is_practice=not settings.is_live)
+        return replace(order, terms=terms), b""
+
+    return _place(shop, key, (sorted(copies.items()), tender), build, shown_total_cents, wait_s=wait_s)
+
+
+def quote_telephone_order(shop: Shop, copies: Mapping[str, int], caller: telephone.Caller) -> Amounts:
+    """Raises `telephone.MistakesError`, which has every mistake in `caller`."""
+    settings = read_settings(shop)
+    checked = telephone.check(caller, settings)
+    return charges_for(_items(shop, copies, settings), checked.option, checked.country, settings)
+
+
+def enter_telephone_order(
+    shop: Shop,
+    copies: Mapping[str, int],
+    caller: telephone.Caller,
+    *,
+    key: str,
+    operator: str,
+    shown_total_cents: int | None = None,
+    wait_s: float = WAIT_S,
+) -> OrderRecord:
+    """Returns an order with a due bill. A pause of online orders does not apply. Only a live shop emails about it."""
+    customers = shop.require_customers()
+
+    def build(order_id: str) -> tuple[QueuedOrder, bytes]:
+        settings = read_settings(shop)
+        delivery, option, country = telephone.check(caller, settings)
+        items = _items(shop, copies, settings)
+        amounts = charges_for(items, option, country, settings)
+        order = _order(order_id, items, amounts, PaymentMethod(caller.payment), settings)
+        terms = terms_for(order, telephone.offer(settings), country, settings.url)
+        terms = replace(terms, operator=operator, is_practice=not settings.is_live)
+        customer_hash = customers.hash_of(delivery.customer.contact)
+        order = replace(order, terms=terms, customer_hash=customer_hash, notify=settings.is_live)
+        return order, customers.sealed(delivery, order_id)
+
+    return _place(shop, key, (sorted(copies.items()), caller), build, shown_total_cents, wait_s=wait_s)
+
+
+def order_id_of(shop: Shop, key: str) -> str:
+    """Anybody who knows an order's id can read its status, so the id depends on the shop's secret."""
+    if not key:
+        raise InvalidInputError("an order needs a key", argument="key")
+    return shop.require_customers().keyed_hash("owner's order id", key.encode()).hex()[:32]
+
+
+def _items(shop: Shop, copies: Mapping[str, int], settings: ShopSettings) -> tuple[PricedItem, ...]:
+    check_copies(copies)
+    lines = price_lines(shop, copies)
+    if len(lines) < len(copies):
+        raise InvalidInputError("one of the books is not in the catalogue")
+    if not lines:
+        raise InvalidInputError("add at least one book")
+    for book, _ in lines:
+        if objection := book.why_not_restorable(settings.currency):
+            raise RefusedError(objection)
+    return tuple(line.item for line in lines)
+
+
+def _order(
+    order_id: str, items: tuple[PricedItem, ...], amounts: Amounts, method: PaymentMethod, settings: ShopSettings
+) -> QueuedOrder:
+    if amounts.total_cents > AMOUNT_CENTS_MAX:
+        raise InvalidInputError("the total exceeds the limit for one order")
+    return QueuedOrder(
+        order_id=order_id,
+        items=items,
+        instrument=PaymentInstrument(method, "", ""),
+        accepted_at_ms=time.time_ns() // 1_000_000,
+        currency=settings.currency,
+        from_lab=False,
+        **amounts.order_fields(),
+    )
+
+
+def _place(
+    shop: Shop,
+    key: str,
+    content: object,
+    build: Callable[[str], tuple[QueuedOrder, bytes]],
+    shown_total_cents: int | None,
+    *,
+    wait_s: float,
+) -> OrderRecord:
+    order_id, wait_ms = order_id_of(shop, key), max(0, int(wait_s * 1_000))
+    fingerprint = shop.require_customers().keyed_hash("fingerprint", msgspec.json.encode(content))
+    try:
+        # The lookup comes first, because an earlier call's order stands even if prices or settings have changed since.
+        lookup = GetOrderRequest(order_id=order_id, wait_ms=wait_ms)
+        record = shop.run_for_order(shop.queue.GetOrder, lookup, timeout=wait_s + TIMEOUT_S)
+    except NotFoundError:
+        order, delivery = build(order_id)
+        if shown_total_cents not in (None, order.amount_cents):
+            total = display_amount(order.amount_cents, order.currency)
+            raise RefusedError(f"a price has changed, and the total is now {total}") from None
+        request = EnqueueRequest(
+            order=queued_order_to_proto(order), delivery=delivery, fingerprint=fingerprint, wait_ms=wait_ms
+        )
+        record = _enter(shop, request)
+    if record.state is OrderState.PENDING:
+        number = order_number(record.position)
+        raise UnavailableError(f"order {number} is waiting to be processed, so its copies are not certain yet")
+    if record.state is OrderState.REJECTED:
+        raise RejectedError(" ".join(reason.message for reason in record.reasons))
+    if record.fingerprint != fingerprint:
+        raise KeyUsedError(record)
+    return record
+
+
+def _enter(shop: Shop, request: EnqueueRequest) -> OrderRecord:
+    try:
+        return shop.run_for_order(shop.queue.EnterOrder, request, timeout=request.wait_ms / 1_000 + TIMEOUT_S)
+    except ShopError as error:
+        # The channel retries, so another node may have accepted the order before this one refused it.
+        if error.code == "unimplemented":
+            raise UnavailableError("the order queue cannot take this order until its upgrade is finished") from error
+        if error.code == "resource_exhausted":
+            raise UnavailableError("the order queue is full") from error
+        raise
