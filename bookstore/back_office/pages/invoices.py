@@ -1,14 +1,14 @@
 """Invoices and credit notes: one document, or all those of a range of days."""
 
 import io
-from datetime import date
 
 from flask import Blueprint, render_template, request, send_file
 from werkzeug import Response
 
 from bookstore.back_office import forms
 from bookstore.back_office.context import display_settings, settings, shop
-from bookstore.shop.errors import InvalidInputError, ShopError
+from bookstore.back_office.pages.accounts import parse_day
+from bookstore.shop.errors import ShopError
 from bookstore.shop.sales import invoices, orders, reports
 from utils.invoices import rendering
 from utils.invoices.document import Document
@@ -31,7 +31,7 @@ def index() -> Response | str:
     typed = {name: request.args.get(name, default) for name, default in typed.items()}
     documents: list[Document] = []
     try:
-        first, last = _day(typed["first_day"], "first"), _day(typed["last_day"], "last")
+        first, last = parse_day(typed["first_day"], "first"), parse_day(typed["last_day"], "last")
         documents = invoices.list_documents(
             shop(), first, last, settings().time_zone, simulated=bool(typed["simulated"])
         )
@@ -48,10 +48,3 @@ def index() -> Response | str:
 @blueprint.get("/invoices.css")
 def stylesheet() -> Response:
     return Response(rendering.stylesheet(), mimetype="text/css")
-
-
-def _day(text: str, which: str) -> date:
-    try:
-        return date.fromisoformat(text.strip())
-    except ValueError:
-        raise InvalidInputError(f"enter the {which} day as a date, such as 2030-01-31") from None

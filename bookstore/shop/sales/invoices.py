@@ -5,13 +5,11 @@ from typing import Final
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
-from bookstore.shop.sales import orders
-from bookstore.shop.sales.order_facts import day_start_ms
+from bookstore.shop.sales import accounts, orders, reports
 from utils.domain.ledger import entries_of, is_simulated
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.invoices.document import Document, NoDocumentError, document_of
-from utils.pb.fulfilment_pb2 import ListOrdersRequest
 from utils.storage.sealing import CannotOpenError
 
 # This limit bounds the memory for one page.
@@ -30,10 +28,11 @@ def list_documents(
 
     Raises InvalidInputError if there are too many, and RefusedError as `get_document` does.
     """
-    orders.check_days(first_day, last_day)
-    from_ms, before_ms = day_start_ms(first_day, time_zone), day_start_ms(last_day, time_zone, days_later=1)
+    # Only the sums notice that records are lost, and they keep new entries out of a past period.
+    accounts.entry_sums(shop, first_day, last_day, time_zone)
+    from_ms, before_ms = reports.period_ms(first_day, last_day, time_zone)
     documents: list[Document] = []
-    for record in orders._all(shop, ListOrdersRequest(entries_from_ms=from_ms, entries_before_ms=before_ms)):
+    for record in orders.iter_orders(shop, entries_ms=(from_ms, before_ms)):
         documents += (
             _document(shop, record, number)
             for number, entry in enumerate(entries_of(record), 1)
