@@ -1,11 +1,14 @@
-"""Measures whether a list of orders is slower in a large shop than in a small one.
+"""Measures whether a list of orders or a report is slower in a large shop than in a small one.
 
-python -m benchmarks.order_lists [--orders N] [--repeats N] [--scan]
+python -m benchmarks.order_lists [--orders N] [--repeats N] [--scan | --reports]
 
 Each shop is one node of the queue with its own PostgreSQL. Both take 100 orders a day, so the large shop is older.
 Values that are rare match the same few orders in both, and these are the oldest. The benchmark times `find_orders` for
 a page of 50, alternating between the shops, and prints the medians and their ratio. It exits with 1 if a ratio is above
 2. Run it on an otherwise idle machine.
+
+It then times the totals and the ledger's export of one month in the middle of the large shop's history, against a shop
+that has only the orders of that month. The same limit applies. With --reports, it measures only this.
 
 With --scan, it searches all orders of the large shop for a name instead, and prints the CPU time of all processes.
 """
@@ -20,23 +23,26 @@ import statistics
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from datetime import UTC, date, datetime, timedelta
+from functools import partial
 from pathlib import Path
 
 import psutil
 import psycopg
 from msgspec.structs import replace
-from psycopg.sql import SQL, Identifier
+from psycopg.sql import SQL, Composable, Identifier
 
 from benchmarks.processes import running, running_postgres, wait_until
 from bookstore.launcher.system import HOST, free_ports
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
+from bookstore.shop.sales import accounts, ledger_export
 from bookstore.shop.sales.orders import OrderFilter, find_orders, list_orders
 from order_queue.records.record_store import RecordStore
 from utils.domain.bill import REVIEW, Bill, Closing, Notice
 from utils.domain.delivery import Delivery
+from utils.domain.ledger import entries_of
 from utils.domain.mail import Mail, MailKind
 from utils.domain.order import (
     Address,
@@ -49,6 +55,9 @@ from utils.domain.order import (
     Reason,
 )
 from utils.domain.order_record import OrderRecord, OrderState, Sent
+from utils.domain.settings import ShopSettings
+
+Days = tuple[date, date]
 
 SMALL, LARGE, RATIO_MAX = 2_000, 200_000, 2.0
 ORDERS_PER_DAY = 100
@@ -66,13 +75,21 @@ INSERT INTO order_records SELECT {} FROM generate_series(%(first)s::int, %(last)
     SELECT * FROM order_records WHERE position = %(rare)s + 1 + number %% (%(small)s - %(rare)s) OFFSET 0
 ) AS original
 """)
-_CHANGED = {
+_SHIFT_MS = SQL("(number - position) * {}::bigint").format(ORDER_INTERVAL_MS)
+_CHANGED: dict[str, Composable] = {
     "order_id": SQL("md5(number::text)"),
     "position": SQL("number"),
     "ended_index": SQL("number"),
     "customer_hash": SQL("md5('customer' || number / 3)"),
     "accepted_at": SQL("accepted_at + (number - position) * %(interval)s"),
     "delivery": SQL("CASE delivery WHEN '' THEN delivery ELSE (SELECT sealed FROM addresses WHERE id = number) END"),
+    "entries": SQL("""(
+        SELECT jsonb_agg(entry || jsonb_build_object('at_ms', (entry->'at_ms')::bigint + {}))
+        FROM jsonb_array_elements(entries) AS entry
+    )""").format(_SHIFT_MS),
+    "entry_times": SQL(
+        "CASE WHEN entries IS NOT NULL THEN int8range(lower(entry_times) + {0}, upper(entry_times) + {0}) END"
+    ).format(_SHIFT_MS),
 }
 
 
@@ -126,7 +143,9 @@ def filters(orders: int) -> dict[str, OrderFilter]:
         "all": OrderFilter(),
         **{state: OrderFilter(state=state) for state in ("approved", "rejected", "lapsed", "unpaid", "pending")},
         "shipped": OrderFilter(sent=True),
-        "to pack": OrderFilter(sent=False),
+        "to ship": OrderFilter(sent=False),
+        "to pack": OrderFilter(to_pack=True),
+        "ready": OrderFilter(ready=True),
         "overdue": OrderFilter(overdue=True),
         "attention": OrderFilter(attention=True),
         "review": OrderFilter(review=True),
@@ -153,22 +172,37 @@ def filters(orders: int) -> dict[str, OrderFilter]:
     }
 
 
-async def fill(url: str, orders: int) -> None:
+def middle_month(orders: int) -> Days:
+    first_day = (FIRST_DAY + timedelta(orders // ORDERS_PER_DAY // 2)).replace(day=1)
+    return first_day, (first_day + timedelta(31)).replace(day=1) - timedelta(1)
+
+
+async def fill(url: str, orders: int, only: Days | None = None) -> None:
+    """With `only`, the shop keeps just the orders of these days."""
+    first_kept, last_kept = 1, orders
+    if only:
+        first_kept = (only[0] - FIRST_DAY).days * ORDERS_PER_DAY + 1
+        last_kept = min(orders, ((only[1] - FIRST_DAY).days + 1) * ORDERS_PER_DAY)
+    first_copy = max(SMALL + 1, first_kept)
     store = RecordStore(url)
     for first in range(1, SMALL, 500):
-        await store.write([sample(number) for number in range(first, first + 500)])
+        records = map(sample, range(first, first + 500))
+        await store.write([replace(record, entries=entries_of(record)) for record in records])
     await store.close()
-    values = {"first": SMALL + 1, "last": orders, "rare": RARE, "small": SMALL}
+    values = {"first": first_copy, "last": last_kept, "rare": RARE, "small": SMALL}
     async with await psycopg.AsyncConnection.connect(url, autocommit=True) as connection:
         await connection.execute("ANALYZE order_records")
         await connection.execute("CREATE TEMPORARY TABLE addresses (id int PRIMARY KEY, sealed bytea)")
         async with connection.cursor().copy("COPY addresses FROM STDIN") as copy:
-            for number in range(SMALL + 1, orders + 1):
+            for number in range(first_copy, last_kept + 1):
                 await copy.write_row((number, sealed_address(number)))
         table = await connection.execute("SELECT * FROM order_records LIMIT 0")
         columns = SQL(", ").join(_CHANGED.get(one.name, Identifier(one.name)) for one in table.description or ())
         interval = timedelta(milliseconds=ORDER_INTERVAL_MS)
         await connection.execute(_COPY.format(columns), values | {"interval": interval})
+        if only:
+            await connection.execute("DELETE FROM order_records WHERE position < %s", (first_kept,))
+            await connection.execute("VACUUM FULL order_records")
         # Autovacuum would do this within a minute, in the middle of the measurement.
         await connection.execute("VACUUM ANALYZE order_records")
 
@@ -180,10 +214,10 @@ def _accepts_connections(url: str) -> bool:
 
 
 @contextlib.contextmanager
-def shop_with(orders: int) -> Iterator[Shop]:
+def shop_with(orders: int, only: Days | None = None) -> Iterator[Shop]:
     with tempfile.TemporaryDirectory() as folder, running_postgres(Path(folder)) as (url, server):
         wait_until(lambda: _accepts_connections(url), [server])
-        asyncio.run(fill(url, orders))
+        asyncio.run(fill(url, orders, only))
         port = free_ports(("queue",))["queue"]
         address = f"{HOST}:{port}"
         node = {"NODE_ID": "queue", "BIND_HOST": HOST, "PORT": str(port), "RAFT_PEERS": f"queue={address}"}
@@ -195,11 +229,45 @@ def shop_with(orders: int) -> Iterator[Shop]:
             yield shop
 
 
-def timed(shop: Shop, wanted: OrderFilter) -> tuple[float, int]:
-    """Returns the milliseconds that the first page takes, and its number of orders."""
+def first_page(shop: Shop, wanted: OrderFilter) -> int:
+    return len(find_orders(shop, wanted, time_zone="UTC").orders)
+
+
+def totals(shop: Shop, month: Days) -> int:
+    return sum(one.count for one in accounts.entry_sums(shop, *month, "UTC"))
+
+
+def export(shop: Shop, month: Days) -> int:
+    return ledger_export.export_ledger(shop, *month, ".csv", ShopSettings(time_zone="UTC")).entries
+
+
+def timed(query: Callable[[], int]) -> tuple[float, int]:
+    """Returns the milliseconds that the query takes, and its number of orders or entries."""
     start = time.perf_counter()
-    page = find_orders(shop, wanted, time_zone="UTC")
-    return (time.perf_counter() - start) * 1_000, len(page.orders)
+    count = query()
+    return (time.perf_counter() - start) * 1_000, count
+
+
+def compare(name: str, small: Callable[[], int], large: Callable[[], int], repeats: int) -> float:
+    """Prints one line, and returns the ratio of the medians."""
+    runs = [(timed(small), timed(large)) for _ in range(repeats)]
+    small_ms, large_ms = (statistics.median(run[side][0] for run in runs) for side in (0, 1))
+    shown = f"{runs[0][0][1]} and {runs[0][1][1]}"
+    print(f"{name:18}{shown:>14}{small_ms:>9.1f} ms{large_ms:>9.1f} ms{large_ms / small_ms:>8.2f}", flush=True)
+    return large_ms / small_ms
+
+
+def compare_lists(small: Shop, large: Shop, orders: int, repeats: int) -> Iterator[float]:
+    print(f"{'filter':18}{'orders shown':>14}{SMALL:>12,}{orders:>12,}{'ratio':>8}")
+    for (name, of_small), of_large in zip(filters(SMALL).items(), filters(orders).values(), strict=True):
+        yield compare(name, partial(first_page, small, of_small), partial(first_page, large, of_large), repeats)
+
+
+def compare_reports(alone: Shop, large: Shop, orders: int, repeats: int) -> Iterator[float]:
+    month = middle_month(orders)
+    print(f"{month[0].strftime('%B %Y'):18}{'entries':>14}{'alone':>12}{orders:>12,}{'ratio':>8}")
+    for report in (totals, export):
+        yield compare(report.__name__, partial(report, alone, month), partial(report, large, month), repeats)
 
 
 def cpu_s() -> float:
@@ -223,19 +291,15 @@ def main() -> None:
     parser.add_argument("--orders", type=int, default=LARGE, help="the size of the large shop")
     parser.add_argument("--repeats", type=int, default=21)
     parser.add_argument("--scan", action="store_true", help="measure a search of all orders for a name")
+    parser.add_argument("--reports", action="store_true", help="measure only the reports of a month")
     arguments = parser.parse_args()
     if arguments.scan:
         scan(arguments.orders)
         return
-    ratios = []
-    with shop_with(SMALL) as small, shop_with(arguments.orders) as large:
-        print(f"{'filter':18}{'orders shown':>14}{SMALL:>12,}{arguments.orders:>12,}{'ratio':>8}")
-        for (name, of_small), of_large in zip(filters(SMALL).items(), filters(arguments.orders).values(), strict=True):
-            runs = [(timed(small, of_small), timed(large, of_large)) for _ in range(arguments.repeats)]
-            small_ms, large_ms = (statistics.median(run[side][0] for run in runs) for side in (0, 1))
-            ratios.append(large_ms / small_ms)
-            shown = f"{runs[0][0][1]} and {runs[0][1][1]}"
-            print(f"{name:18}{shown:>14}{small_ms:>9.1f} ms{large_ms:>9.1f} ms{ratios[-1]:>8.2f}", flush=True)
+    orders, repeats = arguments.orders, arguments.repeats
+    with shop_with(SMALL) as small, shop_with(orders, middle_month(orders)) as alone, shop_with(orders) as large:
+        ratios = [] if arguments.reports else list(compare_lists(small, large, orders, repeats))
+        ratios += compare_reports(alone, large, orders, repeats)
     print(f"The highest ratio is {max(ratios):.2f}.")
     raise SystemExit(int(max(ratios) > RATIO_MAX))
 

@@ -175,7 +175,9 @@ async def find(cursor: _Cursor, wanted: OrderFilter, count: int, *, is_derived: 
 
 
 async def sum_entries(cursor: _Cursor, boundaries_ms: Sequence[int], excluding: Sequence[str]) -> list[_Row]:
-    """Returns rows with the fields of EntrySum."""
+    """Returns rows with the fields of EntrySum. The cursor must be in a transaction."""
+    # PostgreSQL assumes 100 entries for each order, so in a large table it would start worker processes for one month.
+    await cursor.execute("SET LOCAL max_parallel_workers_per_gather = 0")
     boundaries = [min(boundary, TIME_MS_MAX) for boundary in boundaries_ms]
     values = {"boundaries": boundaries, "start": boundaries[0], "end": boundaries[-1], "currency": CURRENCY_CODE}
     return await _rows(cursor, _ENTRY_SUMS, values | {"excluding": list(excluding)})
