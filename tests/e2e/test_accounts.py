@@ -6,7 +6,8 @@ from decimal import Decimal
 
 import pytest
 
-from bookstore.shop.sales import exports, orders, refunds, reports
+from bookstore.shop.sales import accounts, exports, ledger_export, orders, refunds, reports
+from bookstore.shop.settings import read_settings
 from tests.e2e.test_bills import LiveShop, account, paid_order, shop, stripe  # noqa: F401
 from tests.support.fake_stripe import FakeStripe
 from utils.domain.bill import BillState
@@ -40,3 +41,10 @@ def test_the_export_and_the_totals_equal_the_ledger(shop: LiveShop, stripe: Fake
     assert [sum(Decimal(row[name] or 0) * 100 for row in rows) for name in columns] == expected
     (totals,) = reports.sales_totals(shop.library, date.min, date.max)
     assert [totals.currency, totals.paid_cents, totals.refunded_cents, totals.net_cents] == ["GBP", *expected]
+    # The refund that failed has cancelled its sale, but the shop still has the money.
+    (statement,) = accounts.statements(accounts.entry_sums(shop.library, date.min, date.max))
+    assert statement.total == accounts.Total(orders=4, sales_cents=2_300, money_cents=3_550)
+    file = ledger_export.export_ledger(shop.library, date.min, date.max, ".csv", read_settings(shop.library))
+    rows = list(csv.DictReader(file.content.decode("utf-8-sig").splitlines()))
+    for name, cents in (("sales", 2_300), ("money", 3_550)):
+        assert sum(Decimal(row["amount"]) * 100 for row in rows if row["account"] == name) == cents

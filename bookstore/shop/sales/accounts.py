@@ -13,15 +13,12 @@ from typing import Final, TypeVar
 import msgspec
 
 from bookstore.shop.connection import Shop
-from bookstore.shop.sales import reports
-from bookstore.shop.sales.orders import FULFILMENT_TIMEOUT_S
+from bookstore.shop.sales import orders, reports
 from utils.domain.entries import BY_HAND, Entry, EntryKind, EntrySum
 from utils.domain.order import IN_SHOP, PaymentMethod, Tender
 from utils.domain.order_record import OrderRecord
 from utils.domain.settings import ShopSettings
 from utils.i18n.countries import country_name
-from utils.pb.fulfilment_pb2 import ListOrdersRequest
-from utils.rpc.convert import order_record_from_proto
 from utils.rpc.mirror import struct_from_proto
 
 _Key = TypeVar("_Key", str, int, Decimal, tuple[bool, str])
@@ -104,13 +101,7 @@ def period_sums(shop: Shop, boundaries_ms: Sequence[int]) -> list[EntrySum]:
 
 def orders_with_entries(shop: Shop, start_ms: int, end_ms: int) -> Iterator[OrderRecord]:
     """Yields the orders that have an entry in the period. Sum it first, because only that notices lost records."""
-    request = ListOrdersRequest(entries_from_ms=start_ms, entries_before_ms=end_ms)
-    while True:
-        page = shop.run(shop.fulfilment.ListOrders, request, timeout=FULFILMENT_TIMEOUT_S)
-        yield from map(order_record_from_proto, page.orders)
-        if not page.next:
-            return
-        request.after = page.next
+    return orders.iter_orders(shop, entries_ms=(start_ms, end_ms))
 
 
 def is_demonstration(settings: ShopSettings, sums: Iterable[EntrySum]) -> bool:

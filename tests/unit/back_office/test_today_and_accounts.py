@@ -126,6 +126,7 @@ def test_accounts_export_the_days_that_are_in_the_fields(office: LocalOffice) ->
     march = office.queue.paid_order()
     office.queue.paid_order(accepted_at_ms=1_900_000_000_000 - 40 * DAY_MS)
     page = office.get("/office/accounts", first_day="2030-01-01")
+    assert "/office/accounts/invoices?first_day=2030-01-01&amp;last_day=2030-03-31" in page.html
     file = office.submit(page, "Download CSV", **MARCH)
     assert file.response.headers["Content-Disposition"] == "attachment; filename=orders-2030-03-01-2030-03-31.csv"
     assert [(row["number"], row["net"]) for row in csv.DictReader(file.html.splitlines())] == [(march, "27.90")]
