@@ -121,8 +121,8 @@ class Checkout(OrderLookup):
         fingerprint = self._identities.fingerprint(body)
         try:
             settings = self._settings()
-            request = parse_checkout(body, settings)
-        except (problems.NotOffered, problems.ComponentUnavailable):
+            request = _new_request(body, settings)
+        except (problems.OrdersPaused, problems.NotOffered, problems.ComponentUnavailable):
             # An earlier request with this idempotency key may have placed its order under other settings.
             self._flights.wait_for(ticket.order_id, timeout_s=ticket.accept_by.remaining_s(POLL_S))
             if ticket.keyed and (earlier := self._earlier(ticket, may_be_stale=False)):
@@ -288,6 +288,13 @@ class Checkout(OrderLookup):
                 risk_score=verdict.risk_score,
             )
         return _same_body(record, fingerprint)
+
+
+def _new_request(body: Mapping[str, Any], settings: ShopSettings) -> CheckoutRequest:
+    # The pause comes first, so that nobody corrects a request that would be refused anyway.
+    if settings.pause.active:
+        raise problems.OrdersPaused(settings.pause.notice)
+    return parse_checkout(body, settings)
 
 
 def _same_body(record: OrderRecord, fingerprint: bytes) -> OrderRecord:

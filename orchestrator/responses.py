@@ -154,6 +154,8 @@ def shop_response(
         "paymentMethods": settings.payment_methods,
         "paymentDays": {method.value: details.days for method, details in days.items() if details},
     }
+    if settings.pause.active:
+        body["pauseNotice"] = settings.pause.notice
     if unavailable:
         body["unavailablePaymentMethods"] = unavailable
     if country := _home_country(settings):

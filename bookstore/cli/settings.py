@@ -149,6 +149,10 @@ def _warnings(preview: SettingsPreview) -> Iterator[str]:
             )
     if before.is_live and not after.is_live:
         yield "The shop stops being live: payments are simulated again, so anybody can order without paying."
+    if after.pause.active:
+        yield "With these settings, online orders are paused until you set pause.active to false."
+    elif before.pause.active:
+        yield "The pause ends: customers can order again."
 
 
 def _wait_for_storefront(address: str, version: int) -> bool:

@@ -17,12 +17,13 @@ import msgspec
 from bookstore.shop import storage
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
+from bookstore.shop.settings_file.problems import problem
 from bookstore.shop.settings_file.reading import read_file
 from bookstore.shop.settings_file.writing import Difference, differences, export_settings
 from bookstore.shop.shop_book import ShopBook
 from utils.db_client import keys
 from utils.db_client.client import Operation
-from utils.domain.settings import ShopSettings
+from utils.domain.settings import EVERYWHERE, ShopSettings
 from utils.i18n.money_text import display_amount
 from utils.pb.billing_pb2 import SetLiveRequest
 from utils.settings import stored
@@ -70,6 +71,9 @@ def read_settings(shop: Shop) -> ShopSettings:
 
 def preview_settings(shop: Shop, settings: ShopSettings) -> SettingsPreview:
     """Returns what replacing all settings would change, without writing anything."""
+    # A program can build settings without `read_file`, and a wrong rate would go unnoticed.
+    if EVERYWHERE in settings.tax.by_country and not settings.tax.home_country:
+        raise InvalidInputError(f"tax.home_country: {problem('no_home_country')}")
     current = storage.read_stored_settings(shop, may_be_damaged=True)
     try:
         # Keys cannot be deleted, so the leftover parts of longer settings are emptied.

@@ -102,6 +102,13 @@ class CurrencyChanged(Problem, status=409, code="currency_changed"):
     """Nothing was ordered, because the customer saw prices in another currency."""
 
 
+class OrdersPaused(Problem, status=409, code="orders_paused"):
+    """Nothing was ordered, because the owner has paused online orders.
+
+    The status is not 503, which proxies and monitors would treat as an outage, and which clients would retry.
+    """
+
+
 class NotCancellable(Problem, status=409, code="not_cancellable"):
     """Only the shop can cancel this order."""
 

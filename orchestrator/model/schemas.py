@@ -306,7 +306,8 @@ def _destination(country: str, settings: ShopSettings) -> str | None:
 
     A shop without settings ships anywhere, and leaves the country to verification. Its `url` may come from SHOP_URL.
     """
-    return "" if msgspec.structs.replace(settings, url="") == DEMONSTRATION else country_code(country) or None
+    is_demonstration = msgspec.structs.replace(settings, url="", pause=DEMONSTRATION.pause) == DEMONSTRATION
+    return "" if is_demonstration else country_code(country) or None
 
 
 def _options_named(request: _Object, settings: ShopSettings) -> list[DeliveryOption]:

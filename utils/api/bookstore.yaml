@@ -707,7 +707,8 @@ components:
       description: |
         `total_raised`: the order's total, `totalCents`, is higher than `shownTotalCents`. `book_ambiguous`: an item's
         `name` matches several books; choose one of `candidates`, and send its `bookId`. `currency_changed`: the shop's
-        currency is not `shownCurrency`. Nothing was ordered.
+        currency is not `shownCurrency`. `orders_paused`: the shop has paused online orders, and `message` is its notice
+        for customers; a retry of an earlier order still returns that order. Nothing was ordered.
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
@@ -931,6 +932,9 @@ components:
           properties:
             percent: {$ref: "#/components/schemas/Percent"}
             byCountry:
+              description: |
+                Rates for parcels, by ISO 3166 code. The key `*` covers every other country except `homeCountry`.
+                All other orders have the rate `percent`.
               type: object
               additionalProperties: {$ref: "#/components/schemas/Percent"}
         delivery:
@@ -963,7 +967,14 @@ components:
             prepayment: {type: integer}
             onCollection: {type: integer}
         homeCountry:
-          description: The code of the country in the shop's address, or else of the first one that it delivers to.
+          description: |
+            The code of the shop's home country for tax, or else of the country in its address, or else of the first
+            one that it delivers to.
+          type: string
+        pauseNotice:
+          description: |
+            Present only while online orders are paused, when a checkout gets 409 `orders_paused`. It is plain text
+            for customers, in lines, and includes the owner's message.
           type: string
     QuoteRequest:
       type: object

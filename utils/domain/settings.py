@@ -39,9 +39,10 @@ class Tax(msgspec.Struct, frozen=True):
     home_country: str = ""
 
     def percent_for(self, country: str) -> str:
-        """Returns the rate of a parcel. `country` is "" for a country that is not known."""
-        unlisted = self.by_country.get(EVERYWHERE, self.percent)
-        return self.by_country.get(country, self.percent if country and country == self.home_country else unlisted)
+        """Returns the rate of a parcel. An empty `country` may be the home country, so it gets the standard rate."""
+        is_abroad = country not in ("", self.home_country)
+        unlisted = self.by_country.get(EVERYWHERE, self.percent) if is_abroad else self.percent
+        return self.by_country.get(country, unlisted)
 
 
 class Pause(msgspec.Struct, frozen=True):
@@ -49,6 +50,11 @@ class Pause(msgspec.Struct, frozen=True):
 
     active: bool = False
     message: str = ""
+
+    @property
+    def notice(self) -> str:
+        """The text for customers, which is empty unless the pause is active."""
+        return f"Online orders are paused.\n{self.message}".strip() if self.active else ""
 
 
 class DeliveryOption(msgspec.Struct, frozen=True):

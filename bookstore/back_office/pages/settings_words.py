@@ -74,6 +74,8 @@ def problem(field: str, cause: Problem, section: str) -> str:
 def saved(preview: SettingsPreview, section: str) -> str:
     if preview.before.is_live != preview.after.is_live:
         return "Your shop is live." if preview.after.is_live else "Your shop is in test mode again."
+    if preview.before.pause.active != preview.after.pause.active:
+        return "Paused online orders." if preview.after.pause.active else "Your shop takes online orders again."
     labels = [setting(change.key).label for change in preview.changes]
     changed = ", ".join(labels[:10]) + "…" * (len(labels) > 10)
     return f"Saved {SECTIONS[section]}" + (f": {changed}." if changed else ".")

@@ -135,6 +135,11 @@ export class Checkout {
 
   // Cancels an unpaid order, so that its copies are free for the new one. Resolves with true if its bill has lapsed.
   async #cancel(order) {
+    // During a pause, the customer would lose the old order and get no new one.
+    await refreshSettings(true).catch(() => {});
+    if (settings.pauseNotice) {
+      throw new ShopError("orders_paused", settings.pauseNotice);
+    }
     const state = await stateOf(order);
     // The basket is the new order, so the old order's books must not return to it.
     this.#basket.putBack(order.orderId, []);
@@ -292,6 +297,9 @@ function explain(error) {
   }
   if (["withdrawn", "idempotency_key_reused"].includes(error.code)) {
     return ["We did not receive your order", `Nothing was ordered. Please press “${orderLabel()}” again.`];
+  }
+  if (error.code === "orders_paused") {
+    return ["Nothing was ordered", error.message];
   }
   if (error.isFinal) {
     return ["We could not process your order", error.reasons.length ? "Please correct it and try again." : error.message, error.reasons];

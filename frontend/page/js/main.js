@@ -8,6 +8,7 @@ import { Catalogue } from "./catalogue.js";
 import { Checkout } from "./checkout.js";
 import { CheckoutForm } from "./checkout_form.js";
 import { EarlierOrders } from "./earlier_orders.js";
+import { showPause } from "./pause.js";
 import { Recommendations } from "./recommendations.js";
 import { linkToSearch, Search } from "./search.js";
 import { settingsLoaded, withSettings } from "./settings.js";
@@ -39,6 +40,7 @@ books.start();
 await settingsLoaded;
 
 withSettings(showShopDetails);
+withSettings(showPause);
 const basketView = new BasketView(basket, books);
 const form = new CheckoutForm();
 const totals = new Totals(basket, books, form);

@@ -67,7 +67,7 @@ export class Totals extends EventTarget {
     const sold = isKnown ? lines.filter(({ book }) => book) : [];
     const itemsCents = sold.reduce((sum, { book, quantity }) => sum + book.priceCents * quantity, 0);
     const body = { items: sold.map(({ book, quantity }) => ({ bookId: book.bookId, quantity })), country: this.#form.country };
-    const inputs = JSON.stringify([body, isKnown, itemsCents, isDefaultShop(), settings.delivery, settings.tax]);
+    const inputs = JSON.stringify([body, isKnown, itemsCents, isDefaultShop(), settings.delivery, settings.tax, settings.homeCountry]);
     const isNew = inputs !== this.#inputs;
     if (isNew) {
       this.#inputs = inputs;

@@ -15,7 +15,7 @@ from order_queue.commands import FinishMail
 from tests.unit.back_office.local_office import LocalOffice, Page
 from tests.unit.bookstore.test_settings_form import SHOP
 from utils.domain.mail import MailState
-from utils.domain.settings import DeliveryOption, ShopSettings, Stripe
+from utils.domain.settings import DeliveryOption, Pause, ShopSettings, Stripe, Tax
 from utils.rpc.errors import Unavailable
 from utils.settings import stored
 
@@ -74,6 +74,25 @@ def test_a_form_keeps_a_newer_change_to_another_section(office: LocalOffice) -> 
     office.submit(page, "Save", name="Lantern Books")
     settings = read_settings(office.shop)
     assert (settings.name, settings.tax.percent) == ("Lantern Books", "7")
+
+
+def test_a_rate_for_the_rest_of_the_world_asks_for_the_home_country(office: LocalOffice) -> None:
+    page = save(office, "tax", {"tax.percent": "20", "tax.number": "VAT GB123", "tax.by_country.*": "0"})
+    assert 'id="tax.home_country-error">Choose your home country' in page.html
+    office.submit(page, "Save", **{"tax.home_country": "GB"})
+    assert read_settings(office.shop).tax == Tax("20", {"*": "0"}, "VAT GB123", "GB")
+    save(office, "tax", {"tax.by_country.*": ""})
+    assert read_settings(office.shop).tax == Tax("20", {}, "VAT GB123", "GB")
+
+
+def test_the_owner_is_reminded_of_a_pause_until_it_ends(office: LocalOffice) -> None:
+    store(office, SHOP)
+    save(office, "pause", {"pause.active": "True", "pause.message": "Back on Monday."})
+    assert "Online orders are paused. Take orders again" in office.get("/office/").text
+    save(office, "pause", {"pause.active": None})
+    assert "Online orders are paused." not in office.get("/office/").text
+    assert read_settings(office.shop) == replace(SHOP, pause=Pause(message="Back on Monday."))
+    assert set(office.activity()) == {"Paused online orders.", "Your shop takes online orders again."}
 
 
 def test_a_new_currency_shows_what_becomes_of_a_price_before_it_is_saved(office: LocalOffice) -> None:

@@ -22,7 +22,7 @@ from tests.support.order_queue import MemoryQueue
 from tests.unit.bookstore.local_database import LocalDatabase, lose_response, preview, run
 from tests.unit.bookstore.test_books import after
 from tests.unit.bookstore.test_settings_file import EXAMPLE_FILE
-from utils.domain.settings import ShopSettings, Stripe, Texts
+from utils.domain.settings import Pause, ShopSettings, Stripe, Tax, Texts
 from utils.pb.billing_pb2_grpc import BillServiceStub
 from utils.rpc.errors import Unavailable
 from utils.settings import stored
@@ -248,3 +248,16 @@ def test_an_export_in_euros_is_not_read_as_pounds(shop: Shop, tmp_path: Path) ->
     with pytest.raises(InvalidInputError, match="an export with prices in euros"):
         imports.read_list(io.BytesIO(file.read_bytes()), currency="GBP")
     assert imports.read_list(io.BytesIO(file.read_bytes()), currency="GBP", columns={"price": "Price"}).rows
+
+
+def test_a_preview_warns_that_a_file_without_a_pause_ends_it(shop: Shop, capsys: Output, tmp_path: Path) -> None:
+    store(shop, ShopSettings(pause=Pause(active=True)))
+    file = tmp_path / "shop.toml"
+    file.write_text('name = "Lantern Books"')
+    run("settings", "import", file)
+    assert "The pause ends: customers can order again." in capsys.readouterr().out
+
+
+def test_a_program_cannot_store_a_rate_for_the_rest_of_the_world_without_a_home_country(shop: Shop) -> None:
+    with pytest.raises(InvalidInputError, match="home_country: is missing"):
+        preview_settings(shop, ShopSettings(tax=Tax("20", {"*": "0"})))

@@ -14,7 +14,7 @@ from tests.support.chromium import hook, needs_chromium, new_page, press
 from tests.unit.frontend.fake_orchestrator import ORDER_ID, PENDING, FakeOrchestrator, refusal
 from tests.unit.frontend.visit import opened
 from utils.domain.order import PaymentMethod
-from utils.domain.settings import DeliveryOption, OnCollection, Prepayment, ShopSettings, Stripe, Tax, Texts
+from utils.domain.settings import DeliveryOption, OnCollection, Pause, Prepayment, ShopSettings, Stripe, Tax, Texts
 
 pytestmark = [pytest.mark.slow, needs_chromium]
 
@@ -37,6 +37,7 @@ SETTINGS = ShopSettings(
     prepayment=Prepayment("Quill Ltd", "GB82WEST12345698765432"),
     on_collection=OnCollection(),
 )
+PAUSED = replace(SETTINGS, pause=Pause(active=True, message="Back on <b>Monday</b>."))
 PAY_URL = "https://pay.example/session"
 DEMONSTRATION = re.compile(r"Bookstore|Lovelace|4111|IBAN|cc-number|demo|simulat|€", re.IGNORECASE)
 
@@ -285,3 +286,31 @@ def test_every_bill_state_has_true_words_on_any_device(browser: Browser, url: st
             expect(bill).not_to_contain_text(re.compile(r"(?<!just )paid|bought|completed"))
         bill.evaluate("(box) => { box.remove(); history.replaceState(null, '', '/'); }")
     page.context.close()
+
+
+def test_a_pause_replaces_the_checkout_and_keeps_the_basket(page: Page, shop: FakeOrchestrator) -> None:
+    shop.settings = PAUSED
+    shop.checkout_responses = [(409, refusal("orders_paused", PAUSED.pause.notice))]
+    press(page)
+    expect(hook(page, "alert-error")).to_contain_text("Nothing was ordered")
+    expect(page.locator("#pause")).to_have_text("Online orders are paused. Back on <b>Monday</b>.")
+    expect(page.get_by_text("Your basket is kept")).to_be_visible()
+    expect(hook(page, "submit-button")).to_be_hidden()
+
+    shop.settings = SETTINGS
+    page.reload()
+    expect(hook(page, "submit-button")).to_be_visible()
+    expect(page.locator("#pause")).to_be_hidden()
+    expect(page.locator(".line-title")).to_have_text("Book A")
+
+
+def test_an_unpaid_order_is_not_given_up_for_one_that_a_pause_would_refuse(page: Page, shop: FakeOrchestrator) -> None:
+    order_and_come_back(page)
+    add(page)
+    hook(page, "terms-accepted").check()
+    press(page)
+    shop.settings, shop.cancelled = PAUSED, WITHDRAWN
+    page.get_by_role("button", name="Replace my unpaid order").click()
+    expect(hook(page, "alert-error")).to_contain_text("Online orders are paused.")
+    expect(page.get_by_role("link", name="Pay now")).to_be_visible()
+    assert shop.order_states == [DUE]

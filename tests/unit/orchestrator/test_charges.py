@@ -51,6 +51,17 @@ def test_the_total_includes_delivery_and_tax(
     assert charges_for([PricedItem("Kelp", quantity, price_cents)], option, country, SETTINGS) == expected
 
 
+@pytest.mark.parametrize(
+    ("option", "country", "percent"),
+    [(WORLD, "US", "0"), (EUROPE, "DE", "7"), (HOME, "GB", "20"), (COLLECTION, "US", "20"), (WORLD, "", "20")],
+)
+def test_the_rest_of_the_world_is_every_foreign_destination_without_a_rate(
+    option: DeliveryOption, country: str, percent: str
+) -> None:
+    settings = ShopSettings(tax=Tax("20", {"DE": "7", "*": "0"}, home_country="GB"))
+    assert charges_for([PricedItem("Kelp", 1, 1000)], option, country, settings).tax_percent == percent
+
+
 def test_only_a_shop_without_any_tax_stores_no_rate() -> None:
     items = [PricedItem("Kelp", 1, 1000)]
     assert charges_for(items, HOME, "GB", ShopSettings()).tax_percent == ""

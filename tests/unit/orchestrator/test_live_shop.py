@@ -22,7 +22,7 @@ from utils.db_client.watch import Changes
 from utils.domain import bill_events
 from utils.domain.order import BillTerms, UnpaidLimits
 from utils.domain.order_record import OrderRecord
-from utils.domain.settings import DeliveryOption, OnCollection, Prepayment, ShopSettings, Stripe, Tax, Texts
+from utils.domain.settings import DeliveryOption, OnCollection, Pause, Prepayment, ShopSettings, Stripe, Tax, Texts
 from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, ResourceExhausted, ServiceError, Unavailable
 
 URL = "https://quay-books.example"
@@ -44,6 +44,7 @@ SETTINGS = ShopSettings(
     on_collection=OnCollection(days=14),
     unpaid_limits=UnpaidLimits(5, 10, 20),
 )
+PAUSED = replace(SETTINGS, pause=Pause(active=True, message="Back on <b>Monday</b>."))
 ORDER = "/v2/orders/{orderId}"
 KEY = {"Idempotency-Key": "first"}
 
@@ -331,6 +332,7 @@ def test_a_limit_on_unpaid_copies_says_what_to_do(shop: LiveShop, limit: str, qu
         (ShopSettings(), (400, "request_invalid")),
         (replace(SETTINGS, delivery=SETTINGS.delivery[:1]), (400, "request_invalid")),
         (replace(SETTINGS, currency="JPY"), (409, "currency_changed")),
+        (PAUSED, (409, "orders_paused")),
     ],
 )
 def test_a_retry_returns_the_earlier_order_whatever_the_settings_are_now(
@@ -341,6 +343,29 @@ def test_a_retry_returns_the_earlier_order_whatever_the_settings_are_now(
     shop.queue.is_behind = True
     assert shop.order(headers=KEY, shownCurrency="GBP").get_json() == first
     assert error(shop.order(headers={"Idempotency-Key": "second"}, shownCurrency="GBP")) == refusal
+
+
+@pytest.mark.parametrize("path", ["/checkout", "/v2/checkout"])
+def test_a_pause_refuses_an_order_without_using_up_its_key(path: str) -> None:
+    shop, notice = LiveShop(PAUSED), "Online orders are paused.\nBack on <b>Monday</b>."
+    assert shop.get("/shop").get_json()["pauseNotice"] == notice
+    assert shop.order(path=path, headers=KEY).get_json()["error"] == {"code": "orders_paused", "message": notice}
+    assert not shop.queue.records
+    shop.import_settings(replace(PAUSED, pause=replace(PAUSED.pause, active=False)))
+    assert "Monday" not in shop.get("/shop").text
+    assert shop.order(path=path, headers=KEY).status_code == 200
+
+
+def test_a_paused_shop_stays_ready_and_its_orders_can_be_paid(shop: LiveShop) -> None:
+    order_id = shop.order().get_json()["orderId"]
+    shop.import_settings(PAUSED)
+    assert shop.state(order_id)["bill"]["url"] == PAY_URL
+    assert shop.get("/readyz/checkout").status_code == 200
+
+
+def test_clients_learn_which_country_is_not_in_the_rest_of_the_world() -> None:
+    details = LiveShop(replace(SETTINGS, tax=Tax("20", {"*": "0"}, home_country="IE"))).get("/shop").get_json()
+    assert (details["tax"]["byCountry"], details["homeCountry"]) == ({"*": "0"}, "IE")
 
 
 def test_card_data_that_a_client_sends_is_neither_passed_on_nor_hashed(shop: LiveShop) -> None:

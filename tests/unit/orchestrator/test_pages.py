@@ -17,7 +17,7 @@ from orchestrator.storefront import pages
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
 from utils.catalogue import CatalogueBook
 from utils.config import ConfigError, from_environment
-from utils.domain.settings import ShopSettings
+from utils.domain.settings import Pause, ShopSettings
 
 NO_SETTINGS = ShopSettings()
 BARE = CatalogueBook("own-1", "Kelp", "", 0, 123_450, 0, (), "")
@@ -155,3 +155,10 @@ def test_a_page_has_the_shop_s_name_currency_and_address() -> None:
     assert "Bookstore" not in page
     overridden = client(BARE, shop_url="https://other.example", settings=settings).get("/book/own-1").text
     assert open_graph(overridden)["og:url"] == "https://other.example/book/own-1"
+
+
+def test_a_page_shows_a_pause_without_scripts() -> None:
+    settings = ShopSettings(pause=Pause(active=True, message="Back on <b>Monday"))
+    assert (
+        "Online orders are paused.\nBack on &lt;b&gt;Monday" in client(BARE, settings=settings).get("/book/own-1").text
+    )
