@@ -87,9 +87,13 @@ def order_response(record: OrderRecord, settings: ShopSettings | None = DEMONSTR
         body["refund"] = refund_response(record.refund)
         if not internals:
             del body["refund"]["reason"]
-    if record.sent is not None:
-        body["sentAt"] = _time(record.sent.sent_at_ms)
-    return body
+    return body | _handover_response(record)
+
+
+def _handover_response(record: OrderRecord) -> dict[str, str]:
+    if record.sent is not None and record.is_sent:
+        return {"collectedAt" if record.is_collected else "sentAt": _time(record.sent.sent_at_ms)}
+    return {"readyAt": _time(record.ready.at_ms)} if record.ready and record.is_ready else {}
 
 
 def amounts_response(amounts: Amounts) -> dict[str, Any]:
@@ -109,6 +113,8 @@ def _bill_response(bill: Bill, order: QueuedOrder, reference: str, settings: Sho
         "refundedCents": bill.refunded_cents,
         "reference": reference,
     }
+    if bill.state is BillState.DUE and bill.difference_cents < 0:
+        body["missingCents"] = -bill.difference_cents
     if bill.is_disputed:
         body["disputed"] = True
     if bill.closing:

@@ -1138,7 +1138,15 @@ components:
           additionalProperties: {type: integer, minimum: 0}
         refund: {$ref: "#/components/schemas/Refund"}
         sentAt:
-          description: When the shop marked the order as shipped. Absent until then.
+          description: When the shop marked the order as shipped. Absent until then, and if the customer collected it.
+          type: string
+          format: date-time
+        readyAt:
+          description: When the shop packed the order for collection. Present only while the books wait for the customer.
+          type: string
+          format: date-time
+        collectedAt:
+          description: When the customer collected the order in the shop. Absent until then.
           type: string
           format: date-time
     Bill:
@@ -1156,6 +1164,9 @@ components:
         dueAt: {type: string, format: date-time}
         paidCents:
           description: The money that has arrived. A wrong amount leaves the bill due.
+          $ref: "#/components/schemas/Cents"
+        missingCents:
+          description: What is still to pay. Present only while the bill is due and too little has arrived.
           $ref: "#/components/schemas/Cents"
         refundedCents: {$ref: "#/components/schemas/Cents"}
         disputed:

@@ -31,35 +31,44 @@ function describe(order, state, amount) {
   }
   switch (bill.state) {
     case "due":
-      return due(order, bill, amount);
+      return due(order, state, amount);
     case "paid":
       return [
         "Thank you! Your order is paid",
-        `${amount(bill.paidCents)} paid${state.taxCents ? `, including ${amount(state.taxCents)} tax` : ""}.`,
+        `${amount(bill.paidCents)} paid${state.taxCents && bill.paidCents === bill.amountCents ? `, including ${amount(state.taxCents)} tax` : ""}.`,
         refunded,
-        handover(order, state),
-        settings.sendsEmail && !state.sentAt && !refunded && "If you gave an email address, we send your receipt there.",
+        progress(order, state),
+        whereToCollect(order, state),
+        settings.sendsEmail && !progress(order, state) && !refunded && "If you gave an email address, we send your receipt there.",
       ];
     case "closing":
       return ["We are cancelling your order", "Please do not pay for it. This page shows the outcome as soon as we have it."];
     case "lapsed":
       return [...(CAUSES[bill.cause] ?? ["Order cancelled"]), NOT_CHARGED];
     case "refunding":
-      return ["Your refund is in progress", cancelled, received, refunded, "A refund can take several days to reach you."];
+      return ["Your refund is in progress", cancelled, received, refunded, "A refund can take several days to reach you.", progress(order, state)];
     case "refunded":
       return ["Order refunded", cancelled, refunded];
     case "refundOwed":
-      return ["We owe you a refund", cancelled, received, refunded, `We still have to return money to you. ${contactUs()}`];
+      return ["We owe you a refund", cancelled, received, refunded, `We still have to return money to you. ${contactUs()}`, progress(order, state)];
     default:
       return ["Your order", contactUs()];
   }
 }
 
-function due(order, bill, amount) {
+function due(order, state, amount) {
+  const { bill } = state;
   const [total, deadline] = [amount(bill.amountCents), when(bill.dueAt)];
+  const received = `We have received ${amount(bill.paidCents)}, but the total is ${total}.`;
+  // After the shop has reversed a payment, books that are packed or gone can be unpaid again.
+  const isReopened = state.sentAt || state.collectedAt || (state.readyAt && bill.method === "prepayment");
+  if (bill.missingCents && bill.method !== "stripe" && (bill.paidCents > 0 || isReopened)) {
+    const missing = amount(bill.missingCents);
+    const how = bill.method === "prepayment" ? account(bill, [["Amount", missing]]) : "Please pay it in the shop.";
+    return [`${missing} is still to pay`, received, how, progress(order, state)];
+  }
   if (bill.paidCents > 0) {
-    const received = `We have received ${amount(bill.paidCents)}, but the total is ${total}. ${contactUs()}`;
-    return ["Your payment does not match the total", received, bill.method === "prepayment" && account(bill)];
+    return ["Your payment does not match the total", `${received} ${contactUs()}`, bill.method === "prepayment" && account(bill), progress(order, state)];
   }
   const mailed = settings.sendsEmail && "If you gave an email address, we also send these details there.";
   if (bill.method === "prepayment") {
@@ -68,7 +77,8 @@ function due(order, bill, amount) {
   }
   if (bill.method === "onCollection") {
     const where = [settings.name, settings.address].filter(Boolean).join("\n");
-    return ["Your books are reserved", "You pay when you collect them.", facts([["To pay", total], ["Where", where], ["Collect by", deadline]]), mailed];
+    const heading = state.readyAt ? "Your books are ready for collection" : "Your books are reserved";
+    return [heading, "You pay when you collect them.", facts([["To pay", total], ["Where", where], ["Collect by", deadline]]), mailed];
   }
   if (!bill.url) {
     return ["Your order is awaiting payment", `Your books are reserved, and ${total} is due. We are opening the payment page…`];
@@ -91,14 +101,23 @@ function facts(rows) {
   return element("dl", "facts", ...filled.flatMap(([name, value]) => [element("dt", "", name), element("dd", "", value)]));
 }
 
-// The server does not reveal the delivery option, so only the browser that ordered knows it for sure.
-function handover(order, { bill, sentAt }) {
-  const isCollected = bill.method === "onCollection" || order.isCollected;
-  if (!sentAt) {
-    return order.isCollected && bill.method !== "onCollection" && settings.address && `Collect your books at ${settings.address.split("\n").join(", ")}.`;
+// Says whether the order is ready, collected or sent. Returns "" before that.
+export function progress(order, { bill, readyAt, collectedAt, sentAt }) {
+  if (collectedAt) {
+    return `Collected on ${when(collectedAt)}.`;
   }
-  const isSent = order.key || !settings.delivery.some((option) => option.collect);
-  return `${isCollected ? "Ready for collection since" : isSent ? "Sent on" : "Packed on"} ${when(sentAt)}.`;
+  if (readyAt) {
+    return `Ready for collection since ${when(readyAt)}.`;
+  }
+  // Earlier versions marked a collection as sent.
+  const isCollection = bill?.method === "onCollection" || order.isCollected;
+  return sentAt ? `${isCollection ? "Packed on" : "Sent on"} ${when(sentAt)}.` : "";
+}
+
+// Until the order is ready, only the browser that ordered knows its delivery option.
+function whereToCollect(order, { bill, readyAt, collectedAt, sentAt }) {
+  const isWaiting = readyAt || (order.isCollected && bill.method !== "onCollection" && !collectedAt && !sentAt);
+  return isWaiting && settings.address && `Collect your books at ${settings.address.split("\n").join(", ")}.`;
 }
 
 function contactUs() {

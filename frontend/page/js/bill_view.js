@@ -91,10 +91,10 @@ export class BillView {
   }
 
   #show() {
-    const { bill, sentAt } = this.#state;
+    const { bill, readyAt, collectedAt, sentAt } = this.#state;
     const url = paymentUrl(bill);
     // Replacing the contents would drop the focus and the selection, and make a screen reader repeat them.
-    const shown = JSON.stringify([bill, sentAt, this.#note, this.#isCancelling]);
+    const shown = JSON.stringify([bill, readyAt, collectedAt, sentAt, this.#note, this.#isCancelling]);
     if (shown !== this.#shown) {
       this.#shown = shown;
       const hadFocus = this.#box.contains(document.activeElement);

@@ -1,5 +1,6 @@
 // Shows this browser's earlier orders, its orders that have a bill, and the order in a link.
 
+import { progress } from "./bill_text.js";
 import { BillView } from "./bill_view.js";
 import { approvedParts, button, element, NOT_CHARGED, orderLine, WAITING } from "./messages.js";
 import { follow, removeOrder, keepAsCompleted, keptOrders } from "./order.js";
@@ -167,8 +168,8 @@ function outcomeParts(order, state) {
       : [element("strong", "", "Order not found"), element("p", "", "Please check the link.")];
   }
   if (state.status === "Order Approved") {
-    const sent = state.sentAt ? [element("p", "", `Sent on ${when(state.sentAt)}`)] : [];
-    return [...approvedParts(state), ...sent];
+    const handover = progress(order, state);
+    return [...approvedParts(state), ...(handover ? [element("p", "", handover)] : [])];
   }
   // Verification's rejection reasons may quote customer data, so a shared link hides them. An order with an amount
   // passed verification, so its reasons are safe to show.

@@ -261,7 +261,20 @@ def test_own_unpaid_order_can_be_replaced_by_a_new_basket(page: Page, shop: Fake
 
 def test_every_bill_state_has_true_words_on_any_device(browser: Browser, url: str, shop: FakeOrchestrator) -> None:
     account = {"accountHolder": "Quill Ltd", "iban": "GB82WEST12345698765432", "reference": "001-041"}
+    at = "2027-07-01T11:30:00+00:00"
     cases = [
+        (
+            billed("due", "prepayment", paidCents=1000, missingCents=490),
+            re.compile("£4.90 is still to pay.*Amount£4.90"),
+        ),
+        (
+            {**billed("due", "onCollection", missingCents=1490), "readyAt": at},
+            re.compile("are ready for.*To pay£14.90"),
+        ),
+        ({**billed("due", "onCollection", missingCents=1490), "collectedAt": at}, "pay it in the shop.Collected on"),
+        ({**PAID, "readyAt": at}, re.compile("Ready for collection since.*Collect your books at")),
+        ({**PAID, "collectedAt": at}, "£14.90 paid.Collected on"),
+        ({**PAID, "sentAt": at}, "£14.90 paid.Sent on"),
         (billed("due", url="javascript:alert(1)"), "awaiting payment"),
         (billed("due", "prepayment", **account), "Amount£14.90Account holderQuill LtdIBANGB82 WEST 1234 5698 7654 32"),
         (billed("due", "prepayment", paidCents=1000), "We have received £10.00, but the total is £14.90."),

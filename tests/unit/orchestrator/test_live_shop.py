@@ -12,8 +12,9 @@ from msgspec.structs import replace
 from orchestrator.identity import Identities
 from orchestrator.model.history import OrderHistory
 from orchestrator.model.readiness import Component
+from orchestrator.responses import order_response
 from orchestrator.web.origins import accept_host_aliases
-from order_queue.commands import RequestRefund
+from order_queue.commands import MarkReady, MarkSent, RequestRefund
 from tests.support.order_queue import NO_BOUNDS
 from tests.unit.orchestrator.fakes import body, fail_first
 from tests.unit.orchestrator.test_app import FRAUD, PAGE, Shop
@@ -21,7 +22,7 @@ from utils.db_client.client import DatabaseEntry
 from utils.db_client.watch import Changes
 from utils.domain import bill_events
 from utils.domain.order import BillTerms, UnpaidLimits
-from utils.domain.order_record import OrderRecord
+from utils.domain.order_record import OrderRecord, Ready, Sent
 from utils.domain.settings import DeliveryOption, OnCollection, Pause, Prepayment, ShopSettings, Stripe, Tax, Texts
 from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, ResourceExhausted, ServiceError, Unavailable
 
@@ -226,6 +227,29 @@ def test_a_stripe_order_has_its_link_until_it_is_paid_and_a_confirmation_code_on
     assert (paid["bill"]["state"], paid["bill"]["paidCents"], paid["confirmationCode"]) == ("paid", 1890, "OK-1")
     assert "url" not in paid["bill"]
     assert shop.queue.bill_checks == 1
+
+
+def test_a_collection_shows_what_is_missing_and_is_ready_and_then_collected(shop: LiveShop) -> None:
+    placed = shop.order("onCollection").get_json()
+    order_id, total = placed["orderId"], placed["amountCents"]
+    shop.queue.change_bill(order_id, bill_events.Received(total - 15))
+    shop.queue.commit(MarkReady(order_id, Ready("Olga", "monday", 1_767_225_600_000), NO_BOUNDS))
+    bill = placed["bill"] | {"paidCents": total - 15, "missingCents": 15}
+    assert shop.state(order_id) == placed | {"bill": bill, "readyAt": "2026-01-01T00:00:00+00:00"}
+    shop.queue.change_bill(order_id, bill_events.Received(total))
+    shop.queue.commit(MarkSent(order_id, Sent("Olga", "monday", 1_767_312_000_000, is_collected=True), NO_BOUNDS))
+    collected = shop.state(order_id)
+    assert collected.keys() - placed.keys() == {"confirmationCode", "collectedAt"}
+    assert (collected["collectedAt"], "missingCents" in collected["bill"]) == ("2026-01-02T00:00:00+00:00", False)
+
+
+def test_the_customer_sees_no_note_entry_or_author(shop: LiveShop) -> None:
+    order_id = shop.order("prepayment").get_json()["orderId"]
+    record = shop.queue.change_bill(order_id, bill_events.Received(100))
+    assert record.entries
+    assert order_response(replace(record, note=b"private"), SETTINGS) == order_response(
+        replace(record, entries=()), SETTINGS
+    )
 
 
 def test_a_checkout_without_a_link_is_pending_and_a_status_request_waits_for_the_link() -> None:
