@@ -1,4 +1,4 @@
-"""Forwards the requests for book pages, covers and the sitemap to the orchestrator, as nginx.conf does."""
+"""Forwards the requests for book pages, covers, invoices and the sitemap to the orchestrator, as nginx.conf does."""
 
 from pathlib import Path
 from typing import Final
@@ -8,9 +8,16 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, Response
 from starlette.routing import Route
 
-_PATHS: Final = ("/book/{rest:path}", "/covers/{rest:path}", "/sitemap.xml", "/sitemap-{part:int}.xml", "/robots.txt")
+_PATHS: Final = (
+    "/book/{rest:path}",
+    "/covers/{rest:path}",
+    "/invoices/{rest:path}",
+    "/sitemap.xml",
+    "/sitemap-{part:int}.xml",
+    "/robots.txt",
+)
 _REQUEST_HEADERS: Final = (b"host", b"x-forwarded-proto")
-_RESPONSE_HEADERS: Final = ("Content-Type", "Cache-Control", "Retry-After")
+_RESPONSE_HEADERS: Final = ("Content-Type", "Cache-Control", "Retry-After", "X-Robots-Tag")
 _TIMEOUT: Final = httpx.Timeout(10, connect=2)
 
 

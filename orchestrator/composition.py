@@ -23,8 +23,10 @@ from orchestrator.deadline import ShutdownDeadline
 from orchestrator.identity import Identities
 from orchestrator.mail import start_mailer
 from orchestrator.mail.smtp_url import is_off
+from orchestrator.order_links import OrderLinks
 from orchestrator.routes import Routes
 from orchestrator.storefront.covers import Covers
+from orchestrator.storefront.invoices import Invoices
 from orchestrator.storefront.pages import Pages
 from orchestrator.verification import Verification
 from orchestrator.web.origins import Origins
@@ -64,11 +66,12 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
     stack.callback(verification.close)
     identities, sealer = Identities(config.order_id_key), Sealer([*config.delivery_key.split(), config.order_id_key])
     billing = Billing(identities, ProviderClient(runtime, config.payment_service), Origins(config.cors_origins))
+    queue = BlockingOrderQueue(runtime, config.order_queue)
     checkout = Checkout(
         identities=identities,
         books=finder,
         verifier=verification,
-        queue=BlockingOrderQueue(runtime, config.order_queue),
+        queue=queue,
         sealer=sealer,
         limits=CheckoutLimits(
             wait_s=config.checkout_wait_s,
@@ -103,5 +106,6 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
     )
     covers = Covers(suggestions.image, catalogue.book)
     pages = Pages(catalogue, config.shop_url, catalogue.listed_settings)
-    blueprints = covers.blueprint(), pages.blueprint()
+    invoices = Invoices(queue, OrderLinks(config.order_id_key), sealer)
+    blueprints = covers.blueprint(), pages.blueprint(), invoices.blueprint(pages.problem_page)
     return create_app(routes, *blueprints, cors_origins=config.cors_origins, shop_url=catalogue.shop_url), stack

@@ -77,15 +77,26 @@ class BlockingOrderQueue:
         return order_record_from_proto(self._runtime.run(self._stub.RecordRejection(request, timeout=timeout_s)).record)
 
     def get_order(
-        self, order_id: str, *, wait_s: float, timeout_s: float, may_be_stale: bool = False, check_bill: bool = False
+        self,
+        order_id: str,
+        *,
+        wait_s: float,
+        timeout_s: float,
+        may_be_stale: bool = False,
+        check_bill: bool = False,
+        with_delivery: bool = False,
     ) -> OrderRecord:
         """Returns the order, waiting up to `wait_s` while it is in progress. Raises NotFound.
 
         A read with `may_be_stale` is cheaper, but can miss the latest changes. With `check_bill`, the provider is
-        soon asked whether the bill was paid.
+        soon asked whether the bill was paid. The record has the encrypted address only `with_delivery`.
         """
         request = pb.GetOrderRequest(
-            order_id=order_id, wait_ms=int(wait_s * 1_000), may_be_stale=may_be_stale, check_bill=check_bill
+            order_id=order_id,
+            wait_ms=int(wait_s * 1_000),
+            may_be_stale=may_be_stale,
+            check_bill=check_bill,
+            with_delivery=with_delivery,
         )
         response = self._runtime.run(self._stub.GetOrder(request, timeout=timeout_s))
         record = order_record_from_proto(response.record)

@@ -41,7 +41,7 @@ class Pages:
         routes.get("/sitemap.xml")(self.get_sitemap)
         routes.get("/sitemap-<int(min=1, max=9999):part>.xml")(self.get_sitemap_part)
         routes.get("/robots.txt")(self.get_robots)
-        routes.register_error_handler(Problem, self._problem_page)
+        routes.register_error_handler(Problem, self.problem_page)
         return routes
 
     def get_book(self, book_id: str) -> Response:
@@ -63,7 +63,7 @@ class Pages:
     def get_robots(self) -> Response:
         return self._for_crawlers("robots.txt", "text/plain")
 
-    def _problem_page(self, problem: Problem) -> Response:
+    def problem_page(self, problem: Problem) -> Response:
         # This page must also work without the settings. It uses only the shop's name.
         shop = ShopSettings()
         with contextlib.suppress(ComponentUnavailable):

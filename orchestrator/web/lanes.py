@@ -52,5 +52,9 @@ class Lane:
 
 
 def storefront_lanes() -> tuple[Lane, ...]:
-    """Creates separate lanes for pages and covers, because a cover request may wait for the suggestions service."""
-    return Lane("page", ("/book/", "/sitemap", "/robots.txt"), threads=2), Lane("cover", ("/covers/",), threads=8)
+    """Creates separate lanes, because a cover may wait for the suggestions service, and an invoice for the queue."""
+    return (
+        Lane("page", ("/book/", "/sitemap", "/robots.txt"), threads=2),
+        Lane("cover", ("/covers/",), threads=8),
+        Lane("invoice", ("/invoices/",), threads=2),
+    )

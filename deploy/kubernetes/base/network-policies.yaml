@@ -27,7 +27,7 @@ spec:
   ingress:
     - ports: [{port: page}, {port: rest}]
 ---
-# The frontend forwards the requests for book pages, covers and the sitemap.
+# The frontend forwards the requests for book pages, covers, invoices and the sitemap.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: frontend}

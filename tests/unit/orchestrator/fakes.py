@@ -194,7 +194,14 @@ class FakeQueue(BlockingOrderQueue):
         return self._call("record_rejection", lambda: self.commit(command))
 
     def get_order(
-        self, order_id: str, *, wait_s: float, timeout_s: float, may_be_stale: bool = False, check_bill: bool = False
+        self,
+        order_id: str,
+        *,
+        wait_s: float,
+        timeout_s: float,
+        may_be_stale: bool = False,
+        check_bill: bool = False,
+        with_delivery: bool = False,
     ) -> OrderRecord:
         self.bill_checks += check_bill
 

@@ -12,6 +12,8 @@ metadata:
     nginx.ingress.kubernetes.io/proxy-body-size: 200m
     nginx.ingress.kubernetes.io/proxy-read-timeout: "90"
     nginx.ingress.kubernetes.io/proxy-connect-timeout: "2"
+    # An invoice's path has a secret.
+    nginx.ingress.kubernetes.io/enable-access-log: "false"
 spec:
   tls:
     - {hosts: [SHOP_DOMAIN], secretName: shop-tls}
