@@ -135,8 +135,8 @@ def test_guide_leads_to_a_paid_packed_and_partly_refunded_order(
     expect(emma.locator(".stock")).to_have_text("Only 4 left")
     assert [(entry.currency, entry.payments, entry.refunds) for entry in stripe.ledger().values()] == [case.ledger]
     for subject, title, total in (
-        ("Receipt", "Invoice INV-000001", case.total),
-        ("Refund", "Credit note CN-000001", f"-{case.price}"),
+        ("Receipt", "Invoice TEST-INV-000001", case.total),
+        ("Refund", "Credit note TEST-CN-000001", f"-{case.price}"),
     ):
         lines = mailed(f"{subject} for order {number}").splitlines()
         assert page.goto(lines[lines.index(f"{title}:") + 1]).headers["cache-control"] == "no-store"
