@@ -6,7 +6,7 @@ The copies stay committed until the order is collected. Only the mark "ready" se
 from typing import Final
 
 from bookstore.shop.connection import Shop
-from bookstore.shop.errors import RefusedError
+from bookstore.shop.errors import RefusedError, ShopError
 from bookstore.shop.fulfilment import parcels
 from bookstore.shop.sales import bills
 from bookstore.shop.sales.order_facts import due_cents, is_counter_sale, money
@@ -34,7 +34,13 @@ def mark_ready(shop: Shop, order_id: str, *, operator: str, packing_list: str) -
 def set_ready(shop: Shop, order_id: str, *, operator: str, packing_list: str) -> OrderRecord:
     """Sets the mark without the checks of `mark_ready`, or removes it if `packing_list` is empty."""
     request = MarkReadyRequest(order_id=order_id, operator=operator, packing_list=packing_list)
-    return shop.run_for_order(shop.fulfilment.MarkReady, request, timeout=FULFILMENT_TIMEOUT_S)
+    try:
+        return shop.run_for_order(shop.fulfilment.MarkReady, request, timeout=FULFILMENT_TIMEOUT_S)
+    except ShopError as error:
+        if error.code != "unimplemented":
+            raise
+        # A refusal lets `pack` continue with the parcels.
+        raise RefusedError(f"order {order_id} cannot be marked as ready until the queue is upgraded") from error
 
 
 def mark_not_ready(shop: Shop, order_id: str, *, operator: str) -> OrderRecord:

@@ -28,9 +28,9 @@ from bookstore.shop.fulfilment.parcels import (
     WRONG_KEY,
     Printout,
     is_for_collection,
+    is_paid_on_collection,
     printout,
     unfillable_orders,
-    why_no_slip,
 )
 from bookstore.shop.fulfilment.slips import as_page
 from bookstore.shop.sales.order_facts import is_counter_sale, sandbox_warning
@@ -238,7 +238,7 @@ def _blocked_orders(shop: Shop) -> dict[str, str]:
         if record.is_sent or record.is_ready or record.is_to_be_packed or (bill := record.bill) is None:
             continue
         if bill.state is BillState.DUE:
-            blocked[record.order_id] = HELD if HELD in why_no_slip(record) else UNPAID
+            blocked[record.order_id] = HELD if bill.open_notices and is_paid_on_collection(record) else UNPAID
         elif bill.open_notices and record.is_sold:
             blocked[record.order_id] = HELD
     return blocked

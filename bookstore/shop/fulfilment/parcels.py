@@ -75,7 +75,7 @@ def why_no_slip(record: OrderRecord) -> str:
     if is_counter_sale(record):
         return "it is a counter sale"
     if (state := status_of(record)) == "unpaid":
-        if not (_is_paid_on_collection(record) or record.is_ready):
+        if not (is_paid_on_collection(record) or record.is_ready):
             return f"it is {UNPAID}"
     elif state != "approved":
         return f"it is {state}"
@@ -92,7 +92,7 @@ def is_for_collection(shop: Shop, record: OrderRecord) -> bool:
     """Without the key to the address, this can miss a prepaid order that an earlier version accepted."""
     if shop.customers and (delivery := shop.customers.delivery(record)):
         return delivery.collect
-    return record.ready is not None or country_of(record) == IN_SHOP or _is_paid_on_collection(record)
+    return record.ready is not None or country_of(record) == IN_SHOP or is_paid_on_collection(record)
 
 
 def unfillable_orders(shop: Shop, records: Iterable[OrderRecord]) -> set[str]:
@@ -109,7 +109,7 @@ def unfillable_orders(shop: Shop, records: Iterable[OrderRecord]) -> set[str]:
     return found
 
 
-def _is_paid_on_collection(record: OrderRecord) -> bool:
+def is_paid_on_collection(record: OrderRecord) -> bool:
     return record.order is not None and record.order.instrument.method is PaymentMethod.ON_COLLECTION
 
 

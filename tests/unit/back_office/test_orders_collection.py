@@ -1,10 +1,12 @@
 """Orders that are handed over in the shop, and orders that cannot be filled, on the pages and with the commands."""
 
 from typing import Any
+from unittest import mock
 
 import pytest
 from msgspec.structs import replace
 
+from bookstore.shop.errors import ShopError
 from bookstore.shop.fulfilment import packing
 from tests.unit.back_office import test_stocktake as stocktake
 from tests.unit.back_office.local_office import LocalOffice
@@ -81,6 +83,13 @@ def test_the_shipping_commands_work_for_a_collection(office: LocalOffice) -> Non
     assert " collected " in queue.output("list")
     queue.output("unsend", number)
     assert queue.record(number).is_to_be_packed
+
+
+def test_parcels_are_packed_while_the_queue_does_not_know_the_mark_ready(office: LocalOffice) -> None:
+    _, posted = order(office), office.queue.paid_order()
+    with mock.patch.object(office.shop.fulfilment, "MarkReady", side_effect=ShopError("", code="unimplemented")):
+        (note,) = packing.pack(office.shop, office.queue.folder / "packing", operator="Ann").notes
+    assert (note.endswith("until the queue is upgraded"), office.queue.record(posted).is_sent) == (True, True)
 
 
 def test_the_commands_set_and_remove_one_mark_each(office: LocalOffice) -> None:

@@ -50,6 +50,7 @@ def test_a_short_transfer_is_written_off_and_its_documents_are_linked(office: Lo
 def test_a_second_equal_payment_is_repaid_or_kept(office: LocalOffice, button: str, result: str) -> None:
     page = office.submit(press(office, office.queue.order(), "Record payment"), "Record payment", amount="27.90")
     assert "Overpaid To pack" in office.get("/office/orders", view="attention").text
+    assert "To return only the £27.90 that was paid too much" in office.get(f"{page.path}/refund").text
     assert result in office.submit(page, button).text
 
 
