@@ -97,7 +97,7 @@ def run(plan: Plan, directory: Path, say: Callable[[str], None]) -> Verdict:
         bookkeeper = Bookkeeper(plan.seed + 1, stage.closing, desk=desk, observer=observer, stripe=stripe, deeds=deeds)
         actors = [providers, *customers, *stage.browsers(), *owners, keeper, bookkeeper]
         stage.perform(_faults(plan, machines), actors, lambda: _linger(history, deeds))
-        world = World(observer, stripe, mail, desk.accounts, keeper, desk.reports)
+        world = World(observer, stripe, mail, desk.accounts, keeper, reports=desk.reports)
         outcome, violations = settle(stage, world, providers, last_owner)
         evidence = stage.gather(directory)
     (directory / "outcome.json").write_bytes(msgspec.json.encode(outcome))
@@ -121,6 +121,7 @@ class World:
         mail: MailServer,
         accounts: dict[str, Account],
         keeper: Stockkeeper | None = None,
+        *,
         reports: Sequence[Report] = (),
     ) -> None:
         self._keeper, self._reports = keeper, list(reports)
