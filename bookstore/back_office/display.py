@@ -24,7 +24,7 @@ _MENU: Final = {
     "Today": ("today",),
     "Orders": ("orders",),
     "Books": ("books", "imports"),
-    "Counter": ("counter",),
+    "Counter": ("counter", "telephone"),
     "Accounts": ("accounts",),
     "Settings": ("settings",),
     "Activity": ("activity",),

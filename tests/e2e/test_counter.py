@@ -20,6 +20,10 @@ PASSWORD = "correct horse battery"
 ROUNDS = 12
 
 
+def version_of(basket: httpx.Response) -> str:
+    return str(re.findall(r'name="seen" value="(.*?)"', basket.text)[0])
+
+
 def test_exactly_one_of_them_sells_the_last_copy_while_database_nodes_die(tmp_path: Path) -> None:
     settings = {"MUTUAL_TLS": "on", "PAYMENT_CARD_SUCCESS_RATE": "1"}
     with (
@@ -58,11 +62,16 @@ def test_exactly_one_of_them_sells_the_last_copy_while_database_nodes_die(tmp_pa
         for number in range(ROUNDS):
             title, is_over = f"Kelp{number}", threading.Event()
             assert send("books/new", title=title, sku=title, price="5", copies="1").status_code == 200
+            basket = send("counter/", mode="sell", code=title, copies="1")
             sale = website.submit(order, title, is_over)
-            # The scan comes later in each round, so that it meets the order at different stages.
+            # The payment comes later in each round, so that it meets the order at different stages.
             is_over.wait(number * 0.02)
-            is_sold_at_counter = send("counter/", mode="sell", code=title, copies="1").status_code == 200
-            assert sale.result() != is_sold_at_counter
+            paid = send("counter/payment", tender="cash", total="500", seen=version_of(basket))
+            if sale.result():
+                assert f"“{title}” is sold out" in paid.text
+                send("counter/basket", empty="", seen=version_of(paid))
+            else:
+                assert (paid.status_code, "Sold 1 copy" in paid.text) == (200, True)
             if number % 4 == 1:
                 name = system.state.nodes("db_node")[number // 4]
                 os.kill(system.pid(name), signal.SIGKILL)

@@ -56,7 +56,7 @@ def test_a_day_in_the_shop(
 
     owner.page.set_viewport_size(PHONE)
     owner.open("Today")
-    owner.reloads_until("£27.90 from 1 paid order", "To pack\n1", "Unpaid\n1")
+    owner.reloads_until("£40.40 from 2 paid orders", "To pack\n1", "Unpaid\n1")
     expect(owner.main).not_to_contain_text("€")
     owner.look("today")
     approve_and_mark_paid(owner, by_transfer)
@@ -67,6 +67,7 @@ def test_a_day_in_the_shop(
     refund_and_erase(owner, by_card)
     assert [(entry.payments, entry.refunds) for entry in stripe.ledger().values()] == [([2790], [1250])]
     close_the_day(owner)
+    take_a_call(owner, mail)
     owner.page.context.close()
     assert owner.defects == []
 
@@ -176,14 +177,39 @@ def serve_at_the_counter(owner: Bookseller) -> None:
         keyboard.type(f"{code}\n")
         owner.sees(then)
 
+    def press(*keys: str) -> None:
+        for key in keys:
+            keyboard.press(key)
+
     owner.open("Counter")
     owner.page.wait_for_load_state()
-    scan(ISBN, f"Sold 1 copy of “{EMMA}” at the counter. 4 in stock.")
-    for key in ("Shift+Tab", "Shift+Tab", "ArrowRight", "Tab", "3", "Tab"):
-        keyboard.press(key)
+    scan(ISBN, "Total £12.50")
+    scan(ISBN, "Total £25.00")
+    owner.look("basket")
+    press("Tab", "Tab", "3", "0", "Tab", "Enter")
+    owner.sees("change due £5.00", "Sold 2 copies for £25.00 in cash, as order")
+    press("Shift+Tab", "Shift+Tab", "ArrowRight", "Tab", "Tab")
+    scan(ISBN, "2 sold")
+    press("Tab", "Tab", "Enter")
+    owner.sees("Pay back £12.50 in cash.")
+    owner.look("return")
+    press("Shift+Tab", "Shift+Tab", "ArrowRight", "Tab", "3", "Tab")
     scan(ISBN, f"Received 3 copies of “{EMMA}” at the counter. 7 in stock.")
     scan(f"Nothing {MARKUP}", "No book found")
     owner.look("counter")
+    owner.follow("Today’s takings")
+    owner.sees("Takings £12.50")
+    owner.look("takings")
+
+
+def take_a_call(owner: Bookseller, mail: MailServer) -> None:
+    owner.open("Counter", "Telephone order")
+    owner.fill({"ISBN, SKU or title": ISBN, "Email or phone": "ada@example.org"} | marked("Name"))
+    owner.press("Add book", "In this order")
+    owner.press("Show total", "Total £12.50")
+    owner.look("telephone")
+    owner.press("Place order", "Entered telephone order")
+    assert "£12.50" in mail.wait_for(to="ada@example.org", timeout_s=TIMEOUT_MS / 1_000).text
 
 
 def buy(
@@ -258,12 +284,12 @@ def close_the_day(owner: Bookseller) -> None:
     owner.fill({"First day": str(datetime.now(UTC).date() - timedelta(days=1))})
     with owner.page.expect_navigation():
         owner.page.get_by_role("button", name="Show totals").click()
-    owner.reloads_until("Net sales\n£468.30")
+    owner.reloads_until("Net sales\n£480.80")
     owner.look("accounts")
     with owner.page.expect_download() as download:
         owner.page.get_by_role("button", name="Download CSV").click()
     rows = csv.DictReader(download.value.path().read_text(encoding="utf-8-sig").splitlines())
-    assert [row["net"] for row in rows] == ["15.40", "452.90"]
+    assert [row["net"] for row in rows] == ["12.50", "15.40", "452.90"]
     owner.open("Activity")
     owner.sees("Your shop is live.", f"{MARKUP}, from 127.0.0.1")
     expect(owner.main).not_to_contain_text(MARY)

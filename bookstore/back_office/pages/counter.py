@@ -1,7 +1,7 @@
-"""The Counter page: each scan sells, receives, writes off or counts copies.
+"""The Counter page: a scan fills the basket, finds a sale to return, or receives, writes off or counts copies.
 
-A scan takes only copies that no online order holds, in one transaction of the database. The form's token is the
-request id, so a scan whose response was lost can be repeated. The session holds the recent scans, for undoing.
+The form's token is the request id, so a scan whose response was lost can be repeated. The session holds the recent
+deliveries and losses, for undoing. counter_sales.py has the payment and the return.
 """
 
 from typing import Final, NamedTuple, TypedDict
@@ -11,11 +11,13 @@ from flask.typing import ResponseReturnValue
 
 from bookstore.back_office import forms
 from bookstore.back_office.context import operator, record, shop
-from bookstore.back_office.display import count, money
+from bookstore.back_office.display import count
 from bookstore.back_office.stock_display import stock_text
+from bookstore.back_office.till import current_till
 from bookstore.shop import storage
 from bookstore.shop.books import browsing, levels, stock, stocktake
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
+from bookstore.shop.sales import accounts, counter, owner_orders
 from bookstore.shop.shop_book import ShopBook
 from utils.domain.copies import MovementKind
 from utils.domain.order import QUANTITY_MAX
@@ -36,7 +38,8 @@ class _Mode(NamedTuple):
 
 
 _MODES: Final = {
-    "sell": _Mode("Sell", "Sell", "Sold", MovementKind.SALE),
+    "sell": _Mode("Sell", "Add", "Added", MovementKind.SALE),
+    "return": _Mode("Return", "Return", "Returned", MovementKind.RETURN),
     "receive": _Mode("Receive a delivery", "Receive", "Received", MovementKind.DELIVERY),
     "write-off": _Mode("Write off", "Write off", "Wrote off", MovementKind.LOSS),
     "count": _Mode("Stocktake", "Count", "Counted", MovementKind.COUNT),
@@ -47,7 +50,6 @@ class _Scanned(TypedDict):
     token: str
     book_id: str
     name: str
-    price: str
     difference: int
     mode: str
 
@@ -56,7 +58,7 @@ class _Scanned(TypedDict):
 def index() -> str:
     """With a `code` in the query, offers the books that it could stand for, and with an `added` id that book."""
     mode, code = _mode(), request.args.get("code", "")[:_CODE_LENGTH_MAX].strip()
-    found = _identify(code, mode) if code else None
+    found = _identify(code, mode) if code and mode != "return" else None
     if added := request.args.get("added"):
         found = browsing.Scan("", None, [browsing.book_with_id(shop(), added)])
     choices = found.candidates if found else ()
@@ -66,13 +68,23 @@ def index() -> str:
         "counter/index.html",
         mode=mode,
         modes=_MODES,
-        counts=stocktake.list_counts(shop()) if mode == "count" else (),
         code=code,
         copies=request.args.get("copies", 1, type=int),
         found=found,
         choices=choices,
-        recent=_recent(),
+        **_shown_in(mode, code),
     )
+
+
+def _shown_in(mode: str, code: str) -> dict[str, object]:
+    if mode == "sell":
+        till = current_till()
+        paying = owner_orders.price_lines(shop(), till.payment.copies if till.payment else {})
+        return {"till": till, "lines": owner_orders.price_lines(shop(), till.basket), "paying": paying}
+    if mode == "return":
+        sales = counter.find_sales(shop(), code) if code else []
+        return {"sales": sales, "tender_of": counter.tender_of, "method_label": accounts.method_label}
+    return {"counts": stocktake.list_counts(shop())} if mode == "count" else {"recent": _recent()}
 
 
 @blueprint.post("/")
@@ -80,8 +92,10 @@ def scan() -> ResponseReturnValue:
     mode, code, token = _mode(), forms.text("code")[:_CODE_LENGTH_MAX], forms.form_token()
     try:
         copies = forms.whole_number("copies", 0 if mode == "count" else 1, QUANTITY_MAX)
-        if not (book := _book(code, mode)):
+        if mode == "return" or not (book := _book(code, mode)):
             return redirect(url_for(".index", mode=mode, code=code, copies=copies), 303)
+        if mode == "sell":
+            return _add_to_basket(book, copies)
         if mode == "count":
             counted = stocktake.add_scan(shop(), book, copies, request_id=token).copies
             flash(f"Counted {count(counted, 'copy', 'copies')} of “{book.title}” so far.")
@@ -97,10 +111,22 @@ def scan() -> ResponseReturnValue:
     marks = ", ".join(filter(None, (book.details.format, book.details.condition)))
     name = f"{book.title} ({marks})" if marks else book.title
     name = name if len(name) <= _NAME_LENGTH_MAX else name[: _NAME_LENGTH_MAX - 1] + "…"
-    price = money(book.price_cents * copies, book.currency) if mode == "sell" else ""
-    scanned = _Scanned(token=token, book_id=book.book_id, name=name, price=price, difference=difference, mode=mode)
+    scanned = _Scanned(token=token, book_id=book.book_id, name=name, difference=difference, mode=mode)
     session["scans"] = [scanned, *_recent()][:_RECENT_MAX]
     return _done(f"{_MODES[mode].past} {count(copies, 'copy', 'copies')} of", book, mode)
+
+
+def _add_to_basket(book: ShopBook, copies: int) -> ResponseReturnValue:
+    till = current_till()
+    till.add(book.book_id, copies, forms.form_token())
+    # If this response is lost, so is its cookie, and the same form must add the copies again.
+    forms.renew_token()
+    added = f"Added {count(copies, 'copy', 'copies')} of “{book.title}” to the basket"
+    if till.basket.get(book.book_id, 0) > book.copies:
+        flash(f"{added}, but too few are available. {stock_text(book)}", "notice")
+    else:
+        flash(f"{added}.")
+    return redirect(url_for(".index"), 303)
 
 
 @blueprint.post("/undo")
@@ -167,8 +193,8 @@ def _book(code: str, mode: str) -> ShopBook | None:
 
 
 def _recent() -> list[_Scanned]:
-    """A session of an earlier release has no modes."""
-    return [{"mode": "sell" if each["difference"] < 0 else "receive"} | each for each in session.get("scans", ())]
+    """A session of an earlier release also has sales, and scans without a mode."""
+    return [each for each in session.get("scans", ()) if each.get("mode", "sell") != "sell"]
 
 
 def _done(action: str, book: ShopBook, mode: str) -> ResponseReturnValue:

@@ -39,6 +39,8 @@ class Scan(msgspec.Struct, frozen=True):
     isbn: str
     book: ShopBook | None
     candidates: Sequence[ShopBook]
+    # All books with the code, including those that are removed or sold out.
+    items: Sequence[ShopBook] = ()
 
 
 def find_books(
@@ -121,4 +123,4 @@ def identify(shop: Shop, code: str, *, is_sale: bool) -> Scan:
     items.sort(key=lambda book: (not book.copies, -book.price_cents, book.key))
     on_sale = [book for book in items if not book.details.removed]
     likely = ([book for book in on_sale if book.copies] if is_sale else []) or on_sale
-    return Scan(isbn or "", likely[0] if len(likely) == 1 else None, likely or items)
+    return Scan(isbn or "", likely[0] if len(likely) == 1 else None, likely or items, items)

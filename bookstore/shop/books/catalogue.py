@@ -29,7 +29,8 @@ from utils.domain.copies import MovementKind
 
 __all__ = [
     "BOOKS_MAX", "EDITABLE", "BookFields", "StockChange", "add_book", "change_stock", "check_limit", "edit_book",
-    "get_book", "list_books", "low_stock", "remove_book", "restore_book", "search", "set_covers", "take_copies",
+    "get_book", "list_books", "low_stock", "remove_book", "restore_book", "retry_conflicts", "search", "set_covers",
+    "take_copies",
 ]  # fmt: skip
 
 # The sample books do not count towards this limit. Each book uses up to four of the database's 1,000,000 keys.
@@ -104,7 +105,7 @@ def add_book(shop: Shop, title: str, *, operator: str = "", **fields: Unpack[Boo
         _write(shop, inventory, change, MovementKind.DELIVERY, operator)
         return change.after
 
-    return _retry_conflicts(add)
+    return retry_conflicts(add)
 
 
 def edit_book(
@@ -150,7 +151,7 @@ def edit_book(
             _write(shop, inventory, change, operator=operator)
         return change
 
-    return _retry_conflicts(edit)
+    return retry_conflicts(edit)
 
 
 def remove_book(shop: Shop, name: str) -> ShopBook:
@@ -177,7 +178,7 @@ def restore_book(shop: Shop, name: str) -> ShopBook:
         _write(shop, inventory, change)
         return change.after
 
-    return _retry_conflicts(restore)
+    return retry_conflicts(restore)
 
 
 def set_covers(shop: Shop, covers: Sequence[tuple[ShopBook, str]]) -> None:
@@ -269,10 +270,11 @@ def _set_details(shop: Shop, updates: Sequence[tuple[ShopBook, Mapping[str, obje
             raise
 
     for batch in storage.batches(change for change in planned.values() if change.after != change.before):
-        _retry_conflicts(write, batch)
+        retry_conflicts(write, batch)
 
 
-def _retry_conflicts(attempt: Callable[..., _T], *arguments: object) -> _T:
+def retry_conflicts(attempt: Callable[..., _T], *arguments: object) -> _T:
+    """Calls `attempt` again after a ConflictError, a few times at most."""
     for _ in range(_ATTEMPTS - 1):
         with contextlib.suppress(storage.ConflictError):
             return attempt(*arguments)

@@ -44,13 +44,15 @@ def _of_order(record: OrderRecord, key: str) -> Iterator[Line]:
     if record.state is not OrderState.APPROVED:
         return
     copies, bill = ordered_copies(record)[key], record.bill
-    yield Line(MovementKind.SALE, -copies, record.accepted_at_ms, "Customer", record)
+    operator = record.order.terms.operator if record.order and record.order.terms else ""
+    yield Line(MovementKind.SALE, -copies, record.accepted_at_ms, operator or "Customer", record)
     if record.refund and not taken_copies(record):
         yield Line(MovementKind.RETURN, copies, record.refund.requested_at_ms, record.refund.operator, record)
     if bill and bill.restocked:
-        # A bill does not record when it was closed, or which of the shop's people cancelled it.
-        at_ms = bill.due_at_ms if bill.closing is Closing.EXPIRED else 0
-        yield Line(MovementKind.RETURN, copies, at_ms, "Customer" if bill.closing is Closing.WITHDRAWN else "", record)
+        # A bill from before the ledger does not record when it was closed, or by whom.
+        at_ms = bill.closed_at_ms or (bill.due_at_ms if bill.closing is Closing.EXPIRED else 0)
+        author = "Customer" if bill.closing is Closing.WITHDRAWN else bill.closed_by
+        yield Line(MovementKind.RETURN, copies, at_ms, author, record)
     for refund in bill.refunds if bill else ():
         if refund.restocked and key in refund.copies:
             yield Line(MovementKind.RETURN, refund.copies[key], refund.requested_at_ms, refund.operator, record)

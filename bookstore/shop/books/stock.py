@@ -169,6 +169,11 @@ def adjust_stock(
     return StockChange(_with_current_stock(shop, book.with_copies_added(difference)), is_repeat=False)
 
 
+def outdate_counts(shop: Shop, book_key: str) -> None:
+    """Makes the book's open counts fail, because they may or may not include a copy that has come back."""
+    storage.transact(shop, [Operation(keys.price_key(book_key), add=0)], ())
+
+
 def marker(shop: Shop, book: ShopBook, signed: str, reference: str, request_id: str) -> tuple[str, list[Operation]]:
     """Returns the difference that an earlier call applied, or "", and the operations that record this call."""
     digest = hashlib.sha256(msgspec.json.encode([book.key, reference or request_id])).hexdigest()[:32]

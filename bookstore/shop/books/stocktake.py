@@ -4,7 +4,6 @@ The tally is in the database, so it survives a restart, and several people can s
 book's copies on hand at its first scan, so that a copy that is sold or shipped before the save is not put back.
 """
 
-import contextlib
 import time
 from collections.abc import Iterator, Mapping
 from typing import Final
@@ -12,7 +11,7 @@ from typing import Final
 import msgspec
 
 from bookstore.shop import storage
-from bookstore.shop.books import browsing, catalogue_cache, stock
+from bookstore.shop.books import browsing, catalogue, catalogue_cache, stock
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.shop_book import ShopBook
@@ -55,7 +54,8 @@ def list_counts(shop: Shop) -> list[tuple[ShopBook, Count]]:
 
 def add_scan(shop: Shop, book: ShopBook, copies: int, *, request_id: str) -> Count:
     """Adds copies to the book's count, at most once for each `request_id`. 0 records that the book has none."""
-    while True:
+
+    def add() -> Count:
         (tally, version), (applied, once) = _read(shop), stock.marker(shop, book, f"{copies:+}", "", request_id)
         count, now_s = tally.pop(book.book_id, None), int(time.time())
         if count is None or count.started_at_s < now_s - COUNT_AGE_MAX_S:
@@ -67,20 +67,21 @@ def add_scan(shop: Shop, book: ShopBook, copies: int, *, request_id: str) -> Cou
             raise InvalidInputError(f"a book can have 0 to {QUANTITY_MAX:,} copies", argument="copies")
         if len(tally) >= BOOKS_MAX:
             raise RefusedError(f"{BOOKS_MAX} books are counted already: save their counts, and then scan on")
-        with contextlib.suppress(storage.ConflictError):
-            _write(shop, tally | {book.book_id: count}, version, *once)
-            return count
+        _write(shop, tally | {book.book_id: count}, version, *once)
+        return count
+
+    return catalogue.retry_conflicts(add)
 
 
 def discard(shop: Shop, book_id: str, only: Count | None = None) -> None:
     """Removes a book's count from the tally, unless it differs from `only`."""
-    while True:
+
+    def remove() -> None:
         tally, version = _read(shop)
-        if (count := tally.pop(book_id, None)) is None or only not in (None, count):
-            return
-        with contextlib.suppress(storage.ConflictError):
+        if (count := tally.pop(book_id, None)) is not None and only in (None, count):
             _write(shop, tally, version)
-            return
+
+    catalogue.retry_conflicts(remove)
 
 
 def save(shop: Shop, *, operator: str) -> Iterator[Saved]:

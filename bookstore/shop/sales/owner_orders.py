@@ -207,7 +207,7 @@ def _place(
         order, delivery = build(order_id)
         if shown_total_cents not in (None, order.amount_cents):
             total = display_amount(order.amount_cents, order.currency)
-            raise RefusedError(f"a price has changed, and the total is now {total}") from None
+            raise RefusedError(f"the total has changed to {total}") from None
         request = EnqueueRequest(
             order=queued_order_to_proto(order), delivery=delivery, fingerprint=fingerprint, wait_ms=wait_ms
         )

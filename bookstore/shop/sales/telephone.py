@@ -59,7 +59,7 @@ def check(caller: Caller, settings: ShopSettings) -> Checked:
     offered = offer(settings)
     customer = Customer(spelling.line(caller.name), spelling.code(caller.contact))
     address = Address(*(normalize(getattr(caller.address, name)) for name, normalize in ADDRESS_SPELLING.items()))
-    named, country = options_named(offered.delivery, caller.delivery), country_code(address.country)
+    named, country = options_named(offered.delivery, caller.delivery), country_code(address.country) or ""
     option = next(iter(options_serving(named, country or None)), None)
     mistakes = dict(_customer_mistakes(customer))
     if not named:

@@ -12,6 +12,7 @@ from typing import Any, ClassVar
 from unittest import mock
 
 import jinja2
+from flask.testing import FlaskClient
 from jinja2.bccache import Bucket
 from werkzeug.serving import make_server
 from werkzeug.test import TestResponse
@@ -103,6 +104,14 @@ class _CompiledTemplates(jinja2.BytecodeCache):
         self._code[bucket.key] = bucket.bytecode_to_string()
 
 
+class _Client(FlaskClient):
+    def resolve_redirect(self, response: TestResponse, buffered: bool = False) -> TestResponse:
+        """A browser sends the form again after a 307. Werkzeug would send only what the view has left unread."""
+        if response.status_code == 307:
+            response.request.input_stream.seek(0)
+        return super().resolve_redirect(response, buffered)
+
+
 class LocalOffice:
     """Every request follows redirects. Paths start with /office."""
 
@@ -116,6 +125,7 @@ class LocalOffice:
         )
         self.app = create_app(config, shop, self.store)
         self.app.jinja_env.bytecode_cache = _CompiledTemplates()
+        self.app.test_client_class = _Client
         self.client = self.app.test_client()
 
     def _clock(self) -> float:

@@ -1,4 +1,4 @@
-"""Tests the Counter page: selling, receiving, choosing among copies, and undoing."""
+"""Tests the scans of the Counter page: receiving, writing off, choosing among copies, and undoing."""
 
 import html
 import re
@@ -16,13 +16,18 @@ def scan(office: LocalOffice, code: str = HOBBIT, **fields: str) -> Page:
     return office.submit(office.get("/office/counter"), "Enter", code=code, **fields)
 
 
+def sell(office: LocalOffice, button: str = "Cash", **fields: str) -> Page:
+    """Needs the `executors` fixture."""
+    return office.submit(scan(office, **fields), button)
+
+
 def copies(office: LocalOffice) -> object:
     return office.database.value(stock_key("Kelp"))
 
 
-def test_a_scan_sells_or_receives_and_leaves_the_form_ready_for_the_next(office: LocalOffice) -> None:
+def test_a_scan_writes_off_or_receives_and_leaves_the_form_ready_for_the_next(office: LocalOffice) -> None:
     add(office.shop, isbn=HOBBIT)
-    assert "Sold 1 copy of “Kelp” at the counter. 4 in stock." in scan(office).text
+    assert "Wrote off 1 copy of “Kelp” at the counter. 4 in stock." in scan(office, mode="write-off").text
     page = scan(office, mode="receive", copies="10")
     assert "Received 10 copies of “Kelp” at the counter. 14 in stock." in page.text
     assert [page.value(name) for name in ("mode", "copies", "code")] == ["receive", "1", ""]
@@ -31,26 +36,27 @@ def test_a_scan_sells_or_receives_and_leaves_the_form_ready_for_the_next(office:
 def test_a_scan_and_its_undo_each_count_once(office: LocalOffice) -> None:
     add(office.shop, isbn=HOBBIT)
     office.database.faults = [lose_response]
-    failed = scan(office)
+    failed = scan(office, mode="write-off")
     assert (failed.status, failed.value("code")) == (503, HOBBIT)
     office.submit(failed, "Enter")
     page = office.submit(failed, "Enter")
     assert copies(office) == 4
-    other_tab = office.get("/office/counter")
+    other_tab = office.get("/office/counter", mode="write-off")
     office.database.faults = [lose_response]
     assert office.submit(page, "Undo Kelp").status == 503
-    assert "Undid the sale of 1 copy of “Kelp”" in office.submit(other_tab, "Undo Kelp").text
+    assert "Undid the loss of 1 copy of “Kelp”" in office.submit(other_tab, "Undo Kelp").text
     assert "already undone" in office.submit(page, "Undo Kelp").text
     assert copies(office) == 5
 
 
+@pytest.mark.usefixtures("executors")
 def test_copies_that_share_an_isbn_are_offered_until_only_one_is_left(office: LocalOffice) -> None:
     add(office.shop, isbn=HOBBIT)
     add(office.shop, isbn=HOBBIT, condition="Good", price="4", copies="1")
     page = scan(office)
     assert "Which copy?" in page.text
-    assert "0 in stock" in office.submit(page, "Sell 1 of Kelp, Good").text
-    assert "4 in stock" in scan(office).text
+    assert "Sold 1 copy for €4.00" in office.submit(office.submit(page, "Add 1 of Kelp, Good"), "Cash").text
+    assert "Total €12.50" in scan(office).text
     assert "Add as a separate item" in scan(office, mode="receive").text
 
 
@@ -59,7 +65,7 @@ def test_a_title_or_a_removed_book_is_never_sold_without_a_choice(office: LocalO
     assert "Books that match “kel”" in scan(office, "kel").text
     catalogue.remove_book(office.shop, "Kelp")
     assert "Kelp Removed" in scan(office).text
-    assert copies(office) == 5
+    assert "The basket is empty" in office.get("/office/counter").text
 
 
 def test_an_unknown_isbn_leads_to_adding_the_book_and_back(office: LocalOffice) -> None:
@@ -71,33 +77,33 @@ def test_an_unknown_isbn_leads_to_adding_the_book_and_back(office: LocalOffice) 
 
 
 @pytest.mark.parametrize("website", ["reserves first", "buys first", "comes second"])
-def test_the_counter_and_the_website_never_both_sell_the_last_copy(office: LocalOffice, website: str) -> None:
+def test_a_write_off_and_the_website_never_both_take_the_last_copy(office: LocalOffice, website: str) -> None:
     add(office.shop, isbn=HOBBIT, copies="1")
     database = office.database
     if website == "comes second":
-        assert "Sold 1 copy" in scan(office).text
+        assert "Wrote off 1 copy" in scan(office, mode="write-off").text
         assert database.reserve("Kelp") is None
         return
     # The order arrives after the counter has seen the copy in stock, and before the counter takes it.
     database.faults = [after(lambda: (database.reserve if website == "reserves first" else database.sell)("Kelp"))]
-    page = scan(office)
+    page = scan(office, mode="write-off")
     assert (page.status, office.activity()) == (409, [])
     assert "“Kelp” has too few copies" in page.text
     assert copies(office) == (1 if website == "reserves first" else 0)
 
 
-def test_a_chosen_copy_is_sold_once_after_a_lost_response(office: LocalOffice) -> None:
+def test_a_chosen_copy_is_written_off_once_after_a_lost_response(office: LocalOffice) -> None:
     add(office.shop, isbn=HOBBIT)
     add(office.shop, isbn=HOBBIT, condition="Good")
-    question = scan(office)
+    question = scan(office, mode="write-off")
     office.database.faults = [lose_response]
-    page = office.submit(office.submit(question, "Sell 1 of Kelp, Good"), "Try again")
-    assert "Sold 1 copy of “Kelp” at the counter. 4 in stock." in page.text
+    page = office.submit(office.submit(question, "Write off 1 of Kelp, Good"), "Try again")
+    assert "Wrote off 1 copy of “Kelp” at the counter. 4 in stock." in page.text
 
 
 def test_a_book_that_is_added_during_a_sale_is_offered_for_that_sale(office: LocalOffice) -> None:
     link = re.search(r'href="([^"]+)">Add this book', scan(office, copies="2").html)
     assert link
     page = office.submit(office.get(html.unescape(link[1])), "Add book", title="Kelp", price="5", copies="3")
-    assert "Confirm the sale Nothing has been counted yet." in page.text
-    assert "1 in stock." in office.submit(page, "Sell 2 of Kelp,").text
+    assert "Confirm the scan Nothing has been counted yet." in page.text
+    assert "Total €10.00" in office.submit(page, "Add 2 of Kelp,").text

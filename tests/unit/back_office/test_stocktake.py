@@ -1,22 +1,24 @@
 """Copies on hand: what the pages show of them, and counting them on a book's page or by scanning."""
 
+import re
 from unittest import mock
 
 import pytest
 from msgspec.structs import replace
 
 from bookstore.back_office.pages import books
+from bookstore.shop import storage
 from bookstore.shop.books import catalogue, stocktake
-from bookstore.shop.sales import refunds
+from bookstore.shop.sales import bills, refunds
 from db_node.database_machine import Restock
 from tests.unit.back_office.local_office import LocalOffice, Page
-from tests.unit.back_office.test_counter_page import copies as available, scan
+from tests.unit.back_office.test_counter_page import copies as available, scan, sell
 from tests.unit.bookstore.local_database import lose_response
 from tests.unit.bookstore.test_books import HOBBIT, add
 from tests.unit.bookstore.test_settings_import import store
 from tests.unit.order_queue import words
 from utils.domain import bill_events as events
-from utils.domain.order import PricedItem
+from utils.domain.order import BillTerms, PricedItem
 from utils.domain.settings import ShopSettings
 from utils.rpc.errors import Unavailable
 
@@ -57,8 +59,9 @@ def test_every_page_with_stock_shows_the_committed_copies(office: LocalOffice, p
         assert "2 on hand = 0 available + 2 committed" in other.text
     assert (
         f"too few copies for this change: 0 available. Copies are committed to orders {unpaid}, {paid}."
-        in scan(office).text
+        in scan(office, mode="write-off").text
     )
+    assert "too few are available. 2 on hand = 0 available + 2 committed. Copies are committed to" in scan(office).text
     assert "3 on hand = 1 available + 2 committed." in scan(office, mode="receive").text
     office.queue.output("ship", paid)
     assert "Available 1 Committed to orders 1 On hand 2" in office.get(path).text
@@ -114,12 +117,13 @@ def test_a_book_cannot_be_counted_while_the_database_may_be_ahead_of_the_queue(o
     assert available(office) == 1
 
 
-def test_the_counter_works_while_the_queue_is_down(office: LocalOffice, path: str) -> None:
+def test_the_counter_scans_while_the_queue_is_down(office: LocalOffice, path: str) -> None:
     with mock.patch.object(office.queue.harness, "call", side_effect=Unavailable("no node leads")):
         assert (
-            "Sold 1 copy of “Kelp” at the counter. 1 in stock. The copies that orders hold cannot be shown now."
-            in scan(office).text
+            "Wrote off 1 copy of “Kelp” at the counter. 1 in stock. The copies that orders hold cannot be shown now."
+            in scan(office, mode="write-off").text
         )
+        assert "Total €12.50" in scan(office).text
         assert "Stock Available 1 A part of the shop is not responding." in office.get(path).text
         assert "committed to orders cannot be shown" in office.get("/office/books").text
         assert scan(office, mode="count").status == 503
@@ -143,13 +147,38 @@ def test_the_movements_have_their_time_and_author(office: LocalOffice, path: str
     ) in text
 
 
+def test_the_return_of_a_cancelled_order_has_its_time_and_author(office: LocalOffice, path: str) -> None:
+    office.database.sell("Kelp")
+    number = office.queue.order(items=KELP, terms=BillTerms(10**14, country="GB"))
+    bills.cancel_order(office.shop, office.queue.record(number).order_id, operator="Grace")
+    assert re.search(rf"Return, Order {number} \+1 \d+ \w+ \d+, \d\d:\d\d Grace", office.get(path).text)
+
+
+@pytest.mark.usefixtures("executors")
+def test_a_count_is_not_added_to_a_return_that_a_sale_has_cancelled_out(office: LocalOffice, path: str) -> None:
+    sell(office)
+    scan(office, mode="count")
+    office.submit(scan(office, mode="return"), "Return 1 of Kelp")
+    page = scan(office, mode="count")
+    sell(office)
+    assert "The count of “Kelp” was not saved" in office.submit(page, "Save the counts of 1 book").text
+    assert available(office) == 1
+
+
+def test_a_tally_that_keeps_changing_is_not_retried_for_ever(office: LocalOffice, path: str) -> None:
+    page = scan(office, mode="count")
+    with mock.patch.object(storage, "transact", side_effect=[storage.ConflictError("it changed")] * 10):
+        assert (scan(office, mode="count").status, office.submit(page, "Discard Kelp").status) == (409, 409)
+
+
+@pytest.mark.usefixtures("executors")
 def test_scans_change_the_stock_only_when_they_are_saved(office: LocalOffice, path: str) -> None:
     order(office)
     scan(office, mode="count")
     office.database.faults = [lose_response]
     office.submit(scan(office, mode="count", copies="3"), "Enter")
     # This copy was counted, and is sold before the count is saved.
-    scan(office)
+    sell(office)
     page = office.get("/office/counter", mode="count")
     assert "Kelp Counted 4 Expected 2" in page.text
     assert available(office) == 0

@@ -1,0 +1,170 @@
+"""The counter's money: the basket and its payment, returns, and the day's takings. docs/counter.md lists the failures.
+
+A form that changes the till does not use up its token. A lost response also loses its cookie, so a repeat must run.
+"""
+
+from datetime import date
+
+from flask import abort, redirect, render_template, request, url_for
+from flask.typing import ResponseReturnValue
+
+from bookstore.back_office import forms
+from bookstore.back_office.context import office, operator, record, settings, shop
+from bookstore.back_office.display import count, money
+from bookstore.back_office.pages.counter import blueprint, index
+from bookstore.back_office.till import LastSale, Payment, current_till
+from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError
+from bookstore.shop.sales import accounts, counter, owner_orders, reports
+from utils.domain import spelling
+from utils.domain.entries import EntryKind
+from utils.domain.ledger import entries_of, is_simulated
+from utils.domain.money import AMOUNT_CENTS_MAX
+from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, Tender
+from utils.domain.order_number import order_number
+from utils.domain.order_record import OrderRecord
+from utils.i18n.money_text import parse_amount
+
+
+@blueprint.post("/basket")
+def change_basket() -> ResponseReturnValue:
+    forms.renew_token()
+    till = current_till()
+    try:
+        if "empty" in request.form:
+            _require_seen()
+            till.basket = {}
+        for button, difference in {"more": 1, "fewer": -1, "remove": -QUANTITY_MAX}.items():
+            if (book_id := forms.text(button)) in till.basket:
+                till.add(book_id, difference, forms.form_token())
+    except ShopError as error:
+        forms.show_error(error)
+        return index()
+    return redirect(url_for(".index"), 303)
+
+
+@blueprint.post("/payment")
+def pay() -> ResponseReturnValue:
+    """Only writes the payment to the till. The browser stores it, and then sends the form on to `confirm`."""
+    forms.renew_token()
+    till, tender = current_till(), forms.text("tender")
+    if tender not in (Tender.CASH, Tender.TERMINAL):
+        abort(400)
+    try:
+        if till.payment is None:
+            _require_seen()
+            total_cents = forms.whole_number("total", 0, AMOUNT_CENTS_MAX)
+            change_cents = _change_cents(total_cents) if tender == Tender.CASH else None
+            # The page did not show a book that a restore has taken out of the catalogue.
+            till.basket = {it.book.book_id: it.item.quantity for it in owner_orders.price_lines(shop(), till.basket)}
+            till.start_payment(Tender(tender), total_cents, change_cents)
+    except (InvalidInputError, RefusedError) as error:
+        forms.show_error(error)
+        return index()
+    return redirect(url_for(".confirm"), 307)
+
+
+@blueprint.post("/sale")
+def confirm() -> ResponseReturnValue:
+    forms.renew_token()
+    till = current_till()
+    if (payment := till.payment) is None:
+        return redirect(url_for(".index"), 303)
+    try:
+        sale = owner_orders.sell_at_counter(
+            shop(),
+            payment.copies,
+            payment.tender,
+            key=payment.key,
+            operator=operator(),
+            shown_total_cents=payment.total_cents,
+        )
+    except owner_orders.KeyUsedError as error:
+        _keep_unsold(payment, error.record)
+        _finish(error.record, None)
+        forms.show_error(RefusedError(f"{error}. Its books have been taken out of the basket"))
+    except (InvalidInputError, RefusedError) as error:
+        till.abort_payment(is_key_used=isinstance(error, owner_orders.RejectedError))
+        forms.show_error(RefusedError(f"Nothing was sold, and the books are in the basket. {forms.error_text(error)}"))
+    except ShopError as error:
+        forms.show_error(error)
+    else:
+        _finish(sale, payment.change_cents)
+        return redirect(url_for(".index"), 303)
+    return index()
+
+
+@blueprint.post("/returns/<order_id>")
+def take_return(order_id: str) -> ResponseReturnValue:
+    """If the outcome is unknown, the error page offers the same form again."""
+    try:
+        line, copies = forms.whole_number("line", 1, ITEMS_MAX), forms.whole_number("copies", 1, QUANTITY_MAX)
+        sale, refund = counter.return_copies(
+            shop(), order_id, line, copies, key=forms.form_token(), operator=operator()
+        )
+    except (InvalidInputError, RefusedError) as error:
+        forms.show_error(error)
+        return index()
+    number = order_number(sale.position)
+    message = (
+        f"Returned {count(copies, 'copy', 'copies')} of “{sale.items[line - 1].display_title}” from order {number}. "
+        f"Pay back {_money_text(sale, refund.amount_cents)}."
+    )
+    return forms.done(message, url_for(".index", mode="return", code=number), link=_url(sale))
+
+
+@blueprint.get("/takings")
+def takings() -> str:
+    day = reports.today(time_zone := settings().time_zone)
+    try:
+        day = date.fromisoformat(request.args.get("day") or str(day))
+    except ValueError:
+        forms.show_error("enter the day like 2030-03-17")
+    rows = counter.takings(shop(), day, time_zone)
+    return render_template("counter/takings.html", day=day, rows=rows, method_label=accounts.method_label)
+
+
+def _require_seen() -> None:
+    if forms.text("seen") != current_till().version:
+        raise RefusedError("the basket had changed, so this button did nothing. Check the basket and its total")
+
+
+def _change_cents(total_cents: int) -> int | None:
+    if not (typed := forms.text("received")):
+        return None
+    try:
+        received_cents = parse_amount(spelling.code(typed), settings().currency)
+    except ValueError as error:
+        raise InvalidInputError(f"the cash received cannot be read: {error}", argument="received") from None
+    if received_cents < total_cents:
+        missing = money(total_cents - received_cents)
+        raise InvalidInputError(f"the cash is {missing} short, so nothing was sold", argument="received")
+    return received_cents - total_cents
+
+
+def _keep_unsold(payment: Payment, sale: OrderRecord) -> None:
+    till, sold = current_till(), {item.title: item.quantity for item in sale.items}
+    # The read can fail, so it comes before any change to the till.
+    lines = owner_orders.price_lines(shop(), payment.copies)
+    till.abort_payment(is_key_used=True)
+    for book, item in lines:
+        till.add(book.book_id, -min(item.quantity, sold.get(book.key, 0)), sale.order_id)
+
+
+def _finish(sale: OrderRecord, change_cents: int | None) -> None:
+    assert sale.order is not None, "an approved order has its content"
+    copies, paid = count(sale.order.quantity, "copy", "copies"), _money_text(sale, sale.order.amount_cents)
+    text = f"Sold {copies} for {paid}, as order {order_number(sale.position)}."
+    receipt = next((n for n, it in enumerate(entries_of(sale), 1) if it.kind is EntryKind.SALE and it.document), 0)
+    till = current_till()
+    till.payment, till.last_sale = None, LastSale(sale.order_id, receipt, text, change_cents)
+    if not office().store.activity(1, link=_url(sale)):
+        record(text, _url(sale))
+
+
+def _money_text(sale: OrderRecord, amount_cents: int) -> str:
+    how = "in cash" if counter.tender_of(sale) is Tender.CASH else "by card terminal"
+    return f"{money(amount_cents, sale.currency)} {how}" + " (simulated)" * is_simulated(sale)
+
+
+def _url(sale: OrderRecord) -> str:
+    return url_for("orders.show", order_id=sale.order_id)

@@ -1,0 +1,112 @@
+"""Returns and takings at the counter. owner_orders.py makes the sales."""
+
+import contextlib
+from collections import defaultdict
+from datetime import date
+from typing import Final, NamedTuple
+
+from bookstore.shop.books import browsing, levels, stock
+from bookstore.shop.connection import Shop
+from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, UnavailableError
+from bookstore.shop.sales import accounts, bills, orders, refunds
+from bookstore.shop.sales.owner_orders import WAIT_S
+from utils.domain.bill import RETURNED, BillRefund
+from utils.domain.entries import EntryKind, EntrySum
+from utils.domain.order import ORDER_ID, PaymentMethod, Tender
+from utils.domain.order_number import order_number
+from utils.domain.order_record import OrderRecord
+
+SALES_MAX: Final = 10
+_BOOKS_MAX: Final = 10
+# A payment on collection has its order's method if nobody recorded how the customer paid.
+_METHODS: Final = (Tender.CASH, Tender.TERMINAL, PaymentMethod.ON_COLLECTION)
+
+
+class Takings(NamedTuple):
+    is_simulated: bool
+    currency: str
+    method: str
+    received_cents: int
+    refunded_cents: int
+
+    @property
+    def net_cents(self) -> int:
+        return self.received_cents - self.refunded_cents
+
+
+class FoundSale(NamedTuple):
+    """`lines` are the numbers, from 1, of the items that match the search."""
+
+    record: OrderRecord
+    lines: list[int]
+
+
+def takings(shop: Shop, day: date, time_zone: str = "") -> list[Takings]:
+    """Returns the money that changed hands in the shop, including that for collected orders. Real money comes first."""
+    groups: defaultdict[tuple[bool, str, str], list[EntrySum]] = defaultdict(list)
+    for one in accounts.entry_sums(shop, day, day, time_zone):
+        if one.kind.is_money and one.method in _METHODS:
+            groups[one.is_simulated, one.currency, one.method].append(one)
+    return [
+        Takings(
+            *group,
+            sum(one.amount_cents for one in sums if one.kind is EntryKind.PAYMENT),
+            -sum(one.amount_cents for one in sums if one.kind is not EntryKind.PAYMENT),
+        )
+        for group, sums in sorted(groups.items())
+    ]
+
+
+def tender_of(record: OrderRecord) -> Tender | None:
+    """Returns None unless the order is an approved sale at the counter."""
+    return record.order.terms.tender if record.bill and record.order and record.order.terms else None
+
+
+def find_sales(shop: Shop, code: str) -> list[FoundSale]:
+    """Returns any order with this number, and then the latest counter sales of this ISBN, SKU or title."""
+    found: dict[str, FoundSale] = {}
+    with contextlib.suppress(InvalidInputError, NotFoundError):
+        if ORDER_ID.fullmatch(order_id := orders.resolve_order_id(shop, code)):
+            record = orders.get_order(shop, order_id)
+            found[order_id] = FoundSale(record, list(range(1, len(record.items) + 1)))
+    books = browsing.identify(shop, code, is_sale=False).items or browsing.find_books(shop, code).books[:_BOOKS_MAX]
+    keys = {book.key for book in books}
+    records = [record for key in keys for record in levels.orders_of(shop, key) if tender_of(record)]
+    for record in sorted(records, key=lambda record: -record.position):
+        left = keys & {item.title for item in record.items_left}
+        if lines := [number for number, item in enumerate(record.items, 1) if item.title in left]:
+            found.setdefault(record.order_id, FoundSale(record, lines))
+    return list(found.values())[:SALES_MAX]
+
+
+def return_copies(
+    shop: Shop, order_id: str, line: int, copies: int, *, key: str, operator: str, wait_s: float = WAIT_S
+) -> tuple[OrderRecord, BillRefund]:
+    """Refunds and restocks copies of a counter sale, and records that the customer got the money back.
+
+    Only the first return of a line with a `key` takes effect. After UnavailableError, repeat the call. Otherwise the
+    refund may stay owed, which the order then shows as a problem.
+    """
+    before = orders.get_order(shop, order_id)
+    if not tender_of(before):
+        raise RefusedError(f"order {order_number(before.position)} is not a counter sale, so refund it on its own page")
+    if not 1 <= line <= len(before.items):
+        raise InvalidInputError(f"the sale has no line {line}")
+    stock.outdate_counts(shop, before.items[line - 1].title)
+    requested = refunds.refund_part(
+        shop,
+        order_id,
+        operator=operator,
+        reason="Returned at the counter.",
+        copies=[(f"line {line}", copies)],
+        key=f"{key} {line}",
+        wait_s=wait_s,
+    )
+    record = bills.confirm_refunds(shop, order_id, [requested.refund_id], operator=operator)
+    (refund,) = (it for it in bills.require_bill(record).refunds if it.refund_id == requested.refund_id)
+    if refund.state not in RETURNED:
+        raise UnavailableError(
+            "the return is recorded, but its refund is still being processed. Try again before you hand over the "
+            "money: the book will not be returned twice"
+        )
+    return record, refund

@@ -1,0 +1,173 @@
+"""Tests the counter's basket, payment, returns and takings."""
+
+import contextlib
+import re
+import secrets
+from collections.abc import Iterator
+from unittest import mock
+
+import pytest
+
+from bookstore.back_office.till import current_till
+from bookstore.shop.books import catalogue
+from bookstore.shop.errors import InvalidInputError
+from tests.unit.back_office.local_office import LocalOffice
+from tests.unit.back_office.test_counter_page import copies, scan, sell
+from tests.unit.back_office.test_owner_orders import LIVE
+from tests.unit.bookstore.local_executors import LocalExecutors
+from tests.unit.bookstore.test_books import HOBBIT, add
+from tests.unit.bookstore.test_settings_import import store
+from utils.catalogue.details import own_book_id
+from utils.domain.order import ITEMS_MAX, Tender
+from utils.domain.order_number import order_number
+from utils.domain.settings import ShopSettings
+from utils.rpc.errors import Unavailable
+
+COUNTER = "/office/counter"
+
+
+@pytest.fixture(autouse=True)
+def kelp(office: LocalOffice, executors: LocalExecutors) -> str:
+    store(office.shop, LIVE)
+    return add(office.shop, isbn=HOBBIT)
+
+
+@contextlib.contextmanager
+def losing_the_cookie(office: LocalOffice) -> Iterator[None]:
+    cookie = office.client.get_cookie(f"{office.app.config['SESSION_COOKIE_NAME']}_till", path=COUNTER)
+    assert cookie
+    yield
+    office.client.set_cookie(cookie.key, cookie.value, path=COUNTER)
+
+
+def test_a_basket_is_edited_and_belongs_to_one_browser(office: LocalOffice) -> None:
+    add(office.shop, "Emma", sku="E-1", price="4")
+    scan(office, copies="2")
+    page = scan(office, "E-1")
+    for button, total in (("+1 Emma", "33.00"), ("−1 Kelp", "20.50"), ("Remove Emma", "12.50")):
+        assert f"Total €{total}" in (page := office.submit(page, button)).text
+    with mock.patch.object(office, "client", office.app.test_client()):
+        office.log_in()
+        assert "The basket is empty" in office.get(COUNTER).text
+    assert "The basket is empty" in office.submit(office.get(COUNTER), "Empty the basket").text
+    assert copies(office) == 5
+
+
+def test_the_largest_till_fits_into_a_cookie(office: LocalOffice) -> None:
+    with office.app.test_request_context(COUNTER, method="POST"):
+        till = current_till()
+        for factor in (47, 31):
+            till.start_payment(Tender.CASH, 10**9, 10**9)
+            for number in sorted(range(1, ITEMS_MAX + 1), key=lambda number: number * factor % 101):
+                till.add(own_book_id(str(number)), number * factor, secrets.token_hex(16))
+        with pytest.raises(InvalidInputError, match="at most 100 different books"):
+            till.add("one more", 1, "")
+        assert len(office.app.process_response(office.app.response_class()).headers["Set-Cookie"]) < 4_093
+
+
+def test_a_scan_whose_cookie_is_lost_counts_once_when_it_is_repeated(office: LocalOffice) -> None:
+    page = scan(office)
+    with losing_the_cookie(office):
+        office.submit(page, "Enter", code=HOBBIT)
+    assert "Basket: 2 copies" in office.submit(page, "Enter", code=HOBBIT).text
+
+
+def test_a_cash_sale_shows_the_change_and_links_its_receipt(office: LocalOffice) -> None:
+    basket = scan(office, copies="2")
+    for received in ("24.99", "lots", HOBBIT):
+        assert office.submit(basket, "Cash", received=received).status == 422
+    page = office.submit(basket, "Cash", received="30")
+    assert "change due €5.00 Sold 2 copies for €25.00 in cash, as order" in page.text
+    assert "€25.00" in office.get(re.findall(r'href="([^"]+)">Receipt', page.html)[0]).text
+    scan(office, copies="2")
+    assert "The basket had changed" in office.submit(basket, "Cash").text
+    assert copies(office) == 3
+
+
+def test_a_copy_that_the_website_took_keeps_the_basket(office: LocalOffice) -> None:
+    basket = scan(office, copies="5")
+    office.database.sell("Kelp")
+    page = office.submit(basket, "Cash")
+    assert "Nothing was sold, and the books are in the basket. Only 4 of 5 copies of “Kelp” are left." in page.text
+    assert "Sold 4 copies" in office.submit(office.submit(page, "−1 Kelp"), "Cash").text
+
+
+@pytest.mark.parametrize("price", ["9.00", "15.00"])
+def test_only_the_total_that_was_shown_is_taken(office: LocalOffice, price: str) -> None:
+    basket = scan(office)
+    catalogue.edit_book(office.shop, "Kelp", price=price)
+    page = office.submit(basket, "Cash")
+    assert f"The total has changed to €{price}." in page.text
+    assert f"Sold 1 copy for €{price}" in office.submit(page, "Cash").text
+
+
+@pytest.mark.parametrize("fault", ["queue", "executors", "response"])
+def test_a_sale_with_an_unknown_outcome_is_kept_and_made_once(office: LocalOffice, fault: str) -> None:
+    with {
+        "queue": mock.patch.object(office.queue.harness, "call", side_effect=Unavailable("no node leads")),
+        "executors": mock.patch.object(office.queue, "executors_run", new=False),
+        "response": mock.patch.object(office.queue, "lose", "EnterOrder"),
+    }[fault]:
+        assert sell(office, copies="2").status == 503
+        page = scan(office)
+    assert "The sale of €25.00 is not confirmed yet 2 × Kelp" in page.text
+    with losing_the_cookie(office):
+        office.submit(page, "Try again")
+    assert re.search("Sold 2 copies.*Basket: 1 copy", office.submit(page, "Try again").text)
+    assert (copies(office), len(office.activity())) == (3, 1)
+
+
+def test_nothing_is_ordered_before_the_browser_has_the_payment(office: LocalOffice, executors: LocalExecutors) -> None:
+    form = scan(office).form("Cash")
+    office.client.post(form.action, data={**form.fields, "tender": "cash"})
+    assert "is not confirmed yet" in office.get(COUNTER).text
+    assert executors.records == []
+
+
+def test_a_sold_basket_that_another_tab_brings_back_is_not_sold_again(office: LocalOffice) -> None:
+    basket = scan(office, copies="2")
+    with losing_the_cookie(office):
+        office.submit(basket, "Cash")
+    assert re.search("An earlier attempt went through.*Sold 2 copies.*Basket: 1 copy", sell(office).text)
+    assert copies(office) == 3
+
+
+@pytest.mark.parametrize("fault", [("executors_run", False), ("lose", "ChangeBill")])
+def test_a_return_refunds_and_restocks_once(office: LocalOffice, kelp: str, fault: tuple[str, object]) -> None:
+    sell(office, "Card terminal", copies="3")
+    catalogue.edit_book(office.shop, kelp, price="99")
+    with mock.patch.object(office.queue, *fault):
+        failed = office.submit(scan(office, mode="return"), "Return 1 of Kelp")
+    page = office.submit(failed, "Try again")
+    assert re.search("Pay back €12.50 by card terminal.*€12.50 refunded Kelp 3 sold, 1 returned", page.text)
+    assert "only 2 × Kelp left" in office.submit(page, "Return 1 of Kelp", copies="3").text
+    assert copies(office) == 3
+    by = r"\d+ \w+ \d+, \d\d:\d\d Owner \(back office\)"
+    assert re.search(rf"Return, Order \S+ \+1 {by} Sale, Order \S+ −3 {by}", office.get(f"/office/books/{kelp}").text)
+
+
+def test_a_sale_is_found_by_its_number_or_its_book(office: LocalOffice, executors: LocalExecutors) -> None:
+    sell(office)
+    number, online = order_number(executors.records[0].position), office.queue.paid_order()
+    for code in (number, "kel"):
+        assert f"Order {number}" in scan(office, code, mode="return").text
+    catalogue.remove_book(office.shop, "Kelp")
+    add(office.shop, isbn=HOBBIT, condition="Good")
+    office.submit(scan(office, mode="return"), "Return 1 of Kelp")
+    assert "No sale found" in scan(office, mode="return").text
+    assert "Refund it on its own page" in scan(office, online, mode="return").text
+    assert office.post(f"{COUNTER}/returns/{office.queue.record(online).order_id}", line=1, copies=1).status == 409
+
+
+def test_the_takings_keep_cash_terminal_and_practice_apart(office: LocalOffice) -> None:
+    sell(office, "Card terminal")
+    sell(office, copies="3")
+    office.submit(scan(office, mode="return"), "Return 1 of Kelp")
+    store(office.shop, ShopSettings())
+    assert re.search(r"in cash \(simulated\).*a sale is for practice", sell(office).text)
+    assert (
+        "Takings €37.50 Method Received Paid back Net Cash €37.50 €12.50 €25.00 Card terminal €12.50 €0.00 €12.50 "
+        "Simulated takings €12.50"
+    ) in office.get(f"{COUNTER}/takings").text
+    assert "No takings" in office.get(f"{COUNTER}/takings", day="2020-01-01").text
+    assert office.get(f"{COUNTER}/takings", day="soon").status == 422
