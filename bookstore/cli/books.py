@@ -62,7 +62,7 @@ def add_parser(commands: Commands) -> None:
         add.add_argument(f"--{name}", required=name in ("price", "copies"))
         edit.add_argument(f"--{name}")
     book_stock.add_counts_option(edit)
-    stock = add_action("stock", "add or take copies, such as a delivery or a sale at the counter")
+    stock = add_action("stock", "add or take copies, such as a delivery or a sale on another site")
     stock.add_argument("difference", type=_difference, help="a number with a sign, such as +5 or -1")
     stock.add_argument("--reference", default="", help="a delivery or receipt number, which makes a repeat harmless")
     kinds = [kind.value for kind in (*_ADDING, *_TAKING, MovementKind.CORRECTION)]

@@ -119,9 +119,9 @@ def holders(shop: Shop, key: str, missing: int, *, timeout_s: float = TIMEOUT_S)
     Copies that are being restocked end the shortage first, and are never a holder's `missing` copies.
     """
 
-    def claim(record: OrderRecord) -> tuple[bool, bool, bool, int]:
+    def claim(record: OrderRecord) -> tuple[bool, bool, bool, bool, int]:
         is_wanted = committed_copies(record)[key] > changing_copies(record)[key]
-        return is_wanted, not record.is_test, status_of(record) == "approved", -record.position
+        return is_wanted, not record.is_test, record.is_ready, status_of(record) == "approved", -record.position
 
     found, records = [], sorted(orders_of(shop, key, has_committed_copies=True, timeout_s=timeout_s), key=claim)
     missing = max(0, missing - sum(changing_copies(record)[key] for record in records))

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from bookstore.back_office.pages import books
 from bookstore.shop import storage
 from bookstore.shop.books import catalogue, stocktake
+from bookstore.shop.fulfilment import collection
 from bookstore.shop.sales import bills, refunds
 from db_node.database_machine import Restock
 from tests.unit.back_office.local_office import LocalOffice, Page
@@ -96,6 +97,13 @@ def test_a_count_below_the_committed_copies_names_the_weakest_claim(office: Loca
     restock(office, unpaid)
     assert "Available 0 Committed to orders 1 On hand 1" in office.get(path).text
     assert "cannot be filled" not in office.get("/office/").text
+
+
+def test_an_order_that_is_ready_keeps_its_copy_although_it_is_unpaid(office: LocalOffice, path: str) -> None:
+    office.database.sell("Kelp")
+    ready, paid = office.queue.order("onCollection", items=KELP), order(office, is_paid=True)
+    collection.set_ready(office.shop, office.queue.record(ready).order_id, operator="Ada", packing_list="0" * 32)
+    assert f"so order {paid} cannot be filled." in count(office, path, 1).text
 
 
 @pytest.mark.parametrize("is_missing", [True, False])
