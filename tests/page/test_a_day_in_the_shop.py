@@ -33,6 +33,13 @@ BOOK_LIST = f"Title,Author,Price,Ticket,Copies\nKokoro,Soseki {MARKUP},4.00,9.00
 
 
 @pytest.fixture
+def stripe() -> Iterator[FakeStripe]:
+    """A sandbox's payments would count as simulated money."""
+    with FakeStripe(is_live=True) as stripe:
+        yield stripe
+
+
+@pytest.fixture
 def system(tmp_path: Path, stripe: FakeStripe, mail: MailServer) -> Iterator[RunningSystem]:
     # At this score, the price of the atlas alone causes a review.
     variables = {"STRIPE_SECRET_KEY": stripe.key, "STRIPE_API_BASE": stripe.url, "FRAUD_REVIEW_SCORE": "20"}
