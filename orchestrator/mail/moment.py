@@ -5,7 +5,7 @@ from collections.abc import Sequence
 import msgspec
 from msgspec.structs import replace
 
-from utils.domain.entries import Entry, EntryKind, standing
+from utils.domain.entries import Entry, EntryKind, receipt_correction, standing
 from utils.domain.ledger import entries_of
 from utils.domain.mail import Mail, MailKind
 from utils.domain.order import PricedItem
@@ -55,6 +55,8 @@ def moment_of(record: OrderRecord, mail: Mail) -> Moment:
     match mail.kind:
         case MailKind.RECEIPT:
             sale = _number_of(entries, EntryKind.SALE)
+            if correction := receipt_correction(entries):
+                return Moment(record, [entry for entry in entries if entry.at_ms <= correction.at_ms], sale)
             # If a write-off has paid the bill, it directly follows the sale.
             is_settled = [entry.kind for entry in entries[sale : sale + 1]] == [EntryKind.WRITE_OFF]
             return Moment(record, entries[: sale + is_settled], sale)

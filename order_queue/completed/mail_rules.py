@@ -6,6 +6,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from utils.domain.bill import RETURNED, REVIEW, Bill, Closing, RefundState
+from utils.domain.entries import receipt_correction
 from utils.domain.mail import Mail, MailKind, MailState
 from utils.domain.order_record import OrderRecord, OrderState
 
@@ -36,6 +37,8 @@ def _caused(before: OrderRecord, after: OrderRecord) -> Iterator[Mail]:
         yield Mail(MailKind.REFUNDED)
     if _is_newly_short(before, after):
         yield Mail(MailKind.INSTRUCTIONS)
+    if after.is_sold and receipt_correction(after.entries) in after.entries[len(before.entries) :]:
+        yield Mail(MailKind.RECEIPT)
     if after.ready and not before.ready:
         yield Mail(MailKind.READY)
     if after.is_sent and not (after.erased_index or after.is_collected) and _shipment(before) != _shipment(after):

@@ -111,7 +111,7 @@ def check_bill(record: OrderRecord) -> Iterator[Broken]:
     """Checks an order against its own bill. These rules hold at all times."""
     if (bill := record.bill) is None:
         return
-    if bill.is_paid and (bill.received_cents < bill.price_cents or bill.closing):
+    if bill.is_paid and (bill.difference_cents < 0 or bill.closing):
         yield Rule.WRONGLY_PAID, f"{bill.received_cents} of {bill.amount_cents} cents, {bill.state}"
     # If the owner has reversed a payment, the order is among those that need attention.
     if record.is_sent and not bill.is_paid and not any(entry.kind is EntryKind.SALE for entry in record.entries):

@@ -131,6 +131,8 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
     # When the bill was closed, and by which operator, if any. Neither is known for a bill from before the ledger.
     closed_at_ms: int = 0
     closed_by: str = ""
+    # The part of the refunds that needs no money, because the owner has since reversed the payment for it.
+    uncollected_cents: int = 0
 
     @property
     def state(self) -> BillState:
@@ -154,7 +156,7 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def cancelled_cents(self) -> int:
         """The refunds that lower the sale, whether or not the money has been returned yet."""
-        return sum(refund.amount_cents for refund in self.refunds if not refund.is_surplus)
+        return self.uncollected_cents + sum(refund.amount_cents for refund in self.refunds if not refund.is_surplus)
 
     @property
     def difference_cents(self) -> int:
@@ -162,7 +164,7 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
         if self.closing:
             return 0
         repaid = sum(refund.amount_cents for refund in self.refunds if refund.is_surplus)
-        return min(self.received_cents - repaid - self.price_cents, self.refundable_cents)
+        return min(self.received_cents + self.uncollected_cents - repaid - self.price_cents, self.refundable_cents)
 
     @property
     def refunded_cents(self) -> int:

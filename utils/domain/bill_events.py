@@ -328,6 +328,9 @@ def _part(order: QueuedOrder, bill: Bill, request: Refund, left: dict[str, int])
     """Returns the copies and the amount of a partial refund."""
     if len(bill.refunds) >= REFUNDS_MAX:
         raise BillRefusedError(f"it already has {REFUNDS_MAX} refunds, so only the whole rest can be refunded")
+    if not request.copies and bill.difference_cents > 0:
+        # The refund would lower the sale, and the surplus would then be returned a second time.
+        raise BillRefusedError(f"{amount_text(order, bill.difference_cents)} too much was paid: repay or keep it first")
     if request.copies.keys() - left.keys():
         raise BillRefusedError("it does not contain that book")
     copies, price_cents = {}, 0

@@ -112,6 +112,8 @@ def _reversed(order: QueuedOrder, bill: Bill, entries: Sequence[Entry], number: 
 def _without_refund(bill: Bill, refund: BillRefund | None) -> Bill:
     if refund is None or refund.copies:
         raise BillRefusedError("the refunded copies may have been sold again, so they need a new order")
+    if bill.uncollected_cents:
+        raise BillRefusedError("the payment for it was reversed, so it is final")
     if refund.state in RETURNED:
         raise BillRefusedError("the money was returned, so reverse that refund first")
     return replace(bill, refunds=tuple(one for one in bill.refunds if one is not refund))
@@ -121,9 +123,26 @@ def _corrected(order: QueuedOrder, bill: Bill, at_ms: int) -> Bill:
     """Draws the consequences of a reversal. Money that never arrived is not owed, and does not pay the bill."""
     kept = tuple(one for one in bill.refunds if one.state in RETURNED or not (bill.closing or one.is_surplus))
     bill = replace(bill, refunds=kept)
-    is_short = bill.received_cents < sum(one.amount_cents for one in kept) or bill.difference_cents < 0
-    if is_short and kept:
-        raise BillRefusedError("it has a refund, so record the right payment or reverse the refund first")
-    if is_short:
+    if bill.written_off_cents < 0 and bill.difference_cents < 0:
+        bill = replace(bill, written_off_cents=min(0, bill.written_off_cents - bill.difference_cents))
+    if kept:
+        bill = _with_less_owed(bill)
+    elif bill.difference_cents < 0:
         bill = replace(bill, is_paid=False, collecting=True, written_off_cents=0)
     return _concluded(order, bill, at_ms)
+
+
+def _with_less_owed(bill: Bill) -> Bill:
+    """Takes the missing money out of the unreturned refunds. What they have cancelled stays cancelled."""
+    missing = max(0, -bill.difference_cents)
+    excess, refunds = max(missing, sum(one.amount_cents for one in bill.refunds) - bill.received_cents), []
+    for refund in bill.refunds:
+        less = 0 if refund.state in RETURNED else min(excess, refund.amount_cents)
+        state = RefundState.SUCCEEDED if 0 < less == refund.amount_cents else refund.state
+        refunds.append(replace(refund, amount_cents=refund.amount_cents - less, state=state))
+        excess -= less
+    if excess:
+        raise BillRefusedError(
+            "it has a refund, so first record the right payment, refund the rest, or reverse a confirmed refund"
+        )
+    return replace(bill, refunds=tuple(refunds), uncollected_cents=bill.uncollected_cents + missing)

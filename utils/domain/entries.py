@@ -88,6 +88,14 @@ def standing(entries: Sequence[Entry]) -> dict[int, Entry]:
     return {number: entry for number, entry in enumerate(entries, 1) if not entry.reverses and number not in undone}
 
 
+def receipt_correction(entries: Sequence[Entry]) -> Entry | None:
+    """Returns the latest reversal of a payment that the receipt for the standing sale has listed."""
+    sale = next((number for number, entry in standing(entries).items() if entry.kind is EntryKind.SALE), 0)
+    return next(
+        (it for it in reversed(entries[sale:]) if it.kind is EntryKind.PAYMENT and 0 < it.reverses < sale), None
+    )
+
+
 def balance_cents(entries: Iterable[Entry]) -> int:
     """The money received less the sales, which is what the shop holds for the customer. It is 0 once it is settled."""
     return sum(entry.amount_cents if entry.kind.is_money else -entry.amount_cents for entry in entries)

@@ -117,8 +117,11 @@ def _group(entry: Entry) -> tuple[EntryKind, str]:
 def _totals(order: QueuedOrder, bill: Bill, current: list[Entry], posting: Posting) -> Iterator[Entry]:
     """Yields what each group must add up to, with the method and reference for a new entry of that group."""
     planned = (order.terms.tender if order.terms else None) or order.instrument.method
-    paid_by = [entry.method for entry in current if entry.kind is EntryKind.PAYMENT]
-    method = posting.payment_method or (paid_by[-1] if paid_by else planned.value)
+    paid_by = [(entry.amount_cents, entry.method) for entry in current if entry.kind is EntryKind.PAYMENT]
+    new_cents = bill.received_cents - sum(cents for cents, _ in paid_by)
+    new_method = posting.payment_method or planned.value
+    # The other entries take the method of the largest payment, or of the latest among equal ones.
+    _, method = max([(new_cents, new_method), *reversed(paid_by)], key=lambda payment: payment[0])
 
     def total(kind: EntryKind, amount_cents: int, reference: str = "", how: str = method) -> Entry:
         return Entry(kind, amount_cents=amount_cents, method=how, reference=reference)
@@ -128,7 +131,7 @@ def _totals(order: QueuedOrder, bill: Bill, current: list[Entry], posting: Posti
         for entry in current
         if entry.kind is EntryKind.CHARGEBACK and bill.disputes.get(entry.reference) is DisputeState.LOST
     }
-    yield total(EntryKind.PAYMENT, bill.received_cents, posting.payment_key or bill.payment_id)
+    yield total(EntryKind.PAYMENT, bill.received_cents, posting.payment_key or bill.payment_id, new_method)
     for dispute_id, amount_cents in chargebacks.items():
         yield total(EntryKind.CHARGEBACK, -amount_cents, dispute_id)
     if bill.is_paid:

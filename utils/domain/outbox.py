@@ -12,8 +12,8 @@ def is_true(record: OrderRecord, mail: Mail) -> bool:
         case MailKind.INSTRUCTIONS:
             return bill is not None and bill.state is BillState.DUE and bill.difference_cents < 0
         case MailKind.RECEIPT:
-            # A reversal can make a paid bill due again.
-            return bill is None or bill.is_paid
+            # A reversal can show that the money never arrived.
+            return bill is None or (bill.is_paid and not bill.uncollected_cents)
         case MailKind.READY:
             return record.is_ready
         case MailKind.SHIPPED:

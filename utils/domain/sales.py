@@ -36,8 +36,8 @@ def sale_of(amount_cents: int, tax_cents: int, bill: Bill | None, *, is_approved
     tax = tax_cents if is_sale else 0
     # An order has one tax rate, so a refund's share of the tax is proportional. Halves are rounded up.
     surplus = sum(one.amount_cents for one in bill.refunds if one.is_surplus and one.state in RETURNED) if bill else 0
-    price = bill.price_cents if bill else paid
-    tax_refunded = (2 * tax * min(refunded - surplus, price) + price) // (2 * price) if price else 0
+    price, cancelled = (bill.price_cents, refunded - surplus + bill.uncollected_cents) if bill else (paid, refunded)
+    tax_refunded = (2 * tax * min(cancelled, price) + price) // (2 * price) if price else 0
     return Sales(0, "", int(is_sale), paid, refunded, tax, tax_refunded)
 
 

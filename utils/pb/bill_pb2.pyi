@@ -242,6 +242,7 @@ class Bill(_message.Message):
     WRITTEN_OFF_CENTS_FIELD_NUMBER: _builtins.int
     CLOSED_AT_MS_FIELD_NUMBER: _builtins.int
     CLOSED_BY_FIELD_NUMBER: _builtins.int
+    UNCOLLECTED_CENTS_FIELD_NUMBER: _builtins.int
     amount_cents: _builtins.int
     due_at_ms: _builtins.int
     collecting: _builtins.bool
@@ -258,6 +259,7 @@ class Bill(_message.Message):
     written_off_cents: _builtins.int
     closed_at_ms: _builtins.int
     closed_by: _builtins.str
+    uncollected_cents: _builtins.int
     @_builtins.property
     def refunds(self) -> _containers.RepeatedCompositeFieldContainer[Global___BillRefund]: ...
     @_builtins.property
@@ -282,10 +284,11 @@ class Bill(_message.Message):
         written_off_cents: _builtins.int = ...,
         closed_at_ms: _builtins.int = ...,
         closed_by: _builtins.str = ...,
+        uncollected_cents: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["amount_cents", b"amount_cents", "closed_at_ms", b"closed_at_ms", "closed_by", b"closed_by", "closing", b"closing", "collecting", b"collecting", "due_at_ms", b"due_at_ms", "is_paid", b"is_paid", "notices", b"notices", "payment_id", b"payment_id", "received_at_ms", b"received_at_ms", "received_cents", b"received_cents", "refunds", b"refunds", "refunds_before_win", b"refunds_before_win", "restocked", b"restocked", "session_id", b"session_id", "url", b"url", "written_off_cents", b"written_off_cents"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["amount_cents", b"amount_cents", "closed_at_ms", b"closed_at_ms", "closed_by", b"closed_by", "closing", b"closing", "collecting", b"collecting", "due_at_ms", b"due_at_ms", "is_paid", b"is_paid", "notices", b"notices", "payment_id", b"payment_id", "received_at_ms", b"received_at_ms", "received_cents", b"received_cents", "refunds", b"refunds", "refunds_before_win", b"refunds_before_win", "restocked", b"restocked", "session_id", b"session_id", "uncollected_cents", b"uncollected_cents", "url", b"url", "written_off_cents", b"written_off_cents"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.backup import restore
+from orchestrator.mail.moment import moment_of
 from order_queue import commands
 from tests.formats.samples import QUEUE_COMMANDS
 from tests.support.order_queue import NO_BOUNDS, MemoryQueue
@@ -107,6 +108,37 @@ def test_a_shipped_order_whose_payment_was_reversed_cannot_return_its_copies() -
     assert order.then(Settlement(-2_999)).record.bill.state is BillState.PAID
 
 
+def test_a_refund_does_not_make_a_mistyped_payment_permanent() -> None:
+    order = Order().then(Payment("a", 2_999), Payment("b", 130_000), events.Refund(), Reversal(3))
+    assert [refund.amount_cents for refund in order.record.bill.refunds] == [2_999]
+    order.then(Reversal(1))
+    assert order.entries()[3:] == ["cancellation -2999 CN-000001", "reversal of 3 -130000", "reversal of 1 -2999"]
+    assert (order.record.bill.state, order.record.is_sold) == (BillState.REFUNDED, False)
+    assert order.mails() == ["instructions", "receipt"]
+
+
+def test_a_surplus_is_not_returned_as_a_refund_and_again_as_a_surplus() -> None:
+    order = Order().then(Payment("a", 2_999), Payment("b", 500))
+    assert "5.00 GBP too much was paid" in order.tries(events.Refund("part", amount_cents=500)).cause
+
+
+def test_reversing_a_part_of_a_kept_surplus_leaves_the_order_paid() -> None:
+    order = Order().then(Payment("a", 2_999), Payment("b", 500), Payment("c", 300), Settlement(800), Reversal(4))
+    assert order.entries()[5:] == ["reversal of 4 -300", "reversal of 5 -800", "write-off 500"]
+
+
+def test_a_few_coins_do_not_make_a_transfer_or_its_refund_count_as_cash() -> None:
+    order = Order().then(Payment("a", 10, Tender.CASH), events.Received(2_994), Payment("b", 5, Tender.CASH))
+    entries = order.then(events.Refund()).repay().record.entries
+    assert [entry.amount_cents for entry in entries if entry.method == "cash"] == [10, 5]
+
+
+def test_a_receipt_for_a_mistyped_payment_is_replaced() -> None:
+    order = Order().then(Payment("a", 130_000), Settlement(127_001, repay=True), Payment("b", 2_999), Reversal(1))
+    assert order.then(Payment("c", 1)).mails() == ["instructions", "receipt", "receipt"]
+    assert moment_of(order.record, order.record.mails[-1]).received_cents == 2_999
+
+
 def test_refunds_in_parts_return_exactly_the_tax() -> None:
     parts = (events.Refund(key, amount_cents=1_000) for key in "ab")
     order = Order().then(Payment("a", 2_999), *parts, events.Refund())
@@ -130,7 +162,7 @@ def test_a_refund_in_the_dashboard_that_replaces_an_owed_one_gets_no_second_cred
     [
         (Reversal(9), "it has no entry 9"),
         (Reversal(2), "a sale ends when you refund the order"),
-        (Reversal(1), "record the right payment or reverse the refund first"),
+        (Reversal(1), "first record the right payment"),
         (Reversal(3), "the refunded copies may have been sold again"),
         (Payment("a", 1), "already recorded as 29.99 GBP"),
         (Settlement(99), "its payments have changed"),
