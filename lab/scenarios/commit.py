@@ -5,6 +5,7 @@ from typing import Final
 
 from lab.customers import Purchase
 from lab.faults.injector import FaultKind
+from lab.scenarios.elections import tell_election
 from lab.scenarios.events import Event, happened, received, sent, state
 from lab.scenarios.run import Run, short
 from utils.cluster.topology import PAYMENT
@@ -43,7 +44,7 @@ async def after_decision(run: Run) -> None:
     )
     successor = found["node"]
     leads = run.last(f"{successor} to lead", state(successor, role="leader"), before=found)
-    run.tell_election(EXECUTORS, successor, leads["term"], after=order.fault)
+    tell_election(run, EXECUTORS, successor, leads["term"], after=order.fault)
     run.require("no second attempt", not run.seen(sent("Prepare", order_id=run.order_id), after=order.fault))
     run.tell(
         f"{successor} finds the decision of term {order.term} in its log. It sends Decide, and asks for no new votes.",
@@ -160,7 +161,7 @@ async def _new_attempt(run: Run, order: _Interrupted) -> Event:
     decided = run.last("a new leader to decide", happened("decided", order_id=run.order_id, commit=True))
     successor, term = decided["node"], decided["fields"]["epoch"]
     run.require("a decision in a later term", term > order.term)
-    run.tell_election(EXECUTORS, successor, term, after=order.fault)
+    tell_election(run, EXECUTORS, successor, term, after=order.fault)
     prepares, votes = _voting(run, decided, before=decided)
     run.tell(
         f"{successor} has no decision for the order in its log. It makes a new attempt in term {term}, and both "

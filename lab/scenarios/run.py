@@ -10,7 +10,7 @@ import msgspec
 
 from lab.customers import CUSTOMERS, Customers, Purchase
 from lab.faults.injector import DURATION_S_MAX, Fault, FaultKind, Faults
-from lab.scenarios.events import Condition, Event, either, happened, received, sent, state
+from lab.scenarios.events import Condition, Event, either, happened, state
 from lab.timeline import Timeline
 
 # A restart on a busy machine is the slowest thing that a run waits for.
@@ -52,10 +52,11 @@ class Run:
         self._faulty: dict[str, int] = {}
 
     def tell(self, text: str, first: Event, *others: Event) -> None:
-        """Adds a step. Steps are in the order of their last events, so that the recording only moves forward."""
+        """Adds a step once. Steps are in the order of their last events, so the recording only moves forward."""
         step = Step(text, tuple(sorted({event["number"] for event in (first, *others)})))
-        bisect.insort(self.steps, step, key=lambda each: each.events[-1])
-        self.on_change(self)
+        if step not in self.steps:
+            bisect.insort(self.steps, step, key=lambda each: each.events[-1])
+            self.on_change(self)
 
     async def expect(self, what: str, condition: Condition, *, after: Event | None = None) -> Event:
         """Waits for the first matching event of this run, or the first one past `after`. Raises NotObserved."""
@@ -147,34 +148,6 @@ class Run:
         event = await self.expect(what, either(begins, _outcome(purchase)))
         self.require(what, begins(event))
         return purchase, event
-
-    def tell_election(self, cluster: str, winner: str, term: int, *, after: Event) -> None:
-        nodes = self.clusters[cluster]
-        what = f"{winner} to win the election of term {term} after the fault"
-        leads = self.seen(state(winner, role="leader", term=term), after=after)
-        self.require(what, leads)
-        won = leads[0]
-        if not won.get("voted_for"):
-            # Bully and etcd report no votes.
-            self.tell(f"{winner} is the new leader.", won)
-            return
-        request = self.last(what, sent("RequestVote", winner, term=term), after=after, before=won)
-        pre_vote = self.last(what, sent("PreVote", winner, term=term), after=after, before=request)
-        self.tell(
-            f"The election timer of {winner} runs out. After a pre-vote, it is a candidate in term {term} and sends "
-            "RequestVote.",
-            pre_vote,
-            request,
-        )
-        grants = self.seen(received("RequestVoteResponse", winner, term=term, granted=True), after=request, before=won)
-        voters = sorted({grant["peer"] for grant in grants})
-        self.require(what, voters)
-        self.tell(
-            f"{winner} has its own vote and that of {listed(voters)}. With {len(voters) + 1} of {len(nodes)} votes, it "
-            f"is the leader of term {term}.",
-            *grants,
-            won,
-        )
 
     async def _begin(self, fault: Fault, what: str, event: str) -> Event:
         after = self._faulty[fault.process] = self.timeline.number

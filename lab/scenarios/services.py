@@ -5,6 +5,7 @@ from typing import Final
 
 from lab.customers import CUSTOMERS
 from lab.faults.injector import FaultKind
+from lab.scenarios.elections import tell_election, tell_probes
 from lab.scenarios.events import Event, happened, received, sent, state
 from lab.scenarios.run import Run, listed, short
 from utils.cluster.topology import PAYMENT
@@ -91,6 +92,7 @@ async def majority(run: Run) -> None:
     purchase = await run.customers.order()
     first = await run.expect("a pre-vote", sent("PreVote", survivors), after=down)
     node, term = first["node"], first["fields"]["term"] - 1
+    tell_probes(run, [node], after=kills[0], before=first)
     # A pre-vote has one request for each peer, so another request to the same peer belongs to the next pre-vote.
     is_pre_vote = sent("PreVote", node, term=term + 1)
     second = await run.expect(
@@ -110,7 +112,7 @@ async def majority(run: Run) -> None:
     run.order_id = purchase.order_id
     accepted = run.last("the queue to accept the order", happened("accepted", order_id=run.order_id), after=back)
     leads = run.last("a new leader", state(accepted["node"], role="leader"), before=accepted)
-    run.tell_election(QUEUE, leads["node"], leads["term"], after=down)
+    tell_election(run, QUEUE, leads["node"], leads["term"], after=down)
     run.tell(
         f"The customer has repeated the request, and {accepted['node']} accepts the order. This request "
         f"{_response(response)}.",
@@ -157,7 +159,7 @@ async def _replace(run: Run, cluster: str, leader: str) -> str:
     run.tell(f"{leader} is killed while it leads term {last['term']}.", killed)
     is_successor = state(run.clusters[cluster], role="leader", term_above=last["term"])
     won = await run.expect("a new leader", is_successor, after=killed)
-    run.tell_election(cluster, won["node"], won["term"], after=killed)
+    tell_election(run, cluster, won["node"], won["term"], after=killed)
     return str(won["node"])
 
 

@@ -53,6 +53,8 @@ class _Cluster:
         before, self._nodes[name] = self._nodes.get(name), node
         assert before is None or node["term"] >= before["term"], f"the term of {name} decreases"
         self._check_votes(name, node)
+        if before is not None and before["voted_for"] and node["term"] == before["term"]:
+            assert node["voted_for"], f"{name} forgets its vote"
         # Most events only restart a timer.
         if before is None or any(node[key] != before[key] for key in _LOG_FIELDS):
             self._check_committed(name, node)

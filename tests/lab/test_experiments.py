@@ -12,6 +12,7 @@ from playwright.sync_api import Browser, Page, expect
 from bookstore.testing.running import RunningSystem
 from lab.experiments import SCENARIOS
 from lab.faults.injector import FaultKind, unavailable_faults
+from tests.lab.diagram import check_paths
 from tests.lab.invariants import check_frames
 from tests.lab.logs import Logs
 from tests.lab.sentences import check_sentences
@@ -83,6 +84,8 @@ def test_an_experiment_draws_and_says_only_what_happened(page: Page, system: Run
 
     page.get_by_role("button", name="Show the order's diagram").click()
     expect(page.locator("#order-history-heading")).to_contain_text(progress["order_id"][:8])
+    expect(page.locator(".space-time")).to_be_visible()
+    check_paths(page)
 
 
 def test_a_stopped_experiment_says_so_and_its_steps_can_still_be_read(page: Page) -> None:

@@ -38,7 +38,7 @@ class NodeState(_Event, tag="state"):
     role: str
     term: int
     leader: str = ""
-    # The candidate to which this process has granted its vote in this term.
+    # The candidate to which this node has granted its vote in this term.
     voted_for: str = ""
     commit_index: int = 0
     last_index: int = 0
@@ -49,6 +49,8 @@ class NodeState(_Event, tag="state"):
     # The election timer's length, and what is left of it at `at_ms`. A leader has neither.
     timeout_ms: int = 0
     timer_ms: int = 0
+    # True if the process read `voted_for` from its disk. It may then name a leader that the node only followed.
+    is_vote_restored: bool = False
 
 
 class Sent(_Event, tag="sent"):

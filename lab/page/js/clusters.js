@@ -55,7 +55,7 @@ function drawNode(name, node, size, frame) {
   const condition = node?.role || node?.condition === "down" ? node.condition : "silent";
   const role = condition === "down" || condition === "silent" ? "" : node.role;
   const fault = node ? faultText(node, frame) : "";
-  setData(button, { role, condition, colour: role ? node.term % 6 : "" });
+  setData(button, { role, condition, probed: Boolean(node?.hasProbed), colour: role ? node.term % 6 : "" });
   setText(button.querySelector(".term"), role ? String(node.term) : condition === "down" ? "✕" : "?");
   setText(button.querySelector(".role"), role ? `${role}, term ${node.term}` : node?.role ? `was ${node.role}` : "not seen yet");
   setText(button.querySelector(".note"), fault || (role ? voteText(name, node, size) : ""));
@@ -75,7 +75,9 @@ function timerLeft(node, frame) {
 function voteText(name, node, size) {
   const election = node.elections.at(-1);
   if (node.role === "candidate" && election?.term === node.term) return `${voters(election, "granted").length} of ${size} votes`;
-  return node.voted_for && node.role === "follower" ? `voted for ${node.voted_for === name ? "itself" : node.voted_for.at(-1)}` : "";
+  if (node.hasProbed) return "probe refused";
+  if (!node.voted_for || node.role !== "follower") return "";
+  return `${node.is_vote_restored ? "vote on disk:" : "voted for"} ${node.voted_for === name ? "itself" : node.voted_for.at(-1)}`;
 }
 
 const voters = ({ votes }, response) => Object.keys(votes).filter((name) => votes[name] === response).map((name) => name.at(-1)).sort();

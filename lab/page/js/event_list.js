@@ -3,6 +3,7 @@
 import { describe, fateOf, number } from "./events.js";
 import { announce, byId, clockTime, make, setData, setRows, setText } from "./page.js";
 import { recording } from "./recording.js";
+import { withOwnCount } from "./vector_clocks.js";
 
 // The list has this many milestones up to the shown event, and as many after it.
 const LISTED = 40;
@@ -50,12 +51,15 @@ export function drawDetails(entry) {
 
 function fateText(entry) {
   if (entry.event.kind !== "sent") return "";
+  if (entry.event.message === "Probe") return "Refused: nothing listens there.";
   if (entry.arrival) return `Delivered after ${number(Math.round(10 * (entry.arrival.event.at_ms - entry.event.at_ms)) / 10)} ms.`;
   return fateOf(entry, recording.newest.frame.at_ms) === "lost" ? "Lost: it has not arrived." : "Still travelling.";
 }
 
 function fieldsOf({ event, frame }) {
-  return event.kind === "state" ? STATE_FIELDS.map((name) => [name, frame.nodes[event.node][name]]) : Object.entries(event.fields ?? {});
+  if (event.kind === "state") return STATE_FIELDS.map((name) => [name, frame.nodes[event.node][name]]);
+  const sender = event.kind === "sent" ? event.node : event.peer ?? "order_executor";
+  return Object.entries(event.fields ?? {}).map(([name, value]) => [name, name === "clock" ? withOwnCount(value, sender) : value]);
 }
 
 function valueText(value) {

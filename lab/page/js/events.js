@@ -1,5 +1,6 @@
 // Says how important a recorded event is, and puts it into words. This module does not touch the DOM.
 
+import { splitBetween } from "./frames.js";
 import { pointsOf } from "./points.js";
 
 /** Levels of detail. Each includes the ones before it. SILENT events, such as a timer's restart, are never a step. */
@@ -44,19 +45,26 @@ const HAPPENINGS = {
   outcome: ({ state }) => `learn that an order is ${state}`,
   "promises checked": ({ broken }) => `checks the promises: ${broken.length ? `${broken.length} broken` : "all are kept"}`,
 };
+// A new page gets each process's latest events. The end of a fault that the page has not seen is no news.
+const HAS_CAUSE = {
+  "fault ended": (node) => node.fault, started: (node) => !node.isRunning, "heard again": (node) => node.isSilent, "disk has space": (node) => node.isDiskFull,
+};
 
 export const number = (value) => value.toLocaleString("en");
 const entries = (first, last) => (first === last ? `entry ${number(first)}` : `entries ${number(first)}–${number(last)}`);
+const terms = (first, last) => (first === last ? `term ${first}` : `terms ${first}–${last}`);
 const order = (fields) => `order ${fields.order_id.slice(0, 8)}`;
 const where = (node, point) => (point ? ` ${new Map(pointsOf(node)).get(point) ?? point}` : "");
 const decision = (fields) => (fields.commit ? "commit" : "abort");
 
 /** `before` and `after` are the event's node in the frames around it. A received message has the level of its sending. */
 export function levelOf(event, before, after) {
+  if (event.what in HAS_CAUSE && !(before && HAS_CAUSE[event.what](before))) return SILENT;
+  if (event.message === "Probe") return MILESTONE;
   if (event.kind === "happened") return ORDER_EVENTS.includes(event.what) ? PROTOCOL : MILESTONE;
   if (event.kind === "state") {
     if (!before?.role) return SILENT;
-    if (before.role !== after.role || !before.isRunning) return MILESTONE;
+    if (before.role !== after.role || !before.isRunning || after.term > before.term + 1) return MILESTONE;
     if (before.term !== after.term || before.voted_for !== after.voted_for) return PROTOCOL;
     return stateChanges(before, after).length ? REPLICATION : SILENT;
   }
@@ -66,12 +74,13 @@ export function levelOf(event, before, after) {
 }
 
 function stateChanges(before, after) {
-  if (!before.isRunning) return [`recovers as a ${after.role} in term ${after.term}`];
+  if (!before.isRunning) return [`recovers as a ${after.role} in term ${after.term}${after.voted_for ? `, and reads voted_for ${after.voted_for} from its disk` : ""}`];
   const isNewTerm = before.term !== after.term;
   const hasVoted = after.voted_for && (isNewTerm || before.voted_for !== after.voted_for);
   const firstNew = before.truncated?.number > before.number ? before.truncated.first_index : before.last_index + 1;
   return [
     before.role !== after.role ? `${ROLES[after.role]} in term ${after.term}` : isNewTerm && `moves to term ${after.term}`,
+    after.term > before.term + 1 && `skips ${terms(before.term + 1, after.term - 1)}`,
     hasVoted && after.role === "follower" && `votes for ${after.voted_for}`,
     after.last_index >= firstNew && `appends ${entries(firstNew, after.last_index)}`,
     after.commit_index > before.commit_index && `advances its commit index to ${number(after.commit_index)}`,
@@ -85,6 +94,7 @@ export function titleOf({ message, fields }) {
     : message === "AppendEntriesResponse" ? (fields.success ? "success" : "rejected")
     : message.endsWith("VoteResponse") ? (fields.granted ? "granted" : "refused")
     : message === "Decide" ? decision(fields)
+    : message === "Probe" ? "refused"
     : fields.vote ?? fields.resolution;
   return gist ? `${message} (${gist})` : message;
 }
@@ -97,6 +107,7 @@ export function recipientOf({ event, arrival }) {
 
 /** Returns "delivered", "delayed", "lost" or "travelling" for a sent message, given the time of the newest event. */
 export function fateOf({ event, arrival }, newestMs) {
+  if (event.message === "Probe") return "lost";
   const isLate = (arrival?.event.at_ms ?? newestMs) - event.at_ms > LATE_MS;
   return arrival ? (isLate ? "delayed" : "delivered") : isLate ? "lost" : "travelling";
 }
@@ -105,9 +116,17 @@ export function fateOf({ event, arrival }, newestMs) {
 export function describe(entry) {
   const { event, before, frame } = entry;
   const { node, fields = {} } = event;
+  if (event.message === "Probe") return `${node} probes its leader ${event.peer} and is refused, so its election timer jumps from ${fields.timer_before_ms} to ${fields.timer_ms} ms`;
   if (event.kind === "sent") return `${node} sends ${titleOf(event)} to ${recipientOf(entry)}`;
   if (event.kind === "received") return `${node} receives ${titleOf(event)}${event.peer ? ` from ${event.peer}` : ""}`;
   if (event.kind === "happened") return `${node} ${HAPPENINGS[event.what]?.(fields, node) ?? event.what}`;
   if (!before?.role) return `${node} is ${event.role} in term ${event.term}`;
-  return `${node} ${stateChanges(before, frame.nodes[node]).join(", ") || `is ${event.role} in term ${event.term}`}`;
+  return `${node} ${[...failedElection(entry), ...stateChanges(before, frame.nodes[node])].join(", ") || `is ${event.role} in term ${event.term}`}`;
+}
+
+function failedElection({ event, before, frame }) {
+  const givesUp = before.isRunning && before.role === "candidate" && (event.role === "pre-candidate" || event.term > before.term);
+  if (!givesUp) return [];
+  const rivals = splitBetween(frame, event.node, before.term).filter((name) => name !== event.node);
+  return [`has no majority in term ${before.term}${rivals.length ? ` (a split vote with ${rivals.join(" and ")})` : ""}`];
 }

@@ -5,7 +5,7 @@ const ORDERS_KEPT = 30;
 const FATAL_FAULTS = ["kill", "down", "die-at"];
 const CONDITIONS = { pause: "paused", "pause-at": "paused", cut: "partitioned", deafen: "one-way", slow: "slow", disk: "slow" };
 // The events leave out fields that have these values.
-const DEFAULTS = { leader: "", voted_for: "", commit_index: 0, last_index: 0, terms: [], match_index: {}, timeout_ms: 0, timer_ms: 0 };
+const DEFAULTS = { leader: "", voted_for: "", commit_index: 0, last_index: 0, terms: [], match_index: {}, timeout_ms: 0, timer_ms: 0, is_vote_restored: false };
 const NEW_NODE = { ...DEFAULTS, role: "", term: 0, condition: "up", since_ms: 0, isRunning: true, fault: "", armed: "", elections: [] };
 
 /**
@@ -14,6 +14,7 @@ const NEW_NODE = { ...DEFAULTS, role: "", term: 0, condition: "up", since_ms: 0,
  * - `fault` and `armed`: the kind of its active fault, and of the fault that waits at a crash point;
  * - `elections`: its latest candidacies, as { term, votes, isWon };
  * - `acknowledged`: the highest index that it has confirmed to this term's leader;
+ * - `hasProbed`: true from a refused probe of its leader until its election timer restarts;
  * - `truncated`: the entries that it deleted last, as { first_index, last_index, at_ms, number }.
  */
 export const emptyFrame = () => ({ number: 0, at_ms: 0, nodes: {}, orders: [] });
@@ -34,6 +35,7 @@ export function apply(frame, event) {
 const CHANGES = {
   state(before, { kind, node: name, ...state }) {
     const node = { ...before, ...DEFAULTS, ...state, isRunning: true };
+    node.hasProbed &&= node.role === "follower" && node.term === before.term && node.timer_ms <= before.timer_ms;
     if (node.term !== before.term) node.acknowledged = before.role ? 0 : node.last_index;
     if (node.role === "candidate" && node.voted_for === name && node.elections.at(-1)?.term !== node.term) {
       node.elections = [...node.elections, { term: node.term, votes: { [name]: "granted" }, isWon: false }].slice(-ELECTIONS_KEPT);
@@ -41,7 +43,8 @@ const CHANGES = {
     return node.role === "leader" && before.role !== "leader" ? withElection(node, node.term, () => ({ isWon: true })) : node;
   },
 
-  sent(node, { message, fields }) {
+  sent(node, { message, fields, at_ms }) {
+    if (message === "Probe") return { ...node, hasProbed: true, timer_ms: fields.timer_ms, at_ms };
     const isProgress = message === "AppendEntriesResponse" && fields.match_index > node.acknowledged;
     return isProgress ? { ...node, acknowledged: fields.match_index } : node;
   },
@@ -100,3 +103,11 @@ export function termAt(node, index) {
 
 /** Returns "db_node" for "db-node2", as utils/cluster/topology.py does. */
 export const clusterOf = (name) => name.replace(/_?\d+$/, "").replace("db-node", "db_node");
+
+/** Returns the candidates of a term in this node's cluster, if there were several and none is known to have won. */
+export function splitBetween(frame, name, term) {
+  const candidacies = Object.entries(frame.nodes)
+    .filter(([other]) => clusterOf(other) === clusterOf(name))
+    .flatMap(([other, { elections }]) => elections.filter((election) => election.term === term).map(({ isWon }) => ({ other, isWon })));
+  return candidacies.length > 1 && !candidacies.some(({ isWon }) => isWon) ? candidacies.map(({ other }) => other).sort() : [];
+}

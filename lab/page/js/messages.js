@@ -5,13 +5,14 @@
 
 import { describe, fateOf, HEARTBEAT, LATE_MS, recipientOf, titleOf } from "./events.js";
 import { drawDetails } from "./event_list.js";
-import { byId, make, setData } from "./page.js";
+import { freest, sharesNear } from "./free_space.js";
+import { byId, make, setData, setText } from "./page.js";
 import { recording } from "./recording.js";
 import { TRAVEL_MS } from "./slow_motion.js";
 
 // Each message's family, which sets its colour, and the letter of a request. A response shows its result instead.
 const LOOKS = {
-  PreVote: ["pre-vote", "?"], PreVoteResponse: ["pre-vote"], RequestVote: ["vote", "V"], RequestVoteResponse: ["vote"], TimeoutNow: ["vote", "T"],
+  Probe: ["vote", "!"], PreVote: ["pre-vote", "?"], PreVoteResponse: ["pre-vote"], RequestVote: ["vote", "V"], RequestVoteResponse: ["vote"], TimeoutNow: ["vote", "T"],
   AppendEntries: ["append", "A"], AppendEntriesResponse: ["append"], InstallSnapshot: ["append", "S"], InstallSnapshotResponse: ["append"],
   Prepare: ["commit", "P"], Vote: ["commit"], Decide: ["commit", "D"], Acknowledgement: ["commit"], Resolve: ["commit", "R"], Resolution: ["commit"],
 };
@@ -20,7 +21,11 @@ const SAMPLE_TRAVEL_MS = 550;
 const LOST_SHOWN_MS = 200;
 // How far along its way a paused message is drawn. A lost one gets no further than the middle.
 const [SENT, MIDDLE, ARRIVED] = [0.15, 0.5, 0.92];
+// As in stage.css: the size of a message's button, and how far its arrow lies beside the line between the two nodes.
+const [BUTTON_PX, ASIDE_PX] = [24, 9];
 const layer = byId("messages");
+// The name of the paused view's current message.
+const title = layer.appendChild(make("span", { id: "message-title", "aria-hidden": "true", hidden: "" }));
 const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
 // The messages on the screen, by the key that limits how many there are.
 const drawn = new Map();
@@ -31,6 +36,7 @@ export function drawMessages() {
   const { mode, times, shown } = recording;
   const isContinued = mode === previous.mode && times === previous.times;
   if (!isContinued || !shown) keepOnly([]);
+  title.hidden = true;
   // Moving messages cannot be reached by keyboard. Pausing or stepping makes them stand still.
   layer.ariaHidden = String(mode !== "paused");
   if (!shown) return void (previous = {});
@@ -74,9 +80,25 @@ function drawStill(shown) {
     const element = drawn.get(entry) ?? add(entry, entry);
     const hasArrived = entry.arrival === shown;
     if (!element) continue;
-    element.style.setProperty("--progress", hasArrived ? ARRIVED : entry === shown && !isStuck(entry) ? SENT : MIDDLE);
+    const preferred = entry === shown && !isStuck(entry) ? SENT : MIDDLE;
+    const share = hasArrived ? ARRIVED : freest(layer, sharesNear(preferred).map(element.pointAt), BUTTON_PX / 2, BUTTON_PX / 2).share;
+    element.style.setProperty("--progress", share);
+    if (entry === current) drawTitle(entry, sharesNear(share).map(element.pointAt));
     setData(element, { current: entry === current, lost: !hasArrived && isStuck(entry) });
   }
+}
+
+function drawTitle({ event }, points) {
+  setText(title, titleOf(event));
+  title.hidden = false;
+  const [width, height] = [title.offsetWidth, title.offsetHeight];
+  const [across, down] = [(width + BUTTON_PX) / 2, (height + BUTTON_PX) / 2];
+  const [button] = points;
+  const beside = points
+    .flatMap(({ x, y }) => [{ x, y: y - down }, { x, y: y + down }, { x: x - across, y }, { x: x + across, y }])
+    .filter(({ x, y }) => Math.abs(x - button.x) > across - 1 || Math.abs(y - button.y) > down - 1);
+  const { x, y } = freest(layer, beside, width, height);
+  title.style.translate = `${x - width / 2}px ${y - height / 2}px`;
 }
 
 function drawSlowly(times) {
@@ -129,6 +151,10 @@ function add(entry, key) {
     make("button", { type: "button", "aria-label": describe(entry), "data-title": titleOf(event), "data-sign": letter ?? (isRefusal ? "−" : "+"), click: () => inspect(entry) }));
   const angle = Math.atan2(to.y - from.y, to.x - from.x);
   element.length = Math.hypot(to.x - from.x, to.y - from.y) - from.radius - to.radius;
+  element.pointAt = (share) => {
+    const [along, cos, sin] = [from.radius + share * element.length, Math.cos(angle), Math.sin(angle)];
+    return { share, x: from.x + along * cos - ASIDE_PX * sin, y: from.y + along * sin + ASIDE_PX * cos };
+  };
   const geometry = { x: `${from.x}px`, y: `${from.y}px`, angle: `${angle}rad`, start: `${from.radius}px`, length: `${element.length}px` };
   for (const [name, value] of Object.entries(geometry)) element.style.setProperty(`--${name}`, value);
   layer.append(element);

@@ -63,9 +63,9 @@ function render(trace, recorded, selection) {
     ...trace.missing.map((part) => `${part.part} did not respond.`),
   ];
   const hints = [
-    "Time runs down. A clock has one entry for each lane with events, from left to right, and counts only the events shown. An arrow is a message. It bends at a host that passes the clock on without an event.",
+    "Time runs down. A clock has one entry for each lane with events, from left to right, and counts only the events shown. An arrow is a message. It bends at a process that passes the clock on without an event. A dashed arrow goes through a cluster's log. Raft's own messages are left out.",
     `Verification: ${Object.entries(STEPS).map(([letter, words]) => `${letter}: ${words}.`).join(" ")}`,
-    ...(recorded.length ? [] : ["The lab has no recording of this order, so the diagram cannot show faults or repeated messages."]),
+    ...(recorded.length ? [] : ["The lab has no recording of this order, so the diagram cannot show faults, repeated messages, or which node of a cluster acted."]),
     // The recording names the executors, although no service stores them.
     ...trace.unrecorded.filter((what) => !(what.startsWith("which executor") && diagram.attempts.some((attempt) => attempt.leader))).map((what) => `No service has stored ${reworded(what)}.`),
   ];
@@ -82,9 +82,9 @@ function render(trace, recorded, selection) {
   ];
 }
 
-function listItem({ host, event, text, clock }) {
+function listItem({ lane, event, text, clock }) {
   if (!clock) return make("li", {}, text);
-  return make("li", {}, `${host}: ${event} (${text}) `, make("code", {}, Object.entries(clock).map((entry) => entry.join(" ")).join(", ")));
+  return make("li", {}, `${lane}: ${event} (${text}) `, make("code", {}, Object.entries(clock).map((entry) => entry.join(" ")).join(", ")));
 }
 
 function attemptsTable({ attempts, nameOf }) {

@@ -22,8 +22,9 @@ export function reports(recorded, { host, event, attempt }) {
 
 /**
  * `events` are the rows with clocks. A returned row may have:
- * `causes`, the row at which its message arrives; `follows`, the row at which its message was first sent (and `via`);
- * `lostTo`, the host at which its message did not arrive; and `repeats`, the event that it reports again.
+ * `causes`, the row at which its message arrives; `follows`, the row at which its message was first sent;
+ * `lostTo`, the host at which its message did not arrive; `repeats`, the event that it reports again; and `finds`, the
+ * event that it reads from the log.
  */
 export function messageRows(recorded, events, isCompleted) {
   const receiptsOf = (sent) => recorded.filter((event) => event.sent === sent.number);
@@ -57,7 +58,7 @@ export function messageRows(recorded, events, isCompleted) {
       if (effect?.place < receipt.number) {
         const origin = row ?? (message === "Decide" ? decided : events.find((event) => event.event === "prepare" && isSameAttempt(event.attempt, attemptOf(sent))));
         const already = effect.event === "busy" ? "was busy before" : `has already ${effect.event}`;
-        rows.push(rowAt(receipt, `${receipt.node} receives ${message} again, and ${already}`, { participant, follows: origin, via: EXECUTOR, repeats: effect }));
+        rows.push(rowAt(receipt, `${receipt.node} receives ${message} again, and ${already}`, { participant, follows: origin, repeats: effect }));
       } else if (row && effect) row.causes = effect;
       else if (row) rows.push(rowAt(receipt, `${receipt.node} receives ${message}`, { participant, follows: row }));
     }
@@ -81,7 +82,7 @@ export function messageRows(recorded, events, isCompleted) {
     if (toRequest) response(event, toRequest);
     else if (event.kind === "sent" && event.message in RESPONSES) request(event);
     else if (isMessage(event, "received", "Resolution")) addOrCount(event, `${event.node} is in doubt, asks, and is told: ${event.fields.resolution}`);
-    else if (event.what === "decision found") rows.push(rowAt(event, `${event.node} finds the decision in its log`));
+    else if (event.what === "decision found") rows.push(rowAt(event, `${event.node} finds the decision in its log`, { finds: decided }));
     else if (event.what === "decision refused") rows.push(rowAt(event, `${event.node} cannot record a decision: term ${event.fields.epoch} is over`));
   }
   return rows;

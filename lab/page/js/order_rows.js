@@ -1,21 +1,23 @@
 // Combines an order's stored history (the trace) with the lab's recording into the rows and arrows of one diagram.
 //
-// A row has a `host`, a `text` and a `mark`. Only events have a `clock`: faults and repeated messages tick none.
+// A row has a `text`, a `mark`, a `host` (a service or a whole cluster) and a `lane` (the process that acts). Only events
+// have a `stored` clock and a `clock` to show: faults and repeated messages tick none.
 // `place` is a position in the recording, which is in causal order.
 
+import { connect } from "./order_arrows.js";
 import { faultRows } from "./order_faults.js";
 import { isMessage, messageRows, reports } from "./order_messages.js";
-import { EXECUTOR, HOSTS, QUEUE, VERIFICATION, VERIFIERS, attemptNamer, attemptOf, eventText, hostOf, isSameAttempt } from "./order_words.js";
+import { EXECUTOR, HOSTS, VERIFICATION, attemptNamer, attemptOf, eventText, hostOf, isSameAttempt } from "./order_words.js";
 import { seconds } from "./page.js";
-import { causalPairs, inCausalOrder, relation } from "./vector_clocks.js";
+import { epochOf, relation } from "./vector_clocks.js";
 
 const WAIT_MS_MIN = 500;
+// Nothing says which executor processed a refund.
+const REFUND = ["refund requested", "refunded", "restocked"];
 
 /** `recorded` is empty for an order that was placed while the lab was closed. */
 export function orderDiagram(trace, recorded) {
-  // Among concurrent events, those of an earlier term come first.
-  const byTerm = withRecordedPrepares(trace.events, recorded).sort((a, b) => (a.attempt?.epoch ?? 0) - (b.attempt?.epoch ?? 0));
-  const events = inCausalOrder(byTerm);
+  const events = inCausalOrder(withRecordedPrepares(trace.events, recorded));
   const attempts = attemptsOf(trace, events);
   const nameOf = attemptNamer(attempts);
   place(events, recorded);
@@ -27,18 +29,53 @@ export function orderDiagram(trace, recorded) {
   const messages = messageRows(recorded, events, trace.queue.ended);
   const sorted = [...events, ...abandonedRows(recorded, events), ...messages, ...faultRows(recorded)].sort((a, b) => a.place - b.place);
   const rows = withWaits(withGaps(sorted, nameOf));
-  const hosts = [...new Set([...HOSTS, ...sorted.flatMap((row) => [row.host, row.lostTo ?? row.host])])].filter((host) => rows.some((row) => row.host === host || row.lostTo === host));
-  return { hosts, rows, arrows: arrowsOf(events, messages, rows), attempts, nameOf };
+  const leaderOf = (epoch) => leaderLane(epoch, recorded);
+  for (const row of rows.filter((each) => each.host)) row.lane = laneOf(row, leaderOf);
+  for (const row of rows.filter((each) => each.lostTo)) row.lostTo = lastLane(row.lostTo, rows, row);
+  const arrows = connect(rows, (event) => lastExecutor(event, recorded) ?? (REFUND.includes(event.event) ? EXECUTOR : leaderOf(epochOf(event.stored))));
+  const lanes = new Set([...rows.flatMap((row) => [row.lane, row.lostTo]), ...arrows.map((arrow) => arrow.via)].filter(Boolean));
+  const rank = (lane) => (HOSTS.includes(hostOf(lane)) ? HOSTS.indexOf(hostOf(lane)) : HOSTS.length);
+  return { lanes: [...lanes].sort((a, b) => rank(a) - rank(b)), rows, arrows, attempts, nameOf };
+}
+
+/** Only the recording says which node of a cluster acted. Without it, the cluster's log stands for its nodes. */
+function laneOf({ node = "", host, attempt }, leaderOf) {
+  if (/\d$/.test(node)) return node;
+  return host === EXECUTOR && attempt ? leaderOf(attempt.epoch) : host;
+}
+
+/** Executors keep their attempts in memory, so each leader needs its own lane even if its name is unknown. */
+function leaderLane(epoch, recorded) {
+  const leads = (each) => hostOf(each.node) === EXECUTOR && (isMessage(each, "sent", "Prepare") ? each.fields.epoch : each.term) === epoch;
+  return recorded.find(leads)?.node ?? `${EXECUTOR}_term_${epoch}`;
+}
+
+/** Returns the lane in which the host acted last before this row, or else the first in which it appears. */
+function lastLane(host, rows, row) {
+  const acted = rows.slice(0, rows.indexOf(row)).findLast((each) => each.host === host && !each.isOutage && each.mark !== "recovery");
+  return (acted ?? rows.find((each) => each.host === host))?.lane ?? host;
+}
+
+/** Returns the executor whose message led to this event of a participant or of the queue, if it was recorded. */
+function lastExecutor({ witness, attempt }, recorded) {
+  const isSent = (each) => each.kind === "sent" && hostOf(each.node) === EXECUTOR && isSameAttempt(attempt, attemptOf(each));
+  return recorded.findLast((each) => each.number < witness?.number && (attempt ? isSent(each) : isMessage(each, "received", "Acknowledgement")))?.node;
+}
+
+/** An event has more causes than any of its causes has. Among concurrent events, those of an earlier term come first. */
+function inCausalOrder(events) {
+  const causes = new Map(events.map((event) => [event, events.filter((other) => relation(other.stored, event.stored) === "before").length]));
+  return events.toSorted((a, b) => causes.get(a) - causes.get(b) || (a.attempt?.epoch ?? 0) - (b.attempt?.epoch ?? 0));
 }
 
 const isPrepareOf = (event, attempt) => event.event === "prepare" && isSameAttempt(event.attempt, attempt);
 
 /** A leader stores its "prepare" event with its decision. If it dies first, only its Prepare message has the clock. */
 function withRecordedPrepares(stored, recorded) {
-  const events = stored.map((event) => ({ ...event, clock: event.storedClock ?? event.clock }));
+  const events = stored.map((event) => ({ ...event, stored: event.storedClock ?? event.clock }));
   for (const sent of recorded.filter((event) => isMessage(event, "sent", "Prepare") && event.fields.clock)) {
     const attempt = attemptOf(sent);
-    if (!events.some((event) => isPrepareOf(event, attempt))) events.push({ host: EXECUTOR, event: "prepare", attempt, clock: sent.fields.clock });
+    if (!events.some((event) => isPrepareOf(event, attempt))) events.push({ host: EXECUTOR, event: "prepare", attempt, stored: sent.fields.clock });
   }
   return events;
 }
@@ -87,7 +124,7 @@ function place(events, recorded) {
     const witness = witnessOf(event, recorded);
     if (witness) Object.assign(event, { witness, place: witness.number, atMs: witness.at_ms, node: witness.node });
   }
-  const places = (event, side) => events.filter((other) => other.place !== undefined && relation(other.clock, event.clock) === side).map((other) => other.place);
+  const places = (event, side) => events.filter((other) => other.place !== undefined && relation(other.stored, event.stored) === side).map((other) => other.place);
   // A process may record an event after its effects, so no event is placed below one that it happened before.
   for (const event of events) if (event.place !== undefined) event.place = Math.min(event.place, ...places(event, "after"));
   // An event that was not recorded follows its causes directly. Without recorded causes, it precedes its effects directly.
@@ -103,7 +140,7 @@ function withGaps(rows, nameOf) {
   return rows.flatMap((row) => {
     if (!row.attempt || row.host === EXECUTOR || seen.some((attempt) => isSameAttempt(attempt, row.attempt))) return [row];
     seen.push(row.attempt);
-    return [{ host: EXECUTOR, mark: "gap", text: `The Prepare of the ${nameOf(row.attempt)} was not stored` }, row];
+    return [{ host: EXECUTOR, attempt: row.attempt, mark: "gap", text: `The Prepare of the ${nameOf(row.attempt)} was not stored` }, row];
   });
 }
 
@@ -120,23 +157,4 @@ function withWaits(rows) {
     const next = done < 0 ? undefined : rows.slice(index).find((each) => each.event && each.event === VERIFICATION[done + 1]);
     return [{ mark: "wait", text: next ? `The order waits ${seconds(waitedMs)} for ${next.event}` : `${seconds(waitedMs)} pass` }, row];
   });
-}
-
-/** An arrow goes `from` one row `to` another, and `via` the host that passes the clock on without an event. */
-function arrowsOf(events, messages, rows) {
-  const arrows = messages.flatMap((row) => [...(row.causes ? [{ from: row, to: row.causes }] : []), ...(row.follows ? [{ from: row.follows, to: row, via: row.via }] : [])]);
-  const explained = new Set(arrows.map((arrow) => arrow.to));
-  for (const [cause, to] of causalPairs(events)) {
-    if (explained.has(to)) continue;
-    // If a participant had to respond again, its last response is the one that counted.
-    const from = rows.slice(0, rows.indexOf(to)).findLast((row) => row.repeats === cause) ?? cause;
-    arrows.push({ from, to, via: relay(from.host, to.host) });
-  }
-  return arrows;
-}
-
-/** The verification services reach the queue only through the orchestrator, and the participants only talk to an executor. */
-function relay(from, to) {
-  if (VERIFIERS.includes(from)) return to === QUEUE ? "orchestrator" : undefined;
-  return from === "orchestrator" || from === EXECUTOR || to === EXECUTOR ? undefined : EXECUTOR;
 }

@@ -6,9 +6,9 @@ export const VERIFIERS = ["transaction_verification", "fraud_detection", "sugges
 /** In the order of the lanes, and of the entries of a displayed clock. */
 export const HOSTS = ["orchestrator", ...VERIFIERS, QUEUE, EXECUTOR, "database", "payment"];
 
-const PREFIXES = { order_queue_: QUEUE, order_executor_: EXECUTOR, "db-node": "database", "payment-service": "payment" };
+const PREFIXES = { order_queue_: QUEUE, order_executor_: EXECUTOR, "db-node": "database", "payment-service": "payment", orchestrator: "orchestrator" };
 
-/** Returns the host of a process. A cluster counts as one host. */
+/** Returns the host of a process. In the stored history, a cluster counts as one host. */
 export const hostOf = (node) => Object.entries(PREFIXES).find(([prefix]) => node.startsWith(prefix))?.[1] ?? node;
 
 /** The verification steps, as in utils/verification/events.py. */

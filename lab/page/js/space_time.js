@@ -1,11 +1,11 @@
-// Draws the rows and arrows of order_rows.js as a space-time diagram, with one lane per host and time running downwards.
+// Draws the rows and arrows of order_rows.js as a space-time diagram, with one lane per process and time running downwards.
 //
 // The lanes are an SVG picture. Each row is also a line of text beside them, and a row with a clock can be selected.
 
 import { byId, count, draw, make, setText } from "./page.js";
 import { relation } from "./vector_clocks.js";
 
-const LANE = 80;
+const LANE = 54;
 const ROW = 24;
 const LEFT = 44;
 const RELATIONS = { same: "selected", before: "before", after: "after", concurrent: "concurrent" };
@@ -46,10 +46,10 @@ const legend = (label, entries) => make("ul", { class: "order-legend", "aria-lab
 
 /** `selection.key` names the selected event. The caller keeps `selection`, so that it survives a redraw. */
 export function spaceTimeDiagram(diagram, selection) {
-  const { hosts, rows } = diagram;
-  const clockHosts = hosts.filter((host) => rows.some((row) => row.clock && row.host === host));
-  const clockText = ({ clock }) => `[${clockHosts.map((host) => clock[host] ?? 0).join(" ")}]`;
-  const { picture, marks } = lanes(diagram);
+  const { lanes, rows } = diagram;
+  const clockLanes = lanes.filter((lane) => rows.some((row) => row.clock && row.lane === lane));
+  const clockText = ({ clock }) => `[${clockLanes.map((lane) => clock[lane] ?? 0).join(" ")}]`;
+  const { picture, marks } = drawLanes(diagram);
   const lines = rows.map((row) => line(row, clockText, () => select(row)));
   const summary = make("span", { role: "status" });
   const clear = make("button", { type: "button", id: "order-clear", class: "link", click: deselect }, "Clear the selection");
@@ -81,7 +81,7 @@ export function spaceTimeDiagram(diagram, selection) {
 
   const sheet = make("div", { class: "space-time" },
     make("div", { class: "order-hosts", "aria-hidden": "true" },
-      ...hosts.map((host) => make("span", { class: "order-host" }, host.replaceAll("_", " "))),
+      ...lanes.map((lane) => make("span", { class: "order-host" }, lane.replace(/^order_/, "").replaceAll("_", " "))),
       make("span", { class: "order-clock" }, "vector clock")),
     make("div", { class: "order-rows" }, make("div", { role: "radiogroup", "aria-label": "Events" }, ...lines), picture));
   for (const [name, pixels] of Object.entries({ lane: LANE, row: ROW, left: LEFT, lanes: widthOf(diagram) })) sheet.style.setProperty(`--order-${name}`, `${pixels}px`);
@@ -107,34 +107,32 @@ function line(row, clockText, onSelect) {
 }
 
 /** Leaves room for the labels of the last lane. */
-function widthOf({ hosts, rows }) {
-  const labels = rows.filter((row) => row.event && row.host === hosts.at(-1)).map((row) => 20 + row.event.length * 6.5);
-  return LEFT + (hosts.length - 1) * LANE + Math.max(LANE, ...labels);
+function widthOf({ lanes, rows }) {
+  const labels = rows.filter((row) => row.event && row.lane === lanes.at(-1)).map((row) => 20 + row.event.length * 6.5);
+  return LEFT + (lanes.length - 1) * LANE + Math.max(LANE, ...labels);
 }
 
 /** Returns the picture, and each row's mark in it. */
-function lanes({ hosts, rows, arrows }) {
-  const [width, height] = [widthOf({ hosts, rows }), rows.length * ROW];
-  const laneX = (host) => LEFT + hosts.indexOf(host) * LANE;
-  // The fault of one node is drawn beside its cluster's lane, because the other nodes keep running.
-  const x = (row) => laneX(row.host) - (row.isOutage || row.mark === "recovery" ? nodeOffset(row.node) : 0);
+function drawLanes({ lanes, rows, arrows }) {
+  const [width, height] = [widthOf({ lanes, rows }), rows.length * ROW];
+  const laneX = (lane) => LEFT + lanes.indexOf(lane) * LANE;
+  const x = (row) => laneX(row.lane);
   const y = (row) => (rows.indexOf(row) + 0.5) * ROW;
-  const marks = rows.map((row) => row.host && shape(row.mark, { transform: `translate(${x(row)} ${y(row)})` }));
+  const marks = rows.map((row) => row.lane && shape(row.mark, { transform: `translate(${x(row)} ${y(row)})` }));
 
-  function path({ from, to, via }) {
-    const isRelayed = hosts.includes(via);
-    // A direct arrow over several rows is curved, so that it does not run through the marks between its ends.
-    const sag = y(to) - y(from) > ROW ? [x(from) + (x(to) - x(from)) * 0.3, y(to)] : [x(from), y(from)];
-    const [lastX, lastY] = isRelayed ? [laneX(via), y(to) - ROW / 2] : sag;
+  function path({ from, to, via, bend }) {
+    // An arrow over several rows is curved, so that it does not run through the marks between its ends.
+    const sag = (endX, endY) => (endY - y(from) > ROW ? [x(from) + (endX - x(from)) * 0.3, endY] : [x(from), y(from)]);
+    const [lastX, lastY] = via ? [laneX(via), y(bend) - ROW / 2] : sag(x(to), y(to));
     // Stop short of the mark, so that the arrowhead stays visible.
     const share = 1 - 9 / Math.hypot(x(to) - lastX, y(to) - lastY);
     const end = [lastX + (x(to) - lastX) * share, lastY + (y(to) - lastY) * share];
-    return `M${x(from)},${y(from)} ${isRelayed ? `L${lastX},${y(from) + ROW / 2} L${lastX},${lastY} L` : `Q${sag} `}${end}`;
+    return `M${x(from)},${y(from)} Q${via ? `${sag(lastX, lastY)} ${lastX},${lastY} L` : `${lastX},${lastY} `}${end}`;
   }
 
   /** A label stands on the side from which no arrow arrives. */
   function label(row) {
-    const isLeft = arrows.some(({ from, to, via }) => to === row && hosts.indexOf(hosts.includes(via) ? via : from.host) > hosts.indexOf(row.host));
+    const isLeft = arrows.some(({ from, to, via }) => to === row && laneX(via ?? from.lane) > x(row));
     return draw("text", { x: x(row) + (isLeft ? -11 : 11), y: y(row) + 2, "text-anchor": isLeft ? "end" : "start" }, row.event);
   }
 
@@ -143,18 +141,13 @@ function lanes({ hosts, rows, arrows }) {
     return draw("g", { class: "order-lost" }, draw("path", { d: `M${x(row)} ${y(row)}L${end}` }), draw("path", { d: CROSS, transform: `translate(${end}) scale(0.7)` }));
   }
 
-  const picture = draw("svg", { width, height, role: "img", "aria-label": `The lanes of ${hosts.join(", ")}. The rows beside them say the same in words.` },
+  const picture = draw("svg", { width, height, role: "img", "aria-label": `The lanes of ${lanes.join(", ")}. The rows beside them say the same in words.` },
     draw("marker", { id: "order-arrowhead", viewBox: "0 -4 8 8", refX: 7, markerWidth: 6, markerHeight: 6, orient: "auto" }, draw("path", { d: "M0-4L8 0L0 4Z" })),
-    ...hosts.map((host) => draw("line", { class: "order-lane", x1: laneX(host), x2: laneX(host), y2: height })),
+    ...lanes.map((lane) => draw("line", { class: "order-lane", x1: laneX(lane), x2: laneX(lane), y2: height })),
     ...rows.filter((row) => row.isOutage).map((row) => draw("line", { class: "order-outage", x1: x(row), x2: x(row), y1: y(row), y2: row.end ? y(row.end) : height })),
-    ...arrows.map((arrow) => draw("path", { class: "order-arrow", d: path(arrow), "marker-end": "url(#order-arrowhead)" })),
+    ...arrows.map((arrow) => draw("path", { class: arrow.isLog ? "order-arrow order-log" : "order-arrow", d: path(arrow), "marker-end": "url(#order-arrowhead)" })),
     ...rows.filter((row) => row.lostTo).map(lost),
     ...marks.filter(Boolean),
     ...rows.filter((row) => row.event).map(label));
   return { picture, marks };
-}
-
-function nodeOffset(node) {
-  const number = Number(node.match(/\d$/)?.[0] ?? 0);
-  return number && 6 + number * 8;
 }

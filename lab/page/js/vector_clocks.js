@@ -8,30 +8,15 @@ export function relation(a, b) {
   return isAtMost(b, a) ? "after" : "concurrent";
 }
 
-/** Sorts events causally, and renumbers their clocks to count only these events, like orchestrator/status/shiviz.py. */
-export function inCausalOrder(events) {
-  const renumbered = events.map((event) => {
-    const clock = {};
-    for (const { host, clock: own } of events) {
-      if (own[host] <= (event.clock[host] ?? 0)) clock[host] = (clock[host] ?? 0) + 1;
-    }
-    return { ...event, clock };
-  });
-  const sum = ({ clock }) => Object.values(clock).reduce((total, count) => total + count, 0);
-  return renumbered.sort((a, b) => sum(a) - sum(b));
-}
+export const merged = (a = {}, b = {}) => ({ ...a, ...Object.fromEntries(Object.entries(b).filter(([name, count]) => count > (a[name] ?? 0))) });
 
-/** Returns the [cause, effect] pairs between hosts that no other pair implies. `events` are in causal order. */
-export function causalPairs(events) {
-  const last = {};
-  const pairs = [];
-  for (const event of events) {
-    const known = last[event.host]?.clock ?? {};
-    const news = events.filter(({ host, clock }) => host !== event.host && clock[host] === event.clock[host] && clock[host] > (known[host] ?? 0));
-    for (const each of news) {
-      if (!news.some((other) => relation(each.clock, other.clock) === "before")) pairs.push([each, event]);
-    }
-    last[event.host] = event;
-  }
-  return pairs;
-}
+// In stored clocks and in messages, the executors share one entry, in which each leader counts from its term times this
+// number (order_executor/order_clock.py).
+const COUNTS_PER_EPOCH = 2 ** 20;
+
+/** Returns the term of the latest executor that a stored clock has heard of. */
+export const epochOf = (stored) => Math.floor((stored.order_executor ?? 0) / COUNTS_PER_EPOCH);
+
+/** Returns the clock of a leader's message, with the leader's own count in place of the executors' shared entry. */
+export const withOwnCount = (stored, leader) =>
+  Object.fromEntries(Object.entries(stored).map(([host, count]) => (host === "order_executor" ? [leader, count % COUNTS_PER_EPOCH] : [host, count])));

@@ -16,6 +16,7 @@ from tests.lab.sentences.checker import (
 )
 from tests.support.speed import PATIENCE
 from utils.cluster.topology import CLUSTER_NODES, ORCHESTRATOR, PAYMENT, cluster_of, nodes_of
+from utils.raft.io.owner import _TICK_MS
 from utils.verification.events import FRAUD_DETECTION, SERVICES
 
 # Durations are rounded to 0.1 s, and a message takes time to arrive on a busy machine.
@@ -50,6 +51,37 @@ def _(logs: Logs) -> None:
 @says("<node> is killed while it leads term <n>.")
 def _(logs: Logs, node: str, term: int) -> None:
     assert logs.role_before(node, logs.restarts(node)[-1]) == ("leader", term)
+
+
+@says(
+    "<node> loses its connection from <node>, probes that node's port, and is refused. Its election timer jumps from "
+    "<n> to <n> ms."
+)
+def _(logs: Logs, node: str, leader: str, before_ms: int, left_ms: int) -> None:
+    ticks = {"ticks_before": before_ms / _TICK_MS, "ticks_left": left_ms / _TICK_MS}
+    in_order(logs.first(node, "the leader refused a probe", leader_id=leader, **ticks), logs.restarts(leader)[-1])
+
+
+def _check_leaderless(logs: Logs, candidates: list[str], term: int) -> None:
+    cluster = cluster_of(candidates[0])
+    assert {line["node_id"] for line in logs.all(cluster, ROLE, role="candidate", term=term)} == set(candidates)
+    assert not logs.all(cluster, ROLE, role="leader", term=term)
+
+
+@says("<list> are candidates in term <n>, and each votes for itself. The vote is split, so this term has no leader.")
+def _(logs: Logs, candidates: list[str], term: int) -> None:
+    _check_leaderless(logs, candidates, term)
+
+
+@says("<node> is a candidate in term <n>, but gets no majority in time, so this term has no leader.")
+def _(logs: Logs, node: str, term: int) -> None:
+    _check_leaderless(logs, [node], term)
+
+
+@says("<node> wins term <n>, but another election follows.")
+def _(logs: Logs, node: str, term: int) -> None:
+    logs.first(node, ROLE, role="leader", term=term)
+    logs.first(cluster_of(node), ROLE, role="candidate", term=term + 1)
 
 
 @says("The election timer of <node> runs out. After a pre-vote, it is a candidate in term <n> and sends RequestVote.")

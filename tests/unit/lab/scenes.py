@@ -79,6 +79,27 @@ def repair() -> list[Event]:
     ]
 
 
+def split_vote() -> list[Event]:
+    """The database's leader dies. Its followers split the vote of term 5, and db-node2 wins term 6."""
+    dead, winner, rival = CLUSTERS["db_node"]
+    return [
+        state(5_000, winner, "follower"),
+        state(5_000, rival, "follower", voted_for=dead, is_vote_restored=True),
+        happened(5_016, dead, "fault began", fault="down"),
+        message(5_020, winner, dead, "Probe", timer_before_ms=375, timer_ms=100)[0],
+        *(state(5_120, node, "candidate", 5, voted_for=node) for node in (winner, rival)),
+        state(5_520, winner, "pre-candidate", 5, voted_for=winner),
+        *message(5_520, winner, rival, "PreVote", term=6),
+        state(5_525, winner, "candidate", 6, voted_for=winner),
+        *message(5_526, winner, rival, "RequestVote", term=6),
+        state(5_528, rival, "follower", 6, voted_for=winner),
+        *message(5_529, rival, winner, "RequestVoteResponse", term=6, granted=True),
+        state(5_531, winner, "leader", 6, voted_for=winner),
+        state(6_000, dead, "follower"),
+        state(6_050, dead, "follower", 6),
+    ]
+
+
 def purchase(key: int, state: str, reason: str = "") -> dict[str, Any]:
     return {
         "key": key, "title": "Lab Edition", "copies": key % 3 + 1, "began_ms": NOW_MS, "state": state, "reason": reason,

@@ -11,8 +11,11 @@ from lab.board import Board
 from lab.experiments import RUNS_MAX, Experiments
 from lab.faults.injector import Faults
 from lab.scenarios import run as run_module
+from lab.scenarios.elections import tell_election
 from lab.scenarios.events import happened
 from lab.scenarios.run import Run
+from tests.unit.lab import scenes
+from tests.unit.lab.conftest import CLUSTERS
 
 
 class Lab:
@@ -34,7 +37,7 @@ class Lab:
         timeline = self.board.timeline
         customers: Any = SimpleNamespace(open=[], stop_stream=lambda: None, order=lambda: asyncio.sleep(0))
         promises: Any = SimpleNamespace(note_next_check=lambda: self.note("lab", "promises checked", broken=broken))
-        experiments = Experiments(self.board, Faults({}, lambda: None, timeline), customers, {}, promises)
+        experiments = Experiments(self.board, Faults({}, lambda: None, timeline), customers, CLUSTERS, promises)
         experiments.actions["test"] = counted
         experiments.start("test")
         return await anext(
@@ -80,3 +83,25 @@ async def test_a_broken_promise_fails_the_experiment_without_another_run() -> No
     report = await lab.run(tell_the_start, broken=("charges",))
     assert (report["state"], lab.runs, len(report["steps"])) == ("failed", 1, 1)
     assert "charges" in report["failure"]
+
+
+@pytest.mark.parametrize(
+    ("rival", "told"),
+    [
+        ("candidate", "db-node2 and db-node3 are candidates in term 5, and each votes for itself. The vote is split"),
+        ("follower", "db-node2 is a candidate in term 5, but gets no majority in time"),
+        ("leader", "db-node3 wins term 5, but another election follows."),
+    ],
+)
+async def test_an_election_is_told_with_its_probe_and_every_term(rival: str, told: str) -> None:
+    async def scenario(run: Run) -> None:
+        for event in scenes.split_vote():
+            if (event.node, getattr(event, "term", 0)) == ("db-node3", 5):
+                event.role = rival
+            run.timeline.add(event)
+        tell_election(run, "db_node", "db-node2", 6, after=run.last("the fault", happened("fault began")))
+
+    probe, earlier, candidacy, *_ = (step["text"] for step in (await Lab().run(scenario))["steps"])
+    assert probe.endswith("Its election timer jumps from 375 to 100 ms.")
+    assert earlier.startswith(told)
+    assert "a candidate in term 6" in candidacy

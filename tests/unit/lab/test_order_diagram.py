@@ -6,6 +6,7 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 
+from tests.lab.diagram import check_paths
 from tests.support.chromium import SCREENSHOTS, launched_chromium, needs_chromium, new_page
 from tests.unit.lab import order_scenes
 from tests.unit.lab.conftest import FakeLab
@@ -24,7 +25,7 @@ ARROWS = """() => {
     const rows = all(".order-row");
     const text = ({ y }) => rows[Math.floor(y / rows[0].offsetHeight)].querySelector(".order-text").textContent;
     return all(".order-arrow").map((arrow) => {
-        const bends = [...arrow.getAttribute("d").matchAll(/L([0-9.]+)/g)].slice(0, -1).map(([, x]) => lane({ x }));
+        const bends = [...arrow.getAttribute("d").matchAll(/([0-9.]+),[0-9.]+ L/g)].map(([, x]) => lane({ x }));
         const [first, last] = [0, arrow.getTotalLength()].map((length) => text(arrow.getPointAtLength(length)));
         return [first, ...new Set(bends), last];
     });
@@ -62,25 +63,43 @@ def arrows_to(page: Page, text: str) -> list[list[str]]:
     return [arrow[:-1] for arrow in page.evaluate(ARROWS) if arrow[-1] == text]
 
 
+SCENES = {
+    "undecided": order_scenes.leader_dies_before_deciding,
+    "decided": order_scenes.leader_dies_after_deciding,
+    "repeated": lambda: order_scenes.payment_dies_after_charging(retries=3),
+    "paused": order_scenes.fraud_detection_is_paused,
+}
+
+
+@pytest.mark.parametrize("is_recorded", [True, False])
+@pytest.mark.parametrize("name", SCENES)
+def test_happened_before_holds_exactly_where_the_diagram_has_a_path(page: Page, name: str, is_recorded: bool) -> None:
+    scene = SCENES[name]()
+    if not is_recorded:
+        scene.recorded.clear()
+    show(page, scene)
+    check_paths(page)
+
+
 def test_a_dead_leaders_attempt_is_drawn_from_the_recording(page: Page) -> None:
     show(page, order_scenes.leader_dies_before_deciding())
     assert rows(page)[7:] == [
-        "order_queue_1 commits the order to the queue [1 3 2 1 1 0 0 0]",
-        f"order_executor_1 asks for votes, {FIRST} [1 3 2 1 1 1 0 0]",
-        f"db-node1 votes yes, {FIRST} [1 3 2 1 1 1 1 0]",
+        "order_queue_1 commits the order to the queue [1 3 2 1 1 0 0 0 0]",
+        f"order_executor_1 asks for votes, {FIRST} [1 3 2 1 1 1 0 0 0]",
+        f"db-node1 votes yes, {FIRST} [1 3 2 1 1 1 0 1 0]",
         "order_executor_1 receives the vote of database",
-        f"payment-service votes yes, {FIRST} [1 3 2 1 1 1 0 1]",
+        f"payment-service votes yes, {FIRST} [1 3 2 1 1 1 0 0 1]",
         "order_executor_1 receives the vote of payment",
         "order_executor_1 crashes before it records the decision",
         "0.7 s pass",
         "order_executor_2 becomes the leader in term 5",
-        f"order_executor_2 asks for votes, {SECOND} [1 3 2 1 1 2 0 0]",
-        f"db-node1 votes yes, {SECOND} [1 3 2 1 1 2 2 0]",
-        f"payment-service votes yes, {SECOND} [1 3 2 1 1 2 0 2]",
-        f"order_executor_2 decides to commit, {SECOND} [1 3 2 1 1 3 2 2]",
-        f"db-node1 commits, {SECOND} [1 3 2 1 1 3 3 2]",
-        f"payment-service commits, {SECOND} [1 3 2 1 1 3 2 3]",
-        "order_queue_1 records the result [1 3 2 1 2 3 3 3]",
+        f"order_executor_2 asks for votes, {SECOND} [1 3 2 1 1 0 1 0 0]",
+        f"db-node1 votes yes, {SECOND} [1 3 2 1 1 1 1 2 0]",
+        f"payment-service votes yes, {SECOND} [1 3 2 1 1 1 1 0 2]",
+        f"order_executor_2 decides to commit, {SECOND} [1 3 2 1 1 1 2 2 2]",
+        f"db-node1 commits, {SECOND} [1 3 2 1 1 1 2 3 2]",
+        f"payment-service commits, {SECOND} [1 3 2 1 1 1 2 2 3]",
+        "order_queue_1 records the result [1 3 2 1 2 1 2 3 3]",
     ]
     assert arrows_to(page, f"db-node1 votes yes, {FIRST}") == [[f"order_executor_1 asks for votes, {FIRST}"]]
     expect(page.locator(".order-attempts tbody th")).to_have_text(
@@ -102,7 +121,7 @@ def test_without_a_recording_the_lost_prepare_is_a_gap_without_a_clock(page: Pag
         f"order_executor asks for votes, {SECOND} [1 3 2 1 1 1 0 0]",
     ]
     assert arrows_to(page, f"database votes yes, {FIRST}") == [
-        ["order_queue commits the order to the queue", "order executor"]
+        ["order_queue commits the order to the queue", "executor term 4"]
     ]
     expect(page.get_by_role("dialog")).to_contain_text("The lab has no recording of this order")
 
@@ -119,6 +138,9 @@ def test_a_new_leader_delivers_the_decision_that_it_finds(page: Page) -> None:
         f"db-node1 commits, {FIRST} [1 3 2 1 1 2 2 1]",
     ]
     assert arrows_to(page, f"db-node1 commits, {FIRST}") == [["order_executor_2 sends Decide to database"]]
+    found = arrows_to(page, "order_executor_2 finds the decision in its log")
+    assert found == [[f"order_executor_1 decides to commit, {FIRST}"]]
+    expect(page.locator(".order-log")).to_have_count(1)
 
 
 def test_a_repeated_decide_causes_no_second_commit(page: Page) -> None:
@@ -134,8 +156,8 @@ def test_a_repeated_decide_causes_no_second_commit(page: Page) -> None:
         "order_queue_1 records the result [1 3 2 1 2 2 2 2]",
     ]
     assert arrows_to(page, "order_queue_1 records the result") == [
-        [f"db-node1 commits, {FIRST}", "order executor"],
-        [AGAIN, "order executor"],
+        [f"db-node1 commits, {FIRST}", "executor 1"],
+        [AGAIN, "executor 1"],
     ]
 
 
@@ -146,7 +168,7 @@ def test_a_call_that_the_channel_repeats_arrives_again(page: Page) -> None:
         "payment-service restarts",
         AGAIN,
     ]
-    assert arrows_to(page, AGAIN) == [[f"order_executor_1 decides to commit, {FIRST}", "order executor"]]
+    assert arrows_to(page, AGAIN) == [[f"order_executor_1 decides to commit, {FIRST}"]]
 
 
 def test_a_pause_shows_the_wait_for_event_d(page: Page) -> None:
@@ -178,7 +200,7 @@ def test_a_rejected_order_has_only_its_own_lanes_and_its_reason_stays_text(page:
     scene.verify("A")
     scene.reject("<b>The name</b> is missing.")
     show(page, scene)
-    expect(page.locator(".order-host")).to_have_text(["orchestrator", "transaction verification", "order queue"])
+    expect(page.locator(".order-host")).to_have_text(["orchestrator", "transaction verification", "queue"])
     assert rows(page)[-1] == "order_queue records that verification rejected the order [1 1 1]"
     expect(page.get_by_role("dialog")).to_contain_text("<b>The name</b> is missing.")
 
@@ -191,7 +213,7 @@ def test_a_selection_marks_the_other_events_by_word_and_shape(page: Page) -> Non
     expected = [*["before"] * 9, "selected", "concurrent", "concurrent", "after", "concurrent", *["after"] * 4]
     expect(relations).to_have_text(expected)
     expect(page.locator(".order-selection [role=status]")).to_have_text(
-        "9 events happened before [1 3 2 1 1 1 1 0], 5 after it, and 3 concurrently."
+        "9 events happened before [1 3 2 1 1 1 0 1 0], 5 after it, and 3 concurrently."
     )
     shapes = page.locator(".order-rows [data-mark]").evaluate_all(
         "(marks) => marks.map((mark) => [mark.dataset.mark, mark.getAttribute('d')])"

@@ -1,6 +1,7 @@
 """Tests the lab's page in a real browser, with sample data."""
 
-from collections.abc import Iterator
+import itertools
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 import pytest
@@ -8,6 +9,7 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, expect
 
 from lab.faults.injector import Fault, FaultKind, check, unavailable_faults
+from order_executor.order_clock import COUNTS_PER_EPOCH
 from tests.inside.macos import DARWIN
 from tests.support.chromium import SCREENSHOTS, launched_chromium, needs_chromium, new_page
 from tests.support.waiting import eventually
@@ -15,7 +17,7 @@ from tests.unit.lab import scenes
 from tests.unit.lab.conftest import CLUSTERS, FakeLab
 from tests.unit.lab.scenes import NEW, OLD, VOTER
 from utils import portability
-from utils.observe.recording import NodeState
+from utils.observe.recording import Event, NodeState
 
 pytestmark = [pytest.mark.slow, needs_chromium]
 
@@ -54,6 +56,14 @@ def page(browser: Browser, lab: FakeLab, request: pytest.FixtureRequest) -> Iter
 
 def go_to(page: Page, event: str) -> None:
     page.locator("#events").get_by_role("button", name=event).click()
+
+
+def show_last(page: Page, lab: FakeLab, events: Iterable[Event]) -> None:
+    """Records the events, and pauses at the last one."""
+    lab.record(events)
+    page.get_by_role("button", name="Live").click()
+    expect(page.locator("#moment")).to_have_value(str(lab.board.timeline.number))
+    page.get_by_role("button", name="Pause", exact=True).click()
 
 
 def log_of(page: Page, node: str) -> list[str]:
@@ -218,6 +228,51 @@ def test_an_election_is_stepped_through_message_by_message(page: Page) -> None:
     expect(page.locator(f"#{OLD} .note")).to_have_text("partitioned for 0 s")
     page.locator("#messages").get_by_role("button", name="sends RequestVote to").press("Enter")
     expect(page.locator("#fields div")).to_have_text(["term5", "last_log_index1200", "last_log_term4"])
+
+
+def test_a_probe_a_split_vote_and_a_skipped_term_are_drawn_and_told(page: Page, lab: FakeLab) -> None:
+    lab.record(scenes.split_vote())
+    events = page.locator("#events")
+    expect(events).to_contain_text("db-node1 moves to term 6, skips term 5")
+    expect(events).to_contain_text("db-node2 has no majority in term 5 (a split vote with db-node3), starts a pre-vote")
+    go_to(page, "db-node3 recovers as a follower in term 4, and reads voted_for db-node1 from its disk")
+    expect(page.locator("#db-node3 .note")).to_have_text("vote on disk: 1")
+    go_to(page, "db-node1 is killed")
+    assert timer_of(page, "db-node2") == 96
+    go_to(page, "db-node2 probes its leader db-node1 and is refused, so its election timer jumps from 375 to 100 ms")
+    assert timer_of(page, "db-node2") == 25
+    expect(page.locator("#db-node2 .note")).to_have_text("probe refused")
+    expect(page.locator("#message-title")).to_have_text("Probe (refused)")
+
+
+def test_a_reloaded_page_lists_no_recovery_without_its_fault(page: Page, lab: FakeLab) -> None:
+    lab.record([*scenes.repair(), *(scenes.happened(4_100, "suggestions", what) for what in ("exited", "started"))])
+    expect(page.locator("#events span")).to_contain_text(["suggestions has restarted", "is no longer partitioned"])
+    page.reload()
+    expect(page.locator("#events span")).to_have_text(
+        ["order_executor_3 is paused", "db-node3 is killed and kept down"]
+    )
+
+
+def test_a_prepare_shows_its_leaders_own_count(page: Page, lab: FakeLab) -> None:
+    clock = {"order_queue": 1, "order_executor": 3 * COUNTS_PER_EPOCH + 1}
+    show_last(page, lab, scenes.message(4_000, "order_executor_1", "db-node1", "Prepare", clock=clock))
+    expect(page.locator("#fields dd")).to_have_text("order_queue 1, order_executor_1 1")
+
+
+def test_the_name_of_a_vote_covers_no_node(page: Page, lab: FakeLab) -> None:
+    links = itertools.product([*CLUSTERS["db_node"], "payment-service"], CLUSTERS["order_executor"])
+    events = [event for link in links for event in scenes.message(4_000, *link, "Vote", vote="commit")]
+    show_last(page, lab, events)
+    for _ in events:
+        expect(page.locator("#message-title")).to_be_visible()
+        covered = page.locator(".node .disc, .node .labels > :not(:empty)").evaluate_all("""(parts) => {
+            const a = document.getElementById("message-title").getBoundingClientRect();
+            const overlaps = (b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
+            return parts.filter((part) => overlaps(part.getBoundingClientRect())).map((part) => part.textContent);
+        }""")
+        assert covered == [], page.locator("#sentence").inner_text()
+        page.keyboard.press("ArrowLeft")
 
 
 def test_slow_motion_runs_on_the_recordings_clock_and_waits_for_messages(page: Page) -> None:

@@ -70,7 +70,7 @@ class RaftNode:
             random_ticks=random_ticks,
             limits=limits,
         )
-        self._suspicion = Suspicion(lambda peer: self._owner.tell(lambda core: core.suspect(peer)))
+        self._suspicion = Suspicion(self._owner.suspect)
         self._joining: asyncio.Task[None] | None = None
 
     def add_to(self, server: RpcServer) -> None:

@@ -116,6 +116,7 @@ class Owner:
         )
         log.info("this node has read its log", term=stored.hard_state.current_term, last_log_index=self.core.last_index)
         self._addresses.configured = self.core.configuration.members
+        self._recorder.started(self.core)
         self._writer.start()
         # A round serves many requests, so it must not inherit the context variables of the task that calls `wake`.
         loop, context = asyncio.get_running_loop(), copy_context()
@@ -144,6 +145,10 @@ class Owner:
         """Schedules `call(core)` for the next round. Calls run in the order in which they were scheduled."""
         self._calls.append(call)
         self.wake()
+
+    def suspect(self, peer: str) -> None:
+        """Tells the core, in the next round, that `peer` has refused a probe."""
+        self.tell(partial(self._suspect, peer))
 
     def receive(self, messages: list[RaftMessage]) -> None:
         """Queues messages for the next round, or drops them if the inbox is full."""
@@ -222,6 +227,14 @@ class Owner:
         if self.proposals.waiting:
             self.proposals.propose(core, self._address_of(core.leader_id))
         return inbox
+
+    def _suspect(self, peer: str, core: RaftCore) -> None:
+        _, before = core.election_timer
+        core.suspect(peer)
+        _, left = core.election_timer
+        if left != before:
+            log.info("the leader refused a probe", leader_id=peer, ticks_before=before, ticks_left=left)
+            self._recorder.probed(peer, before, left)
 
     def _update_membership(self, core: RaftCore) -> None:
         """On a leader, makes at most one change: promotes a caught-up learner or records a member's new address."""

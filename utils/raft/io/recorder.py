@@ -26,11 +26,23 @@ class RaftRecorder:
     def __init__(self, node_id: str, tick_s: float) -> None:
         self._node_id = node_id
         self._tick_ms = tick_s * 1_000
-        # The term and the candidate of this process's last vote. The core's `voted_for` will not do: a follower that
+        # The term and the candidate of this node's last vote. The core's `voted_for` will not do: a follower that
         # has not voted also sets it to the leader, to rule out a later vote.
         self._vote = (0, "")
+        self._restored_vote: tuple[int, str] | None = None
         self._recorded: tuple[NodeState, int] | None = None
         self._repeat_at = 0.0
+
+    def started(self, core: RaftCore) -> None:
+        """Takes over the vote that the core has read from the disk."""
+        if core.voted_for is not None:
+            self._vote = self._restored_vote = (core.current_term, core.voted_for)
+
+    def probed(self, leader: str, ticks_before: int, ticks_left: int) -> None:
+        """Records that the leader has refused a probe (suspicion.py), and what that did to the election timer."""
+        if recording.is_on():
+            before_ms, left_ms = round(ticks_before * self._tick_ms), round(ticks_left * self._tick_ms)
+            self._record([Sent("Probe", {"timer_before_ms": before_ms, "timer_ms": left_ms}, leader)])
 
     def round(self, core: RaftCore, received: Sequence[RaftMessage], ready: Ready | None, ticks: int) -> None:
         """Records a round's input, its result, and the messages that do not wait for the disk.
@@ -83,6 +95,7 @@ class RaftRecorder:
             commit_index=core.commit_index,
             last_index=core.last_index,
             terms=core.term_starts(TERMS_MAX),
+            is_vote_restored=self._restored_vote == (core.current_term, candidate),
         )
         if (replication := core.replication) is not None:
             state.match_index = {member: replication.match_index(member) for member in core.configuration.members}

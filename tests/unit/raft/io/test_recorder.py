@@ -89,6 +89,33 @@ def test_a_node_that_was_down_during_an_election_has_not_voted(file: Path) -> No
     assert [state(file, node)["voted_for"] for node in stage.others(dead)] == [leader.node_id] * 2
 
 
+def test_a_restarted_node_shows_the_vote_that_its_disk_has_kept(file: Path) -> None:
+    stage = Stage()
+    leader = stage.leader()
+    voter = next(node for node in stage.others(leader) if state(file, node).get("voted_for") == leader.node_id)
+    before = state(file, voter)
+    # Without the partition, the leader's next heartbeat would set `voted_for` again.
+    stage.isolate(voter)
+    voter.cut_power()
+    voter.start()
+    stage.run_while(lambda: state(file, voter) == before)
+    after = state(file, voter)
+    assert (after["term"], after["voted_for"], voter.core.voted_for) == (before["term"], leader.node_id, leader.node_id)
+    assert (before.get("is_vote_restored"), after["is_vote_restored"]) == (None, True)
+
+
+def test_only_a_refused_probe_of_the_leader_is_recorded_with_the_timer_that_it_leaves(file: Path) -> None:
+    stage = Stage()
+    leader = stage.leader()
+    follower, other = stage.others(leader)
+    for peer in (other, leader):
+        follower.raft._owner.suspect(peer.node_id)
+    stage.run(0)
+    (probe,) = recorded(file, message="Probe")
+    assert (probe["node"], probe["peer"]) == (follower.node_id, leader.node_id)
+    assert probe["fields"]["timer_before_ms"] > probe["fields"]["timer_ms"] == state(file, follower)["timer_ms"]
+
+
 def test_a_heartbeat_restarts_the_timer_and_silence_runs_it_down(file: Path) -> None:
     stage = Stage()
     leader = stage.leader()
