@@ -19,7 +19,8 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 from lab.board import Board
 from lab.customers import Customers
 from lab.experiments import Experiments
-from lab.faults.injector import Fault, Faults, check
+from lab.faults.fault import Fault, check
+from lab.faults.injector import Faults
 from utils.api.web_page import PageHeaders
 from utils.rpc.errors import ServiceError
 

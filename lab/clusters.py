@@ -21,7 +21,7 @@ QUEUE_SHOWN: Final = 12
 async def watch_unless_raft(timeline: Timeline, name: str, address: str) -> None:
     """Adds the node's role, term and leader to the timeline. Returns if it runs our Raft, which records itself."""
     async with contextlib.aclosing(Channel(address)) as channel:
-        if await _runs_raft(channel):
+        if await runs_raft(channel):
             return
         while True:
             if status := await status_or_none(channel, timeout_s=1):
@@ -29,7 +29,7 @@ async def watch_unless_raft(timeline: Timeline, name: str, address: str) -> None
             await asyncio.sleep(SAMPLE_INTERVAL_S)
 
 
-async def _runs_raft(channel: Channel) -> bool:
+async def runs_raft(channel: Channel) -> bool:
     """Waits until the node responds."""
     stub = raft_pb2_grpc.RaftAdminServiceStub(channel)  # type: ignore[arg-type]
     while True:

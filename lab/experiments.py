@@ -9,7 +9,8 @@ import msgspec
 
 from lab.board import Board
 from lab.customers import Customers
-from lab.faults.injector import FaultKind, Faults, unavailable_faults
+from lab.faults.fault import FaultKind, unavailable_faults
+from lab.faults.injector import Faults
 from lab.promises import Promises
 from lab.scenarios import commit, services
 from lab.scenarios.events import either, happened, state

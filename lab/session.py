@@ -16,7 +16,8 @@ from lab.board import Audience, Board
 from lab.clusters import watch_queue, watch_unless_raft
 from lab.customers import Customers
 from lab.experiments import Experiments
-from lab.faults.injector import Faults, unavailable_faults
+from lab.faults.fault import unavailable_faults
+from lab.faults.injector import Faults
 from lab.promises import Promises
 from utils.db_client.client import DatabaseClient
 from utils.observe.logging import get_logger

@@ -1,4 +1,4 @@
-"""In-process faults: a process crashes or pauses at a named crash point, or its disk writes are slow.
+"""In-process faults: a process crashes or pauses at a named crash point, has a slow disk, or loses a message.
 
 The services contain no fault injection code. `python -m lab.faults.in_process order_queue` patches the RPC and disk
 layers and then runs the module. A fault is armed by creating a file with its name in the directory INNER_FAULTS. The
@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from lab.faults import in_protocols
 from utils.cluster.topology import PAYMENT, cluster_of
 from utils.observe import recording
 from utils.observe.logging import flush_logs
@@ -78,9 +79,9 @@ def points_of(cluster: str) -> list[Point]:
 
 
 def arm(directory: Path, label: str, end: signal.Signals = signal.SIGKILL, fault: str = "") -> None:
-    """Arms a fault. `label` is SLOW_DISK, or a crash point at which the process sends itself the signal `end`.
+    """Arms a fault. `label` is SLOW_DISK, a label of in_protocols.py, or a crash point.
 
-    `fault` is the fault's name in the lab's recording.
+    At a crash point, the process sends itself the signal `end`, and `fault` is the fault's name in the recording.
     """
     directory.mkdir(exist_ok=True)
     (directory / _TRIGGERED).unlink(missing_ok=True)
@@ -108,6 +109,8 @@ def install() -> None:
         return
     trap = _Trap(Path(directory))
     _wrap_disk(trap)
+    in_protocols.wrap_raft(trap.springs)
+    in_protocols.wrap_commit(trap.springs)
     if cluster == "order_executor":
         _wrap_calls(trap, {address: name for name in _ADDRESSES for address in os.environ[_ADDRESSES[name]].split(",")})
         _wrap_log(trap)
@@ -129,6 +132,17 @@ class _Trap:
         recording.happened("fault began", fault=fault, point=str(Point(*point)))
         flush_logs()
         os.kill(os.getpid(), int(end))
+
+    def springs(self, label: str) -> bool:
+        armed = self._directory / f"{_ARMED}-{label}"
+        if not armed.exists():
+            return False
+        # The lab records the fault's end as soon as it sees the renamed file, so the beginning must come first.
+        fields = {"fault": label} if label == in_protocols.TIMEOUT else {"fault": "drop", "message": label}
+        recording.happened("fault began", **fields)
+        with contextlib.suppress(FileNotFoundError):
+            armed.rename(self._directory / _TRIGGERED)
+        return True
 
     def synced(self) -> None:
         if (self._directory / f"{_ARMED}-{SLOW_DISK}").exists():

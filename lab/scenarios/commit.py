@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from lab.customers import Purchase
-from lab.faults.injector import FaultKind
+from lab.faults.fault import FaultKind
 from lab.scenarios.elections import tell_election
 from lab.scenarios.events import Event, happened, received, sent, state
 from lab.scenarios.run import Run, short
@@ -129,8 +129,15 @@ async def payment(run: Run) -> None:
 
 async def _interrupt(run: Run, kind: FaultKind, moment: str) -> _Interrupted:
     """Injects the fault into the executors' leader, "before" or "after" it records an order's decision."""
-    leader = (await run.leader(EXECUTORS))["node"]
-    await run.arm(kind, leader, f"log-record-{moment}-executor")
+    led = await run.leader(EXECUTORS)
+    leader = led["node"]
+    armed = await run.arm(kind, leader, f"log-record-{moment}-executor")
+    leads = run.last(f"{leader} to lead again", state(leader, role="leader", term_above=led["term"]), before=armed)
+    run.tell(
+        f"To set a crash point, the lab has restarted {leader} and made it the leader again. That has raised the term "
+        f"from {led['term']} to {leads['term']}.",
+        armed,
+    )
     purchase, fault = await run.order_until_fault(leader)
     prepare = run.last(f"{leader} to send Prepare", sent("Prepare", leader, order_id=run.order_id), before=fault)
     term = prepare["fields"]["epoch"]

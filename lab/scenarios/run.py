@@ -9,7 +9,8 @@ from typing import Final
 import msgspec
 
 from lab.customers import CUSTOMERS, Customers, Purchase
-from lab.faults.injector import DURATION_S_MAX, Fault, FaultKind, Faults
+from lab.faults.fault import DURATION_S_MAX, Fault, FaultKind
+from lab.faults.injector import Faults
 from lab.scenarios.events import Condition, Event, either, happened, state
 from lab.timeline import Timeline
 

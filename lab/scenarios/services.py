@@ -1,15 +1,16 @@
 """The experiments that kill or pause the queue, the database or a verification service."""
 
 import asyncio
+from itertools import pairwise
 from typing import Final
 
 from lab.customers import CUSTOMERS
-from lab.faults.injector import FaultKind
+from lab.faults.fault import FaultKind
 from lab.scenarios.elections import tell_election, tell_probes
 from lab.scenarios.events import Event, happened, received, sent, state
 from lab.scenarios.run import Run, listed, short
-from utils.cluster.topology import PAYMENT
-from utils.verification.events import CAUSAL_ORDER, FRAUD_DETECTION
+from utils.cluster.topology import ORCHESTRATOR, PAYMENT
+from utils.verification.events import CAUSAL_ORDER, FRAUD_DETECTION, SERVICES
 
 QUEUE: Final = "order_queue"
 DATABASE: Final = "db_node"
@@ -123,7 +124,11 @@ async def majority(run: Run) -> None:
 
 async def slow_verification(run: Run) -> None:
     paused = await run.inject(FaultKind.PAUSE, FRAUD_DETECTION, _FRAUD_PAUSE_S)
-    run.tell("Fraud detection is paused.", paused)
+    run.tell(
+        "Fraud detection is paused. The clocks count the events of the orchestrator, transaction verification, fraud "
+        "detection and suggestions.",
+        paused,
+    )
     purchase = await run.customers.order()
     second = await run.expect("event B", happened("verified", event="B"), after=paused)
     run.order_id = second["fields"]["order_id"]
@@ -131,7 +136,12 @@ async def slow_verification(run: Run) -> None:
     resumed = await run.let_expire(FRAUD_DETECTION)
     early = run.seen(is_verified, before=resumed)
     run.require("only A and B during the pause", _letters(early) == ["A", "B"])
-    run.tell(f"A customer places order {short(run.order_id)}. Events A and B happen.", *early)
+    run.tell(
+        f"A customer places order {short(run.order_id)}. Event A happens at {early[0]['node']}, with the clock "
+        f"{_clock(early[0])}.",
+        early[0],
+    )
+    run.tell(f"Event B follows at the same service, which ticks its own entry: {_clock(early[1])}.", early[1])
     run.tell(
         f"{_seconds(resumed['at_ms'] - second['at_ms'])} later, fraud detection resumes. Event D has not happened yet, "
         "and neither have C, E and F.",
@@ -143,7 +153,13 @@ async def slow_verification(run: Run) -> None:
         for name in CAUSAL_ORDER[2:]
     ]
     run.require("D, C, E and F, in this order", _letters(run.seen(is_verified, after=resumed)) == _letters(late))
-    run.tell("Event D happens, and only then C, E and F, in this order.", *late)
+    for cause, event in pairwise([early[1], *late]):
+        earlier, later = _letters([cause, event])
+        run.tell(
+            f"Event {later} has waited for {earlier}. {event['node']} merges the clock {_clock(cause)}, "
+            f"and ticks its own entry: {_clock(event)}.",
+            event,
+        )
 
 
 async def _pause_payment(run: Run) -> None:
@@ -166,6 +182,12 @@ async def _replace(run: Run, cluster: str, leader: str) -> str:
 def _response(event: Event) -> str:
     fields = event["fields"]
     return f"waits for {_seconds(fields['waited_ms'])}, and gets status {fields['status']}"
+
+
+def _clock(event: Event) -> str:
+    """Separates the entries with no-break spaces, so that a clock stays on one line."""
+    counts = (str(event["fields"]["clock"].get(host, 0)) for host in (ORCHESTRATOR, *SERVICES))
+    return "[" + "\N{NO-BREAK SPACE}".join(counts) + "]"
 
 
 def _letters(events: list[Event]) -> list[str]:

@@ -1,6 +1,7 @@
 """Runs every experiment in Chromium against a real bookstore, and checks what the page draws and says."""
 
 import json
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -11,7 +12,7 @@ from playwright.sync_api import Browser, Page, expect
 
 from bookstore.testing.running import RunningSystem
 from lab.experiments import SCENARIOS
-from lab.faults.injector import FaultKind, unavailable_faults
+from lab.faults.fault import FaultKind, unavailable_faults
 from tests.lab.diagram import check_paths
 from tests.lab.invariants import check_frames
 from tests.lab.logs import Logs
@@ -21,6 +22,9 @@ from tests.support.waiting import eventually
 from utils.cluster.topology import NODE_PREFIXES
 
 pytestmark = [pytest.mark.system, needs_chromium, pytest.mark.timeout(600)]
+
+# What the participants' cards must show while a step has these words.
+PHASES = {"both vote to commit": "prepared", "are in doubt": "in doubt", "have committed": "committed"}
 
 
 @pytest.fixture(scope="module")
@@ -40,7 +44,7 @@ def browser() -> Iterator[Browser]:
 def page(browser: Browser, system: RunningSystem) -> Iterator[Page]:
     eventually(lambda: all(process.healthy for process in system.state.processes), "all processes are healthy", 120)
     # Without slow motion, Next pauses at the step's event immediately.
-    page = new_page(browser, viewport={"width": 1440, "height": 900}, reduced_motion="reduce")
+    page = new_page(browser, viewport={"width": 1280, "height": 720}, reduced_motion="reduce")
     errors: list[Exception] = []
     page.on("pageerror", lambda error: errors.append(error))  # noqa: PLW0108 Playwright cannot wrap a builtin
     page.add_init_script(path=Path(__file__).with_name("probe.js"))
@@ -65,10 +69,8 @@ def test_an_experiment_draws_and_says_only_what_happened(page: Page, system: Run
     assert state.inner_text() == "Done.", page.locator("#experiment-failure").inner_text()
     progress = page.evaluate("progress")
 
-    sentences = read_steps(page, progress["steps"])
+    sentences = read_steps(page, progress)
     expect(page.locator("#experiment-theory")).to_be_visible()
-    SCREENSHOTS.mkdir(parents=True, exist_ok=True)
-    page.screenshot(path=SCREENSHOTS / f"lab-experiment-{name}.png")
 
     changes = json.loads(page.evaluate("frameChanges()"))
     numbers = {event["number"] for event, _ in changes}
@@ -106,13 +108,24 @@ def test_a_stopped_experiment_says_so_and_its_steps_can_still_be_read(page: Page
     expect(page.locator("#order_queue button[data-condition=up]")).to_have_count(3)
 
 
-def read_steps(page: Page, steps: list[dict[str, Any]]) -> list[str]:
+def read_steps(page: Page, progress: dict[str, Any]) -> list[str]:
     """Returns the sentences on the page. The run is over, but the page must still be at its first step."""
-    sentences = []
+    sentences, steps = [], progress["steps"]
     for place, step in enumerate(steps, 1):
         expect(page.locator("#experiment-count")).to_have_text(f"Step {place} of {len(steps)}")
         assert page.evaluate("[recording.mode, recording.shown.event.number]") == ["paused", step["events"][-1]]
         sentences.append(page.locator("#experiment-step").inner_text())
+        expect(page.locator("#experiment-step")).to_be_in_viewport(ratio=1)
+        check_cards(page, sentences[-1], progress["order_id"])
+        page.screenshot(path=SCREENSHOTS / f"lab-experiment-{progress['name']}-{place}.png")
         if place < len(steps):
             page.locator("#experiment-next").click()
     return sentences
+
+
+def check_cards(page: Page, sentence: str, order_id: str) -> None:
+    for words, phase in PHASES.items():
+        if words in sentence:
+            assert page.locator(f"#progress [data-key='{order_id}'] strong").all_inner_texts() == [phase] * 2
+    if told := re.search(r"Event (\w) .*(\[.*\])", sentence):
+        assert page.locator("#verification [data-latest=true]").inner_text().split() == [told[1], *told[2].split()]

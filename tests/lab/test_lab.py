@@ -12,6 +12,15 @@ from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.system, needs_chromium]
 
+# Counts the messages of a kind that were sent up to the last drop, and never arrived. Heartbeats do not count.
+LOST_SINCE_RESTART = """async (message) => {
+    const { entries } = (await import("./js/recording.js")).recording;
+    const first = entries.findIndex(({ event }) => event.what === "started");
+    const last = entries.findLastIndex(({ event }) => event.what === "fault began");
+    return entries.slice(first, last).filter(({ event, arrival }) =>
+        event.kind === "sent" && event.message === message && event.fields.entry_count !== 0 && !arrival).length;
+}"""
+
 
 @pytest.fixture(scope="module")
 def browser() -> Iterator[Browser]:
@@ -75,6 +84,41 @@ def test_a_real_commit_is_stepped_through(page: Page) -> None:
     )  # fmt: skip
     remaining = iter(steps)
     assert all(any(words in step for step in remaining) for words in expected), steps
+
+
+@pytest.mark.parametrize(
+    ("selector", "message"),
+    [
+        ("#order_queue [data-role=follower]", "AppendEntries"),
+        ("#payment-service", "Decide"),
+        ("#order_executor [data-role=leader]", "Vote"),
+    ],
+)
+def test_a_dropped_message_is_lost_and_the_order_still_completes(
+    page: Page, system: RunningSystem, selector: str, message: str
+) -> None:
+    name = page.locator(selector).first.get_attribute("id")
+    pids = set()
+    for times in (1, 2):
+        page.locator(f"#{name}").click()
+        page.get_by_label("A message to this process").select_option(message)
+        page.get_by_role("button", name="Drop the next one").click()
+        events = page.locator("#events")
+        expect(events.get_by_text(f"{name} will lose the next incoming {message}")).to_have_count(times)
+        page.get_by_role("button", name="One order").click()
+        expect(events.get_by_text(f"{name} loses an incoming {message}")).to_have_count(times)
+        expect(page.locator("#latest [data-state=approved]")).to_have_count(times)
+        pids.add(system.state.process(name).pid)
+    assert len(pids) == 1, "only the first drop may restart the process"
+    assert page.evaluate(LOST_SINCE_RESTART, message) >= 2
+    expect_promises(page)
+
+
+def test_a_leader_cannot_time_out(page: Page) -> None:
+    name, _ = leader(page, "db_node")
+    page.locator(f"#{name}").click()
+    page.get_by_role("button", name="Time out now").click()
+    expect(page.locator("#events")).to_contain_text(f"{name} did not get its fault: it is the leader already")
 
 
 def test_a_fault_ends_when_the_page_is_gone(page: Page, system: RunningSystem) -> None:

@@ -5,7 +5,7 @@ events before it sends the messages that they describe, so the file's order exte
 every prefix of the file is a consistent cut (Chandy & Lamport 1985). Unlike a response to a poll, the file also has the
 last events of a process that is killed, paused or partitioned.
 
-Events must hold no customer data: no names, addresses, cards, titles or log entry contents.
+Events must hold no customer data: no names, addresses, cards, titles or amounts.
 """
 
 import contextlib

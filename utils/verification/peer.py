@@ -165,8 +165,10 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
                     run.stop(check.reasons[0].code)
                     self._notifier.notify_stop(run)
                     return
-                recording.happened("verified", order_id=run.run_id.order_id, event=check.event.value)
                 run.happen(check.event)
+                if recording.is_on():
+                    clock = dict(tracing.without_entry(run.clock.entries))
+                    recording.happened("verified", order_id=run.run_id.order_id, event=check.event.value, clock=clock)
                 log.debug("event happened", **run.run_id._asdict(), event_name=check.event, clock=run.clock.entries)
                 self._notifier.notify_event(run, check.event)
 

@@ -1,6 +1,7 @@
 // Lists the faults and changes of role, and shows the fields of one event.
 
 import { describe, fateOf, number } from "./events.js";
+import { contentOf, termAt } from "./frames.js";
 import { announce, byId, clockTime, make, setData, setRows, setText } from "./page.js";
 import { recording } from "./recording.js";
 import { withOwnCount } from "./vector_clocks.js";
@@ -45,18 +46,27 @@ export function drawDetails(entry) {
   byId("no-details").hidden = Boolean(entry);
   setText(byId("sentence"), entry ? describe(entry) : "");
   setText(byId("fate"), entry ? fateText(entry.departure ?? entry) : "");
-  byId("fields").replaceChildren(...(entry ? fieldsOf(entry) : []).map(([name, value]) => make("div", {}, make("dt", {}, name), make("dd", {}, valueText(value)))));
+  byId("fields").replaceChildren(...(entry ? [...contentsOf(entry), ...fieldsOf(entry)] : []).map(([name, value]) => make("div", {}, make("dt", {}, name), make("dd", {}, valueText(value)))));
   if (entry && recording.mode === "paused") announce(describe(entry));
 }
 
 function fateText(entry) {
   if (entry.event.kind !== "sent") return "";
-  if (entry.event.message === "Probe") return "Refused: nothing listens there.";
+  if (entry.event.message === "Probe") return "Refused.";
   if (entry.arrival) return `Delivered after ${number(Math.round(10 * (entry.arrival.event.at_ms - entry.event.at_ms)) / 10)} ms.`;
   return fateOf(entry, recording.newest.frame.at_ms) === "lost" ? "Lost: it has not arrived." : "Still travelling.";
 }
 
+/** Returns what the entries contain that a message carries, or that a node has just appended. */
+function contentsOf({ event, before, frame }) {
+  const node = frame.nodes[event.node];
+  const isAppend = event.kind === "state" && before?.role && (before.last_index !== node.last_index || termAt(before, node.last_index) !== termAt(node, node.last_index));
+  const entries = isAppend ? [[node.last_index, termAt(node, node.last_index)]] : event.fields?.entries ?? event.fields?.contents ?? [];
+  return entries.map(([index, term]) => [`entry ${index}`, contentOf(frame, event.node, index, term)]).filter(([, content]) => content);
+}
+
 function fieldsOf({ event, frame }) {
+  if (event.what === "entries created") return [];
   if (event.kind === "state") return STATE_FIELDS.map((name) => [name, frame.nodes[event.node][name]]);
   const sender = event.kind === "sent" ? event.node : event.peer ?? "order_executor";
   return Object.entries(event.fields ?? {}).map(([name, value]) => [name, name === "clock" ? withOwnCount(value, sender) : value]);

@@ -10,20 +10,24 @@ export const [MILESTONE, PROTOCOL, REPLICATION, HEARTBEAT, SILENT] = [0, 1, 2, 3
 export const LATE_MS = 500;
 
 const PARTICIPANTS = { database: "db_node", payment: "payment-service" };
-const ORDER_EVENTS = ["received", "verified", "accepted", "completed", "decided", "response", "outcome", "promises checked"];
+const ORDER_EVENTS = ["received", "verified", "accepted", "completed", "decided", "resolved", "response", "outcome", "promises checked"];
 const ROLES = { leader: "becomes leader", candidate: "becomes a candidate", "pre-candidate": "starts a pre-vote", follower: "becomes a follower" };
 const FAULTS = {
   kill: "is killed", down: "is killed and kept down", pause: "is paused", cut: "is partitioned", deafen: "is partitioned one way",
   slow: "has a slow network", disk: "has a slow disk", "die-at": "dies", "pause-at": "is paused",
+};
+// These faults are over as soon as they have begun.
+const MOMENTARY = {
+  timeout: () => "has its election timer run out by force", campaign: () => "is asked to start an election", drop: (message) => `loses an incoming ${message}`,
 };
 const ENDS = {
   pause: "resumes", "pause-at": "resumes", cut: "is no longer partitioned", deafen: "is no longer partitioned",
   slow: "has a normal network again", disk: "has a normal disk again",
 };
 const HAPPENINGS = {
-  "fault armed": ({ point }, node) => `has a crash point set${where(node, point)}`,
-  "fault began": ({ fault, point }, node) => `${FAULTS[fault]}${where(node, point)}`,
-  "fault ended": ({ fault }) => ENDS[fault] ?? "is no longer kept down",
+  "fault armed": ({ point, message }, node) => (message ? `will lose the next incoming ${message}` : `has a crash point set${where(node, point)}`),
+  "fault began": ({ fault, point, message }, node) => MOMENTARY[fault]?.(message) ?? `${FAULTS[fault]}${where(node, point)}`,
+  "fault ended": ({ fault }) => ENDS[fault] ?? (fault in MOMENTARY ? "has no fault any more" : "is no longer kept down"),
   "fault failed": ({ why }) => `did not get its fault: ${why}`,
   exited: ({ preparing }) => (preparing ? "exits, to restart with fault hooks" : "has exited"),
   started: () => "has restarted",
@@ -41,6 +45,8 @@ const HAPPENINGS = {
   decided: (fields) => `has durably decided to ${decision(fields)} ${order(fields)}`,
   "decision found": (fields) => `finds the decision to ${decision(fields)} ${order(fields)} in its log`,
   "decision refused": (fields) => `cannot record a decision for ${order(fields)}`,
+  resolved: (fields) => `applies the decision to ${decision(fields)} ${order(fields)}`,
+  "entries created": ({ contents }) => `creates ${entries(contents[0][0], contents.at(-1)[0])}`,
   response: ({ status }) => `get a response with status ${status}`,
   outcome: ({ state }) => `learn that an order is ${state}`,
   "promises checked": ({ broken }) => `checks the promises: ${broken.length ? `${broken.length} broken` : "all are kept"}`,
@@ -59,6 +65,7 @@ const decision = (fields) => (fields.commit ? "commit" : "abort");
 
 /** `before` and `after` are the event's node in the frames around it. A received message has the level of its sending. */
 export function levelOf(event, before, after) {
+  if (event.what === "entries created" || (event.what === "fault ended" && event.fields?.fault in MOMENTARY)) return SILENT;
   if (event.what in HAS_CAUSE && !(before && HAS_CAUSE[event.what](before))) return SILENT;
   if (event.message === "Probe") return MILESTONE;
   if (event.kind === "happened") return ORDER_EVENTS.includes(event.what) ? PROTOCOL : MILESTONE;

@@ -4,28 +4,38 @@
 
 import { showOrderHistory } from "./order_history.js";
 import { announce, byId, make, post, setText } from "./page.js";
+import { suggestCluster } from "./projector.js";
 import { recording } from "./recording.js";
 
-// Each experiment has a title, a question and the theory that answers it.
+// Each experiment has a title, a question, the theory that answers it, and the cluster for the projector view.
 const EXPERIMENTS = {
   "queue-leader": ["Kill the queue's leader while it holds orders", "Is an accepted order lost?",
-    "An order is accepted only when it is on the disks of a majority. A node grants its vote only to a candidate whose log is at least as up to date as its own. Any two majorities overlap, so every later leader has every accepted order."],
+    "An order is accepted only when it is on the disks of a majority. A node grants its vote only to a candidate whose log is at least as up to date as its own. Any two majorities overlap, so every later leader has every accepted order.",
+    "order_queue"],
   "before-decision": ["Crash the executor between the votes and the decision", "Who may decide now?",
-    "A participant that has voted to commit may not decide on its own. An attempt without a recorded decision can never commit, so the next leader may safely replace it with a new attempt."],
+    "A participant that has voted to commit may not decide on its own. An attempt without a recorded decision can never commit, so the next leader may safely replace it with a new attempt.",
+    "order_executor"],
   "after-decision": ["Crash the executor just after the decision", "Who knows a decision that was never sent?",
-    "A decision is committed in the executors' log before it is sent, so every later leader has it. With a single coordinator, the participants would be blocked until it recovered."],
+    "A decision is committed in the executors' log before it is sent, so every later leader has it. With a single coordinator, the participants would be blocked until it recovered.",
+    "order_executor"],
   "late-leader": ["Pause the executor during an order, and resume it later", "Can two leaders both charge?",
-    "A leader may send Decide only after a majority has stored the decision, and a majority that knows a later term stores nothing from an earlier one. Each attempt also carries its term as a fencing token, in case a Prepare arrives late."],
+    "A leader may send Decide only after a majority has stored the decision, and a majority that knows a later term stores nothing from an earlier one. Each attempt also carries its term as a fencing token, in case a Prepare arrives late.",
+    "order_executor"],
   payment: ["Crash payment just after it commits", "Does a lost acknowledgement charge twice?",
-    "A coordinator cannot tell a lost request from a lost response, so it repeats Decide. A participant makes its result durable before it responds, and answers a repeated Decide from that record."],
+    "A coordinator cannot tell a lost request from a lost response, so it repeats Decide. A participant makes its result durable before it responds, and answers a repeated Decide from that record.",
+    "order_executor"],
   "last-copy": ["Kill the database's primary while two want the last copy", "Can a book be sold twice?",
-    "A reservation is an entry in the database's log, and the database votes only when that entry is committed. Every later primary therefore knows that the copy is taken."],
+    "A reservation is an entry in the database's log, and the database votes only when that entry is committed. Every later primary therefore knows that the copy is taken.",
+    "db_node"],
   majority: ["Kill a majority of the queue, then restart one node", "Why does the remaining node not accept orders?",
-    "A minority cannot tell dead peers from a partition, behind which a majority may continue. So it commits nothing. The shop holds a request for up to 20 seconds in case a leader is elected, and then responds with an error that the customer may retry."],
+    "A minority cannot tell dead peers from a partition, behind which a majority may continue. So it commits nothing. The shop holds a request for up to 20 seconds in case a leader is elected, and then responds with an error that the customer may retry.",
+    "order_queue"],
   "slow-verification": ["Pause fraud detection for a second", "How do services order events without a common clock?",
-    "Each event waits for a message from the event before it, and that message carries a vector clock. The order of events therefore depends on messages, and not on how long a service takes."],
+    "Each event waits for a message from the event before it, and that message carries a vector clock. The order of events therefore depends on messages, and not on how long a service takes.",
+    "order_queue"],
   "partitioned-leader": ["Partition the executors' leader during an order", "What becomes of a partitioned leader's entries?",
-    "A leader can append without a majority, but it cannot commit. When logs conflict, the current leader's log wins, and a follower deletes its conflicting entries. Only entries that were never committed can conflict."],
+    "A leader can append without a majority, but it cannot commit. When logs conflict, the current leader's log wins, and a follower deletes its conflicting entries. Only entries that were never committed can conflict.",
+    "order_executor"],
 };
 const NEEDS_PARTITIONS = "partitioned-leader";
 const prefersStillness = matchMedia("(prefers-reduced-motion: reduce)");
@@ -37,6 +47,7 @@ let place = -1;
 
 const button = (id, text, click, style = false) => make("button", { type: "button", id, class: style, click }, text);
 const view = {
+  heading: make("h2", {}, "Experiments"),
   list: make("ol", { id: "experiment-list" }, ...Object.entries(EXPERIMENTS).map(([name, [title]]) =>
     make("li", {}, button(`experiment-${name}`, title, () => choose(name), "link")))),
   limits: make("p", { class: "limits" }),
@@ -58,7 +69,7 @@ view.steps = make("div", {}, make("div", { class: "controls" }, view.back, view.
 view.ending = make("div", { id: "experiment-theory" }, make("h4", {}, "In general"), view.theory);
 view.chosen = make("div", { class: "chosen" }, view.close, view.title, view.question,
   make("div", { class: "controls breaks" }, view.start, view.state), view.failure, view.steps, view.order, view.ending);
-byId("experiments").append(make("h2", {}, "Experiments"), view.limits, view.list, view.chosen);
+byId("experiments").append(view.heading, view.limits, view.list, view.chosen);
 render();
 recording.onFrame(() => {
   // A new connection starts a new recording, in which the steps' numbers may mean other events.
@@ -97,6 +108,7 @@ export function showUnavailableExperiments(reasons) {
 function choose(name) {
   const previous = chosen;
   chosen = name;
+  if (name) suggestCluster(EXPERIMENTS[name][3]);
   place = -1;
   if (previous === run?.name) recording.goLive();
   showFirstStep();
@@ -126,6 +138,7 @@ function move(direction) {
 
 function render() {
   view.list.hidden = Boolean(chosen);
+  view.heading.classList.toggle("visually-hidden", Boolean(chosen));
   view.chosen.hidden = !chosen;
   if (!chosen) return;
   const [title, question, theory] = EXPERIMENTS[chosen];

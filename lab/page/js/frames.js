@@ -1,12 +1,15 @@
 // A frame is the state of the bookstore after a prefix of the recorded events. This module does not touch the DOM.
 
+import { standingsAfter } from "./participants.js";
+
+const CONTENTS_KEPT = 200;
 const ELECTIONS_KEPT = 3;
 const ORDERS_KEPT = 30;
 const FATAL_FAULTS = ["kill", "down", "die-at"];
 const CONDITIONS = { pause: "paused", "pause-at": "paused", cut: "partitioned", deafen: "one-way", slow: "slow", disk: "slow" };
 // The events leave out fields that have these values.
 const DEFAULTS = { leader: "", voted_for: "", commit_index: 0, last_index: 0, terms: [], match_index: {}, timeout_ms: 0, timer_ms: 0, is_vote_restored: false };
-const NEW_NODE = { ...DEFAULTS, role: "", term: 0, condition: "up", since_ms: 0, isRunning: true, fault: "", armed: "", elections: [] };
+const NEW_NODE = { ...DEFAULTS, role: "", term: 0, condition: "up", since_ms: 0, isRunning: true, fault: "", armed: "", elections: [], contents: [] };
 
 /**
  * `nodes[name]` has the fields of the process's latest state event, and:
@@ -14,10 +17,11 @@ const NEW_NODE = { ...DEFAULTS, role: "", term: 0, condition: "up", since_ms: 0,
  * - `fault` and `armed`: the kind of its active fault, and of the fault that waits at a crash point;
  * - `elections`: its latest candidacies, as { term, votes, isWon };
  * - `acknowledged`: the highest index that it has confirmed to this term's leader;
+ * - `contents`: the latest entries that it has created as a leader, as [index, term, summary];
  * - `hasProbed`: true from a refused probe of its leader until its election timer restarts;
  * - `truncated`: the entries that it deleted last, as { first_index, last_index, at_ms, number }.
  */
-export const emptyFrame = () => ({ number: 0, at_ms: 0, nodes: {}, orders: [] });
+export const emptyFrame = () => ({ number: 0, at_ms: 0, nodes: {}, orders: [], standings: [] });
 
 /** Returns the frame after `event`. Frames are immutable, and share whatever the event leaves unchanged. */
 export function apply(frame, event) {
@@ -29,6 +33,7 @@ export function apply(frame, event) {
     at_ms: Math.max(frame.at_ms, event.at_ms),
     nodes: node === before ? frame.nodes : { ...frame.nodes, [event.node]: withCondition(node, event.at_ms) },
     orders: event.kind === "happened" ? ordersAfter(frame.orders, event) : frame.orders,
+    standings: standingsAfter(frame, event),
   };
 }
 
@@ -67,6 +72,7 @@ const CHANGES = {
       case "silent": case "heard again": return { ...node, isSilent: what === "silent" };
       case "disk full": case "disk has space": return { ...node, isDiskFull: what === "disk full" };
       case "log truncated": return { ...node, truncated: { ...fields, at_ms, number } };
+      case "entries created": return { ...node, contents: [...node.contents, ...fields.contents].slice(-CONTENTS_KEPT) };
       default: return node;
     }
   },
@@ -84,8 +90,8 @@ function withCondition(node, at_ms) {
 
 function ordersAfter(orders, { what, fields, at_ms }) {
   const change =
-    what === "received" ? {}
-    : what === "verified" ? { verified: fields.event }
+    what === "received" ? { clocks: {}, verified: "" }
+    : what === "verified" ? { verified: fields.event, clocks: { ...orders.find(({ id }) => id === fields.order_id)?.clocks, [fields.event]: fields.clock } }
     : what === "accepted" ? { isAccepted: true, books: fields.books }
     : what === "completed" ? { outcome: fields.approved ? "approved" : "rejected", ended_ms: at_ms }
     : null;
@@ -99,6 +105,15 @@ function ordersAfter(orders, { what, fields, at_ms }) {
 export function termAt(node, index) {
   if (index < 1 || index > node.last_index) return null;
   return node.terms.findLast(([first]) => first <= index)?.[1] ?? 0;
+}
+
+/** Returns the summary of an entry in this node's cluster, if the entry was created during the recording. */
+export function contentOf(frame, name, index, term) {
+  for (const [other, { contents }] of Object.entries(frame.nodes)) {
+    const found = contents.length && clusterOf(other) === clusterOf(name) && contents.findLast((each) => each[0] === index && each[1] === term);
+    if (found) return found[2];
+  }
+  return undefined;
 }
 
 /** Returns "db_node" for "db-node2", as utils/cluster/topology.py does. */

@@ -1,6 +1,6 @@
 // Finds places along a message's arrow that hide no node. An arrow between two clusters passes over other nodes.
 
-const OBSTACLES = ".ring .disc, .ring .labels > :not(:empty), #services .node, .stage h2";
+const OBSTACLES = ".ring .disc, .ring .labels > :not(:empty), #services .node, .stage h2, #progress .panel";
 const MARGIN = 7;
 const SHARES = Array.from({ length: 19 }, (_, place) => (place + 1) / 20);
 

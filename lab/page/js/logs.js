@@ -1,7 +1,7 @@
 // Draws a cluster's logs over a common window of log indices.
 
 import { number } from "./events.js";
-import { termAt } from "./frames.js";
+import { contentOf, termAt } from "./frames.js";
 import { byId, make, setData, setText } from "./page.js";
 
 const COLUMNS = 10;
@@ -19,7 +19,8 @@ export const logTable = (cluster, names) =>
     make("thead", {}, make("tr", {}, make("td"), ...cells("th", { scope: "col" }),
       make("th", { scope: "col", class: "commit" }, "commit index"), make("th", { scope: "col", class: "lag" }, "lag"))),
     make("tbody", {}, ...names.map((name) =>
-      make("tr", { id: `${name}-log` }, make("th", { scope: "row" }, name.at(-1)), ...cells("td", {}), make("td", { class: "commit" }), make("td", { class: "lag" })))));
+      make("tr", { id: `${name}-log` }, make("th", { scope: "row" }, name.at(-1)), ...cells("td", {}), make("td", { class: "commit" }), make("td", { class: "lag" })))),
+    make("tfoot", {}, make("tr", {}, make("td", { colspan: COLUMNS + 3 }))));
 
 /** `nodes` maps the names of the nodes that have been seen to their states. */
 export function drawLogs(cluster, names, nodes, frame) {
@@ -37,11 +38,12 @@ export function drawLogs(cluster, names, nodes, frame) {
   setText(table.caption, `Log indices ${parts.map((part) => `${number(part[0])}–${number(part.at(-1))}`).join(" and ")}`);
   indices.forEach((index, place) =>
     setText(table.tHead.rows[0].cells[place + 1], index === GAP ? "…" : index < 1000 ? String(index) : `’${String(index).slice(-2)}`));
+  setText(table.tFoot.rows[0].cells[0], entryText(names[0], best.last_index, termAt(best, best.last_index), frame));
   for (const name of names) {
     const node = nodes.get(name);
     const row = byId(`${name}-log`);
     setData(row, { condition: node?.condition ?? "silent" });
-    indices.forEach((index, place) => drawEntry(row.cells[place + 1], node, index, best, frame));
+    indices.forEach((index, place) => drawEntry(row.cells[place + 1], name, index, best, frame));
     setText(row.cells[COLUMNS + 1], node?.role ? number(node.commit_index) : "");
     // The lag counts the current leader's entries that a follower lacks.
     const lag = leader && node?.role && node.role !== "leader" ? leader.last_index + 1 - firstDifference(node, leader) : 0;
@@ -52,11 +54,18 @@ export function drawLogs(cluster, names, nodes, frame) {
 const isActive = (node) => node.condition !== "down" && node.condition !== "silent";
 const isRepaired = (node, frame) => frame.at_ms - node.truncated?.at_ms < REPAIR_SHOWN_MS;
 
-function drawEntry(cell, node, index, best, frame) {
+const entryText = (name, index, term, frame) => `Entry ${number(index)} · ${contentOf(frame, name, index, term) ?? "content not recorded"}`;
+
+function drawEntry(cell, name, index, best, frame) {
+  const node = frame.nodes[name];
   const term = node ? termAt(node, index) : null;
   const wasReplaced = term && isRepaired(node, frame) && index >= node.truncated.first_index && index <= node.truncated.last_index;
   setText(cell, term === null ? "" : String(term || "·"));
+  const title = term ? entryText(name, index, term, frame) : "";
+  if (cell.title !== title) cell.title = title;
   setData(cell, {
+    // The projector view has room for the first command's name, if it is broken into words.
+    command: (term && contentOf(frame, name, index, term)?.split(/[:;]/)[0].replace(/(?<=[a-z])(?=[A-Z])/g, " ")) || "",
     entry: term === null ? "" : index <= node.commit_index ? "committed" : conflicts(node, best, index) ? "conflicting" : "uncommitted",
     colour: term ? term % 6 : "",
     repaired: Boolean(wasReplaced),

@@ -8,6 +8,7 @@ import { drawMessages } from "./messages.js";
 import { byId, post, setText } from "./page.js";
 import { drawPlayback } from "./playback.js";
 import { drawServices, showFaults, showLimits, showProcesses, showUnavailable } from "./processes.js";
+import { drawProgress } from "./progress.js";
 import { showPromise, showQueue } from "./promises.js";
 import { recording } from "./recording.js";
 
@@ -25,7 +26,7 @@ const VIEWS = {
   experiment: showExperiment,
 };
 
-for (const view of [drawClusters, drawServices, drawOrders, drawEvents, drawPlayback, drawMessages]) recording.onFrame(view);
+for (const view of [drawClusters, drawServices, drawProgress, drawOrders, drawEvents, drawPlayback, drawMessages]) recording.onFrame(view);
 
 /** A part's name is a key of VIEWS, optionally followed by a space and a subject, such as "promise stock". */
 function show({ clusters, recorded, ...parts }) {

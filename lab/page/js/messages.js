@@ -6,6 +6,7 @@
 import { describe, fateOf, HEARTBEAT, LATE_MS, recipientOf, titleOf } from "./events.js";
 import { drawDetails } from "./event_list.js";
 import { freest, sharesNear } from "./free_space.js";
+import { hostOf } from "./order_words.js";
 import { byId, make, setData, setText } from "./page.js";
 import { recording } from "./recording.js";
 import { TRAVEL_MS } from "./slow_motion.js";
@@ -162,9 +163,10 @@ function add(entry, key) {
   return element;
 }
 
-/** Returns where a node is in the layer. A cluster's name gives the middle of its ring. */
+/** Returns where a node is in the layer. A cluster's name gives the middle of its ring, and a hidden participant its card. */
 function circleOf(name) {
-  const element = byId(name)?.querySelector(":scope > .disc, :scope > .ring");
+  const places = [name, name === "db_node" ? "database" : hostOf(name)].map((id) => byId(id)?.querySelector(":scope > .disc, :scope > .ring"));
+  const element = places.find((each) => each?.offsetWidth);
   if (!element) return null;
   const [box, origin] = [element.getBoundingClientRect(), layer.getBoundingClientRect()];
   return { x: box.x + box.width / 2 - origin.x, y: box.y + box.height / 2 - origin.y, radius: element.matches(".disc") ? box.width / 2 + 4 : 0 };

@@ -1,4 +1,5 @@
-// The crash points at which a process can die or pause. The labels match lab/faults/in_process.py.
+// The crash points at which a process can die or pause, and the messages that it can lose. The labels match
+// lab/faults/in_process.py and lab/faults/in_protocols.py.
 
 const CALLS = {
   order_executor: {
@@ -24,3 +25,11 @@ export function pointsOf(process) {
     (call === "queue-dequeue" ? ["after"] : ["before", "after"])
       .map((moment) => [`${call}-${moment}-${victim}`, `${moment} ${words}`]));
 }
+
+const RAFT = ["AppendEntries", "Heartbeat", "AppendEntriesResponse", "PreVote", "PreVoteResponse", "RequestVote", "RequestVoteResponse"];
+const MESSAGES = {
+  order_queue: RAFT, order_executor: [...RAFT, "Vote", "Acknowledgement"], "db-node": [...RAFT, "Prepare", "Decide"], "payment-service": ["Prepare", "Decide"],
+};
+
+/** Returns the kinds of message that a process receives. */
+export const messagesOf = (process) => Object.entries(MESSAGES).find(([name]) => process.startsWith(name))?.[1] ?? [];

@@ -1,7 +1,9 @@
 // Shows each process as a button with its condition. The button opens a dialog for injecting faults.
 
+import { emptyFrame } from "./frames.js";
 import { byId, clockTime, count, make, post, setData, setText } from "./page.js";
-import { pointsOf } from "./points.js";
+import { isOpen, phaseOf, standingsOf } from "./participants.js";
+import { messagesOf, pointsOf } from "./points.js";
 import { recording } from "./recording.js";
 
 const FAULTS = {
@@ -18,10 +20,16 @@ const FAULTS_AT_POINT = {
   "pause-at": ["Freeze it there", "The same, but it is only paused, and resumes when the fault ends."],
   cut: ["Partition it there", "The same, but it is partitioned and goes on. A leader may append an entry that nobody else gets."],
 };
-const LISTS = { faults: FAULTS, "faults-at-point": FAULTS_AT_POINT };
+const FAULTS_OF_ELECTIONS = {
+  timeout: ["Time out now", "Its election timer runs out, and it starts a pre-vote."],
+  campaign: ["Start an election", "The leader sends it TimeoutNow, so it skips the pre-vote."],
+};
+const FAULTS_OF_MESSAGES = { drop: ["Drop the next one", "The first drop or timeout restarts the process with fault hooks."] };
+const LISTS = { faults: FAULTS, "faults-of-elections": FAULTS_OF_ELECTIONS, "faults-of-messages": FAULTS_OF_MESSAGES, "faults-at-point": FAULTS_AT_POINT };
 const WORDS = {
   kill: "killed", down: "kept down", pause: "paused", cut: "partitioned", deafen: "partitioned one way",
   slow: "slow network", disk: "slow disk", "die-at": "dies at a point", "pause-at": "freezes at a point",
+  timeout: "timing out", campaign: "starting an election", drop: "losing a message",
 };
 const processes = {};
 let faults = {};
@@ -37,7 +45,7 @@ export const processButton = (name, disc, ...labels) =>
 
 /** Describes a node's fault at the frame's time, or returns "" if it has none. */
 export function faultText(node, frame) {
-  if (node.condition === "up") return node.armed ? "crash point set" : "";
+  if (node.condition === "up") return node.armed === "drop" ? "will lose a message" : node.armed ? "crash point set" : "";
   const words = node.condition === "slow" ? WORDS[node.fault] : node.condition.replace("one-way", "one-way partition");
   return `${words} for ${Math.floor((frame.at_ms - node.since_ms) / 1000)} s`;
 }
@@ -67,7 +75,7 @@ export function showProcesses(value) {
   // Payment takes part in each commit, so it goes next to the database, which is the last cluster.
   const payment = byId("payment-service");
   if (payment?.nextSibling) byId("services").append(payment);
-  drawServices(recording.shown?.frame ?? { nodes: {} });
+  drawServices(recording.shown?.frame ?? emptyFrame());
   showChosen();
 }
 
@@ -78,7 +86,8 @@ export function drawServices(frame) {
     const fault = node ? faultText(node, frame) : "";
     const isUnhealthy = !fault && recording.mode === "live" && !processes[button.id].healthy;
     setData(button, { condition: isUnhealthy ? "silent" : node?.condition ?? "up" });
-    setText(button.querySelector(".role"), fault || (isUnhealthy ? "not healthy" : "running"));
+    const open = button.id === "payment-service" && standingsOf("payment", frame).find(isOpen);
+    setText(button.querySelector(".role"), fault || (isUnhealthy ? "not healthy" : open ? phaseOf(open, frame) : "running"));
   }
 }
 
@@ -93,6 +102,8 @@ function choose(name) {
   const points = pointsOf(name);
   byId("point").replaceChildren(...points.map(([value, words]) => make("option", { value }, words)));
   for (const part of document.querySelectorAll(".inner")) part.hidden = !points.length;
+  byId("message").replaceChildren(...messagesOf(name).map((message) => make("option", {}, message)));
+  byId("faults-of-elections").hidden = !byId(name).closest(".ring");
   showChosen();
   byId("process").showModal();
 }
@@ -115,6 +126,7 @@ for (const [list, kinds] of Object.entries(LISTS)) {
 }
 
 function inject(kind, isAtPoint) {
-  post("faults", { kind, process: chosen, duration_s: Number(byId("duration").value), point: isAtPoint ? byId("point").value : "" });
+  const message = kind === "drop" ? byId("message").value : "";
+  post("faults", { kind, message, process: chosen, duration_s: Number(byId("duration").value), point: isAtPoint ? byId("point").value : "" });
   byId("process").close();
 }

@@ -146,6 +146,7 @@ function drawLanes({ lanes, rows, arrows }) {
     ...lanes.map((lane) => draw("line", { class: "order-lane", x1: laneX(lane), x2: laneX(lane), y2: height })),
     ...rows.filter((row) => row.isOutage).map((row) => draw("line", { class: "order-outage", x1: x(row), x2: x(row), y1: y(row), y2: row.end ? y(row.end) : height })),
     ...arrows.map((arrow) => draw("path", { class: arrow.isLog ? "order-arrow order-log" : "order-arrow", d: path(arrow), "marker-end": "url(#order-arrowhead)" })),
+    ...arrows.filter((arrow) => arrow.via).map(({ via, bend }) => draw("circle", { class: "order-bend", cx: laneX(via), cy: y(bend) - ROW / 2, r: 3 })),
     ...rows.filter((row) => row.lostTo).map(lost),
     ...marks.filter(Boolean),
     ...rows.filter((row) => row.event).map(label));

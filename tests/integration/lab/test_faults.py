@@ -13,7 +13,8 @@ import pytest
 from bookstore.launcher.supervisor import Supervised, Supervisor
 from bookstore.launcher.system import HOST, ProcessSpec, free_ports
 from lab.faults import injector
-from lab.faults.injector import Fault, FaultKind, Faults
+from lab.faults.fault import Fault, FaultKind
+from lab.faults.injector import Faults
 from lab.timeline import Timeline
 from tests.integration.bookstore.test_supervisor import WAIT_S, FakeProber
 from tests.support.platforms import needs_linux

@@ -50,6 +50,11 @@ def test_an_order_is_recorded_in_causal_order_while_a_page_is_open(system: Runni
     assert report(search(written, shop.marks, "the file")) == ""
     assert b"Book A" not in written
 
+    created = [event["fields"]["contents"] for event in events if event.get("what") == "entries created"]
+    summaries = "; ".join(summary for contents in created for _, _, summary in contents)
+    for command in ("Enqueue:", "Prepare:", "RecordDecision: commit", "Decide: commit", "Complete:"):
+        assert f"{command} order {order_id[:8]}" in summaries
+
     own = [event for event in own if event.get("fields", {}).get("order_id") == order_id]
     assert [event["fields"]["event"] for event in own if event.get("what") == "verified"] == list("ABDCEF")
     assert {"order_id": order_id, "books": 1} in [event["fields"] for event in own if event.get("what") == "accepted"]

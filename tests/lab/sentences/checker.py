@@ -15,6 +15,8 @@ _SLOTS: dict[str, tuple[str, Callable[[str], object]]] = {
     "node": (r"[\w-]+\d", str),
     "order": (r"[0-9a-f]{8}", str),
     "list": (r"[\w-]+(?:, [\w-]+)*(?: and [\w-]+)?", lambda text: re.split(", | and ", text)),
+    "word": (r"\w+", str),
+    "clock": (r"\[[\d\s]+\]", lambda text: [int(count) for count in text[1:-1].split()]),
     "n": (r"\d+", int),
     "s": (r"\d+\.\d s", lambda text: float(text[:-2]) * 1_000),
 }

@@ -22,6 +22,16 @@ def first_attempt(logs: Logs) -> tuple[str, int, Line]:
     return logs.first(EXECUTORS, "leading", epoch=term)["node_id"], term, successor
 
 
+@says(
+    "To set a crash point, the lab has restarted <node> and made it the leader again. That has raised the term from "
+    "<n> to <n>."
+)
+def _(logs: Logs, node: str, before: int, term: int) -> None:
+    in_order(
+        logs.first(node, "this node has read its log", term=before), logs.first(node, ROLE, role="leader", term=term)
+    )
+
+
 @says("<node> leads the executors in term <n>. It sends Prepare for order <order> to the database and to payment.")
 def _(logs: Logs, node: str, term: int, start: str) -> None:
     assert logs.order(start) == logs.order_id

@@ -189,16 +189,37 @@ def _(logs: Logs, node: str, waited_ms: float, status: int) -> None:
 # Verification
 
 
-@says("Fraud detection is paused.")
+@says(
+    "Fraud detection is paused. The clocks count the events of the orchestrator, transaction verification, fraud "
+    "detection and suggestions."
+)
 def _(logs: Logs) -> None:
     assert not logs.restarts(FRAUD_DETECTION)
     in_order(verified(logs)["B"], logs.first(FRAUD_DETECTION, "request received", order_id=logs.order_id))
 
 
-@says("A customer places order <order>. Events A and B happen.")
-def _(logs: Logs, start: str) -> None:
+def _clock(line: Line) -> list[int]:
+    return [line["clock"].get(host, 0) for host in (ORCHESTRATOR, *SERVICES)]
+
+
+def _check_tick(logs: Logs, earlier: str, later: str, service: str, clock: list[int]) -> None:
+    events = verified(logs)
+    assert (earlier, later) in pairwise(events)
+    ticked = _clock(events[earlier])
+    ticked[1 + SERVICES.index(service)] += 1
+    assert (events[later]["node_id"], _clock(events[later]), ticked) == (service, clock, clock)
+
+
+@says("A customer places order <order>. Event A happens at <word>, with the clock <clock>.")
+def _(logs: Logs, start: str, service: str, clock: list[int]) -> None:
     assert logs.order(start) == logs.order_id
-    assert list(verified(logs))[:2] == ["A", "B"]
+    first, *_ = verified(logs).values()
+    assert (first["event_name"], first["node_id"], _clock(first)) == ("A", service, clock)
+
+
+@says("Event B follows at the same service, which ticks its own entry: <clock>.")
+def _(logs: Logs, clock: list[int]) -> None:
+    _check_tick(logs, "A", "B", verified(logs)["A"]["node_id"], clock)
 
 
 @says("<s> later, fraud detection resumes. Event D has not happened yet, and neither have C, E and F.")
@@ -209,8 +230,7 @@ def _(logs: Logs, paused_ms: float) -> None:
         in_order(resumed, events[name])
 
 
-@says("Event D happens, and only then C, E and F, in this order.")
-def _(logs: Logs) -> None:
-    for earlier, later in pairwise(verified(logs)[name]["clock"] for name in "DCEF"):
-        assert earlier != later
-        assert all(later.get(service, 0) >= count for service, count in earlier.items())
+@says("Event <word> has waited for <word>. <word> merges the clock <clock>, and ticks its own entry: <clock>.")
+def _(logs: Logs, later: str, earlier: str, service: str, *clocks: list[int]) -> None:
+    assert _clock(verified(logs)[earlier]) == clocks[0]
+    _check_tick(logs, earlier, later, service, clocks[1])

@@ -11,7 +11,7 @@ import uvicorn
 
 from lab.app import Views, lab_app
 from lab.board import Board
-from lab.faults.injector import Fault
+from lab.faults.fault import Fault
 from lab.process import ProcessView
 from utils.observe.recording import Event
 from utils.rpc.blocking import BlockingRuntime

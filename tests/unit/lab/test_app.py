@@ -6,7 +6,7 @@ from typing import Any
 import httpx
 import pytest
 
-from lab.faults.injector import Fault, FaultKind
+from lab.faults.fault import Fault, FaultKind
 from tests.support.waiting import eventually
 from tests.unit.lab.conftest import FakeLab
 
@@ -72,6 +72,9 @@ def test_cross_site_requests_are_rejected(http: httpx.Client, lab: FakeLab, head
         ("faults", KILL | {"kind": "die-at"}),
         ("faults", KILL | {"kind": "die-at", "point": "../armed-slow-disk"}),
         ("faults", KILL | {"kind": "die-at", "point": "log-record-after-executor"}),
+        ("faults", KILL | {"message": "Heartbeat"}),
+        ("faults", KILL | {"kind": "drop"}),
+        ("faults", KILL | {"kind": "drop", "message": "Prepare"}),
         ("faults", KILL | {"duration_s": 0}),
         ("faults", KILL | {"duration_s": 61}),
         ("faults", KILL | {"process": "x" * 2_000}),

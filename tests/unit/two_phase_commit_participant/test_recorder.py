@@ -36,9 +36,10 @@ async def test_an_inquiry_is_recorded_with_the_participant_that_asks(tmp_path: P
         await participant.progress.wait()
     asked = attempt().log_fields | {"participant": "payment"}
     events = [json.loads(line) for line in file.read_text().splitlines()]
-    assert [(event["kind"], event["message"], event["fields"]) for event in events] == [
+    assert [(event["kind"], event.get("message") or event["what"], event["fields"]) for event in events] == [
         ("sent", "Resolve", asked),
         ("received", "Resolve", asked),
         ("sent", "Resolution", asked | {"resolution": "aborted"}),
         ("received", "Resolution", asked | {"resolution": "aborted"}),
+        ("happened", "resolved", asked | {"commit": False}),
     ]

@@ -1,4 +1,4 @@
-"""Records a node's state and messages for the lab (utils/observe/recording.py). Entries are recorded without data."""
+"""Records a node's state and messages for the lab (utils/observe/recording.py). Entries are only summarised."""
 
 import asyncio
 from collections.abc import Sequence
@@ -11,6 +11,7 @@ from utils.observe.recording import Fields, Happened, NodeState, Received, Sent
 from utils.raft.core.core import RaftCore
 from utils.raft.core.messages import AppendEntriesRequest, Body, RaftMessage, RequestVoteResponse
 from utils.raft.core.ready import CoreEvent, LogTruncated, RaftRole, Ready, SnapshotInstalled
+from utils.raft.io.entry_summary import summary_of
 
 TERMS_MAX: Final = 8
 # Of a longer list of entries, only the first and the last few are recorded.
@@ -57,6 +58,10 @@ class RaftRecorder:
             Received(_name(message.body), _fields(message.body), message.sender) for message in received
         ]
         events += filter(None, map(_happened, ready.events if ready else ()))
+        if ready is not None and ready.entries and core.role is RaftRole.LEADER:
+            # An index and a term identify an entry, so the followers need not repeat this.
+            contents = [(entry.index, entry.term, summary_of(entry)) for entry in ready.entries]
+            events.append(Happened("entries created", {"contents": contents}))
         events += self._if_changed(self._state(core), ticks)
         events += map(_sent, ready.early_messages if ready else ())
         self._record(events)

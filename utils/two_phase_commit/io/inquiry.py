@@ -1,6 +1,7 @@
 """The termination protocol: a participant that is in doubt asks the coordinator for the decision."""
 
 import asyncio
+import itertools
 
 from utils.observe import metrics
 from utils.observe.counters import count
@@ -10,7 +11,7 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
 from utils.two_phase_commit.convert import attempt_to_proto, resolution_from_proto
 from utils.two_phase_commit.io.participant_service import LocalParticipant, carry_out
-from utils.two_phase_commit.io.recorder import record_received, record_sent
+from utils.two_phase_commit.io.recorder import record_received, record_resolved, record_sent
 from utils.two_phase_commit.messages import Attempt, Decision, ResolutionKind
 
 log = get_logger()
@@ -68,4 +69,5 @@ class InDoubtInquiry:
         ]
         log.info("asked about attempts in doubt", attempts=len(due), resolved=len(decisions))
         if decisions:
-            await carry_out(self._participant, decisions)
+            results = await carry_out(self._participant, decisions)
+            record_resolved(self._name, itertools.compress(decisions, (result.done for result in results)))

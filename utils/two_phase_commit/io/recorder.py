@@ -22,12 +22,23 @@ def record_received(participant: str, messages: Iterable[Message]) -> None:
         recording.record(*(Received(*_described(participant, message)) for message in messages))
 
 
+def record_resolved(participant: str, decisions: Iterable[Decision]) -> None:
+    """Records the decisions that a participant has applied after an inquiry, for which it sends no acknowledgement."""
+    for decision in decisions:
+        recording.happened("resolved", **_described(participant, decision)[1])
+
+
 def _described(participant: str, message: Message) -> tuple[str, Fields]:
     attempt = message if isinstance(message, Attempt) else message.attempt
     fields: Fields = {**attempt.log_fields, "participant": participant}
     match message:
         case Transaction():
-            return "Prepare", fields | {"clock": dict(tracing.without_entry(unpack_clock(message.clock).entries))}
+            return "Prepare", fields | {
+                "clock": dict(tracing.without_entry(unpack_clock(message.clock).entries)),
+                "books": sum(item.quantity for item in message.items),
+                # Real money moves only after the commit, so payment then holds no authorisation.
+                "authorise": message.instrument.method.is_simulated,
+            }
         case Vote():
             return "Vote", fields | {"vote": message.kind.value}
         case Decision():

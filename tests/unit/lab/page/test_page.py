@@ -1,69 +1,26 @@
 """Tests the lab's page in a real browser, with sample data."""
 
 import itertools
-from collections.abc import Iterable, Iterator
-from typing import Any
 
 import pytest
 from axe_playwright_python.sync_playwright import Axe
-from playwright.sync_api import Browser, Page, expect
+from playwright.sync_api import Page, expect
 
-from lab.faults.injector import Fault, FaultKind, check, unavailable_faults
+from lab.faults.fault import Fault, FaultKind, check, unavailable_faults
+from lab.faults.in_protocols import messages_of
 from order_executor.order_clock import COUNTS_PER_EPOCH
 from tests.inside.macos import DARWIN
-from tests.support.chromium import SCREENSHOTS, launched_chromium, needs_chromium, new_page
+from tests.support.chromium import SCREENSHOTS, needs_chromium
 from tests.support.waiting import eventually
 from tests.unit.lab import scenes
 from tests.unit.lab.conftest import CLUSTERS, FakeLab
+from tests.unit.lab.page.conftest import SCREENS, go_to, show_last
 from tests.unit.lab.scenes import NEW, OLD, VOTER
 from utils import portability
-from utils.observe.recording import Event, NodeState
+from utils.cluster.topology import cluster_of
+from utils.observe.recording import NodeState
 
 pytestmark = [pytest.mark.slow, needs_chromium]
-
-SCREENS = {"desktop": (1440, 900), "phone": (390, 844)}
-
-
-@pytest.fixture
-def trace() -> dict[str, Any]:
-    return scenes.trace()
-
-
-@pytest.fixture(scope="module")
-def browser() -> Iterator[Browser]:
-    with launched_chromium() as browser:
-        yield browser
-
-
-@pytest.fixture
-def page(browser: Browser, lab: FakeLab, request: pytest.FixtureRequest) -> Iterator[Page]:
-    width, height = SCREENS[getattr(request, "param", "desktop")]
-    page = new_page(browser, viewport={"width": width, "height": height})
-    defects: list[str] = []
-    page.on("pageerror", lambda error: defects.append(str(error)))
-    page.on("console", lambda message: defects.append(message.text) if message.type == "error" else None)
-    lab.processes |= {process["name"]: lab.processes["order_queue_1"] for process in scenes.scene()["processes"]}
-    lab.put(scenes.scene())
-    lab.record(scenes.beginning())
-    page.goto(lab.url)
-    expect(page.locator(f"#{OLD} .role")).to_have_text("leader, term 4")
-    lab.record(scenes.election())
-    expect(page.locator(f"#{NEW}-log .commit")).to_have_text("1,260")
-    yield page
-    page.context.close()
-    assert defects == []
-
-
-def go_to(page: Page, event: str) -> None:
-    page.locator("#events").get_by_role("button", name=event).click()
-
-
-def show_last(page: Page, lab: FakeLab, events: Iterable[Event]) -> None:
-    """Records the events, and pauses at the last one."""
-    lab.record(events)
-    page.get_by_role("button", name="Live").click()
-    expect(page.locator("#moment")).to_have_value(str(lab.board.timeline.number))
-    page.get_by_role("button", name="Pause", exact=True).click()
 
 
 def log_of(page: Page, node: str) -> list[str]:
@@ -115,6 +72,7 @@ def test_a_process_is_offered_its_own_crash_points(page: Page) -> None:
         for point in options:
             check(Fault(FaultKind.DIE_AT, name, 3, point=point))
         assert options
+        expect(page.locator("#message option")).to_have_text(list(messages_of(cluster_of(name))))
         page.keyboard.press("Escape")
     page.locator("#suggestions").click()
     expect(page.get_by_role("button", name="Let it die there")).to_have_count(0)
