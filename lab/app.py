@@ -2,7 +2,6 @@
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any, Final
 
 import httpx
@@ -21,10 +20,10 @@ from lab.customers import Customers
 from lab.experiments import Experiments
 from lab.faults.fault import Fault, check
 from lab.faults.injector import Faults
+from lab.player import PAGE, player_html
 from utils.api.web_page import PageHeaders
 from utils.rpc.errors import ServiceError
 
-PAGE: Final = Path(__file__).with_name("page")
 _BODY_BYTES_MAX: Final = 1_000
 
 
@@ -131,6 +130,7 @@ def lab_app(token: str, port: int, views: Views) -> Starlette:
         Route("/experiments/{name}", views.experiment, methods=["POST"]),
         Route("/orders/{order_id}", views.order_history),
         Route("/orders/{order_id}/recorded", views.order_events),
+        Route("/player", lambda _: Response(player_html(), media_type="text/plain")),
         Mount("/", StaticFiles(directory=PAGE, html=True, follow_symlink=True)),
     ]
     return Starlette(

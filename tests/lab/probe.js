@@ -1,6 +1,7 @@
 // Runs in the lab's page before the page's own scripts, for test_experiments.py.
 
 // `progress` is the lab's latest report about the experiment.
+window.progress = {};
 window.EventSource = class extends EventSource {
   constructor(url) {
     super(url);

@@ -1,5 +1,6 @@
 """Runs every experiment in Chromium against a real bookstore, and checks what the page draws and says."""
 
+import itertools
 import json
 import re
 from collections.abc import Iterator
@@ -16,6 +17,7 @@ from lab.faults.fault import FaultKind, unavailable_faults
 from tests.lab.diagram import check_paths
 from tests.lab.invariants import check_frames
 from tests.lab.logs import Logs
+from tests.lab.saved import frames_of, opened, picture_of, save, steps_of
 from tests.lab.sentences import check_sentences
 from tests.support.chromium import SCREENSHOTS, launched_chromium, needs_chromium, new_page
 from tests.support.waiting import eventually
@@ -58,7 +60,9 @@ def page(browser: Browser, system: RunningSystem) -> Iterator[Page]:
 
 
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_an_experiment_draws_and_says_only_what_happened(page: Page, system: RunningSystem, name: str) -> None:
+def test_an_experiment_draws_and_says_only_what_happened(
+    page: Page, system: RunningSystem, name: str, tmp_path: Path
+) -> None:
     if name == "partitioned-leader" and (reason := unavailable_faults().get(FaultKind.PARTITION)):
         expect(page.locator(f"#experiment-{name}")).to_be_disabled()
         pytest.skip(reason)
@@ -69,7 +73,7 @@ def test_an_experiment_draws_and_says_only_what_happened(page: Page, system: Run
     assert state.inner_text() == "Done.", page.locator("#experiment-failure").inner_text()
     progress = page.evaluate("progress")
 
-    sentences = read_steps(page, progress)
+    sentences, pictures = read_steps(page, progress)
     expect(page.locator("#experiment-theory")).to_be_visible()
 
     changes = json.loads(page.evaluate("frameChanges()"))
@@ -84,22 +88,28 @@ def test_an_experiment_draws_and_says_only_what_happened(page: Page, system: Run
     eventually(lambda: all(process.healthy for process in system.state.processes), "all processes are healthy", 120)
     check_sentences(sentences, Logs.read(system.data_directory / "logs", progress["started_ms"], progress["order_id"]))
 
-    page.get_by_role("button", name="Show the order's diagram").click()
-    expect(page.locator("#order-history-heading")).to_contain_text(progress["order_id"][:8])
-    expect(page.locator(".space-time")).to_be_visible()
-    check_paths(page)
+    diagram = read_diagram(page, progress)
+    span = (progress["first_event"], progress["steps"][-1]["events"][-1])
+    with opened(page.context.browser, save(page, tmp_path)) as replay:
+        frames = frames_of(replay, *span)
+        assert len(frames) == span[1] - span[0] + 1
+        assert frames == frames_of(page, *span)
+        assert [picture_of(replay) for _ in steps_of(replay)] == pictures
+        assert read_diagram(replay, progress) == diagram
 
 
 def test_a_stopped_experiment_says_so_and_its_steps_can_still_be_read(page: Page) -> None:
     page.locator("#experiment-majority").click()
     page.get_by_role("button", name="Run it").click()
-    # After its second step, this experiment waits until the shop gives up on a request.
-    expect(page.locator("#experiment-next")).to_have_attribute("aria-disabled", "false")
+    # After the pre-votes, this experiment waits until the shop gives up on a request.
+    is_told = "progress.state === 'running' && progress.steps.some(({ text }) => text.includes('pre-vote'))"
+    eventually(lambda: page.evaluate(is_told), "the pre-votes are told", 120)
     page.get_by_role("button", name="End all faults").click()
     expect(page.locator("#experiment-failure")).to_have_text("The experiment was stopped.")
-    page.locator("#experiment-next").click()
-    expect(page.locator("#experiment-step")).to_contain_text("pre-vote")
-    page.locator("#experiment-back").click()
+    steps = list(steps_of(page))
+    assert "pre-vote" in steps[-1]
+    for _ in itertools.takewhile(lambda step: "are killed" not in step, reversed(steps)):
+        page.locator("#experiment-back").click()
     expect(page.locator("#experiment-step")).to_contain_text("are killed")
     expect(page.locator("#order_queue button[data-condition=down]")).to_have_count(2)
     expect(page.locator("#experiment-theory")).to_be_hidden()
@@ -108,19 +118,30 @@ def test_a_stopped_experiment_says_so_and_its_steps_can_still_be_read(page: Page
     expect(page.locator("#order_queue button[data-condition=up]")).to_have_count(3)
 
 
-def read_steps(page: Page, progress: dict[str, Any]) -> list[str]:
-    """Returns the sentences on the page. The run is over, but the page must still be at its first step."""
-    sentences, steps = [], progress["steps"]
+def read_steps(page: Page, progress: dict[str, Any]) -> tuple[list[str], list[object]]:
+    """Returns each step's sentence and picture. The run is over, but the page must still be at its first step."""
+    sentences, pictures, steps = [], [], progress["steps"]
     for place, step in enumerate(steps, 1):
         expect(page.locator("#experiment-count")).to_have_text(f"Step {place} of {len(steps)}")
         assert page.evaluate("[recording.mode, recording.shown.event.number]") == ["paused", step["events"][-1]]
         sentences.append(page.locator("#experiment-step").inner_text())
         expect(page.locator("#experiment-step")).to_be_in_viewport(ratio=1)
+        pictures.append(picture_of(page))
         check_cards(page, sentences[-1], progress["order_id"])
         page.screenshot(path=SCREENSHOTS / f"lab-experiment-{progress['name']}-{place}.png")
         if place < len(steps):
             page.locator("#experiment-next").click()
-    return sentences
+    return sentences, pictures
+
+
+def read_diagram(page: Page, progress: dict[str, Any]) -> str:
+    page.get_by_role("button", name="Show the order's diagram").click()
+    expect(page.locator("#order-history-heading")).to_contain_text(progress["order_id"][:8])
+    diagram = page.locator(".space-time").inner_html()
+    page.locator(".space-time").screenshot(path=SCREENSHOTS / f"lab-experiment-{progress['name']}-diagram.png")
+    check_paths(page)
+    page.keyboard.press("Escape")
+    return diagram
 
 
 def check_cards(page: Page, sentence: str, order_id: str) -> None:

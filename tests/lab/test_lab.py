@@ -1,12 +1,16 @@
 """Tests the lab page against a running bookstore. The guarantees must hold while the page injects real faults."""
 
 from collections.abc import Iterator
+from pathlib import Path
 
 import httpx
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from bookstore.testing.running import RunningSystem
+from tests.lab.saved import opened, save
+from tests.secrets.marks import report, search
+from tests.secrets.shopper import Shopper
 from tests.support.chromium import SCREENSHOTS, launched_chromium, needs_chromium, new_page
 from tests.support.waiting import eventually
 
@@ -112,6 +116,23 @@ def test_a_dropped_message_is_lost_and_the_order_still_completes(
     assert len(pids) == 1, "only the first drop may restart the process"
     assert page.evaluate(LOST_SINCE_RESTART, message) >= 2
     expect_promises(page)
+
+
+def test_a_saved_recording_has_a_customers_order_but_no_customer_data(
+    page: Page, browser: Browser, system: RunningSystem, tmp_path: Path
+) -> None:
+    with Shopper(system.orchestrator_url) as shop:
+        order_id = shop.checkout("an order", shop.order("card")).json()["orderId"]
+    code = httpx.get(f"{system.state.lab}orders/{order_id}", trust_env=False, timeout=30).json()["confirmationCode"]
+    expect(page.locator("#latest li", has_text=order_id[:8])).to_contain_text("approved")
+    file = save(page, tmp_path)
+    assert report(search(file.read_bytes(), shop.marks, "the file")) == ""
+    token = system.state.lab.split("/")[-2]
+    assert [secret for secret in (order_id, code, token, "Book A") if secret in file.read_text()] == []
+    with opened(browser, file) as replay:
+        replay.get_by_label("Position in the recording").press("End")
+        replay.get_by_role("button", name=order_id[:8], exact=True).click()
+        expect(replay.locator(".space-time")).to_contain_text("payment-service commits")
 
 
 def test_a_leader_cannot_time_out(page: Page) -> None:

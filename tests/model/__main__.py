@@ -3,12 +3,14 @@
 import argparse
 import sys
 import time
+from pathlib import Path
 
 from tests.model.bill_explorer import BILL_SCENARIOS, SHORT_BILLS, explore_bill
 from tests.model.bill_mutants import BILL_MUTANTS
+from tests.model.drawing import save_counterexample
 from tests.model.payment_explorer import PAYMENT_MUTANTS, PAYMENT_SCENARIOS, explore_payment
 from tests.model.rules import RULES, Rule
-from tests.model.scenarios import SCENARIOS, SHORT, VIOLATIONS, explore, explore_without
+from tests.model.scenarios import SCENARIOS, SHORT, VIOLATIONS, explore, explore_without, world_without
 
 # A run that takes longer than this many seconds prints its progress.
 QUIET_S = 10
@@ -20,15 +22,18 @@ def main() -> int:
     parser.add_argument("scenarios", nargs="*", help=f"{', '.join(known)}, or all (default: the short ones)")
     parser.add_argument("--list", action="store_true", help="list the rules that can be disabled")
     parser.add_argument("--without", type=Rule, metavar="RULE", help="print what breaks without this rule")
+    parser.add_argument("--save", type=Path, metavar="FILE", help="with --without, save the trace as an HTML file")
     parser.add_argument("--mutant", choices=[*BILL_MUTANTS, *PAYMENT_MUTANTS], help="print what this mutant breaks")
     parser.add_argument("--model-only", action="store_true", help="do not run the real code beside the model")
     arguments = parser.parse_args()
+    if arguments.save and arguments.without is None:
+        parser.error("--save needs --without")
     if arguments.list:
         for rule, sentence in RULES.items():
             print(f"{rule:30} {sentence}")
         return 0
     if arguments.without is not None:
-        return _print_without(arguments.without)
+        return _print_without(arguments.without, arguments.save)
     if arguments.mutant is not None:
         return _print_mutant(arguments.mutant)
     names = known if arguments.scenarios == ["all"] else arguments.scenarios
@@ -51,14 +56,17 @@ def _print_mutant(name: str) -> int:
     return 0 if explored.counter_example is not None else 1
 
 
-def _print_without(rule: Rule) -> int:
+def _print_without(rule: Rule, path: Path | None) -> int:
     violation = VIOLATIONS[rule]
     print(f"Without: {RULES[rule]}")
     for other in sorted(violation.also):
         print(f"     and: {RULES[other]}")
     print(f"Scenario {violation.scenario.name}:")
-    explored = explore_without(rule)
+    world = world_without(rule)
+    explored = explore_without(rule, world)
     print(explored.counter_example or f"Nothing breaks in {explored.states:,} states.")
+    if path is not None and explored.counter_example is not None:
+        save_counterexample(path, rule, world, explored.counter_example)
     return 0 if explored.counter_example is not None else 1
 
 

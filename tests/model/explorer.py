@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from tests.model.invariants import Fault
 from tests.model.reduction import Reduction
-from tests.model.state import State, Step
+from tests.model.state import HEAL, Move, State, Step
 from tests.model.world import World
 
 # Once all faults have healed, every order must complete within this many steps.
@@ -16,6 +16,8 @@ HEALED_STEPS_MAX = 500
 class CounterExample:
     fault: Fault
     trace: tuple[str, ...]
+    # For two-phase commit, the move behind each line of the trace.
+    moves: tuple[Move, ...] = ()
 
     def __str__(self) -> str:
         lines = [f"{number:3}. {line}" for number, line in enumerate(self.trace, start=1)]
@@ -80,8 +82,8 @@ class Explorer:
                     broken = fault or self._if_wanted(world.check(after))
                     healed = self._never_completes(after) if broken is None and self._checks_liveness else None
                     if broken is not None or healed is not None:
-                        trace = (*self._trace(state), world.describe(step, state, after))
-                        example = CounterExample(broken, trace) if broken else _joined(trace, healed)
+                        moves = [*self._moves_to(state), Move(step, state, after)]
+                        example = self._example(broken or healed.fault, [*moves, *(healed.moves if healed else ())])
                         return Explored(len(came_by), steps_taken, depth, is_complete=False, counter_example=example)
                     came_by[after] = (state, step)
                     following.append(after)
@@ -101,13 +103,16 @@ class Explorer:
     def _if_wanted(self, fault: Fault | None) -> Fault | None:
         return fault if fault is not None and self._only in ("", fault.guarantee) else None
 
-    def _trace(self, state: State) -> list[str]:
-        lines: list[str] = []
+    def _moves_to(self, state: State) -> list[Move]:
+        moves: list[Move] = []
         while (came_by := self._came_by[state]) is not None:
             before, step = came_by
-            lines.append(self._world.describe(step, before, state))
+            moves.append(Move(step, before, state))
             state = before
-        return lines[::-1]
+        return moves[::-1]
+
+    def _example(self, fault: Fault, moves: list[Move]) -> CounterExample:
+        return CounterExample(fault, tuple(self._world.describe(*move) for move in moves), tuple(moves))
 
     def _never_completes(self, state: State) -> CounterExample | None:
         """Returns a counterexample if some order fails to complete, even given a new leader and a reliable network."""
@@ -115,29 +120,25 @@ class Explorer:
             return None
         key = (state.log, state.queue, state.database, state.payment)
         if key not in self._liveness:
-            self._liveness[key] = self._run_healed(self._world.healed(state))
+            self._liveness[key] = self._run_healed(state)
         return self._liveness[key]
 
-    def _run_healed(self, state: State) -> CounterExample | None:
+    def _run_healed(self, faulty: State) -> CounterExample | None:
+        state = self._world.healed(faulty)
         seen = {state}
-        trace = ["all faults heal, and the next leader is elected"]
+        moves = [Move(HEAL, faulty, state)]
         while not self._world.is_complete(state):
             if len(seen) > HEALED_STEPS_MAX:
                 return CounterExample(Fault("every order completes", f"{HEALED_STEPS_MAX} steps were not enough"), ())
             for step, after, fault in self._world.healed_steps(state):
                 broken = fault or self._world.check(after)
                 if broken is not None or after not in seen:
-                    trace.append(self._world.describe(step, state, after))
+                    moves.append(Move(step, state, after))
                     break
             else:
-                return CounterExample(Fault("every order completes", "the next leader makes no progress"), tuple(trace))
+                return self._example(Fault("every order completes", "the next leader makes no progress"), moves)
             if broken is not None:
-                return CounterExample(broken, tuple(trace))
+                return self._example(broken, moves)
             state = after
             seen.add(state)
         return None
-
-
-def _joined(trace: tuple[str, ...], healed: CounterExample | None) -> CounterExample:
-    assert healed is not None
-    return CounterExample(healed.fault, (*trace, *healed.trace))

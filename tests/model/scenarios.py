@@ -117,10 +117,14 @@ def explore(scenario: Scenario, *, with_code: bool = True, progress: Progress | 
     return Explorer(world, reduces=not scenario.has_lost_disk, progress=progress).run()
 
 
-def explore_without(rule: Rule) -> Explored:
-    """Explores the model with `rule` disabled."""
+def world_without(rule: Rule) -> World:
     violation = VIOLATIONS[rule]
-    world = world_of(violation.scenario, without=violation.also | {rule}, only_guarantees=violation.only_guarantees)
+    return world_of(violation.scenario, without=violation.also | {rule}, only_guarantees=violation.only_guarantees)
+
+
+def explore_without(rule: Rule, world: World | None = None) -> Explored:
+    """Explores the model with `rule` disabled. To read the counterexample's moves, pass `world_without(rule)`."""
+    violation, world = VIOLATIONS[rule], world or world_without(rule)
     reduces = not violation.scenario.has_lost_disk
     only = violation.guarantee if violation.ignores_others else ""
     return Explorer(world, reduces=reduces, checks_liveness=violation.checks_liveness, only=only).run()

@@ -30,6 +30,15 @@ class Step(NamedTuple):
     message: int
 
 
+HEAL = Step("heal", -1)
+
+
+class Move(NamedTuple):
+    step: Step
+    before: State
+    after: State
+
+
 class Numbers:
     """Interns values: equal values get the same number."""
 

@@ -30,6 +30,7 @@ from utils.two_phase_commit.messages import Attempt
 
 _OF_ELECTIONS: dict[str | int, str] = {
     "elect": "the next leader is elected",
+    "heal": "all faults heal, and the next leader is elected",
     "raise": "the next leader raises the epoch",
     "read": "the next leader reads the decisions",
 }
@@ -47,17 +48,17 @@ def line(actor: str | int, message: Message | None, sent: Sequence[Message]) -> 
 def say(message: Message) -> str:  # noqa: C901 - one case per message type
     match message:
         case HandOut(order_id):
-            return f"order {_order(order_id)} is handed out"
+            return f"order {order_name(order_id)} is handed out"
         case SendPrepare(participant, attempt):
-            return f"Prepare {_attempt(attempt)} to {participant}"
+            return f"Prepare {attempt_name(attempt)} to {participant}"
         case SendDecision(participant, decision):
-            return f"{'Commit' if decision.commit else 'Abort'} {_attempt(decision.attempt)} to {participant}"
+            return f"{'Commit' if decision.commit else 'Abort'} {attempt_name(decision.attempt)} to {participant}"
         case Voted(participant, vote):
-            return f"{participant}'s vote on {_attempt(vote.attempt)}: {vote.kind}"
+            return f"{participant}'s vote on {attempt_name(vote.attempt)}: {vote.kind}"
         case Silence(attempt):
-            return f"timeout of Prepare {_attempt(attempt)}"
+            return f"timeout of Prepare {attempt_name(attempt)}"
         case TryAgain(attempt):
-            return f"backoff after {_attempt(attempt)}"
+            return f"backoff after {attempt_name(attempt)}"
         case Propose(decision):
             return f"proposal {_decision(decision)}"
         case Unknown(decision):
@@ -65,18 +66,18 @@ def say(message: Message) -> str:  # noqa: C901 - one case per message type
         case Recorded(_, decision):
             return f"recorded: {_decision(decision)}"
         case Acknowledged(participant, decision, acknowledgement):
-            what = f"{'Commit' if decision.commit else 'Abort'} {_attempt(decision.attempt)}"
+            what = f"{'Commit' if decision.commit else 'Abort'} {attempt_name(decision.attempt)}"
             return f"{participant} {'acknowledges' if acknowledgement.done else 'cannot apply'} {what}"
         case Complete(order_id, approved):
-            return f"Complete {_order(order_id)}, {'approved' if approved else 'rejected'}"
+            return f"Complete {order_name(order_id)}, {'approved' if approved else 'rejected'}"
         case Completed(order_id):
-            return f"the queue has the result of {_order(order_id)}"
+            return f"the queue has the result of {order_name(order_id)}"
         case RecordAsFinished(order_id):
-            return f"record {_order(order_id)} as fully acknowledged"
+            return f"record {order_name(order_id)} as fully acknowledged"
         case Finished(order_id):
-            return f"{_order(order_id)} is fully acknowledged"
+            return f"{order_name(order_id)} is fully acknowledged"
         case Ask(participant, attempt):
-            return f"{participant}, in doubt, asks about {_attempt(attempt)}"
+            return f"{participant}, in doubt, asks about {attempt_name(attempt)}"
         case PowerCut():
             return "a power cut"
         case LostDisk():
@@ -85,13 +86,13 @@ def say(message: Message) -> str:  # noqa: C901 - one case per message type
             return f"alarm: {what}"
 
 
-def _order(order_id: str) -> str:
+def order_name(order_id: str) -> str:
     return "AB"[int(order_id, 16) - 1]
 
 
-def _attempt(attempt: Attempt) -> str:
-    return f"{_order(attempt.order_id)}/{attempt.epoch}.{attempt.number}"
+def attempt_name(attempt: Attempt) -> str:
+    return f"{order_name(attempt.order_id)}/{attempt.epoch}.{attempt.number}"
 
 
 def _decision(decision: OrderDecision) -> str:
-    return f"{'COMMIT' if decision.commit else 'REJECT'} {_attempt(decision.attempt)}"
+    return f"{'COMMIT' if decision.commit else 'REJECT'} {attempt_name(decision.attempt)}"

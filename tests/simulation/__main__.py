@@ -4,15 +4,18 @@ python -m tests.simulation --seed 7                  run one seed and print its 
 python -m tests.simulation --mutants [NAME ...]      test all mutants, or the named ones, and show what kills each
 python -m tests.simulation --seeds 20000             run until 20000 seeds count, then run scenarios and mutants
 python -m tests.simulation --seeds 200 --new-base    the same for 200 seeds, starting from a random one
+python -m tests.simulation --script lost-vote        tell a scripted run (docs/exercises.md)
 """
 
 import argparse
 import json
 import secrets
 import sys
+from pathlib import Path
 
 from tests.simulation import campaign, mutation
 from tests.simulation.mutants import MUTANTS
+from tests.simulation.scripts import SCRIPTS, run_script
 from tests.simulation.simulation import Simulation
 
 
@@ -24,8 +27,15 @@ def main() -> int:
     parser.add_argument("--seeds", type=int, help="the number of seeds that must have enough activity to count")
     parser.add_argument("--new-base", action="store_true", help="start from a random seed")
     parser.add_argument("--mutants", "--planted", nargs="*", metavar="NAME", help="run only mutation tests")
+    parser.add_argument("--script", choices=SCRIPTS, help="tell a scripted run")
+    parser.add_argument("--with", dest="mutant", type=_mutant, metavar="MUTANT", help="run the script with this bug")
+    parser.add_argument("--save", type=Path, metavar="FILE", help="save the script's run as an HTML file")
     arguments = parser.parse_args()
     campaign.silence_logs()
+    if arguments.script is not None:
+        return 0 if run_script(arguments.script, arguments.mutant, arguments.save) else 1
+    if arguments.mutant or arguments.save:
+        parser.error("--with and --save need --script")
     if arguments.mutants is not None:
         kills = mutation.run_mutants(MUTANTS, arguments.mutants)
         return 0 if all(kill.is_killed for kill in kills) else 1
@@ -33,6 +43,13 @@ def main() -> int:
         print(Simulation(arguments.seed).run())
         return 0
     return _run_all(secrets.randbelow(2**40) if arguments.new_base else arguments.seed, arguments.seeds or 1)
+
+
+def _mutant(name: str) -> mutation.Mutant:
+    for mutant in MUTANTS:
+        if mutant.name == name:
+            return mutant
+    raise argparse.ArgumentTypeError(f"there is no mutant called {name}")
 
 
 def _run_all(first_seed: int, seeds: int) -> int:

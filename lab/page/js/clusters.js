@@ -9,6 +9,9 @@ const TITLES = {
   order_queue: ["Queue", "stores the orders"],
   order_executor: ["Executors", "coordinate commits"],
   db_node: ["Database", "holds the inventory"],
+  // These two belong to the exercises.
+  node: ["Raft", "in the simulator"],
+  leader: ["Leaders", "in the model checker"],
 };
 const ELECTIONS_SHOWN = 2;
 // The live view shows a timer with this much left as full. Otherwise each heartbeat would make it flicker.

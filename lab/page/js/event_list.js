@@ -2,7 +2,7 @@
 
 import { describe, fateOf, number } from "./events.js";
 import { contentOf, termAt } from "./frames.js";
-import { announce, byId, clockTime, make, setData, setRows, setText } from "./page.js";
+import { announce, byId, make, momentOf, setData, setRows, setText } from "./page.js";
 import { recording } from "./recording.js";
 import { withOwnCount } from "./vector_clocks.js";
 
@@ -37,7 +37,7 @@ function stepAt(place) {
 const eventRow = (entry) =>
   make("li", { class: entry.event.what?.startsWith("fault") ? "fault" : entry.event.role === "leader" && "won" },
     make("button", { type: "button", click: () => recording.showAt(entry.event.number) },
-      make("time", {}, clockTime(entry.frame.at_ms)), " ", make("span", {}, describe(entry))));
+      make("time", {}, momentOf(entry.frame)), " ", make("span", {}, describe(entry))));
 
 /** Shows an entry's sentence and fields, or the instructions if `entry` is null. */
 export function drawDetails(entry) {
@@ -53,6 +53,7 @@ export function drawDetails(entry) {
 function fateText(entry) {
   if (entry.event.kind !== "sent") return "";
   if (entry.event.message === "Probe") return "Refused.";
+  if (entry.arrival && !entry.event.at_ms) return "Delivered.";
   if (entry.arrival) return `Delivered after ${number(Math.round(10 * (entry.arrival.event.at_ms - entry.event.at_ms)) / 10)} ms.`;
   return fateOf(entry, recording.newest.frame.at_ms) === "lost" ? "Lost: it has not arrived." : "Still travelling.";
 }
@@ -66,7 +67,7 @@ function contentsOf({ event, before, frame }) {
 }
 
 function fieldsOf({ event, frame }) {
-  if (event.what === "entries created") return [];
+  if (["entries created", "standing"].includes(event.what)) return [];
   if (event.kind === "state") return STATE_FIELDS.map((name) => [name, frame.nodes[event.node][name]]);
   const sender = event.kind === "sent" ? event.node : event.peer ?? "order_executor";
   return Object.entries(event.fields ?? {}).map(([name, value]) => [name, name === "clock" ? withOwnCount(value, sender) : value]);

@@ -10,7 +10,7 @@ export const [MILESTONE, PROTOCOL, REPLICATION, HEARTBEAT, SILENT] = [0, 1, 2, 3
 export const LATE_MS = 500;
 
 const PARTICIPANTS = { database: "db_node", payment: "payment-service" };
-const ORDER_EVENTS = ["received", "verified", "accepted", "completed", "decided", "resolved", "response", "outcome", "promises checked"];
+const ORDER_EVENTS = ["received", "verified", "accepted", "completed", "decided", "resolved", "standing", "response", "outcome", "promises checked"];
 const ROLES = { leader: "becomes leader", candidate: "becomes a candidate", "pre-candidate": "starts a pre-vote", follower: "becomes a follower" };
 const FAULTS = {
   kill: "is killed", down: "is killed and kept down", pause: "is paused", cut: "is partitioned", deafen: "is partitioned one way",
@@ -47,6 +47,7 @@ const HAPPENINGS = {
   "decision refused": (fields) => `cannot record a decision for ${order(fields)}`,
   resolved: (fields) => `applies the decision to ${decision(fields)} ${order(fields)}`,
   "entries created": ({ contents }) => `creates ${entries(contents[0][0], contents.at(-1)[0])}`,
+  standing: (fields) => `is now ${fields.phase} for ${order(fields)}`,
   response: ({ status }) => `get a response with status ${status}`,
   outcome: ({ state }) => `learn that an order is ${state}`,
   "promises checked": ({ broken }) => `checks the promises: ${broken.length ? `${broken.length} broken` : "all are kept"}`,
@@ -114,7 +115,7 @@ export function recipientOf({ event, arrival }) {
 
 /** Returns "delivered", "delayed", "lost" or "travelling" for a sent message, given the time of the newest event. */
 export function fateOf({ event, arrival }, newestMs) {
-  if (event.message === "Probe") return "lost";
+  if (event.message === "Probe" || event.is_lost) return "lost";
   const isLate = (arrival?.event.at_ms ?? newestMs) - event.at_ms > LATE_MS;
   return arrival ? (isLate ? "delayed" : "delivered") : isLate ? "lost" : "travelling";
 }

@@ -6,6 +6,7 @@ import { showOrderHistory } from "./order_history.js";
 import { announce, byId, make, post, setText } from "./page.js";
 import { suggestCluster } from "./projector.js";
 import { recording } from "./recording.js";
+import { saved } from "./saved.js";
 
 // Each experiment has a title, a question, the theory that answers it, and the cluster for the projector view.
 const EXPERIMENTS = {
@@ -47,11 +48,11 @@ let place = -1;
 
 const button = (id, text, click, style = false) => make("button", { type: "button", id, class: style, click }, text);
 const view = {
-  heading: make("h2", {}, "Experiments"),
-  list: make("ol", { id: "experiment-list" }, ...Object.entries(EXPERIMENTS).map(([name, [title]]) =>
+  heading: make("h2", {}, saved ? "A saved recording" : "Experiments"),
+  list: make("ol", { id: "experiment-list", class: "live-only" }, ...Object.entries(EXPERIMENTS).map(([name, [title]]) =>
     make("li", {}, button(`experiment-${name}`, title, () => choose(name), "link")))),
   limits: make("p", { class: "limits" }),
-  close: button("experiment-close", "‹ All experiments", () => choose(""), "link"),
+  close: button("experiment-close", "‹ All experiments", () => choose(""), "link live-only"),
   title: make("h3", { tabindex: "-1" }),
   question: make("p", { class: "question" }),
   start: button("experiment-run", "Run it", () => post(`experiments/${chosen}`)),
@@ -68,8 +69,9 @@ const view = {
 view.steps = make("div", {}, make("div", { class: "controls" }, view.back, view.count, view.next), view.step, view.unrecorded);
 view.ending = make("div", { id: "experiment-theory" }, make("h4", {}, "In general"), view.theory);
 view.chosen = make("div", { class: "chosen" }, view.close, view.title, view.question,
-  make("div", { class: "controls breaks" }, view.start, view.state), view.failure, view.steps, view.order, view.ending);
+  make("div", { class: "controls breaks live-only" }, view.start, view.state), view.failure, view.steps, view.order, view.ending);
 byId("experiments").append(view.heading, view.limits, view.list, view.chosen);
+if (saved && !saved.experiment) view.heading.after(make("p", { class: "hint" }, "Step through it with ← and →, or select one of the events or orders."));
 render();
 recording.onFrame(() => {
   // A new connection starts a new recording, in which the steps' numbers may mean other events.
@@ -88,6 +90,7 @@ export function showExperiment(progress) {
   run = progress;
   if (isNew) {
     chosen = run.name;
+    if (!run.texts) suggestCluster(EXPERIMENTS[chosen][3]);
     recording.hold(run.first_event);
   }
   if (isNew || (place >= 0 && !run.steps.length)) {
@@ -96,6 +99,14 @@ export function showExperiment(progress) {
   }
   showFirstStep();
   render();
+}
+
+/** Returns the run whose steps are shown, as far as it has been recorded, or null if there is none. */
+export function shownRun() {
+  if (place < 0 || !isRecorded(run.first_event)) return null;
+  const steps = run.steps.filter((step) => isRecorded(step.events.at(-1)));
+  const isWhole = run.state !== "running" && steps.length === run.steps.length;
+  return isWhole ? run : steps.length ? { ...run, steps, state: "failed", failure: "This recording has only a part of the experiment." } : null;
 }
 
 /** `reasons` maps each fault that this operating system lacks to an explanation. */
@@ -141,11 +152,11 @@ function render() {
   view.heading.classList.toggle("visually-hidden", Boolean(chosen));
   view.chosen.hidden = !chosen;
   if (!chosen) return;
-  const [title, question, theory] = EXPERIMENTS[chosen];
+  const [title, question, theory] = run?.texts ?? EXPERIMENTS[chosen];
   const { state = "", steps = [], failure = "", order_id = "" } = run?.name === chosen ? run : {};
   const isRunning = state === "running";
   const isAtEnd = !isRunning && place === steps.length - 1;
-  setText(view.title, `${Object.keys(EXPERIMENTS).indexOf(chosen) + 1}. ${title}`);
+  setText(view.title, run?.texts ? title : `${Object.keys(EXPERIMENTS).indexOf(chosen) + 1}. ${title}`);
   setText(view.question, question);
   setText(view.theory, theory);
   setText(view.start, state ? "Run it again" : "Run it");

@@ -1,4 +1,4 @@
-// Receives the event stream, dispatches each part of the lab's state to its view, and draws the recording's frames.
+// Dispatches each part of the lab's state to its view, from the event stream or a saved file, and draws the frames.
 
 import { drawClusters, showClusters } from "./clusters.js";
 import { drawOrders, showCustomers } from "./customers.js";
@@ -9,8 +9,11 @@ import { byId, post, setText } from "./page.js";
 import { drawPlayback } from "./playback.js";
 import { drawServices, showFaults, showLimits, showProcesses, showUnavailable } from "./processes.js";
 import { drawProgress } from "./progress.js";
+import { setProjector } from "./projector.js";
 import { showPromise, showQueue } from "./promises.js";
 import { recording } from "./recording.js";
+import { saved } from "./saved.js";
+import { save } from "./saving.js";
 
 const VIEWS = {
   limits: showLimits,
@@ -44,13 +47,31 @@ function showConnection(problem) {
   document.body.classList.toggle("stale", Boolean(problem));
 }
 
-const stream = new EventSource("events");
-stream.addEventListener("message", (event) => show(JSON.parse(event.data)));
-stream.addEventListener("error", () => showConnection("No connection. What you see may be old."));
-stream.addEventListener("open", () => {
-  showConnection("");
-  // Each connection starts with the nodes' latest events, and a restarted lab numbers its events anew.
-  recording.clear();
-});
+function connect() {
+  const stream = new EventSource("events");
+  stream.addEventListener("message", (event) => show(JSON.parse(event.data)));
+  stream.addEventListener("error", () => showConnection("No connection. What you see may be old."));
+  stream.addEventListener("open", () => {
+    showConnection("");
+    // Each connection starts with the nodes' latest events, and a restarted lab numbers its events anew.
+    recording.clear();
+  });
+  byId("heal").addEventListener("click", () => post("heal"));
+  byId("save").addEventListener("click", save);
+}
 
-byId("heal").addEventListener("click", () => post("heal"));
+function replay({ clusters, processes, stretches, experiment }) {
+  document.body.classList.add("saved");
+  show({ clusters, processes: processes.map((name) => ({ name })) });
+  recording.load(stretches);
+  if (experiment?.texts) {
+    // An exercise has one cluster, no verification, and participants only if it is about two-phase commit.
+    byId("progress").hidden = !recording.newest.frame.standings.length;
+    byId("verification").hidden = true;
+    setProjector(true);
+  }
+  if (experiment) showExperiment(experiment);
+}
+
+if (saved) replay(saved);
+else connect();

@@ -74,6 +74,7 @@ function drawStill(shown) {
     const age = shown.frame.at_ms - entry.frame.at_ms;
     if (age > LATE_MS) break;
     if (entry.event.kind !== "sent" || underWay.has(linkOf(entry)) || entry.arrival?.event.number <= shown.event.number) continue;
+    if (entry.event.shown_until < shown.event.number) continue;
     if (!isStuck(entry) || age < LOST_SHOWN_MS) underWay.set(linkOf(entry), entry);
   }
   keepOnly([...underWay.values()]);
@@ -95,8 +96,9 @@ function drawTitle({ event }, points) {
   const [width, height] = [title.offsetWidth, title.offsetHeight];
   const [across, down] = [(width + BUTTON_PX) / 2, (height + BUTTON_PX) / 2];
   const [button] = points;
-  const beside = points
-    .flatMap(({ x, y }) => [{ x, y: y - down }, { x, y: y + down }, { x: x - across, y }, { x: x + across, y }])
+  // A long name does not fit between two nodes, and has to stand further from its arrow.
+  const beside = [down, 2 * down, 3 * down]
+    .flatMap((away) => points.flatMap(({ x, y }) => [{ x, y: y - away }, { x, y: y + away }, { x: x - across, y }, { x: x + across, y }]))
     .filter(({ x, y }) => Math.abs(x - button.x) > across - 1 || Math.abs(y - button.y) > down - 1);
   const { x, y } = freest(layer, beside, width, height);
   title.style.translate = `${x - width / 2}px ${y - height / 2}px`;

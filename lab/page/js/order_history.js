@@ -3,6 +3,7 @@
 import { orderDiagram } from "./order_rows.js";
 import { STEPS } from "./order_words.js";
 import { byId, make, setText } from "./page.js";
+import { saved } from "./saved.js";
 import { spaceTimeDiagram } from "./space_time.js";
 
 const VOTES = { commit: "✓ yes", abort: "✕ no", busy: "busy, retry" };
@@ -26,22 +27,28 @@ async function get(path) {
   }
 }
 
+/** Returns the order's stored `trace` and its `recorded` events. Either is missing if it is unavailable. */
+export async function loadOrder(orderId) {
+  if (saved) return saved.orders[orderId] ?? {};
+  // The recording is fetched second, so that it covers the events of the trace.
+  const trace = await get(`orders/${orderId}`);
+  return { trace, recorded: trace && (await get(`orders/${orderId}/recorded`))?.events };
+}
+
 /** Polls while the dialog is open. Even a completed order gets new rows, for example when a stale leader resumes. */
 async function refresh(own) {
   const isOpen = () => view === own && byId("order-history").open;
   if (!isOpen()) return;
-  // The recording is fetched second, so that it covers the events of the trace.
-  const trace = await get(`orders/${own.orderId}`);
-  const recorded = trace && (await get(`orders/${own.orderId}/recorded`));
+  const { trace, recorded } = await loadOrder(own.orderId);
   if (!isOpen()) return;
   // The lab keeps only the latest orders' recordings, so the open dialog keeps its own.
-  if (recorded?.events.length) own.recorded = recorded.events;
+  if (recorded?.length) own.recorded = recorded;
   const data = JSON.stringify([trace, own.recorded]);
   if (trace && data !== own.shown) {
     own.shown = data;
     replaceBody(render(trace, own.recorded ?? [], own.selection));
-  } else if (!own.shown) replaceBody([make("p", {}, "The event history is temporarily unavailable. Retrying…")]);
-  setTimeout(() => refresh(own), REFRESH_MS);
+  } else if (!own.shown) replaceBody([make("p", {}, saved ? "This order's event history was not saved." : "The event history is temporarily unavailable. Retrying…")]);
+  if (!saved) setTimeout(() => refresh(own), REFRESH_MS);
 }
 
 /** Keeps the reader's place: the focus, the horizontal scroll position, and whether the list is open. */
@@ -78,7 +85,7 @@ function render(trace, recorded, selection) {
     make("details", { id: "order-list" },
       make("summary", { id: "order-list-summary" }, "The same as a list, with vector clocks"),
       make("ol", {}, ...diagram.rows.map(listItem))),
-    make("p", {}, make("a", { id: "order-shiviz", href: `orders/${trace.orderId}?format=shiviz`, download: `${trace.orderId}.log` }, "Save the stored events for ShiViz")),
+    make("p", { class: "live-only" }, make("a", { id: "order-shiviz", href: `orders/${trace.orderId}?format=shiviz`, download: `${trace.orderId}.log` }, "Save the stored events for ShiViz")),
   ];
 }
 

@@ -47,15 +47,18 @@ export function setRows(list, items, keyOf, makeRow, updateRow) {
 
 /** Sends a POST request to the lab, and shows any error on the page. */
 export async function post(path, body) {
-  const problem = byId("problem");
   try {
     const response = await fetch(path, { method: "POST", body: body && JSON.stringify(body) });
-    problem.hidden = response.ok;
-    if (!response.ok) problem.textContent = (await response.json()).error;
+    showProblem(response.ok ? "" : (await response.json()).error);
   } catch {
-    problem.hidden = false;
-    problem.textContent = "The lab is not responding. Open the link that `make up` prints.";
+    showProblem("The lab is not responding. Open the link that `make up` prints.");
   }
+}
+
+/** An empty text hides the previous problem. */
+export function showProblem(text) {
+  byId("problem").hidden = !text;
+  byId("problem").textContent = text;
 }
 
 /** Announces a sentence to screen readers. */
@@ -63,4 +66,6 @@ export const announce = (sentence) => setText(byId("announcement"), sentence);
 
 export const count = (number, one, many = `${one}s`) => `${number.toLocaleString("en")} ${number === 1 ? one : many}`;
 export const seconds = (milliseconds) => `${(milliseconds / 1000).toFixed(1)} s`;
+/** An exercise has no clock, so its frames have only their numbers. */
+export const momentOf = ({ at_ms, number }) => (at_ms ? clockTime(at_ms) : `event ${number}`);
 export const clockTime = (ms) => `${new Date(ms).toTimeString().slice(0, 8)}.${String(Math.floor(ms) % 1000).padStart(3, "0")}`;

@@ -26,6 +26,9 @@ export function standingsAfter({ standings, nodes }, event) {
 
 function changeOf(before, { kind, message, what, fields, peer }, nodes) {
   const name = what ?? `${kind} ${message}`;
+  // The model checker reports each state itself, because a participant without one of its rules does not act as below.
+  if (name === "standing") return { ...fields, isReported: true };
+  if (before?.isReported && name !== "sent Resolve") return null;
   if (before?.phase === "committed") return null;
   const order = before ? compareAttempts(fields, before) : 1;
   if (name === "received Prepare" && order > 0) {

@@ -1,6 +1,6 @@
 // The controls that pause, step through, scrub and replay the recording.
 
-import { byId, clockTime, setText } from "./page.js";
+import { byId, momentOf, setText } from "./page.js";
 import { recording } from "./recording.js";
 
 // From the live view, a replay starts at the latest fault if it is this recent, and otherwise a moment ago.
@@ -11,7 +11,7 @@ const scrubber = byId("moment");
 
 export function drawPlayback(frame) {
   const { mode, entries, newest } = recording;
-  const time = clockTime(frame.at_ms);
+  const time = momentOf(frame);
   setText(byId("mode"), { live: "Live.", paused: `Paused at ${time}`, slow: `Slow motion ${time}` }[mode]);
   for (const [id, itsMode] of [["pause", "paused"], ["replay", "slow"], ["live", "live"]]) byId(id).ariaPressed = String(mode === itsMode);
   Object.assign(scrubber, { min: entries[0]?.event.number ?? 0, max: newest?.event.number ?? 0, value: frame.number });

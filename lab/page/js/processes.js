@@ -5,6 +5,7 @@ import { byId, clockTime, count, make, post, setData, setText } from "./page.js"
 import { isOpen, phaseOf, standingsOf } from "./participants.js";
 import { messagesOf, pointsOf } from "./points.js";
 import { recording } from "./recording.js";
+import { saved } from "./saved.js";
 
 const FAULTS = {
   kill: ["Kill it", "It is restarted immediately."],
@@ -39,7 +40,7 @@ let limits = "";
 
 /** `disc` are the contents of the circle, and `labels` go below the name. */
 export const processButton = (name, disc, ...labels) =>
-  make("button", { type: "button", class: "node", id: name, click: () => choose(name) },
+  make("button", { type: "button", class: "node", id: name, disabled: Boolean(saved) && "", click: () => choose(name) },
     make("span", { class: "disc", "aria-hidden": "true" }, ...disc),
     make("span", { class: "labels" }, make("span", { class: "name" }, name), ...labels));
 
@@ -47,6 +48,7 @@ export const processButton = (name, disc, ...labels) =>
 export function faultText(node, frame) {
   if (node.condition === "up") return node.armed === "drop" ? "will lose a message" : node.armed ? "crash point set" : "";
   const words = node.condition === "slow" ? WORDS[node.fault] : node.condition.replace("one-way", "one-way partition");
+  if (!frame.at_ms) return words;
   return `${words} for ${Math.floor((frame.at_ms - node.since_ms) / 1000)} s`;
 }
 

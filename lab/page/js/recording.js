@@ -18,7 +18,8 @@ const UNHURRIED_MS = 5_000;
 
 export class Recording {
   /**
-   * Each entry is { event, frame, before, level }: `frame` follows the event, and `before` is the event's node before it.
+   * Each entry is { event, frame, previous, before, level }: `frame` follows the event, `previous` precedes it, and
+   * `before` is the event's node in `previous`.
    * The entry of a sent message has its `arrival`, and that of a received one its `departure`, if they are known.
    */
   entries = [];
@@ -34,6 +35,7 @@ export class Recording {
   slowness = 10;
   /** In slow motion, the result of `schedule`. */
   times = null;
+  #isSaved = false;
   #held = null;
   #listeners = [];
   #timer = null;
@@ -52,6 +54,15 @@ export class Recording {
     for (const event of events) this.#append(event);
     while (this.entries.length > EVENTS_MAX) this.#drop();
     if (this.mode === "live") this.#timer ??= setTimeout(() => this.goLive(), LIVE_INTERVAL_MS);
+  }
+
+  /** Loads a saved recording (saved.js). It has no present, so going live pauses at its end. */
+  load(stretches) {
+    this.#isSaved = true;
+    for (const { frame, events } of stretches) events.forEach((event, place) => this.#append(event, place ? undefined : frame));
+    // A recording that begins with the page has not seen its nodes at first.
+    const nodeCount = ({ frame }) => Object.values(frame.nodes).filter((node) => node.role).length;
+    this.showAt(this.entries.find((entry) => nodeCount(entry) === nodeCount(this.newest)).event.number);
   }
 
   /** Starts a new recording. */
@@ -84,11 +95,12 @@ export class Recording {
   isFollowed(entry, cluster = this.cluster) {
     if (entry.level > this.level) return false;
     const names = [entry.event.node, entry.event.peer, entry.arrival?.event.node];
-    return !cluster || names.some((name) => name && clusterOf(name) === cluster);
+    // In the model checker, everything concerns its one cluster.
+    return !cluster || cluster === "leader" || names.some((name) => name && clusterOf(name) === cluster);
   }
 
   goLive() {
-    this.#enter("live");
+    this.#enter(this.#isSaved ? "paused" : "live");
     this.#show(this.newest);
   }
 
@@ -155,11 +167,10 @@ export class Recording {
     for (const listener of this.#listeners) listener(frame);
   }
 
-  #append(event) {
-    const previous = this.newest?.frame ?? emptyFrame();
+  #append(event, previous = this.newest?.frame ?? emptyFrame()) {
     const frame = apply(previous, event);
     const before = previous.nodes[event.node];
-    const entry = { event, frame, before, level: levelOf(event, before, frame.nodes[event.node]), arrival: null, departure: null };
+    const entry = { event, frame, previous, before, level: levelOf(event, before, frame.nodes[event.node]), arrival: null, departure: null };
     const departure = event.sent && this.entries[this.placeOf(event.sent)];
     if (departure && departure.event.number === event.sent) {
       Object.assign(entry, { departure, level: departure.level });
