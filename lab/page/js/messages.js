@@ -91,7 +91,9 @@ function drawStill(shown) {
 }
 
 function drawTitle({ event }, points) {
-  setText(title, titleOf(event));
+  // A message of two-phase commit passes other nodes, so its name says whom it concerns.
+  const { participant } = event.fields;
+  setText(title, titleOf(event) + (participant ? ` ${hostOf(event.node) === participant ? "from" : "to"} ${participant}` : ""));
   title.hidden = false;
   const [width, height] = [title.offsetWidth, title.offsetHeight];
   const [across, down] = [(width + BUTTON_PX) / 2, (height + BUTTON_PX) / 2];

@@ -20,7 +20,9 @@ export function connect(rows, executorOf) {
     for (const cause of above.filter((row) => isCause(row, to)).reverse()) {
       if (relation(cause.clock, to.clock) === "before") continue;
       // If a participant had to respond again, its last response is the one that counted.
-      const from = above.findLast((row) => row.repeats === cause) ?? cause;
+      const response = above.findLast((row) => row.repeats === cause) ?? cause;
+      // If the relay's receipt of that response has a row, its arrow is not drawn a second time.
+      const from = above.find((row) => row.follows === response && row.lane === relay(response, to, executorOf)) ?? response;
       const via = relay(from, to, executorOf);
       // The relay passed the message on before it did or heard anything that the recipient does not know.
       const isNews = (row) => row.lane === via && (row.follows ?? row).stored && !isCause(row.follows ?? row, to);

@@ -70,7 +70,7 @@ function render(trace, recorded, selection) {
     ...trace.missing.map((part) => `${part.part} did not respond.`),
   ];
   const hints = [
-    "Time runs down. A clock has one entry for each lane with events, from left to right, and counts only the events shown. An arrow is a message. It touches a lane in between only at a small dot, where that process passes the clock on without an event. A dashed arrow goes through a cluster's log. Raft's own messages are left out.",
+    "Time runs down. A clock has one entry for each lane, from left to right, and counts only the events shown. An arrow is a message. It touches a lane in between only at a small dot, where that process passes the clock on without an event. A dashed arrow goes through a cluster's log. Raft's own messages are left out.",
     `Verification: ${Object.entries(STEPS).map(([letter, words]) => `${letter}: ${words}.`).join(" ")}`,
     ...(recorded.length ? [] : ["The lab has no recording of this order, so the diagram cannot show faults, repeated messages, or which node of a cluster acted."]),
     // The recording names the executors, although no service stores them.

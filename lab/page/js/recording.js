@@ -164,7 +164,8 @@ export class Recording {
   #show(entry, laterMs = 0) {
     this.shown = entry;
     const frame = entry ? { ...entry.frame, at_ms: entry.frame.at_ms + laterMs } : emptyFrame();
-    for (const listener of this.#listeners) listener(frame);
+    // If a listener moves on to another entry, the remaining listeners must not draw this frame over that one.
+    for (const listener of this.#listeners) if (this.shown === entry) listener(frame);
   }
 
   #append(event, previous = this.newest?.frame ?? emptyFrame()) {

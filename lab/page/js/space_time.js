@@ -47,8 +47,7 @@ const legend = (label, entries) => make("ul", { class: "order-legend", "aria-lab
 /** `selection.key` names the selected event. The caller keeps `selection`, so that it survives a redraw. */
 export function spaceTimeDiagram(diagram, selection) {
   const { lanes, rows } = diagram;
-  const clockLanes = lanes.filter((lane) => rows.some((row) => row.clock && row.lane === lane));
-  const clockText = ({ clock }) => `[${clockLanes.map((lane) => clock[lane] ?? 0).join(" ")}]`;
+  const clockText = ({ clock }) => `[${lanes.map((lane) => clock[lane] ?? 0).join(" ")}]`;
   const { picture, marks } = drawLanes(diagram);
   const lines = rows.map((row) => line(row, clockText, () => select(row)));
   const summary = make("span", { role: "status" });

@@ -114,11 +114,11 @@ def test_without_a_recording_the_lost_prepare_is_a_gap_without_a_clock(page: Pag
     scene.recorded.clear()
     show(page, scene)
     assert rows(page)[7:12] == [
-        "order_queue commits the order to the queue [1 3 2 1 1 0 0 0]",
+        "order_queue commits the order to the queue [1 3 2 1 1 0 0 0 0]",
         f"The Prepare of the {FIRST} was not stored",
-        f"database votes yes, {FIRST} [1 3 2 1 1 0 1 0]",
-        f"payment votes yes, {FIRST} [1 3 2 1 1 0 0 1]",
-        f"order_executor asks for votes, {SECOND} [1 3 2 1 1 1 0 0]",
+        f"database votes yes, {FIRST} [1 3 2 1 1 0 0 1 0]",
+        f"payment votes yes, {FIRST} [1 3 2 1 1 0 0 0 1]",
+        f"order_executor asks for votes, {SECOND} [1 3 2 1 1 0 1 0 0]",
     ]
     assert arrows_to(page, f"database votes yes, {FIRST}") == [
         ["order_queue commits the order to the queue", "executor term 4"]
@@ -129,13 +129,13 @@ def test_without_a_recording_the_lost_prepare_is_a_gap_without_a_clock(page: Pag
 def test_a_new_leader_delivers_the_decision_that_it_finds(page: Page) -> None:
     show(page, order_scenes.leader_dies_after_deciding())
     assert rows(page)[11:18] == [
-        f"order_executor_1 decides to commit, {FIRST} [1 3 2 1 1 2 1 1]",
+        f"order_executor_1 decides to commit, {FIRST} [1 3 2 1 1 2 0 1 1]",
         "order_executor_1 crashes after it records the decision",
         "0.7 s pass",
         "order_executor_2 becomes the leader in term 5",
         "order_executor_2 finds the decision in its log",
         "order_executor_2 sends Decide to database",
-        f"db-node1 commits, {FIRST} [1 3 2 1 1 2 2 1]",
+        f"db-node1 commits, {FIRST} [1 3 2 1 1 2 0 2 1]",
     ]
     assert arrows_to(page, f"db-node1 commits, {FIRST}") == [["order_executor_2 sends Decide to database"]]
     found = arrows_to(page, "order_executor_2 finds the decision in its log")
