@@ -103,7 +103,7 @@ function drawTitle({ event }, points) {
     .flatMap((away) => points.flatMap(({ x, y }) => [{ x, y: y - away }, { x, y: y + away }, { x: x - across, y }, { x: x + across, y }]))
     .filter(({ x, y }) => Math.abs(x - button.x) > across - 1 || Math.abs(y - button.y) > down - 1);
   const { x, y } = freest(layer, beside, width, height);
-  title.style.translate = `${x - width / 2}px ${y - height / 2}px`;
+  title.style.translate = `${Math.round(x - width / 2)}px ${Math.round(y - height / 2)}px`;
 }
 
 function drawSlowly(times) {

@@ -1,20 +1,17 @@
 """Tests the lab's page in a real browser, with sample data."""
 
-import itertools
-
 import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 
 from lab.faults.fault import Fault, FaultKind, check, unavailable_faults
 from lab.faults.in_protocols import messages_of
-from order_executor.order_clock import COUNTS_PER_EPOCH
 from tests.inside.macos import DARWIN
 from tests.support.chromium import SCREENSHOTS, needs_chromium
 from tests.support.waiting import eventually
 from tests.unit.lab import scenes
 from tests.unit.lab.conftest import CLUSTERS, FakeLab
-from tests.unit.lab.page.conftest import SCREENS, go_to, show_last
+from tests.unit.lab.page.conftest import SCREENS, go_to
 from tests.unit.lab.scenes import NEW, OLD, VOTER
 from utils import portability
 from utils.cluster.topology import cluster_of
@@ -210,27 +207,6 @@ def test_a_reloaded_page_lists_no_recovery_without_its_fault(page: Page, lab: Fa
     expect(page.locator("#events span")).to_have_text(
         ["order_executor_3 is paused", "db-node3 is killed and kept down"]
     )
-
-
-def test_a_prepare_shows_its_leaders_own_count(page: Page, lab: FakeLab) -> None:
-    clock = {"order_queue": 1, "order_executor": 3 * COUNTS_PER_EPOCH + 1}
-    show_last(page, lab, scenes.message(4_000, "order_executor_1", "db-node1", "Prepare", clock=clock))
-    expect(page.locator("#fields dd")).to_have_text("order_queue 1, order_executor_1 1")
-
-
-def test_the_name_of_a_vote_covers_no_node(page: Page, lab: FakeLab) -> None:
-    links = itertools.product([*CLUSTERS["db_node"], "payment-service"], CLUSTERS["order_executor"])
-    events = [event for link in links for event in scenes.message(4_000, *link, "Vote", vote="commit")]
-    show_last(page, lab, events)
-    for _ in events:
-        expect(page.locator("#message-title")).to_be_visible()
-        covered = page.locator(".node .disc, .node .labels > :not(:empty)").evaluate_all("""(parts) => {
-            const a = document.getElementById("message-title").getBoundingClientRect();
-            const overlaps = (b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
-            return parts.filter((part) => overlaps(part.getBoundingClientRect())).map((part) => part.textContent);
-        }""")
-        assert covered == [], page.locator("#sentence").inner_text()
-        page.keyboard.press("ArrowLeft")
 
 
 def test_slow_motion_runs_on_the_recordings_clock_and_waits_for_messages(page: Page) -> None:

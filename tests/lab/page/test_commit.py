@@ -1,14 +1,16 @@
 """Tests how the page shows participants and log entries, also on a projector."""
 
+import itertools
 from typing import Any
 
 import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 
+from order_executor.order_clock import COUNTS_PER_EPOCH
 from tests.support.chromium import needs_chromium
 from tests.unit.lab import scenes
-from tests.unit.lab.conftest import FakeLab
+from tests.unit.lab.conftest import CLUSTERS, FakeLab
 from tests.unit.lab.page.conftest import show_last
 from tests.unit.lab.scenes import NEW, OLD, VOTER
 from utils.observe.recording import Event
@@ -86,3 +88,24 @@ def test_a_projector_shows_one_cluster_with_large_text(page: Page, lab: FakeLab)
     assert [violation["id"] for violation in Axe().run(page).response["violations"]] == []
     page.get_by_role("button", name="Projector").click()
     expect(page.locator("#clusters > :visible")).to_have_count(3)
+
+
+def test_a_prepare_shows_its_leaders_own_count(page: Page, lab: FakeLab) -> None:
+    clock = {"order_queue": 1, "order_executor": 3 * COUNTS_PER_EPOCH + 1}
+    show_last(page, lab, scenes.message(4_000, "order_executor_1", "db-node1", "Prepare", clock=clock))
+    expect(page.locator("#fields dd")).to_have_text("order_queue 1, order_executor_1 1")
+
+
+def test_the_name_of_a_vote_covers_no_node(page: Page, lab: FakeLab) -> None:
+    links = itertools.product([*CLUSTERS["db_node"], "payment-service"], CLUSTERS["order_executor"])
+    events = [event for link in links for event in scenes.message(4_000, *link, "Vote", vote="commit")]
+    show_last(page, lab, events)
+    for _ in events:
+        expect(page.locator("#message-title")).to_be_visible()
+        covered = page.locator(".node .disc, .node .labels > :not(:empty)").evaluate_all("""(parts) => {
+            const a = document.getElementById("message-title").getBoundingClientRect();
+            const overlaps = (b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
+            return parts.filter((part) => overlaps(part.getBoundingClientRect())).map((part) => part.textContent);
+        }""")
+        assert covered == [], page.locator("#sentence").inner_text()
+        page.keyboard.press("ArrowLeft")
