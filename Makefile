@@ -106,7 +106,7 @@ bench-against: setup ## Compares the speed of other commits and this checkout, e
 bench-catalogue: setup ## Compares shops of 2,000, 20,000 and 200,000 books with the sample shop (BOOKS="n ...")
 	@$(PYTHON) -m benchmarks.catalogue $(if $(BOOKS),--books $(BOOKS))
 
-bench-orders: setup ## Compares lists of orders in shops of 2,000 and 200,000 orders
+bench-orders: setup ## Compares lists of orders and a month's report in a small shop and in one with 200,000 orders
 	@$(PYTHON) -m benchmarks.order_lists
 
 bench-growth: setup ## Shows the load of each process when a bookstore is saturated, also with more orchestrators

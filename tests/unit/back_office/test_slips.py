@@ -30,7 +30,7 @@ def test_slips_orders_and_the_counter_follow_the_locale(office: LocalOffice) -> 
     assert "27,90 £" in slips
     assert "18.03.2030, 02:46" in office.get("/office/orders").text
     add(office.shop, isbn=HOBBIT)
-    assert "Kelp 12,50 € Undo" in office.submit(office.get("/office/counter"), "Enter", code=HOBBIT).text
+    assert "Total 12,50 €" in office.submit(office.get("/office/counter"), "Enter", code=HOBBIT).text
 
 
 def test_the_tracking_fields_are_in_the_order_of_the_slips(office: LocalOffice) -> None:
