@@ -5,7 +5,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -18,10 +18,14 @@ from benchmarks.drive import APPROVED, COPIES, TITLES, running_bookstore
 from benchmarks.processes import running, running_postgres, wait_until
 from benchmarks.store import create_tables
 from bookstore.launcher import postgres
-from bookstore.launcher.system import HOST, ORCHESTRATOR, POSTGRES, free_ports
+from bookstore.launcher.system import HOST, ORCHESTRATOR, POSTGRES, QUEUE_NODES, free_ports
 from bookstore.testing.shop_client import RPC_TIMEOUT_S, database_of, runtime, with_channel
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import stock_key
+from utils.pb.fulfilment_pb2 import SumSalesRequest
+from utils.pb.fulfilment_pb2_grpc import FulfilmentServiceStub
+from utils.rpc.cluster import ClusterChannel
+from utils.rpc.errors import Unimplemented
 
 # One thread for each of the most clients that a benchmark runs.
 _HTTP_THREADS: Final = 32
@@ -45,7 +49,16 @@ def running_ours() -> Iterator[Shop]:
         entries = [await database.read(stock_key(title), timeout_s=RPC_TIMEOUT_S) for title in TITLES]
         return sum(COPIES - int(entry.value) for entry in entries)
 
+    async def open_ledger(queue: ClusterChannel) -> None:
+        stub: Any = FulfilmentServiceStub(queue)  # type: ignore[arg-type]
+        # An earlier commit has no ledger.
+        with suppress(Unimplemented):
+            await stub.SumEntries(SumSalesRequest(boundaries_ms=[0, 1]), timeout=RPC_TIMEOUT_S)
+
     with running_bookstore() as system:
+        # The owner's first report opens the ledger, and only then does each order store its entries.
+        queue_nodes = [system.address(node) for node in QUEUE_NODES]
+        runtime().run(with_channel(lambda: ClusterChannel(queue_nodes), open_ledger))
         settle(system)
         state = system.state
         url = postgres.database_url(system.data_directory, state.process(POSTGRES).port)

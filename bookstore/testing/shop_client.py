@@ -12,6 +12,7 @@ from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import stock_key
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
+from utils.rpc.cluster import ClusterChannel
 
 CLUSTERS = {"db_node": DB_NODES, "order_queue": QUEUE_NODES, "order_executor": EXECUTOR_NODES}
 RPC_TIMEOUT_S = 10.0
@@ -25,7 +26,9 @@ def runtime() -> BlockingRuntime:
     return BlockingRuntime()
 
 
-async def with_channel(make: Callable[[], Channel | DatabaseClient], use: Callable[[Any], Awaitable[_T]]) -> _T:
+async def with_channel(
+    make: Callable[[], Channel | ClusterChannel | DatabaseClient], use: Callable[[Any], Awaitable[_T]]
+) -> _T:
     """Creates a channel in the running event loop, passes it to `use`, and closes it."""
     async with contextlib.aclosing(make()) as channel:
         return await use(channel)
