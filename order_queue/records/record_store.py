@@ -260,8 +260,11 @@ class RecordStore:
                     with metrics.timed("db.client.operation.duration", {"db.system.name": "postgresql"}):
                         yield cursor
                 self._connection.require_writable()
-            except BaseException:
+            except BaseException as error:
                 await self._disconnect()
+                # An assertion in psycopg fails if `executemany` is cancelled, or times out, just as it begins.
+                if isinstance(error, AssertionError) and is_cancelled():
+                    raise asyncio.CancelledError from error
                 raise
 
 

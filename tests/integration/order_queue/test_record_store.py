@@ -279,3 +279,24 @@ async def test_a_record_keeps_what_was_sold_and_has_the_key_as_its_title(
     await store.write([record])
     assert await store.read(record.order_id) == record
     assert [item["title"] for item in rows(postgres)[0]["items"]] == ["Dune [0a1b2c3d]"]
+
+
+async def test_a_timeout_at_the_start_of_a_batch_is_an_ordinary_failure(
+    store: RecordStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """This happens if the process is frozen while it converts the batch."""
+    records, enter = completed(1, 2), psycopg.AsyncPipeline.__aenter__
+    await store.write(records[:1])
+
+    async def enter_too_late(pipeline: psycopg.AsyncPipeline) -> None:
+        await enter(pipeline)
+        deadline.reschedule(0)
+        await asyncio.Event().wait()
+
+    with monkeypatch.context() as patch:
+        patch.setattr(psycopg.AsyncPipeline, "__aenter__", enter_too_late)
+        with pytest.raises(TimeoutError):
+            async with asyncio.timeout(None) as deadline:
+                await store.write(records)
+    await store.write(records)
+    assert await store.read(records[1].order_id) == records[1]
