@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 import pytest
-from playwright.sync_api import Page, Route, expect
+from playwright.sync_api import Page, expect
 
 from tests.support.chromium import TIMEOUT_MS, launched_chromium, needs_chromium
 from tests.unit.back_office.local_office import LocalOffice
@@ -31,14 +31,17 @@ def sees(page: Page, *texts: str) -> None:
         expect(page.get_by_role("main")).to_contain_text(text)
 
 
-def type_ahead(page: Page, url: str, text: str) -> None:
-    """Types the whole text before the first request for the URL reaches the server."""
-    held: list[Route] = []
-    page.route(url, lambda route: held.append(route), times=1)  # noqa: PLW0108
+def replace_next_fetch(page: Page, body: str) -> None:
+    """The body can use `url` and `options`. A new route of Playwright can miss a request that follows immediately."""
+    once = f"async (url, options) => {{ window.fetch = real; {body} }}"
+    page.evaluate(f"() => {{ const real = window.fetch; window.fetch = {once}; }}")
+
+
+def type_ahead(page: Page, path: str, text: str) -> None:
+    """Types the whole text before its first request, which must be for the path, reaches the server."""
+    replace_next_fetch(page, "await new Promise((go) => { window.held = { url, go }; }); return fetch(url, options);")
     page.keyboard.type(text)
-    while not held:
-        page.wait_for_timeout(10)
-    held[0].continue_()
+    assert page.evaluate("() => { const { url, go } = held; delete window.held; go(); return url; }").endswith(path)
 
 
 def tab(page: Page, times: int) -> None:
@@ -47,7 +50,7 @@ def tab(page: Page, times: int) -> None:
 
 
 def test_scans_that_outrun_the_server_all_count_and_a_missed_one_stays_in_view(page: Page) -> None:
-    type_ahead(page, "**/counter/", f"{HOBBIT}\n{UNKNOWN}\n{HOBBIT}\n{HOBBIT}\n")
+    type_ahead(page, "/counter/", f"{HOBBIT}\n{UNKNOWN}\n{HOBBIT}\n{HOBBIT}\n")
     sees(page, "Basket: 3 copies", f"were not confirmed: {UNKNOWN}")
     # A scan while Cash has the focus goes to the field, and its Enter does not press the button.
     page.get_by_role("button", name="Cash").focus()
@@ -57,11 +60,7 @@ def test_scans_that_outrun_the_server_all_count_and_a_missed_one_stays_in_view(p
 
 
 def test_a_scan_whose_response_is_lost_can_be_repeated(page: Page) -> None:
-    def lose_response(route: Route) -> None:
-        route.fetch(max_redirects=0)
-        route.abort()
-
-    page.route("**/counter/", lose_response, times=1)
+    replace_next_fetch(page, "await fetch(url, { ...options, redirect: 'manual' }); throw new TypeError('lost');")
     page.keyboard.type(f"{HOBBIT}\n")
     expect(page.locator("#code")).to_have_value(HOBBIT)
     page.keyboard.press("Enter")
@@ -75,12 +74,12 @@ def test_no_scan_is_lost_during_a_payment_and_none_hides_its_outcome(page: Page,
     page.keyboard.type(f"20{HOBBIT}\n")
     sees(page, "Total €25.00")
     tab(page, 3)
-    type_ahead(page, "**/payment", f"\n{HOBBIT}\n")
+    type_ahead(page, "/payment", f"\n{HOBBIT}\n")
     sees(page, "The cash is €5.00 short", "Total €37.50")
     tab(page, 2)
     page.keyboard.type("40")
     tab(page, 1)
-    type_ahead(page, "**/payment", f"\n{HOBBIT}\n")
+    type_ahead(page, "/payment", f"\n{HOBBIT}\n")
     sees(page, "change due €2.50", "Sold 3 copies", "Basket: 1 copy")
     expect(page.get_by_role("alert")).to_have_count(0)
     expect(page.get_by_label("Cash received")).to_have_value("")

@@ -97,7 +97,7 @@ def test_each_event_keeps_its_own_amount_time_and_author(office: LocalOffice) ->
     office.queue.harness.commit(commands.ChangeBill(event=repaid, at_ms=june, operator="Di", **how))
     assert (
         "A payment of £20.00 was received. Mar Cash By Ann A payment of £7.90 was received. Apr Bank transfer By Bob "
-        "A refund of £3.00 was requested. May Torn. By Cy £3.00 was refunded. Jun Bank transfer By Di"
+        "A refund of £3.00 was requested. May Torn. By Cy £3.00 was refunded. Jun Cash By Di"
     ) in re.sub(r"[0-9]+ (...) 2030, [0-9:]+", r"\1", opened(office, number).text)
 
 
