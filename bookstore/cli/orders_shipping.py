@@ -77,7 +77,7 @@ def _note(shop: Shop, given: argparse.Namespace, operator: str) -> None:
 def _address(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     changes = {field: text for field in Address.__struct_fields__ if (text := getattr(given, field)) is not None}
     if not changes and given.name is None:
-        sys.exit("Give the fields to change: --name, --street, --city, --state, --zip or --country.")
+        sys.exit("Give the fields to change: --name, --street, --street2, --city, --state, --zip or --country.")
     record = orders.get_order(shop, given.order_id)
     if (old := shop.require_customers().delivery(record)) is None:
         show_delivery(record, shop.customers)

@@ -889,6 +889,9 @@ components:
       type: object
       properties:
         street: {$ref: "#/components/schemas/Line"}
+        street2:
+          description: An optional second line, such as a flat, a building or a company.
+          $ref: "#/components/schemas/Line"
         city: {$ref: "#/components/schemas/Line"}
         state: {$ref: "#/components/schemas/Line"}
         zip: {$ref: "#/components/schemas/Line"}

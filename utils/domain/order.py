@@ -110,6 +110,8 @@ class Address(Confidential, frozen=True):
     state: str
     zip: str
     country: str
+    # A flat, a building or a company.
+    street2: str = ""
 
 
 class PaymentCard(Confidential, frozen=True):

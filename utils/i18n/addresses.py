@@ -22,9 +22,10 @@ _FIELD: Final = re.compile(r"%([A-Z])")
 def address_lines(name: str, address: Address) -> list[str]:
     """Returns the lines of a label. The last is the country: its English name, or the typed text if it is unknown."""
     code = country_code(address.country) or ""
-    typed = {"N": name, "A": address.street, "C": address.city, "S": address.state, "Z": address.zip}
+    street = f"{address.street.strip()}\n{address.street2}"
+    typed = {"N": name, "A": street, "C": address.city, "S": address.state, "Z": address.zip}
     values = {field: text.strip() for field, text in typed.items()}
-    is_latin = _is_latin(address.street + address.city + address.state)
+    is_latin = _is_latin(street + address.city + address.state)
     layout, needs_state = _format(code, is_latin=is_latin)
     # Many customers repeat the city in the state field.
     if key(address.state) == key(address.city) and not (needs_state and "%C" in layout):

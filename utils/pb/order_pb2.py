@@ -24,15 +24,15 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14utils/pb/order.proto\x12\x0c\x62ookstore.v1\";\n\tOrderItem\x12\r\n\x05title\x18\x01 \x01(\t\x12\x10\n\x08quantity\x18\x02 \x01(\r\x12\r\n\x05label\x18\x03 \x01(\t\"u\n\nPricedItem\x12\r\n\x05title\x18\x01 \x01(\t\x12\x10\n\x08quantity\x18\x02 \x01(\r\x12\x18\n\x10unit_price_cents\x18\x03 \x01(\x04\x12\r\n\x05label\x18\x04 \x01(\t\x12\x0b\n\x03sku\x18\x05 \x01(\t\x12\x10\n\x08location\x18\x06 \x01(\t\")\n\x08\x43ustomer\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x07\x63ontact\x18\x02 \x01(\t\"T\n\x07\x41\x64\x64ress\x12\x0e\n\x06street\x18\x01 \x01(\t\x12\x0c\n\x04\x63ity\x18\x02 \x01(\t\x12\r\n\x05state\x18\x03 \x01(\t\x12\x0b\n\x03zip\x18\x04 \x01(\t\x12\x0f\n\x07\x63ountry\x18\x05 \x01(\t\"C\n\x0bPaymentCard\x12\x0e\n\x06number\x18\x01 \x01(\t\x12\x17\n\x0f\x65xpiration_date\x18\x02 \x01(\t\x12\x0b\n\x03\x63vv\x18\x03 \x01(\t\"\x1b\n\x0b\x42\x61nkAccount\x12\x0c\n\x04iban\x18\x01 \x01(\t\"b\n\x11PaymentInstrument\x12+\n\x06method\x18\x01 \x01(\x0e\x32\x1b.bookstore.v1.PaymentMethod\x12\r\n\x05\x62rand\x18\x02 \x01(\t\x12\x11\n\tlast_four\x18\x03 \x01(\t\"6\n\x04\x42ook\x12\x0f\n\x07\x62ook_id\x18\x01 \x01(\t\x12\r\n\x05title\x18\x02 \x01(\t\x12\x0e\n\x06\x61uthor\x18\x03 \x01(\t\"6\n\x06Reason\x12\x0c\n\x04\x63ode\x18\x01 \x01(\t\x12\x0f\n\x07message\x18\x02 \x01(\t\x12\r\n\x05\x66ield\x18\x03 \x01(\t*\xc6\x01\n\rPaymentMethod\x12\x1e\n\x1aPAYMENT_METHOD_UNSPECIFIED\x10\x00\x12\x17\n\x13PAYMENT_METHOD_CARD\x10\x01\x12 \n\x1cPAYMENT_METHOD_BANK_TRANSFER\x10\x02\x12\x19\n\x15PAYMENT_METHOD_STRIPE\x10\x03\x12\x1d\n\x19PAYMENT_METHOD_PREPAYMENT\x10\x04\x12 \n\x1cPAYMENT_METHOD_ON_COLLECTION\x10\x05\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14utils/pb/order.proto\x12\x0c\x62ookstore.v1\";\n\tOrderItem\x12\r\n\x05title\x18\x01 \x01(\t\x12\x10\n\x08quantity\x18\x02 \x01(\r\x12\r\n\x05label\x18\x03 \x01(\t\"u\n\nPricedItem\x12\r\n\x05title\x18\x01 \x01(\t\x12\x10\n\x08quantity\x18\x02 \x01(\r\x12\x18\n\x10unit_price_cents\x18\x03 \x01(\x04\x12\r\n\x05label\x18\x04 \x01(\t\x12\x0b\n\x03sku\x18\x05 \x01(\t\x12\x10\n\x08location\x18\x06 \x01(\t\")\n\x08\x43ustomer\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x07\x63ontact\x18\x02 \x01(\t\"e\n\x07\x41\x64\x64ress\x12\x0e\n\x06street\x18\x01 \x01(\t\x12\x0c\n\x04\x63ity\x18\x02 \x01(\t\x12\r\n\x05state\x18\x03 \x01(\t\x12\x0b\n\x03zip\x18\x04 \x01(\t\x12\x0f\n\x07\x63ountry\x18\x05 \x01(\t\x12\x0f\n\x07street2\x18\x06 \x01(\t\"C\n\x0bPaymentCard\x12\x0e\n\x06number\x18\x01 \x01(\t\x12\x17\n\x0f\x65xpiration_date\x18\x02 \x01(\t\x12\x0b\n\x03\x63vv\x18\x03 \x01(\t\"\x1b\n\x0b\x42\x61nkAccount\x12\x0c\n\x04iban\x18\x01 \x01(\t\"b\n\x11PaymentInstrument\x12+\n\x06method\x18\x01 \x01(\x0e\x32\x1b.bookstore.v1.PaymentMethod\x12\r\n\x05\x62rand\x18\x02 \x01(\t\x12\x11\n\tlast_four\x18\x03 \x01(\t\"6\n\x04\x42ook\x12\x0f\n\x07\x62ook_id\x18\x01 \x01(\t\x12\r\n\x05title\x18\x02 \x01(\t\x12\x0e\n\x06\x61uthor\x18\x03 \x01(\t\"6\n\x06Reason\x12\x0c\n\x04\x63ode\x18\x01 \x01(\t\x12\x0f\n\x07message\x18\x02 \x01(\t\x12\r\n\x05\x66ield\x18\x03 \x01(\t*\xc6\x01\n\rPaymentMethod\x12\x1e\n\x1aPAYMENT_METHOD_UNSPECIFIED\x10\x00\x12\x17\n\x13PAYMENT_METHOD_CARD\x10\x01\x12 \n\x1cPAYMENT_METHOD_BANK_TRANSFER\x10\x02\x12\x19\n\x15PAYMENT_METHOD_STRIPE\x10\x03\x12\x1d\n\x19PAYMENT_METHOD_PREPAYMENT\x10\x04\x12 \n\x1cPAYMENT_METHOD_ON_COLLECTION\x10\x05\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'utils.pb.order_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
-  _globals['_PAYMENTMETHOD']._serialized_start=658
-  _globals['_PAYMENTMETHOD']._serialized_end=856
+  _globals['_PAYMENTMETHOD']._serialized_start=675
+  _globals['_PAYMENTMETHOD']._serialized_end=873
   _globals['_ORDERITEM']._serialized_start=38
   _globals['_ORDERITEM']._serialized_end=97
   _globals['_PRICEDITEM']._serialized_start=99
@@ -40,15 +40,15 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_CUSTOMER']._serialized_start=218
   _globals['_CUSTOMER']._serialized_end=259
   _globals['_ADDRESS']._serialized_start=261
-  _globals['_ADDRESS']._serialized_end=345
-  _globals['_PAYMENTCARD']._serialized_start=347
-  _globals['_PAYMENTCARD']._serialized_end=414
-  _globals['_BANKACCOUNT']._serialized_start=416
-  _globals['_BANKACCOUNT']._serialized_end=443
-  _globals['_PAYMENTINSTRUMENT']._serialized_start=445
-  _globals['_PAYMENTINSTRUMENT']._serialized_end=543
-  _globals['_BOOK']._serialized_start=545
-  _globals['_BOOK']._serialized_end=599
-  _globals['_REASON']._serialized_start=601
-  _globals['_REASON']._serialized_end=655
+  _globals['_ADDRESS']._serialized_end=362
+  _globals['_PAYMENTCARD']._serialized_start=364
+  _globals['_PAYMENTCARD']._serialized_end=431
+  _globals['_BANKACCOUNT']._serialized_start=433
+  _globals['_BANKACCOUNT']._serialized_end=460
+  _globals['_PAYMENTINSTRUMENT']._serialized_start=462
+  _globals['_PAYMENTINSTRUMENT']._serialized_end=560
+  _globals['_BOOK']._serialized_start=562
+  _globals['_BOOK']._serialized_end=616
+  _globals['_REASON']._serialized_start=618
+  _globals['_REASON']._serialized_end=672
 # @@protoc_insertion_point(module_scope)

@@ -143,11 +143,13 @@ class Address(_message.Message):
     STATE_FIELD_NUMBER: _builtins.int
     ZIP_FIELD_NUMBER: _builtins.int
     COUNTRY_FIELD_NUMBER: _builtins.int
+    STREET2_FIELD_NUMBER: _builtins.int
     street: _builtins.str
     city: _builtins.str
     state: _builtins.str
     zip: _builtins.str
     country: _builtins.str
+    street2: _builtins.str
     def __init__(
         self,
         *,
@@ -156,10 +158,11 @@ class Address(_message.Message):
         state: _builtins.str = ...,
         zip: _builtins.str = ...,
         country: _builtins.str = ...,
+        street2: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["city", b"city", "country", b"country", "state", b"state", "street", b"street", "zip", b"zip"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["city", b"city", "country", b"country", "state", b"state", "street", b"street", "street2", b"street2", "zip", b"zip"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

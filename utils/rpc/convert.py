@@ -171,8 +171,9 @@ def customer_from_proto(message: order_pb2.Customer) -> Customer:
 
 def address_from_proto(message: order_pb2.Address) -> Address:
     """Raises InvalidArgument if a field is too long."""
-    _check_length("billing_address", message.street, message.city, message.state, message.zip, message.country)
-    return Address(message.street, message.city, message.state, message.zip, message.country)
+    fields = [getattr(message, name) for name in Address.__struct_fields__]
+    _check_length("billing_address", *fields)
+    return Address(*fields)
 
 
 def card_to_proto(card: PaymentCard, *, with_cvv: bool) -> order_pb2.PaymentCard:

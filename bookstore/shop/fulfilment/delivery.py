@@ -19,7 +19,7 @@ from utils.domain.order_record import OrderRecord, OrderState
 from utils.i18n.countries import country_code
 from utils.pb.fulfilment_pb2 import CorrectDeliveryRequest
 
-_FIELD_NAMES: Final = {"recipient": "name", "zip": "postal code"}
+_FIELD_NAMES: Final = {"recipient": "name", "zip": "postal code", "street2": "second address line"}
 _STALE: Final = "the order was changed in the meantime. Check it, and try again"
 
 

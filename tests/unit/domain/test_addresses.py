@@ -44,3 +44,8 @@ def test_a_country_is_known_by_the_names_that_people_use() -> None:
         "St Kitts and Nevis": "KN", "Cape Verde": "CV", "Congo": "CG", "DR Congo": "CD", "Europe": None,
     }  # fmt: skip
     assert {name: country_code(name) for name in names} == names
+
+
+def test_a_second_address_line_follows_the_street() -> None:
+    address = Address("12 High Street", "Oxford", "", "OX1 4AH", "GB", street2="Flat 3")
+    assert address_lines("Ada", address) == ["Ada", "12 High Street", "Flat 3", "Oxford", "OX1 4AH", "United Kingdom"]
