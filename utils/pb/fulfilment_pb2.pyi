@@ -521,6 +521,52 @@ class SetNoteResponse(_message.Message):
 Global___SetNoteResponse: _TypeAlias = SetNoteResponse  # noqa: Y015
 
 @_typing.final
+class CloseWithdrawalsRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ORDER_ID_FIELD_NUMBER: _builtins.int
+    OPERATOR_FIELD_NUMBER: _builtins.int
+    COUNT_FIELD_NUMBER: _builtins.int
+    order_id: _builtins.str
+    operator: _builtins.str
+    count: _builtins.int
+    """How many of the order's withdrawals the operator has seen. Later ones stay open."""
+    def __init__(
+        self,
+        *,
+        order_id: _builtins.str = ...,
+        operator: _builtins.str = ...,
+        count: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["count", b"count", "operator", b"operator", "order_id", b"order_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CloseWithdrawalsRequest: _TypeAlias = CloseWithdrawalsRequest  # noqa: Y015
+
+@_typing.final
+class CloseWithdrawalsResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    RECORD_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def record(self) -> _order_queue_pb2.OrderRecord: ...
+    def __init__(
+        self,
+        *,
+        record: _order_queue_pb2.OrderRecord | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["record", b"record"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["record", b"record"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CloseWithdrawalsResponse: _TypeAlias = CloseWithdrawalsResponse  # noqa: Y015
+
+@_typing.final
 class TakeBackSentRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 

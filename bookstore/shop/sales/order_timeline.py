@@ -42,6 +42,9 @@ _MAILS: Final = {
     MailKind.LAPSED: "Cancellation",
     MailKind.NEW_ORDER: "New order (to you)",
     MailKind.ATTENTION: "Needs attention (to you)",
+    MailKind.LINK: "Link to the order",
+    MailKind.WITHDRAWAL: "Withdrawal acknowledgement",
+    MailKind.NEW_WITHDRAWAL: "Withdrawal (to you)",
 }
 
 
