@@ -28,6 +28,10 @@ ENV PATH=/opt/venv/bin:$PATH PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 OPENBL
 VOLUME /data
 
 FROM runtime AS services
+# The covers in link previews need fonts, and FriBiDi for Arabic and Hebrew.
+RUN apt-get update \
+    && apt-get install --yes --no-install-recommends fonts-dejavu-core fonts-droid-fallback libfribidi0 \
+    && rm -rf /var/lib/apt/lists/*
 COPY --from=packages /opt/venv /opt/venv
 COPY . .
 RUN python3 -m compileall -q /app

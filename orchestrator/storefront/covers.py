@@ -4,9 +4,10 @@ import threading
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from flask import Blueprint, Response
+from flask import Blueprint, Response, request
 
 from orchestrator.model.problems import ComponentUnavailable, CoverNotFound
+from orchestrator.storefront.generated_cover import as_svg, design, version
 from utils.catalogue.covers import DIGEST
 from utils.observe.logging import get_logger
 from utils.rpc.errors import NotFound, ServiceError
@@ -14,7 +15,8 @@ from utils.rpc.errors import NotFound, ServiceError
 log = get_logger()
 
 _IMMUTABLE: Final = "public, max-age=31536000, immutable"
-# A generated cover changes when the book's title or author is corrected.
+# A generated cover's version follows the book. The limit lets browsers also get a new design after an upgrade.
+_FOR_A_MONTH: Final = "public, max-age=2592000, immutable"
 _FOR_AN_HOUR: Final = "public, max-age=3600"
 
 
@@ -34,7 +36,8 @@ class Covers:
     def blueprint(self) -> Blueprint:
         routes = Blueprint("covers", __name__)
         routes.get("/covers/<digest>.webp")(self.get_cover)
-        routes.get("/covers/generated/<book_id>.png")(self.get_generated_cover)
+        routes.get("/covers/generated/<book_id>.svg")(self.get_generated_svg)
+        routes.get("/covers/generated/<book_id>.png")(self.get_generated_png)
         return routes
 
     def get_cover(self, digest: str) -> Response:
@@ -48,13 +51,19 @@ class Covers:
             log.warning("a cover cannot be read", error=error.message)
             raise ComponentUnavailable("Covers are temporarily unavailable.") from error
 
-    def get_generated_cover(self, book_id: str) -> Response:
+    def get_generated_svg(self, book_id: str) -> Response:
+        book = self._book(book_id)
+        # A replica that has not seen a correction yet must not get its old cover cached under the new version.
+        cache_control = _FOR_A_MONTH if request.args.get("v") == version(book) else "no-cache"
+        return _image_response(as_svg(design(book)).encode(), "image/svg+xml", cache_control)
+
+    def get_generated_png(self, book_id: str) -> Response:
         book = self._book(book_id)
         # Import Pillow lazily. It takes 4 MB, and is needed only when a link preview requests a generated cover.
-        from orchestrator.storefront.generated_cover import draw_cover  # noqa: PLC0415
+        from orchestrator.storefront.cover_png import as_png  # noqa: PLC0415
 
         with self._drawing:
-            return _image_response(draw_cover(book["title"], book["author"]), "image/png", _FOR_AN_HOUR)
+            return _image_response(as_png(design(book)), "image/png", _FOR_AN_HOUR)
 
 
 def _image_response(image: bytes, media_type: str, cache_control: str) -> Response:

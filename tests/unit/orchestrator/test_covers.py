@@ -1,6 +1,7 @@
 """Tests the routes that serve covers: caching, errors and generated images."""
 
 import io
+import xml.etree.ElementTree as ET
 from collections.abc import Callable
 from typing import Any
 
@@ -11,19 +12,21 @@ from PIL import Image
 from orchestrator.app import create_app
 from orchestrator.model.problems import BookNotFound
 from orchestrator.routes import Routes
+from orchestrator.storefront.cover_png import as_png
 from orchestrator.storefront.covers import Covers
-from orchestrator.storefront.generated_cover import draw_cover, drawable
+from orchestrator.storefront.generated_cover import as_svg, design, generated_cover_url
 from tests.unit.orchestrator.api import check_response
 from utils.rpc.errors import DeadlineExceeded, NotFound, PermissionDenied, Unavailable
 
 DIGEST = "ab" * 32
 PATH = f"/covers/{DIGEST}.webp"
+DUNE: dict[str, Any] = {"bookId": "dune", "title": "Dune", "author": "Frank Herbert", "subjects": ["desert"]}
 
 
 def book(book_id: str) -> dict[str, Any]:
     if book_id != "dune":
         raise BookNotFound("No book has this id.")
-    return {"title": "Dune", "author": "Frank Herbert"}
+    return DUNE
 
 
 def app_with(image: Callable[[str], bytes]) -> Flask:
@@ -43,6 +46,7 @@ def test_an_uploaded_cover_may_be_cached_forever() -> None:
         (PATH, NotFound, 404, "cover_not_found"),
         ("/covers/AB.webp", AssertionError, 404, "cover_not_found"),
         ("/covers/generated/nothing.png", AssertionError, 404, "book_not_found"),
+        ("/covers/generated/nothing.svg", AssertionError, 404, "book_not_found"),
         (PATH, Unavailable, 503, "unavailable"),
         (PATH, DeadlineExceeded, 503, "unavailable"),
         # An older suggestions service refuses the call, because it does not know the method.
@@ -59,22 +63,62 @@ def test_an_error_is_never_cached(path: str, error: type[Exception], status: int
     check_response("get", "/covers/{digest}.webp", response)
 
 
-def test_a_generated_cover_shows_the_books_title_and_author() -> None:
+def written(title: str, author: str) -> list[str]:
+    svg = ET.fromstring(as_svg(design({**DUNE, "title": title, "author": author})))
+    assert {part.tag.rpartition("}")[2] for part in svg.iter()} == {"svg", "path", "text"}
+    return [part.text for part in svg if part.text]
+
+
+def painted(title: str, author: str = "") -> Image.Image:
+    """Returns the part of the PNG above the motif."""
+    return Image.open(io.BytesIO(as_png(design({**DUNE, "title": title, "author": author})))).crop((0, 0, 600, 450))
+
+
+def test_a_generated_cover_is_cached_only_under_its_current_version() -> None:
+    client = app_with(lambda _: b"").test_client()
+    current = client.get(generated_cover_url(DUNE))
+    assert (current.mimetype, current.headers["Cache-Control"]) == (
+        "image/svg+xml",
+        "public, max-age=2592000, immutable",
+    )
+    assert ">Dune<" in current.text
+    for correction in {"title": "Dune Messiah"}, {"author": "F. Herbert"}, {"subjects": []}:
+        assert client.get(generated_cover_url(DUNE | correction)).headers["Cache-Control"] == "no-cache"
+
+
+def test_a_link_preview_gets_a_png() -> None:
     response = app_with(lambda _: b"").test_client().get("/covers/generated/dune.png")
     assert (response.mimetype, response.headers["Cache-Control"]) == ("image/png", "public, max-age=3600")
-    assert response.data == draw_cover("Dune", "Frank Herbert") != draw_cover("Dune", "")
+    assert Image.open(io.BytesIO(response.data)).size == (600, 900)
 
 
 @pytest.mark.parametrize(
-    ("text", "drawn"),
-    [("Ada’s Mill — A Life…", "Ada’s Mill - A Life..."), ("Kelp 📚\nSo\u00adup", "Kelp Soup"), ("Cien años", "")],
+    ("title", "author", "lines"),
+    [
+        ("Łódź", "Günter Grass", ["Łódź", "Günter Grass"]),
+        ("Война и мир", "Лев Толстой", ["Война и", "мир", "Лев Толстой"]),
+        ("ノルウェイの森", "村上春樹", ["ノルウェ", "イの森", "村上春樹"]),
+        ("الأيام", "طه حسين", ["الأيام", "طه حسين"]),
+        ("<b>&amp;", "</text><g/>\x00\uffff", ["<b>&amp;", "</text><g/>"]),
+    ],
 )
-def test_text_that_the_font_cannot_draw_is_left_out(text: str, drawn: str) -> None:
-    assert drawable(text) == drawn
+def test_a_generated_cover_shows_title_and_author_as_text(title: str, author: str, lines: list[str]) -> None:
+    assert written(title, author) == lines
+
+
+def test_a_very_long_title_is_cut_and_leaves_room_for_the_author() -> None:
+    *title, author = written("Many words " * 18, "Ann Lee")
+    assert (title[-1][-1], author) == ("…", "Ann Lee")
+
+
+def test_the_png_omits_a_title_that_no_font_can_write() -> None:
+    # The second word is an Egyptian hieroglyph, which none of the fonts has.
+    assert len(painted("Dune").getcolors() or ()) > 1
+    assert len(painted("Dune \U00013000").getcolors() or ()) == 1
 
 
 @pytest.mark.parametrize("text", ["W" * 200, "Many words " * 18], ids=["one word", "many words"])
 def test_long_text_stays_inside_the_margins(text: str) -> None:
-    cover = Image.open(io.BytesIO(draw_cover(text, text)))
-    right, below = cover.crop((545, 0, 600, 600)), cover.crop((0, 570, 600, 600))
-    assert [len(margin.getcolors() or ()) for margin in (right, below)] == [1, 1]
+    cover = painted(text, text)
+    margins = (0, 0, 25, 450), (575, 0, 600, 450), (0, 0, 600, 25), (0, 430, 600, 450)
+    assert [len(cover.crop(margin).getcolors() or ()) for margin in margins] == [1, 1, 1, 1]
