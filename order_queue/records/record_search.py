@@ -79,6 +79,8 @@ _DERIVED_CONDITIONS: Final[dict[str, str]] = {
     "has_committed_copies": "committed_copies IS NOT NULL",
     "to_be_packed": f"is_to_be_packed AND {_IS_NO_TEST}",
     "is_ready": f"is_ready AND {_IS_NO_TEST}",
+    # This also finds the few orders that have a closed withdrawal and another problem. The queue drops those.
+    "has_open_withdrawal": f"needs_attention AND withdrawals IS NOT NULL AND {_IS_NO_TEST}",
 }
 
 _DAY: Final = "(accepted_at AT TIME ZONE 'UTC')::date"
