@@ -7,7 +7,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from suggestions.book_rows import BookRow, digest_of, row_of, text_of
-from suggestions.encoder import MODEL
+from suggestions.encoder import ENGLISH, Model
 from suggestions.postgres import Postgres, TableMissingError
 from utils.catalogue import CatalogueBook
 from utils.domain.spelling import without_accents
@@ -85,7 +85,8 @@ class Difference(NamedTuple):
 class BookWriter(Postgres):
     """Has its own connections, so that no search waits for a write. Every method can raise StoreUnavailableError."""
 
-    def __init__(self, database_url: str) -> None:
+    def __init__(self, database_url: str, model: Model = ENGLISH) -> None:
+        self._model = model.name
         # One connection for each concurrent task: checking PostgreSQL, writing books and saving vectors.
         super().__init__(database_url, connections_max=3, session=_SESSION)
 
@@ -154,7 +155,7 @@ class BookWriter(Postgres):
     async def save_vectors(self, texts: Mapping[str, str], vectors: Sequence[Sequence[float]]) -> None:
         """`texts` maps each book id to the text that was encoded. `vectors` must be in the same order."""
         parameters = {
-            "model": MODEL,
+            "model": self._model,
             "book_ids": list(texts),
             "digests": [digest_of(text) for text in texts.values()],
             "vectors": [msgspec.json.encode(vector).decode() for vector in vectors],
@@ -162,7 +163,7 @@ class BookWriter(Postgres):
         await self._execute(_UPSERT_VECTORS, parameters)
 
     async def _stored(self, book_ids: list[str]) -> dict[str, tuple[BookRow, bytes | None]]:
-        rows = await self.fetch(_STORED, {"model": MODEL, "book_ids": book_ids}, WRITE_TIMEOUT_S)
+        rows = await self.fetch(_STORED, {"model": self._model, "book_ids": book_ids}, WRITE_TIMEOUT_S)
         return {row[0]: (BookRow(*row[:-1]), row[-1]) for row in rows}
 
     async def _execute(self, statement: str, parameters: dict[str, Any]) -> int:

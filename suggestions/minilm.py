@@ -1,4 +1,4 @@
-"""all-MiniLM-L6-v2 in numpy: six BERT layers, mean pooling and L2 normalisation.
+"""The MiniLM models in numpy: BERT layers, mean pooling and L2 normalisation.
 
 It concatenates the tokens of several texts and computes attention for each text separately, so it needs no padding or
 attention mask. Set OPENBLAS_NUM_THREADS=1: on a busy machine, one thread per core is ten times slower.
@@ -16,35 +16,34 @@ from numpy.typing import NDArray
 from safetensors import safe_open
 from tokenizers import Tokenizer
 
-from suggestions.encoder import EncoderError
+from suggestions.encoder import ENGLISH, EncoderError, Model
 
-# The weights are pinned, because different ones would invalidate the stored vectors.
-WEIGHTS_SHA256: Final = "53aa51172d142c89d9012cce15ae4d6cc0ca6895895114379cacb4fab128d9db"
 # One large matrix product is faster than several small ones.
 TEXTS_PER_PASS: Final = 8
 # The activation is computed for this many tokens at a time, so that its intermediate arrays fit in the CPU's cache.
 _GELU_ROWS: Final = 16
+_WORDS: Final = "embeddings.word_embeddings.weight"
 
 Array = NDArray[np.float32]
 
 
-def check_weights(file: Path) -> None:
+def check_weights(file: Path, model: Model) -> None:
     """Raises EncoderError if the file is unreadable or has the wrong checksum."""
     try:
         with file.open("rb") as stream:
             actual = hashlib.file_digest(stream, "sha256").hexdigest()
     except OSError as error:
         raise EncoderError(f"{file} cannot be read: {error.strerror}") from error
-    if actual != WEIGHTS_SHA256:
-        raise EncoderError(f"{file} has the sha256 {actual}, not {WEIGHTS_SHA256}")
+    if actual != model.weights_sha256:
+        raise EncoderError(f"{file} has the sha256 {actual}, not {model.weights_sha256}")
 
 
 class MiniLmEncoder:
-    """Loading takes about 0.5 s and 100 MB. Encoding 60 words takes about 50 ms on one core."""
+    """The English model loads in about 0.5 s and takes 100 MB. Encoding 60 words takes about 50 ms on one core."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, model: Model = ENGLISH) -> None:
         weights = directory / "model.safetensors"
-        check_weights(weights)
+        check_weights(weights, model)
         config = json.loads((directory / "config.json").read_bytes())
         self._heads: int = config["num_attention_heads"]
         self._layers: int = config["num_hidden_layers"]
@@ -57,7 +56,9 @@ class MiniLmEncoder:
         self._tokenizer.no_padding()
         with safe_open(str(weights), framework="numpy") as file:
             names = [name for name in file.keys() if name.startswith(("embeddings.", "encoder."))]  # noqa: SIM118 (no mapping)
-            self._weights: dict[str, Any] = {name: file.get_tensor(name) for name in names}
+            self._weights: dict[str, Any] = {name: file.get_tensor(name) for name in names if name != _WORDS}
+        # Most of a model is the vectors of its words, of which a text needs few. They are read from the file on demand.
+        self._words: Any = safe_open(str(weights), framework="numpy").get_slice(_WORDS)
 
     def encode(self, texts: Sequence[str]) -> list[list[float]]:
         """Several threads may call it concurrently."""
@@ -83,7 +84,7 @@ class MiniLmEncoder:
 
     def _embed(self, ids: Sequence[int]) -> Array:
         weights = self._weights
-        words = weights["embeddings.word_embeddings.weight"][list(ids)]
+        words = np.concatenate([self._words[token : token + 1] for token in ids])
         positions = weights["embeddings.position_embeddings.weight"][: len(ids)]
         kind = weights["embeddings.token_type_embeddings.weight"][0]
         return self._normalise("embeddings.LayerNorm", words + positions + kind)

@@ -1,49 +1,36 @@
-"""`python -m suggestions.model` downloads all-MiniLM-L6-v2 from the model hub and prints its directory.
+"""`python -m suggestions.model [NAME]` downloads an embedding model from the model hub and prints its directory.
 
 The hub's client caches the files, so later calls need no network.
 """
 
+import sys
 from pathlib import Path
-from typing import Final
 
 from huggingface_hub import hf_hub_download, try_to_load_from_cache
 
-from suggestions.encoder import EncoderError
-
-REPOSITORY: Final = "sentence-transformers/all-MiniLM-L6-v2"
-REVISION: Final = "1110a243fdf4706b3f48f1d95db1a4f5529b4d41"
-# The built-in encoder needs only the first four files. The other six are for sentence-transformers.
-FILES: Final = (
-    "model.safetensors",
-    "config.json",
-    "tokenizer.json",
-    "sentence_bert_config.json",
-    "modules.json",
-    "config_sentence_transformers.json",
-    "tokenizer_config.json",
-    "special_tokens_map.json",
-    "vocab.txt",
-    "1_Pooling/config.json",
-)
+from suggestions.encoder import ENGLISH, MODELS, EncoderError, Model
 
 
-def fetch() -> Path:
+def fetch(model: Model = ENGLISH) -> Path:
     """Returns the directory of the model files, downloading any that are not cached. Raises EncoderError."""
     try:
-        paths = [_cached(name) or hf_hub_download(REPOSITORY, name, revision=REVISION) for name in FILES]
+        paths = [
+            _cached(model, name) or hf_hub_download(model.repository, name, revision=model.revision)
+            for name in model.files
+        ]
     except Exception as error:  # the hub client's errors have no common base class
-        raise EncoderError(f"{REPOSITORY} cannot be downloaded from the model hub: {error}") from error
+        raise EncoderError(f"{model.repository} cannot be downloaded from the model hub: {error}") from error
     return Path(paths[0]).parent
 
 
-def _cached(name: str) -> str | None:
+def _cached(model: Model, name: str) -> str | None:
     """Returns the path of a cached file, or None. hf_hub_download would contact the hub even for a cached file."""
-    path = try_to_load_from_cache(REPOSITORY, name, revision=REVISION)
+    path = try_to_load_from_cache(model.repository, name, revision=model.revision)
     return path if isinstance(path, str) else None
 
 
 if __name__ == "__main__":
     try:
-        print(fetch())
+        print(fetch(MODELS[sys.argv[1]] if sys.argv[1:] else ENGLISH))
     except EncoderError as cause:
         raise SystemExit(str(cause)) from None

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from suggestions.cache import ReadThroughCache
-from suggestions.encoder import Encoder, EncoderError
+from suggestions.encoder import ENGLISH, Encoder, EncoderError, Model
 from utils.observe.logging import get_logger
 
 log = get_logger()
@@ -22,14 +22,19 @@ VECTORS_CACHED_MAX: Final = 1_024
 FETCH_RETRY_S: Final = 60.0
 
 
-async def find_model(chosen: str) -> Path:
+async def find_model(chosen: str, model: Model = ENGLISH) -> Path:
     """Returns the model directory: `chosen` if it is set. Otherwise downloads the model, retrying until it succeeds."""
     if chosen:
         return Path(chosen)
     while True:
         # Download in a subprocess, because a thread cannot be cancelled.
         fetching = await asyncio.create_subprocess_exec(
-            sys.executable, "-m", "suggestions.model", stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.PIPE
+            sys.executable,
+            "-m",
+            "suggestions.model",
+            model.name,
+            stdout=asyncio.subprocess.PIPE,
+            stderr=asyncio.subprocess.PIPE,
         )
         try:
             folder, stderr = await fetching.communicate()
@@ -46,16 +51,16 @@ async def find_model(chosen: str) -> Path:
         await asyncio.sleep(FETCH_RETRY_S)
 
 
-def open_encoder(kind: str, model: Path) -> Encoder:
+def open_encoder(kind: str, directory: Path, model: Model = ENGLISH) -> Encoder:
     """Loads the model from its directory. Raises EncoderError."""
     # Imported lazily, because a process that never encodes a text needs neither numpy nor torch.
-    if kind == "sentence-transformers":
+    if kind == "sentence-transformers" and model.runs_on_torch:
         from suggestions.sentence_transformers_encoder import SentenceTransformersEncoder  # noqa: PLC0415
 
-        return SentenceTransformersEncoder(model)
+        return SentenceTransformersEncoder(directory)
     from suggestions.minilm import MiniLmEncoder  # noqa: PLC0415
 
-    return MiniLmEncoder(model)
+    return MiniLmEncoder(directory, model)
 
 
 class EncoderBusyError(Exception):

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from importlib import import_module
 from pathlib import Path
 
-from suggestions.encoder import EncoderError
+from suggestions.encoder import ENGLISH, EncoderError
 from suggestions.minilm import check_weights
 
 
@@ -12,7 +12,7 @@ class SentenceTransformersEncoder:
     """Loading takes 10 to 20 s the first time."""
 
     def __init__(self, directory: Path) -> None:
-        check_weights(directory / "model.safetensors")
+        check_weights(directory / "model.safetensors", ENGLISH)
         try:
             sentence_transformers = import_module("sentence_transformers")
         except ImportError as error:

@@ -1,7 +1,7 @@
 """Computes book vectors in a separate process, so that indexing does not delay orders and searches.
 
-`python -m suggestions.vectors FOLDER` reads JSON arrays of texts from stdin, one per line, and writes a line with their
-vectors to stdout. FOLDER contains the model files. The process exits at the end of its input.
+`python -m suggestions.vectors FOLDER MODEL` reads JSON arrays of texts from stdin, one per line, and writes a line with
+their vectors to stdout. FOLDER contains the files of the named model. The process exits at the end of its input.
 """
 
 import asyncio
@@ -15,7 +15,7 @@ from typing import Final
 
 import msgspec
 
-from suggestions.encoder import EncoderError
+from suggestions.encoder import ENGLISH, MODELS, EncoderError, Model
 from suggestions.minilm import TEXTS_PER_PASS, MiniLmEncoder
 from utils import portability
 
@@ -32,8 +32,9 @@ _LINE_BYTES_MAX: Final = 2**24
 class VectorWorker:
     """Starts the worker process on demand, and keeps the model loaded until `close`. Use this object from one task."""
 
-    def __init__(self, find_model: Callable[[], Awaitable[Path]]) -> None:
+    def __init__(self, find_model: Callable[[], Awaitable[Path]], model: Model = ENGLISH) -> None:
         self._find_model = find_model
+        self._model = model
         self._process: asyncio.subprocess.Process | None = None
 
     async def encode(self, texts: Sequence[str]) -> list[list[float]]:
@@ -50,7 +51,7 @@ class VectorWorker:
         return msgspec.json.decode(line, type=list[list[float]])
 
     async def close(self) -> None:
-        """Ends the process, which frees about 150 MB. A later call of `encode` starts another one."""
+        """Ends the process, which frees the model's memory. A later call of `encode` starts another one."""
         process, self._process = self._process, None
         if process is not None:
             with suppress(ProcessLookupError):
@@ -59,7 +60,7 @@ class VectorWorker:
 
     async def _start(self) -> asyncio.subprocess.Process:
         return await asyncio.create_subprocess_exec(
-            sys.executable, "-m", "suggestions.vectors", str(await self._find_model()),
+            sys.executable, "-m", "suggestions.vectors", str(await self._find_model()), self._model.name,
             stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,
@@ -97,6 +98,6 @@ def _serve(encoder: MiniLmEncoder) -> None:
 if __name__ == "__main__":
     _lower_priority()
     try:
-        _serve(MiniLmEncoder(Path(sys.argv[1])))
+        _serve(MiniLmEncoder(Path(sys.argv[1]), MODELS[sys.argv[2]]))
     except EncoderError as cause:
         raise SystemExit(str(cause)) from None

@@ -10,7 +10,7 @@ import psutil
 import pytest
 
 from suggestions import query_encoder
-from suggestions.model import FILES, REVISION
+from suggestions.encoder import MODELS, Model
 from suggestions.query_encoder import find_model
 
 
@@ -42,7 +42,7 @@ class HubHandler(BaseHTTPRequestHandler):
         self.send_response(404 if refused else 200)
         self.send_header("Content-Length", str(len(body)))
         self.send_header("ETag", f'"{abs(hash(self.path))}"')
-        self.send_header("X-Repo-Commit", REVISION)
+        self.send_header("X-Repo-Commit", self.path.partition("/resolve/")[2].partition("/")[0])
         self.end_headers()
         if self.command == "GET":
             self.wfile.write(body)
@@ -65,14 +65,18 @@ def hub(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Hub]:
         hub.shutdown()
 
 
-async def test_a_failed_download_is_retried_and_then_cached(hub: Hub, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("model", MODELS.values(), ids=MODELS)
+async def test_a_failed_download_is_retried_and_then_cached(
+    hub: Hub, model: Model, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(query_encoder, "FETCH_RETRY_S", 0.01)
     hub.refusals = 1
-    folder = await find_model("")
+    folder = await find_model("", model)
     assert hub.refusals == 0
-    assert [(folder / name).read_text().rpartition(REVISION)[2] for name in FILES] == [f"/{name}" for name in FILES]
+    paths = [f"/sentence-transformers/{model.name}/resolve/{model.revision}/{name}" for name in model.files]
+    assert [(folder / name).read_text() for name in model.files] == paths
     hub.requested.clear()
-    assert await find_model("") == folder
+    assert await find_model("", model) == folder
     assert not hub.requested.is_set()
 
 
