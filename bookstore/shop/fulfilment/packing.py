@@ -143,6 +143,8 @@ def mark_shipped(
     number = order_number(record.position)
     if is_for_collection(shop, record) and not (tracking_url or record.is_sent):
         return collection.mark_collected(shop, order_id, operator=operator, packing_list=name)
+    if record.is_withdrawn and not record.is_sent:
+        raise RefusedError(f"order {number} cannot be shipped: it is {WITHDRAWN}")
     if record.is_collected and tracking_url:
         raise RefusedError(f"order {number} was collected, so it has no parcel to track")
     if order_id in unfillable_orders(shop, [record]):

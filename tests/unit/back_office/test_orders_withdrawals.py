@@ -27,7 +27,7 @@ def test_a_withdrawal_leads_today_and_holds_the_order_until_it_is_dealt_with(off
     assert "To pack 0" in today
     assert f"Withdrawal {number} The customer has withdrawn from the order. Refund it by 31 Mar 2030." in today
     assert "1 order is held by a withdrawal." in queue.output("pack")
-    assert "withdrawn by the customer" in queue.run("ship", number)[1]
+    assert f"order {number} cannot be shipped: it is held by a withdrawal" in queue.run("ship", number)[1]
     page = opened(office, number)
     assert "<i>Ada</i> other@example.com Only <b>Emma</b>." in page.text
     assert "The customer withdrew from the order. 17 Mar 2030" in page.text
