@@ -26,6 +26,8 @@ class Texts(msgspec.Struct, frozen=True):
     terms: str = ""
     returns: str = ""
     privacy: str = ""
+    about: str = ""
+    legal_notice: str = ""
 
 
 class Tax(msgspec.Struct, frozen=True):
@@ -69,6 +71,8 @@ class DeliveryOption(msgspec.Struct, frozen=True):
     free_from_cents: int | None = None
     # True if the customer collects the books in the shop.
     collect: bool = False
+    # The delivery time in the owner's words, such as "2–4 working days".
+    time: str = ""
 
 
 class Stripe(msgspec.Struct, frozen=True):
@@ -112,6 +116,14 @@ class ShopSettings(msgspec.Struct, frozen=True):
     on_collection: OnCollection | None = None
     unpaid_limits: UnpaidLimits = UnpaidLimits()
     pause: Pause = Pause()
+    # A small PNG file, or empty.
+    logo: bytes = b""
+    # A colour such as "#1f5c4d", or empty for the default.
+    accent: str = ""
+    welcome: str = ""
+    opening_hours: str = ""
+    # The ids of the books at the top of the home page.
+    featured: tuple[str, ...] = ()
 
     @property
     def format_version(self) -> int:

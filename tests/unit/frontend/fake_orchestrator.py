@@ -16,7 +16,9 @@ from flask import Flask
 
 from orchestrator.model.problems import BookNotFound
 from orchestrator.responses import shop_response
+from orchestrator.storefront.basket import BasketPage
 from orchestrator.storefront.pages import Pages
+from orchestrator.storefront.site import Site
 from utils.catalogue import CatalogueBook, load_catalogue
 from utils.catalogue.attributes import PUBLIC_FIELDS
 from utils.domain.charges import charges_for, items_cents, options_serving
@@ -105,7 +107,10 @@ class FakeOrchestrator:
         """Listens on a free port the first time, and on the same port after a restart."""
         fake = self
         pages = Flask(__name__)
-        pages.register_blueprint(Pages(self, "", lambda: self.settings).blueprint())
+        pages.register_error_handler(404, lambda _: (refusal("not_found", "There is nothing here."), 404))
+        site = Site(lambda: self.settings)
+        for group in (Pages(site, self), BasketPage(site)):
+            pages.register_blueprint(group.blueprint())
 
         class Handler(_Handler):
             orchestrator = fake
@@ -221,9 +226,6 @@ class _Handler(BaseHTTPRequestHandler):
             self._respond(*self.orchestrator.search(query["q"][0]))
         elif url.path == "/books/recommendations":
             self._respond(*self.orchestrator.recommend(query["id"], int(query["limit"][0])))
-        elif url.path.startswith(("/book/", "/sitemap", "/robots.txt")):
-            page = self.app.test_client().get(self.path, headers=dict(self.headers))
-            self._send(page.status_code, page.data, dict(page.headers))
         elif image := self.orchestrator.covers.get(url.path):
             self._send(200, image, {"Content-Type": "image/webp", "Cache-Control": "max-age=60"})
         elif self.path == f"/v2/orders/{ORDER_ID}":
@@ -231,7 +233,7 @@ class _Handler(BaseHTTPRequestHandler):
         elif url.path.startswith("/v2/orders/"):
             self._respond(404, refusal("order_not_found", "This is not a valid order id."))
         else:
-            self._respond(404, refusal("not_found", "There is nothing here."))
+            self._forward()
 
     def do_POST(self) -> None:
         if self.path == "/v2/checkout/outcome":
@@ -241,11 +243,13 @@ class _Handler(BaseHTTPRequestHandler):
             self.orchestrator.order_states = [self.orchestrator.cancelled]
             self._respond(200, self.orchestrator.cancelled)
             return
+        if self.path not in ("/quote", "/v2/checkout"):
+            self._forward()
+            return
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         if self.path == "/quote":
             self._respond(200, self.orchestrator.quote(body))
             return
-        assert self.path == "/v2/checkout"
         self.orchestrator.posted.append(Posted(self.headers["Idempotency-Key"], body))
         if self.orchestrator.hang_up:
             self.orchestrator.hang_up -= 1
@@ -256,6 +260,12 @@ class _Handler(BaseHTTPRequestHandler):
         self._respond(
             *(self.orchestrator.checkout_responses.pop(0) if self.orchestrator.checkout_responses else accepted)
         )
+
+    def _forward(self) -> None:
+        """Lets the orchestrator's real views respond."""
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        page = self.app.test_client().open(self.path, method=self.command, data=body, headers=dict(self.headers))
+        self._send(page.status_code, page.data, dict(page.headers))
 
     def end_headers(self) -> None:
         self.send_header("Access-Control-Allow-Origin", "*")
