@@ -9,6 +9,7 @@ from flask import Blueprint, Response, g, request
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from orchestrator.model.problems import ComponentUnavailable, Problem, RequestInvalid
+from orchestrator.storefront.generated_cover import generated_cover_url
 from utils.api.web_page import HOST, security_headers
 from utils.domain.settings import ShopSettings
 from utils.i18n import translation
@@ -38,6 +39,7 @@ class Site:
         )
         translation.install(self.templates)
         self.templates.filters["money"] = lambda cents, shop: display_amount(cents, shop.currency, shop.locale)
+        self.templates.filters["generated_cover_url"] = generated_cover_url
         self.templates.globals |= {
             "language": translation.current_language,
             "script_messages": translation.script_messages,

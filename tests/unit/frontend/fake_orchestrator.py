@@ -14,9 +14,10 @@ from urllib.parse import parse_qs, urlsplit
 
 from flask import Flask
 
-from orchestrator.model.problems import BookNotFound
-from orchestrator.responses import shop_response
+from orchestrator.model.problems import BookNotFound, Problem
+from orchestrator.responses import problem_response, shop_response
 from orchestrator.storefront.basket import BasketPage
+from orchestrator.storefront.covers import Covers
 from orchestrator.storefront.pages import Pages
 from orchestrator.storefront.site import Site
 from utils.catalogue import CatalogueBook, load_catalogue
@@ -25,6 +26,7 @@ from utils.domain.charges import charges_for, items_cents, options_serving
 from utils.domain.order import PaymentMethod, PricedItem
 from utils.domain.settings import ShopSettings
 from utils.i18n.countries import country_code
+from utils.rpc.errors import NotFound
 
 # A fixed number of books, so that adding sample books does not affect these tests.
 BOOKS = load_catalogue()[:40]
@@ -57,6 +59,10 @@ def refusal(code: str, message: str, *reasons: tuple[str, str, str]) -> dict[str
 
 def reason_objects(*reasons: tuple[str, str, str]) -> list[dict[str, str]]:
     return [{"code": code, "message": message, "field": pointer} for code, message, pointer in reasons]
+
+
+def _no_image(digest: str) -> bytes:
+    raise NotFound(digest)
 
 
 @dataclass
@@ -107,7 +113,9 @@ class FakeOrchestrator:
         """Listens on a free port the first time, and on the same port after a restart."""
         fake = self
         pages = Flask(__name__)
+        pages.register_error_handler(Problem, problem_response)
         pages.register_error_handler(404, lambda _: (refusal("not_found", "There is nothing here."), 404))
+        pages.register_blueprint(Covers(_no_image, self.book).blueprint())
         site = Site(lambda: self.settings)
         for group in (Pages(site, self), BasketPage(site)):
             pages.register_blueprint(group.blueprint())
