@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from suggestions import queries
 from suggestions.book_rows import plain_sku, plain_title
-from suggestions.encoder import MODEL
+from suggestions.encoder import ENGLISH, Model
 from suggestions.listings import Listing
 from suggestions.postgres import Postgres, TableMissingError
 from utils.domain.order import Book
@@ -22,7 +22,8 @@ _PREFIX_LENGTH_MAX: Final = 8
 class BookStore(Postgres):
     """Use it from a single event loop. Every query can raise StoreUnavailableError."""
 
-    def __init__(self, database_url: str) -> None:
+    def __init__(self, database_url: str, model: Model = ENGLISH) -> None:
+        self._model = model.name
         super().__init__(database_url, connections_max=2, session=queries.SESSION)
 
     async def nearest_to_taste(
@@ -32,14 +33,14 @@ class BookStore(Postgres):
 
         The books in `basket` and `bought` are excluded. The result is empty if none of them has a vector.
         """
-        parameters = {"model": MODEL, "basket": list(basket), "bought": list(bought), "limit": limit}
+        parameters = {"model": self._model, "basket": list(basket), "bought": list(bought), "limit": limit}
         return await self._listings(queries.NEAREST_TO_TASTE, parameters, timeout_s)
 
     async def nearest_to_vector(
         self, vector: Sequence[float], limit: int, *, distance_max: float, timeout_s: float
     ) -> tuple[Book, ...]:
         """Returns the nearest books, up to a cosine distance of `distance_max`."""
-        parameters = {"model": MODEL, "vector": str(list(vector)), "limit": limit, "distance_max": distance_max}
+        parameters = {"model": self._model, "vector": str(list(vector)), "limit": limit, "distance_max": distance_max}
         return await self._books(queries.NEAREST_TO_VECTOR, parameters, timeout_s)
 
     async def exactly(self, text: str, isbn: str = "", *, timeout_s: float) -> tuple[Listing, ...]:
@@ -55,7 +56,7 @@ class BookStore(Postgres):
         self, text: str, limit: int, *, only_without_vector: bool = False, timeout_s: float
     ) -> tuple[Book, ...]:
         """Returns the books that contain any word of `text` after stemming, best match first."""
-        lacked_model = MODEL if only_without_vector else None
+        lacked_model = self._model if only_without_vector else None
         parameters = {"words": without_accents(text), "limit": limit, "lacked_model": lacked_model}
         return await self._books(queries.BY_WORDS, parameters, timeout_s)
 

@@ -10,14 +10,14 @@ from typing import Final, Literal
 from stdnum import isbn
 
 from suggestions.book_store import BookStore
+from suggestions.encoder import ENGLISH
 from suggestions.query_encoder import EncoderBusyError, QueryEncoder
 from utils.domain.order import Book
 from utils.domain.spelling import code, without_accents
 from utils.observe.counters import count
 
 QUERY_TIMEOUT_S: Final = 1.0
-# The cosine distance cut-off. Off-topic queries, such as "garden hose", are farther than this from every book.
-DISTANCE_MAX: Final = 0.8
+DISTANCE_MAX: Final = ENGLISH.distance_max
 _ISBN: Final = re.compile(r"(?:isbn(?:-?1[03])?:? *)?([0-9][0-9 -]{8,}[0-9x])")
 _WORD: Final = re.compile(r"\w+")
 # Shorter words are not spell-corrected, because they resemble too many names.
@@ -43,12 +43,14 @@ class Searcher:
         encoder: QueryEncoder,
         sold_out: Callable[[], Container[str]],
         on_semantic: Callable[[bool], Awaitable[None]],
+        distance_max: float = DISTANCE_MAX,
     ) -> None:
         """`on_semantic` is called with True if semantic search covers all books, and with False otherwise."""
         self._store = store
         self._encoder = encoder
         self._sold_out = sold_out
         self._on_semantic = on_semantic
+        self._distance_max = distance_max
         self._complete: bool | None = None
 
     async def set_vectors(self, complete: bool) -> None:
@@ -103,7 +105,9 @@ class Searcher:
             return None
         # Embeddings represent names poorly, so exact matches on title and author are added.
         named = await self._store.by_name(text, limit, timeout_s=QUERY_TIMEOUT_S)
-        near = await self._store.nearest_to_vector(vector, limit, distance_max=DISTANCE_MAX, timeout_s=QUERY_TIMEOUT_S)
+        near = await self._store.nearest_to_vector(
+            vector, limit, distance_max=self._distance_max, timeout_s=QUERY_TIMEOUT_S
+        )
         if not self._complete:
             if not near:
                 return None
