@@ -522,10 +522,35 @@ paths:
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
+  /covers/generated/{bookId}.svg:
+    get:
+      operationId: getGeneratedCoverSvg
+      summary: A generated cover with title and author, for pages
+      description: Pages show this image for a book without an uploaded cover.
+      parameters:
+        - name: bookId
+          in: path
+          required: true
+          schema: {type: string}
+          example: dune
+        - name: v
+          in: query
+          description: With the checksum that the storefront's pages use, the image may be cached for 30 days.
+          schema: {type: string}
+      responses:
+        "200":
+          description: The image.
+          content:
+            image/svg+xml: {}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
   /covers/generated/{bookId}.png:
     get:
       operationId: getGeneratedCover
-      summary: A plain cover with title and author
+      summary: The same cover, for link previews
       description: Link previews show this image, which may be cached for an hour, for a book without an uploaded cover.
       parameters:
         - name: bookId
