@@ -381,8 +381,9 @@ services:
       context: .
       dockerfile: docker/services.Dockerfile
       target: suggestions
-      # Settings of the model hub's client. The defaults are its own.
       args:
+        EMBEDDER_MODEL: ${EMBEDDER_MODEL:-all-MiniLM-L6-v2}
+        # Settings of the model hub's client. The defaults are its own.
         HF_ENDPOINT: ${HF_ENDPOINT:-https://huggingface.co}
         HF_HUB_DISABLE_XET: ${HF_HUB_DISABLE_XET:-0}
         HF_HUB_DOWNLOAD_TIMEOUT: ${HF_HUB_DOWNLOAD_TIMEOUT:-10}
@@ -394,6 +395,7 @@ services:
       NODE_ID: suggestions
       PORT: 50053
       EMBEDDER: sentence-transformers
+      EMBEDDER_MODEL: ${EMBEDDER_MODEL:-all-MiniLM-L6-v2}
       DATABASE_URL_FILE: /run/secrets/database_url
       GOOGLE_API_KEY_FILE: /run/secrets/google_api_key
       GOOGLE_API_BASE_URL: ${GOOGLE_API_BASE_URL:-}

@@ -46,6 +46,7 @@ RUN /opt/uv/bin/uv venv --quiet --system-site-packages --python /usr/bin/python3
 
 # If the model hub is unreachable, the image has no model. Search then matches words only; orders are unaffected.
 FROM packages AS model
+ARG EMBEDDER_MODEL
 ARG HF_ENDPOINT
 ARG HF_HUB_DISABLE_XET
 ARG HF_HUB_DOWNLOAD_TIMEOUT
@@ -53,7 +54,8 @@ ARG HF_HUB_ETAG_TIMEOUT
 ENV HF_HOME=/opt/hub
 COPY suggestions/__init__.py suggestions/encoder.py suggestions/model.py suggestions/
 RUN mkdir /opt/hub \
-    && (/opt/venv/bin/python -m suggestions.model || echo "The image gets no model: build it again with --no-cache.")
+    && (/opt/venv/bin/python -m suggestions.model $EMBEDDER_MODEL \
+        || echo "The image gets no model: build it again with --no-cache.")
 
 # Torch takes minutes to install, so its layer precedes those that change with the code or the lock file.
 FROM runtime AS runtime-torch

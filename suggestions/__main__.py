@@ -12,7 +12,7 @@ from suggestions.chooser import Chooser
 from suggestions.config import SuggestionsConfig
 from suggestions.cover_servicer import CoverServicer
 from suggestions.cover_store import CoverStore
-from suggestions.encoder import EncoderError
+from suggestions.encoder import MODELS, EncoderError
 from suggestions.indexer import Indexer
 from suggestions.query_encoder import QueryEncoder, find_model, open_encoder
 from suggestions.recommender import Recommender
@@ -40,21 +40,25 @@ SEMANTIC_SEARCH = "semantic-search"
 async def main(stopping: asyncio.Event) -> None:
     config = from_environment(SuggestionsConfig)
     configure_logging("suggestions", config.node_id)
-    store = BookStore(config.database_url)
-    writer = BookWriter(config.database_url)
+    model = MODELS[config.embedder_model]
+    find_files = partial(find_model, config.embedder_dir, model)
+    store = BookStore(config.database_url, model)
+    writer = BookWriter(config.database_url, model)
     covers = CoverStore(config.database_url)
     database = DatabaseClient(config.db_nodes)
     catalogue = LiveCatalogue(sample_books(), database)
     backlog = Backlog()
     stock = StockWatcher(database, backlog.restock)
-    encoder = QueryEncoder(partial(find_model, config.embedder_dir), partial(open_encoder, config.embedder))
+    encoder = QueryEncoder(find_files, partial(open_encoder, config.embedder, model=model))
     ai = open_generative_ai(config)
     recommender = Recommender(store, catalogue.listings, stock.sold_out, Chooser(ai) if ai is not None else None)
     verification = VerificationPeer(SUGGESTIONS)
     server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
     verification.add_to(server)
     covers_pb2_grpc.add_CoverServiceServicer_to_server(CoverServicer(covers), server)  # type: ignore[arg-type]
-    searcher = Searcher(store, encoder, stock.sold_out, partial(server.set_serving, part=SEMANTIC_SEARCH))
+    searcher = Searcher(
+        store, encoder, stock.sold_out, partial(server.set_serving, part=SEMANTIC_SEARCH), model.distance_max
+    )
     suggestions_pb2_grpc.add_SuggestionsServiceServicer_to_server(
         SuggestionsServicer(verification, recommender),
         server,  # type: ignore[arg-type]
@@ -77,7 +81,7 @@ async def main(stopping: asyncio.Event) -> None:
     vectoriser = Vectoriser(
         writer,
         backlog,
-        VectorWorker(partial(find_model, config.embedder_dir)),
+        VectorWorker(find_files, model),
         id_of=catalogue.id_of,
         sold_out=stock.sold_out,
         on_changes=recommender.invalidate_caches,

@@ -1,5 +1,6 @@
 from dataclasses import dataclass
 
+from suggestions.encoder import ENGLISH, MODELS
 from utils.config import variable
 from utils.generative_ai.config import GenerativeAiConfig
 
@@ -14,5 +15,6 @@ class SuggestionsConfig(GenerativeAiConfig):
     db_nodes: tuple[str, ...] = variable("DB_NODES")
     # Both encoders produce the same vectors, but sentence-transformers requires torch.
     embedder: str = variable("EMBEDDER", default="numpy", choices=("numpy", "sentence-transformers"))
+    embedder_model: str = variable("EMBEDDER_MODEL", default=ENGLISH.name, choices=tuple(MODELS))
     # The directory of the model files. If it is empty, they are downloaded from the model hub.
     embedder_dir: str = variable("EMBEDDER_DIR", default="")

@@ -9,7 +9,7 @@ import psycopg
 from suggestions.book_rows import digest_of, text_of
 from suggestions.book_store import BookStore
 from suggestions.book_writer import STEPS, BookWriter
-from suggestions.encoder import MODEL
+from suggestions.encoder import MODEL, MULTILINGUAL
 from tests.integration.suggestions.test_book_store import BOOKS, VECTORS, A, B, C, D, save, seed, titles_near
 from tests.support.postgres import PostgresServer
 from utils.catalogue import CatalogueBook
@@ -41,6 +41,20 @@ async def test_only_books_that_differ_need_a_write_and_only_new_texts_need_a_vec
     assert await writer.compare(edited) == (list(edited[1:]), [C.key])
     await writer.write_books(edited)
     assert await writer.texts_without_vector(book.book_id for book in BOOKS) == {C.book_id: text_of(edited[2])}
+
+
+async def test_another_model_needs_its_own_vectors(writer: BookWriter, postgres: PostgresServer) -> None:
+    await seed(writer, *BOOKS)
+    other, store = BookWriter(postgres.dsn, MULTILINGUAL), BookStore(postgres.dsn, MULTILINGUAL)
+    try:
+        await other.open()
+        await store.open()
+        assert await other.compare(BOOKS) == ([], [book.key for book in BOOKS])
+        await save(other, B)
+        assert await store.nearest_to_vector(VECTORS[A], 10, distance_max=2, timeout_s=10) == (B.book,)
+    finally:
+        await other.close()
+        await store.close()
 
 
 async def test_the_vector_of_a_deleted_book_is_skipped(writer: BookWriter) -> None:
