@@ -45,6 +45,11 @@ class BookFinder:
                 "The database is not available; nothing was ordered. Please try again."
             ) from error
 
+    def cached(self) -> Catalogue | None:
+        """Returns the catalogue without waiting, or None while it is loading."""
+        loaded = self._follower.loaded
+        return loaded.catalogue if loaded else None
+
     def has_namesake(self, entry: Entry) -> bool:
         """Returns whether the shop sells another book with the same title."""
         loaded = self._follower.loaded

@@ -1,12 +1,14 @@
 """Book search, and recommendations for a basket."""
 
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import Final, TypeVar
 
 from orchestrator.catalogue.book_finder import BookFinder
 from orchestrator.catalogue.part import number_of
 from orchestrator.clients.suggestions import FoundBooks, RecommendedBooks, SuggestionsClient
+from orchestrator.model.book_query import BookQuery
 from orchestrator.model.problems import ComponentUnavailable, QueryInvalid
 from utils.domain.order import ITEMS_MAX, TITLE_LENGTH_MAX
 from utils.observe.logging import get_logger
@@ -21,6 +23,7 @@ RECOMMENDED_DEFAULT: Final = 5
 RECOMMENDED_MAX: Final = 20
 # Each concurrent query blocks a request thread. This limit leaves the other threads free for orders.
 CONCURRENT_QUERIES_MAX: Final = 32
+_NO_OTHERS: Final = FoundBooks((), "full-text")
 
 _T = TypeVar("_T")
 
@@ -34,12 +37,34 @@ class Discovery:
         self._slots = threading.BoundedSemaphore(CONCURRENT_QUERIES_MAX)
 
     def search(self, queries: Sequence[str], limits: Sequence[str]) -> FoundBooks:
-        """Finds books for one query. Raises QueryInvalid, ComponentUnavailable."""
+        """Returns the books that have the query's words, and then those that are similar in meaning.
+
+        Raises QueryInvalid. Raises ComponentUnavailable if the suggestions service is down and no book has the words.
+        """
         if len(queries) != 1 or not _is_line(query := queries[0].strip(), QUERY_LENGTH_MAX):
             raise QueryInvalid(
                 f"q should be one text of 1 to {QUERY_LENGTH_MAX} characters, without control characters."
             )
         limit = number_of("limit", limits, FOUND_DEFAULT, 1, FOUND_MAX)
+        if (catalogue := self._finder.cached()) is None:
+            return self.by_meaning(query, limit)
+        with self._slot():
+            books = [entry.book().book for entry in catalogue.search(BookQuery(text=query), range(limit)).entries]
+        try:
+            similar = self.by_meaning(query, limit) if len(books) < limit else _NO_OTHERS
+        except ComponentUnavailable:
+            if not books:
+                raise
+            similar = _NO_OTHERS
+        found = {book.book_id for book in books}
+        for book in similar.books:
+            # The service may know of a new book before the cache does.
+            if book.book_id not in found and all(entry.is_shown for entry in catalogue.with_id(book.book_id)):
+                books.append(book)
+        return FoundBooks(tuple(books[:limit]), similar.ranking)
+
+    def by_meaning(self, query: str, limit: int) -> FoundBooks:
+        """Asks only the suggestions service, with a valid query. Raises ComponentUnavailable."""
         return self._call(lambda: self._suggestions.search(query, limit))
 
     def recommend(self, book_ids: Sequence[str], titles: Sequence[str], limits: Sequence[str]) -> RecommendedBooks:
@@ -54,13 +79,19 @@ class Discovery:
         return self._call(lambda: self._suggestions.recommend(keys, limit))
 
     def _call(self, request: Callable[[], _T]) -> _T:
-        if not self._slots.acquire(blocking=False):
-            raise ComponentUnavailable("Search is busy right now. Please try again.")
         try:
-            return request()
+            with self._slot():
+                return request()
         except (Unavailable, DeadlineExceeded, ResourceExhausted) as error:
             log.warning("a search or recommendation request failed", error=error.message)
             raise ComponentUnavailable("Search and recommendations are temporarily unavailable.") from error
+
+    @contextmanager
+    def _slot(self) -> Iterator[None]:
+        if not self._slots.acquire(blocking=False):
+            raise ComponentUnavailable("Search is busy right now. Please try again.")
+        try:
+            yield
         finally:
             self._slots.release()
 

@@ -1,6 +1,7 @@
-"""A copy of the catalogue in memory. The cost of a lookup or an update does not grow with the number of books."""
+"""A copy of the catalogue in memory. The cost of a lookup or a stock change does not grow with the number of books."""
 
 import functools
+import re
 import threading
 from collections.abc import Iterator, Sequence
 from itertools import islice
@@ -9,18 +10,26 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 from sortedcontainers import SortedList
+from stdnum import isbn
 
+from orchestrator.model.book_index import BookIndex, Offer
+from orchestrator.model.book_query import BookQuery, Counts
+from orchestrator.model.facets import is_one_off
 from orchestrator.model.name_index import NameIndex
 from utils.catalogue import CatalogueBook
 from utils.catalogue.details import BookDetails, book_of, decode, own_book_id
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.keys import DETAILS_PREFIX, PRICE_PREFIX, STOCK_PREFIX
+from utils.domain.spelling import code
 from utils.domain.works import loose_title, names_of_work
 
 EDITIONS_MAX: Final = 20
 # The search for other editions compares at most this many books with the same ISBN. The same limit applies to books
 # with the same title and author.
 _EDITIONS_COMPARED: Final = 100
+# A search takes at most this many books for each of the ISBN, the SKU and the title that its text may be.
+_EXACT_MAX: Final = 1_000
+_ISBN: Final = re.compile(r"(?:isbn(?:-?1[03])?:? *)?([0-9][0-9 -]{8,}[0-9x])")
 _DETAILS: Final = msgspec.json.Decoder(BookDetails)
 
 
@@ -48,11 +57,28 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
     def is_listed(self) -> bool:
         return bool(self.title) and not self.removed and self.price_cents is not None and self.stock_version > 0
 
+    @property
+    def is_shown(self) -> bool:
+        """Whether the storefront's lists have the book. They leave out a one-off that has been sold."""
+        return self.is_listed and (self.stock > 0 or not is_one_off(self.book().condition))
+
     def book(self) -> CatalogueBook:
         """Decodes the book's attributes. The price and stock in the result may be out of date."""
         if self.details:
             return _decoded(self.key, self.details, self.sample)
         return self.sample or book_of(self.key, BookDetails())
+
+
+class Results(msgspec.Struct, frozen=True):
+    """A range of the books that match a query."""
+
+    entries: list[Entry]
+    total: int
+    # The text that was searched for instead of a misspelt one, or "".
+    corrected: str
+    counts: Counts | None
+    # The candidates that pass the filters but do not match the text.
+    others: list[Entry]
 
 
 class Catalogue:
@@ -65,18 +91,22 @@ class Catalogue:
         self._rows: dict[str, int] = {}
         self._sample_count = len(samples)
         self._names = NameIndex()
+        # The index has its own lock, so that a search never delays the lookups of an order.
+        self._index = BookIndex(samples)
         # Holds a (title, key) pair for each listed book, except for the sample books.
         self._own = SortedList()
         self._listed_samples = SortedList()
         for sample in samples:
-            self._put(self._row(sample.key), Entry(sample.key, sample, title=sample.title))
+            row = self._row(sample.key)
+            self._put(row, Entry(sample.key, sample, title=sample.title))
+            self._index.put(row, sample)
 
     def apply(self, change: DatabaseEntry) -> None:
-        """Stores a book's details, price or stock."""
+        """Stores a book's details, price or stock. Call it from one thread only."""
         kind, colon, key = change.key.partition(":")
         with self._lock:
             row = self._row(key)
-            entry = self._entries[row]
+            entry = old = self._entries[row]
             if kind + colon == DETAILS_PREFIX:
                 entry = _with_details(entry, str(change.value))
             elif kind + colon == PRICE_PREFIX:
@@ -85,6 +115,10 @@ class Catalogue:
                 assert kind + colon == STOCK_PREFIX, change.key
                 entry = replace(entry, stock=int(change.value), stock_version=change.version)
             self._put(row, entry)
+        if entry.details != old.details and entry.title and not entry.removed:
+            self._index.put(row, entry.book())
+        if (offer := _offer(entry)) != _offer(old):
+            self._index.put(row, offer)
 
     def samples(self) -> list[Entry]:
         with self._lock:
@@ -113,13 +147,25 @@ class Catalogue:
         return self._find(limit, f"spelling {loose}", f"removed spelling {loose}")
 
     def editions(self, entry: Entry) -> list[Entry]:
-        """Returns other listed books with the same ISBN, or with the same title and author.
+        """Returns other books on offer with the same ISBN, or with the same title and author.
 
         Books in stock come first, and are sorted by price.
         """
         found = self._find(_EDITIONS_COMPARED, *_edition_names(entry.book()))
-        others = {other.key: other for other in found if other.is_listed and other.key != entry.key}
+        others = {other.key: other for other in found if other.is_shown and other.key != entry.key}
         return sorted(others.values(), key=lambda other: (not other.stock, other.price_cents, other.key))[:EDITIONS_MAX]
+
+    def search(
+        self, query: BookQuery, part: range, *, candidates: Sequence[str] = (), with_counts: bool = False
+    ) -> Results:
+        """Returns a `part` of the results. `candidates` are the ids of books that may be offered after them."""
+        with self._lock:
+            exact = [row for name in _exact_names(query.text) for row in self._names.rows(name, _EXACT_MAX)]
+            rows = [row for book_id in candidates for row in self._names.rows(f"id {book_id}", 1)]
+        found = self._index.search(query, part, exact=exact, candidates=rows, with_counts=with_counts)
+        with self._lock:
+            entries, others = ([self._entries[row] for row in rows] for rows in (found.rows, found.others))
+        return Results(entries, found.total, found.corrected, found.counts, others)
 
     def count(self) -> int:
         """Returns the number of listed books."""
@@ -203,7 +249,25 @@ def _names(entry: Entry) -> set[str]:
     titles = [f"title {book.title}", *(f"spelling {loose}" for loose in spellings)]
     if entry.removed:
         return {f"id {book.book_id}", *(f"removed {title}" for title in titles)}
-    return {f"id {book.book_id}", *titles, *_edition_names(book)}
+    return {f"id {book.book_id}", *titles, *_edition_names(book), *([_sku_name(book.sku)] if book.sku else [])}
+
+
+def _exact_names(text: str) -> list[str]:
+    """Returns the names of the books whose SKU, ISBN or whole title is this text."""
+    number = _ISBN.fullmatch(code(text.lower()))
+    return [_sku_name(text), f"spelling {loose_title(text)}", *([f"isbn {_isbn_13(number[1])}"] if number else [])]
+
+
+def _isbn_13(text: str) -> str:
+    return str(isbn.to_isbn13(isbn.compact(text)) if isbn.is_valid(text) else isbn.compact(text))
+
+
+def _sku_name(sku: str) -> str:
+    return f"sku {' '.join(sku.casefold().split())}"
+
+
+def _offer(entry: Entry) -> Offer | None:
+    return Offer(entry.price_cents or 0, entry.stock > 0) if entry.is_listed else None
 
 
 def _edition_names(book: CatalogueBook) -> list[str]:

@@ -5,6 +5,7 @@ from typing import Final
 from flask import Blueprint, Response
 
 from orchestrator.catalogue.catalogue_cache import CatalogueCache
+from orchestrator.catalogue.discovery import Discovery
 from orchestrator.model.problems import BookNotFound
 from orchestrator.storefront import book_markup
 from orchestrator.storefront.site import Site
@@ -15,9 +16,10 @@ _FOR_AN_HOUR: Final = "public, max-age=3600"
 
 
 class Pages:
-    def __init__(self, site: Site, catalogue: CatalogueCache) -> None:
+    def __init__(self, site: Site, catalogue: CatalogueCache, discovery: Discovery | None = None) -> None:
         self._site = site
         self._catalogue = catalogue
+        self._discovery = discovery
         site.templates.filters |= book_markup.FILTERS
 
     def blueprint(self) -> Blueprint:
