@@ -96,10 +96,11 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         back_office_url=config.back_office_url,
     )
     stack.callback(mail.close)
+    discovery = Discovery(suggestions, finder)
     routes = Routes(
         checkout,
         catalogue,
-        Discovery(suggestions, finder),
+        discovery,
         HistoryClient(runtime, clusters, participants),
         prober,
         finder=finder,
@@ -111,7 +112,7 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
     invoices = Invoices(queue, OrderLinks(config.order_id_key), sealer)
     blueprints = (
         covers.blueprint(),
-        Pages(site, catalogue).blueprint(),
+        Pages(site, catalogue, discovery).blueprint(),
         BasketPage(site).blueprint(),
         invoices.blueprint(site),
     )
