@@ -58,7 +58,7 @@ class MiniLmEncoder:
             names = [name for name in file.keys() if name.startswith(("embeddings.", "encoder."))]  # noqa: SIM118 (no mapping)
             self._weights: dict[str, Any] = {name: file.get_tensor(name) for name in names if name != _WORDS}
         # Most of a model is the vectors of its words, of which a text needs few. They are read from the file on demand.
-        self._words: Any = safe_open(str(weights), framework="numpy").get_slice(_WORDS)
+        self._words: Any = safe_open(str(weights), framework="numpy").get_slice(_WORDS)  # type: ignore[no-untyped-call]
 
     def encode(self, texts: Sequence[str]) -> list[list[float]]:
         """Several threads may call it concurrently."""

@@ -1,168 +1,119 @@
-"""Compares the ranking quality of vectors, full-text search and popularity on 76 queries and 40 baskets.
+"""Measures the quality of the storefront's search and of the suggestions, with each embedding model.
 
 python -m benchmarks.suggestions
 
-expected.json lists the expected books. A language model chose them from the catalogue, without seeing any ranking. The
-shop was changed once in response to the results: it now includes a book's subjects in the text that it encodes. The
-popularity baseline ranks books by their initial stock. The benchmark uses the shop's own code, PostgreSQL indexes and
-numpy encoder. It exits with 1 unless vectors beat both baselines. The last line of output is a JSON summary.
+The baselines are the word search alone, PostgreSQL's full-text search, and popularity, which ranks books by their
+initial stock. The benchmark exits with 1 unless the default model beats every baseline on the English queries for a
+meaning and on the baskets. The last line of output is a JSON summary.
 """
 
 import asyncio
 import json
-import os
-import tempfile
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
-from contextlib import asynccontextmanager
-from dataclasses import asdict
-from functools import partial
-from pathlib import Path
-from statistics import quantiles
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Collection, Sequence
+from dataclasses import asdict, dataclass, field
+from statistics import fmean, quantiles
 from typing import Any, Final
 
-from benchmarks.processes import running_postgres
-from benchmarks.suggestions.metrics import Quality, quality
-from suggestions.book_rows import text_of
-from suggestions.book_store import BookStore
-from suggestions.book_writer import BookWriter
-from suggestions.listings import Listings
-from suggestions.query_encoder import QueryEncoder, find_model, open_encoder
-from suggestions.recommender import Recommender
-from suggestions.searcher import Searcher
-from suggestions.vectors import VectorWorker
-from utils.catalogue import load_catalogue
+from benchmarks.suggestions.cases import MEANING, Cases, english, multilingual
+from benchmarks.suggestions.metrics import paired_difference, precision, quality, recall_at_5, reciprocal_rank
+from benchmarks.suggestions.rankings import Rankings, rankings_of
+from suggestions.encoder import ENGLISH, MULTILINGUAL
 from utils.observe.logging import configure_logging
 
-EXPECTED: Final = Path(__file__).with_name("expected.json")
-CATALOGUE: Final = load_catalogue()
-TITLES: Final = {book.book_id: book.title for book in CATALOGUE}
-POPULAR: Final = [book.book_id for book in sorted(CATALOGUE, key=lambda book: -book.stock)]
-# Each ranked list has this many books. An expected book that ranks lower adds nothing to the reciprocal rank.
-LIMIT: Final = 20
-TIMEOUT_S: Final = 10.0
+BASKETS: Final = "baskets"
+_MODELS: Final = {"default model": ENGLISH, "multilingual model": MULTILINGUAL}
+_WORDS: Final = "words only"
 
 Ranking = Callable[[Any], Awaitable[Sequence[str]]]
 
 
-async def _ignore(_: bool) -> None: ...
+@dataclass
+class Results:
+    """The ranked lists of one method for one kind of case. Each is paired with its expected books."""
+
+    lists: list[tuple[Sequence[str], Collection[str]]] = field(default_factory=list)
+    took_ms: list[float] = field(default_factory=list)
+
+    def figures(self) -> dict[str, float]:
+        cuts = quantiles(self.took_ms, n=20, method="inclusive")
+        return {**asdict(quality(self.lists)), "p50_ms": cuts[9], "p95_ms": cuts[18]}
 
 
-@asynccontextmanager
-async def shop() -> AsyncIterator[tuple[BookStore, QueryEncoder]]:
-    """Starts PostgreSQL with all books and vectors, and loads the encoder."""
-    # The encoder is fastest with one thread (suggestions/minilm.py).
-    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    encoder = QueryEncoder(partial(find_model, ""), partial(open_encoder, "numpy"))
-    with tempfile.TemporaryDirectory(prefix="bookstore-") as directory, running_postgres(Path(directory)) as (url, _):
-        await _store_catalogue(url)
-        store = BookStore(url)
-        try:
-            await store.open()
-            await encoder.load()
-            yield store, encoder
-        finally:
-            await store.close()
-            encoder.close()
-
-
-async def _store_catalogue(database_url: str) -> None:
-    writer, worker = BookWriter(database_url), VectorWorker(partial(find_model, ""))
-    texts = {book.book_id: text_of(book) for book in CATALOGUE}
-    try:
-        await writer.open()
-        vectors = await worker.encode(list(texts.values()))
-        await writer.create_tables()
-        await writer.write_books(CATALOGUE)
-        await writer.save_vectors(texts, vectors)
-    finally:
-        await worker.close()
-        await writer.close()
-
-
-class Rankings:
-    """The ranking methods to compare. Each takes a query or the titles in a basket, and returns book ids."""
-
-    def __init__(self, store: BookStore, searcher: Searcher) -> None:
-        self._store = store
-        self._searcher = searcher
-        self._recommender = Recommender(store, Listings(CATALOGUE), frozenset)
-
-    async def search_by_vectors(self, query: str) -> Sequence[str]:
-        async with asyncio.timeout(TIMEOUT_S):
-            # Retry, because on a busy machine the search may fall back to full text at first.
-            while (found := await self._searcher.search(query, LIMIT)).ranking != "semantic":
-                pass
-        return [book.book_id for book in found.books]
-
-    async def search_by_words(self, query: str) -> Sequence[str]:
-        return [book.book_id for book in await self._store.by_words(query, LIMIT, timeout_s=TIMEOUT_S)]
-
-    async def search_by_popularity(self, _query: str) -> Sequence[str]:
-        return POPULAR[:LIMIT]
-
-    async def recommend_by_vectors(self, basket: Collection[str]) -> Sequence[str]:
-        suggestions = await self._recommender.recommend(basket, LIMIT)
-        if suggestions.source != "vectors":
-            raise SystemExit("PostgreSQL timed out: the machine is too busy to measure anything")
-        return [book.book_id for book in suggestions.books]
-
-    async def recommend_by_words(self, basket: Collection[str]) -> Sequence[str]:
-        """Runs a full-text search with the texts of the basket's books as the query."""
-        text = " ".join(text_of(book) for book in CATALOGUE if book.title in basket)
-        found = await self._store.by_words(text, LIMIT + len(basket), timeout_s=TIMEOUT_S)
-        return [book.book_id for book in found if book.title not in basket][:LIMIT]
-
-    async def recommend_by_popularity(self, basket: Collection[str]) -> Sequence[str]:
-        return [book_id for book_id in POPULAR if TITLES[book_id] not in basket][:LIMIT]
-
-
-async def measure(ranking: Ranking, cases: Sequence[tuple[Any, Collection[str]]]) -> tuple[Quality, list[float]]:
-    """Returns the ranking quality and each case's latency in ms. Runs each case only once, to avoid cache hits."""
-    lists, took_ms = [], []
-    for case, expected in cases:
+async def _run(cases: Cases, search: Ranking, recommend: Ranking | None) -> dict[str, Results]:
+    """Runs each case only once, to avoid cache hits."""
+    runs: list[tuple[str, Ranking, Any, list[str]]] = [
+        (query.kind, search, query.query, query.expected) for query in cases.queries
+    ]
+    if recommend:
+        runs += [(BASKETS, recommend, basket.basket, basket.expected) for basket in cases.baskets]
+    by_kind: dict[str, Results] = defaultdict(Results)
+    for kind, ranking, case, expected in runs:
         started_at = time.perf_counter()
-        lists.append((await ranking(case), expected))
-        took_ms.append((time.perf_counter() - started_at) * 1_000)
-    return quality(lists), took_ms
+        found = await ranking(case)
+        took_ms = (time.perf_counter() - started_at) * 1_000
+        # "meaning, German" also counts as "meaning".
+        for name in dict.fromkeys((kind.partition(",")[0], kind)):
+            by_kind[name].lists.append((found, expected))
+            by_kind[name].took_ms.append(took_ms)
+    return by_kind
+
+
+def _baselines(rankings: Rankings) -> dict[str, tuple[Ranking, Ranking | None]]:
+    return {
+        _WORDS: (rankings.search_by_words, None),
+        "full text": (rankings.search_by_full_text, rankings.recommend_by_full_text),
+        "popularity": (rankings.search_by_popularity, rankings.recommend_by_popularity),
+    }
+
+
+async def measure(name: str, cases: Cases) -> dict[str, Any]:
+    ways: dict[str, dict[str, Results]] = {}
+    off_topic: dict[str, int] = {}
+    for way, model in _MODELS.items():
+        async with rankings_of(cases.books, model) as rankings:
+            ways[way] = await _run(cases, rankings.search_as_storefront, rankings.recommend_by_vectors)
+            off_topic[way] = sum([not await rankings.search_as_storefront(query) for query in cases.off_topic])
+            if model is MULTILINGUAL:
+                ways |= {baseline: await _run(cases, *methods) for baseline, methods in _baselines(rankings).items()}
+    print(f"\n{name}: {len(cases.books)} books")
+    print(f"{'':<17} {'':>3} {'ranking':<19} {'recall@5':>8} {'MRR':>6} {'p50 ms':>7} {'p95 ms':>7}")
+    summary = {kind: _report(kind, ways) for kind in ways["default model"]}
+    for way, empty in off_topic.items():
+        print(f"The {way} finds nothing for {empty} of {len(cases.off_topic)} off-topic queries.")
+    return {**summary, "off_topic": {"number": len(cases.off_topic), **off_topic}}
+
+
+def _report(kind: str, ways: dict[str, dict[str, Results]]) -> dict[str, Any]:
+    of_kind = {way: by_kind[kind] for way, by_kind in ways.items() if kind in by_kind}
+    default, other = (of_kind[way].lists for way in _MODELS)
+    summary: dict[str, Any] = {"number": len(default), "rankings": {}}
+    for way, results in of_kind.items():
+        row = summary["rankings"][way] = {name: round(value, 3) for name, value in results.figures().items()}
+        print(
+            f"{kind:<17} {len(default):>3} {way:<19} {row['recall_at_5']:>8.3f} {row['mrr']:>6.3f} "
+            f"{row['p50_ms']:>7.1f} {row['p95_ms']:>7.1f}"
+        )
+    if kind in {MEANING, BASKETS}:
+        for label, metric in ("recall@5", recall_at_5), ("MRR", reciprocal_rank):
+            mean, low, high = paired_difference([metric(*each) for each in other], [metric(*each) for each in default])
+            summary[f"{label} difference"] = [round(value, 3) for value in (mean, low, high)]
+            print(f"  multilingual minus default, {label}: {mean:+.3f} (95% interval {low:+.3f} to {high:+.3f})")
+    elif not kind.startswith(MEANING):
+        share = summary["precision"] = round(fmean(precision(*each) for each in of_kind[_WORDS].lists), 3)
+        print(f"  precision before the divider: {share:.3f}")
+    return summary
 
 
 async def main() -> None:
     configure_logging("benchmark", "benchmark")
-    expected = json.loads(EXPECTED.read_bytes())
-    cases: dict[str, list[tuple[Any, Collection[str]]]] = {
-        "queries": [(entry["query"], entry["expected"]) for entry in expected["queries"]],
-        "baskets": [([TITLES[book] for book in entry["basket"]], entry["expected"]) for entry in expected["baskets"]],
-    }
-    summary: dict[str, Any] = {}
-    async with shop() as (store, encoder):
-        searcher = Searcher(store, encoder, frozenset, _ignore)
-        await searcher.set_vectors(True)
-        rankings = Rankings(store, searcher)
-        ways: dict[str, dict[str, Ranking]] = {
-            "vectors": {"queries": rankings.search_by_vectors, "baskets": rankings.recommend_by_vectors},
-            "full text": {"queries": rankings.search_by_words, "baskets": rankings.recommend_by_words},
-            "popularity": {"queries": rankings.search_by_popularity, "baskets": rankings.recommend_by_popularity},
-        }
-        # Warm up, because the first query is slower.
-        await searcher.search("a warm welcome", LIMIT)
-        print(f"{'':<9} {'':>3} {'ranking':<11} {'recall@5':>8} {'MRR':>6} {'p50 ms':>7} {'p95 ms':>7}")
-        for kind, of_kind in cases.items():
-            summary[kind] = {"number": len(of_kind)}
-            for way, ranking in ways.items():
-                found, took_ms = await measure(ranking[kind], of_kind)
-                cuts = quantiles(took_ms, n=20)
-                row = {**asdict(found), "p50_ms": cuts[9], "p95_ms": cuts[18]}
-                summary[kind][way] = {name: round(value, 3) for name, value in row.items()}
-                print(
-                    f"{kind:<9} {len(of_kind):>3} {way:<11} {found.recall_at_5:>8.3f} {found.mrr:>6.3f} "
-                    f"{cuts[9]:>7.1f} {cuts[18]:>7.1f}"
-                )
+    summary = {name: await measure(name, cases) for name, cases in (("English", english()), ("other", multilingual()))}
     print(json.dumps(summary))
-    for result in summary.values():
-        for measured in ("recall_at_5", "mrr"):
-            vectors, *others = (result[way][measured] for way in ways)
-            if vectors <= max(others):
+    for kind in MEANING, BASKETS:
+        rankings = summary["English"][kind]["rankings"]
+        for metric in "recall_at_5", "mrr":
+            if rankings["default model"][metric] <= max(rankings[way][metric] for way in rankings.keys() - _MODELS):
                 raise SystemExit(1)
 
 

@@ -104,7 +104,7 @@ def is_right_to_left(text: str) -> bool:
 
 
 def _path(outline: Sequence[Point]) -> str:
-    steps = []
+    steps: list[str] = []
     for before, point in zip((outline[0], *outline), outline, strict=False):
         command = "L" if steps else "M"
         if point.bend:

@@ -1,24 +1,23 @@
 """The benchmark computes its figures correctly, and its expected books exist."""
 
-import json
+from collections.abc import Callable
 
 import pytest
 
-from benchmarks.suggestions.__main__ import EXPECTED
-from benchmarks.suggestions.metrics import Quality, quality, recall_at_5, reciprocal_rank
-from utils.catalogue import load_catalogue
+from benchmarks.suggestions.cases import Cases, english, multilingual
+from benchmarks.suggestions.metrics import Quality, paired_difference, precision, quality, recall_at_5, reciprocal_rank
 
 
-def test_every_expected_book_is_in_the_catalogue_and_none_is_in_its_basket() -> None:
-    known = {book.book_id for book in load_catalogue()}
-    cases = json.loads(EXPECTED.read_bytes())
-    assert len(cases["queries"]) + len(cases["baskets"]) >= 60
-    for case in (*cases["queries"], *cases["baskets"]):
-        basket = case.get("basket", [])
-        assert case["expected"]
-        assert known >= {*case["expected"], *basket}
-        assert not {*case["expected"]} & {*basket}
-    assert len({entry["query"] for entry in cases["queries"]}) == len(cases["queries"])
+@pytest.mark.parametrize("load", [english, multilingual])
+def test_every_expected_book_is_in_the_catalogue_and_none_is_in_its_basket(load: Callable[[], Cases]) -> None:
+    cases = load()
+    known = {book.book_id for book in cases.books}
+    assert len({query.query for query in cases.queries}) == len(cases.queries) >= 60
+    for case in (*cases.queries, *cases.baskets):
+        basket = getattr(case, "basket", [])
+        assert case.expected
+        assert known >= {*case.expected, *basket}
+        assert not {*case.expected} & {*basket}
 
 
 @pytest.mark.parametrize(
@@ -40,3 +39,12 @@ def test_recall_and_reciprocal_rank(books: str, expected: str, recall: float, ra
 
 def test_quality_is_the_mean() -> None:
     assert quality([("ab", "b"), ("ab", "x")]) == Quality(0.5, 0.25)
+
+
+def test_precision_is_the_share_of_expected_books() -> None:
+    assert [precision([*books], ["a", "x"]) for books in ("abcd", "a", "")] == [0.25, 1, 0]
+
+
+def test_the_interval_of_a_difference_agrees_with_the_normal_approximation() -> None:
+    # The differences are 0 and 1 equally often, so the standard error of 100 is 0.05.
+    assert paired_difference([1, 1] * 50, [0, 1] * 50) == pytest.approx((0.5, 0.402, 0.598), abs=0.011)
