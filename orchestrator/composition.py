@@ -25,11 +25,9 @@ from orchestrator.mail import start_mailer
 from orchestrator.mail.smtp_url import is_off
 from orchestrator.order_links import OrderLinks
 from orchestrator.routes import Routes
-from orchestrator.storefront.basket import BasketPage
 from orchestrator.storefront.covers import Covers
 from orchestrator.storefront.invoices import Invoices
 from orchestrator.storefront.pages import Pages
-from orchestrator.storefront.site import Site
 from orchestrator.verification import Verification
 from orchestrator.web.origins import Origins
 from utils.catalogue import sample_books
@@ -96,11 +94,10 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         back_office_url=config.back_office_url,
     )
     stack.callback(mail.close)
-    discovery = Discovery(suggestions, finder)
     routes = Routes(
         checkout,
         catalogue,
-        discovery,
+        Discovery(suggestions, finder),
         HistoryClient(runtime, clusters, participants),
         prober,
         finder=finder,
@@ -108,12 +105,7 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         billing=billing,
     )
     covers = Covers(suggestions.image, catalogue.book)
-    site = Site(catalogue.listed_settings, config.shop_url)
+    pages = Pages(catalogue, config.shop_url, catalogue.listed_settings)
     invoices = Invoices(queue, OrderLinks(config.order_id_key), sealer)
-    blueprints = (
-        covers.blueprint(),
-        Pages(site, catalogue, discovery).blueprint(),
-        BasketPage(site).blueprint(),
-        invoices.blueprint(site),
-    )
+    blueprints = covers.blueprint(), pages.blueprint(), invoices.blueprint(pages.problem_page)
     return create_app(routes, *blueprints, cors_origins=config.cors_origins, shop_url=catalogue.shop_url), stack

@@ -84,8 +84,8 @@ class Healing:
         return ", ".join(f"{name} ({detail})" for name, detail in unready_components(body).items())
 
     def _finds(self) -> str:
-        """The service caches no search results, so they come from PostgreSQL. No book has all of these words."""
-        status, body = self._shop.get(search_path(QUERIES[2]), TIMEOUT_S)
+        """The service caches no search results, so they come from PostgreSQL."""
+        status, body = self._shop.get(search_path(QUERIES[0]), TIMEOUT_S)
         return "" if body.get("books") else _describe(status, body)
 
     def _recommends(self) -> str:

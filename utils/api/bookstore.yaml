@@ -395,10 +395,8 @@ paths:
       operationId: searchBooks
       summary: Search for books
       description: |
-        First come the books that have every word of the query in their title, author or subjects, allowing for typos,
-        and those whose ISBN or SKU it is. Books that are similar in meaning fill the list. `ranking` is `semantic` if
-        the text encoder took part. Unrelated books and used copies that have been sold are left out. The response is
-        503 only if the suggestions service is down and no book has the words.
+        Uses semantic search, or full-text search while the text encoder is busy or not ready. `ranking` says which was
+        used. Books that are unrelated to the query are left out.
       parameters:
         - name: q
           in: query
@@ -975,9 +973,6 @@ components:
             required: [name, countries, priceCents, eachFurtherBookCents, freeFromCents, collect]
             properties:
               name: {type: string}
-              time:
-                description: The delivery time in the owner's words. It may be empty.
-                type: string
               countries:
                 description: ISO 3166 codes. If empty, the option serves the countries that no other of its name lists.
                 type: array
