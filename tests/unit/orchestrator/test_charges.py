@@ -126,7 +126,10 @@ def test_a_demonstration_shop_refuses_real_methods() -> None:
 
 
 def test_a_gift_goes_to_the_shipping_address_at_that_country_s_price() -> None:
-    parsed = parse_checkout(request(shippingAddress={"name": "Emmy Noether", **BERLIN}), SETTINGS)
+    parsed = parse_checkout(
+        request(shippingAddress={"name": "Emmy Noether", "street2": "c/o Weyl", **BERLIN}), SETTINGS
+    )
+    assert parsed.delivery.address.street2 == "c/o Weyl"
     assert (parsed.delivery.recipient, parsed.delivery.address.city) == ("Emmy Noether", "Berlin")
     assert parsed.delivery.billing_address == parsed.billing_address == Address("", "", "", "", "UK")
     assert (parsed.option, parsed.country) == (EUROPE, "DE")
