@@ -4,10 +4,10 @@ import threading
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from flask import Blueprint, Response, request
+from flask import Blueprint, Response
 
 from orchestrator.model.problems import ComponentUnavailable, CoverNotFound
-from orchestrator.storefront.generated_cover import as_svg, design, version
+from orchestrator.storefront.generated_cover import as_svg, design
 from utils.catalogue.covers import DIGEST
 from utils.observe.logging import get_logger
 from utils.rpc.errors import NotFound, ServiceError
@@ -15,8 +15,6 @@ from utils.rpc.errors import NotFound, ServiceError
 log = get_logger()
 
 _IMMUTABLE: Final = "public, max-age=31536000, immutable"
-# A generated cover's version follows the book. The limit lets browsers also get a new design after an upgrade.
-_FOR_A_MONTH: Final = "public, max-age=2592000, immutable"
 _FOR_AN_HOUR: Final = "public, max-age=3600"
 
 
@@ -52,10 +50,7 @@ class Covers:
             raise ComponentUnavailable("Covers are temporarily unavailable.") from error
 
     def get_generated_svg(self, book_id: str) -> Response:
-        book = self._book(book_id)
-        # A replica that has not seen a correction yet must not get its old cover cached under the new version.
-        cache_control = _FOR_A_MONTH if request.args.get("v") == version(book) else "no-cache"
-        return _image_response(as_svg(design(book)).encode(), "image/svg+xml", cache_control)
+        return _image_response(as_svg(design(self._book(book_id))).encode(), "image/svg+xml", _FOR_AN_HOUR)
 
     def get_generated_png(self, book_id: str) -> Response:
         book = self._book(book_id)

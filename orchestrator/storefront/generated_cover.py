@@ -54,17 +54,9 @@ class Design(NamedTuple):
     lines: Sequence[Line]
 
 
-def version(book: Mapping[str, Any]) -> str:
-    """Returns a checksum of everything that the cover of this entry of GET /books depends on."""
-    return f"{zlib.crc32(ascii((book['title'], book['author'], *book['subjects'])).encode()):08x}"
-
-
-def generated_cover_url(book: Mapping[str, Any]) -> str:
-    return f"/covers/generated/{book['bookId']}.svg?v={version(book)}"
-
-
 def design(book: Mapping[str, Any]) -> Design:
-    dice = Random(version(book))
+    """`book` is an entry of GET /books. The same title, author and subjects always get the same design."""
+    dice = Random(zlib.crc32(ascii((book["title"], book["author"], *book["subjects"])).encode()))
     palette = dice.choice(_PALETTES)
     shapes = [box(0, 0, 0, WIDTH, HEIGHT), *motif(book["subjects"], dice), box(0, 0, 0, WIDTH, TOP)]
     author, author_size = _fitted(book["author"], _AUTHOR_SIZES, height=19)

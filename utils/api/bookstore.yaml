@@ -526,17 +526,13 @@ paths:
     get:
       operationId: getGeneratedCoverSvg
       summary: A generated cover with title and author, for pages
-      description: Pages show this image for a book without an uploaded cover.
+      description: Pages show this image, which may be cached for an hour, for a book without an uploaded cover.
       parameters:
         - name: bookId
           in: path
           required: true
           schema: {type: string}
           example: dune
-        - name: v
-          in: query
-          description: With the checksum that the storefront's pages use, the image may be cached for 30 days.
-          schema: {type: string}
       responses:
         "200":
           description: The image.

@@ -1,7 +1,6 @@
 // Adds the basket, live stock and similar books to a book's page, which orchestrator/storefront/templates/book.html renders.
 
 import { Card, showOffer, write } from "./cards.js";
-import { showCover } from "./covers.js";
 import { $ } from "./messages.js";
 import { settingsLoaded } from "./settings.js";
 import { recommendBooks } from "./shop.js";
@@ -21,7 +20,6 @@ export class BookPage {
   constructor(basket, books) {
     this.#basket = basket;
     this.#books = books;
-    showCover($("book-cover"), this.#book);
     for (const offer of this.#offers) {
       const { bookId, title } = offer.dataset;
       // The settings decide what a new basket starts with.

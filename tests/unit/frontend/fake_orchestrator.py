@@ -14,8 +14,9 @@ from urllib.parse import parse_qs, urlsplit
 
 from flask import Flask
 
-from orchestrator.model.problems import BookNotFound
-from orchestrator.responses import shop_response
+from orchestrator.model.problems import BookNotFound, Problem
+from orchestrator.responses import problem_response, shop_response
+from orchestrator.storefront.covers import Covers
 from orchestrator.storefront.pages import Pages
 from utils.catalogue import CatalogueBook, load_catalogue
 from utils.catalogue.attributes import PUBLIC_FIELDS
@@ -106,6 +107,8 @@ class FakeOrchestrator:
         fake = self
         pages = Flask(__name__)
         pages.register_blueprint(Pages(self, "", lambda: self.settings).blueprint())
+        pages.register_blueprint(Covers(self.covers.__getitem__, self.book).blueprint())
+        pages.register_error_handler(Problem, problem_response)
 
         class Handler(_Handler):
             orchestrator = fake
@@ -221,7 +224,7 @@ class _Handler(BaseHTTPRequestHandler):
             self._respond(*self.orchestrator.search(query["q"][0]))
         elif url.path == "/books/recommendations":
             self._respond(*self.orchestrator.recommend(query["id"], int(query["limit"][0])))
-        elif url.path.startswith(("/book/", "/sitemap", "/robots.txt")):
+        elif url.path.startswith(("/book/", "/covers/generated/", "/sitemap", "/robots.txt")):
             page = self.app.test_client().get(self.path, headers=dict(self.headers))
             self._send(page.status_code, page.data, dict(page.headers))
         elif image := self.orchestrator.covers.get(url.path):

@@ -56,11 +56,16 @@ def test_two_items_with_one_title_are_told_apart_and_ordered_by_id(page: Page, s
     assert ordered == [{"bookId": "own-used", "quantity": 2}, {"bookId": "own-new", "quantity": 1}]
 
 
+def expect_generated(image: Locator, book_id: str) -> None:
+    expect(image).to_have_attribute("src", f"/covers/generated/{book_id}.svg")
+    expect(image).to_have_js_property("naturalWidth", 120)
+
+
 def test_an_uploaded_cover_is_shown_and_a_lost_one_is_drawn(page: Page, url: str) -> None:
     expect(card(page, "Hardcover").locator(".cover img")).to_have_js_property("naturalWidth", 60)
-    expect(card(page, "Paperback").locator(".cover svg")).to_be_visible()
+    expect_generated(card(page, "Paperback").locator(".cover img"), "own-used")
     page.goto(f"{url}book/own-used")
-    expect(page.locator("#book-cover svg")).to_be_visible()
+    expect_generated(page.get_by_role("img", name="Cover of Kelp"), "own-used")
 
 
 def test_a_basket_saved_by_title_survives_a_corrected_title(browser: Browser, url: str, shop: FakeOrchestrator) -> None:
@@ -133,7 +138,7 @@ def test_a_book_s_page_leads_back_to_the_search_and_to_a_new_one(page: Page) -> 
         expect(search).to_have_value("cyberpunk")
         expect(titles).to_have_text(["Neuromancer"])
     page.get_by_role("link", name="Neuromancer").click()
-    expect(page.locator("#book-cover svg")).to_be_visible()
+    expect_generated(page.get_by_role("img", name="Cover of Neuromancer"), "neuromancer")
     search.fill("eyre")
     search.press("Enter")
     expect(titles).to_have_text(["Jane Eyre"])

@@ -14,7 +14,7 @@ from orchestrator.model.problems import BookNotFound
 from orchestrator.routes import Routes
 from orchestrator.storefront.cover_png import as_png
 from orchestrator.storefront.covers import Covers
-from orchestrator.storefront.generated_cover import as_svg, design, generated_cover_url
+from orchestrator.storefront.generated_cover import as_svg, design
 from tests.unit.orchestrator.api import check_response
 from utils.rpc.errors import DeadlineExceeded, NotFound, PermissionDenied, Unavailable
 
@@ -74,16 +74,10 @@ def painted(title: str, author: str = "") -> Image.Image:
     return Image.open(io.BytesIO(as_png(design({**DUNE, "title": title, "author": author})))).crop((0, 0, 600, 450))
 
 
-def test_a_generated_cover_is_cached_only_under_its_current_version() -> None:
-    client = app_with(lambda _: b"").test_client()
-    current = client.get(generated_cover_url(DUNE))
-    assert (current.mimetype, current.headers["Cache-Control"]) == (
-        "image/svg+xml",
-        "public, max-age=2592000, immutable",
-    )
-    assert ">Dune<" in current.text
-    for correction in {"title": "Dune Messiah"}, {"author": "F. Herbert"}, {"subjects": []}:
-        assert client.get(generated_cover_url(DUNE | correction)).headers["Cache-Control"] == "no-cache"
+def test_a_page_gets_an_svg() -> None:
+    response = app_with(lambda _: b"").test_client().get("/covers/generated/dune.svg")
+    assert (response.mimetype, response.headers["Cache-Control"]) == ("image/svg+xml", "public, max-age=3600")
+    assert ">Dune<" in response.text
 
 
 def test_a_link_preview_gets_a_png() -> None:
