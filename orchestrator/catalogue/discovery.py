@@ -46,25 +46,23 @@ class Discovery:
             )
         limit = number_of("limit", limits, FOUND_DEFAULT, 1, FOUND_MAX)
         if (catalogue := self._finder.cached()) is None:
-            return self.by_meaning(query, limit)
+            return self._by_meaning(query, limit)
         with self._slot():
             books = [entry.book().book for entry in catalogue.search(query, limit)]
         try:
-            similar = self.by_meaning(query, limit) if len(books) < limit else _NO_OTHERS
+            similar = self._by_meaning(query, limit) if len(books) < limit else _NO_OTHERS
         except ComponentUnavailable:
             if not books:
                 raise
             similar = _NO_OTHERS
         found = {book.book_id for book in books}
-        for book in similar.books:
+        books += [
+            book
+            for book in similar.books
             # The service may know of a new book before the cache does.
-            if book.book_id not in found and all(entry.is_shown for entry in catalogue.with_id(book.book_id)):
-                books.append(book)
+            if book.book_id not in found and all(entry.is_shown for entry in catalogue.with_id(book.book_id))
+        ]
         return FoundBooks(tuple(books[:limit]), similar.ranking)
-
-    def by_meaning(self, query: str, limit: int) -> FoundBooks:
-        """Asks only the suggestions service, with a valid query. Raises ComponentUnavailable."""
-        return self._call(lambda: self._suggestions.search(query, limit))
 
     def recommend(self, book_ids: Sequence[str], titles: Sequence[str], limits: Sequence[str]) -> RecommendedBooks:
         """Recommends books for the books in a basket. Raises QueryInvalid, ComponentUnavailable."""
@@ -76,6 +74,9 @@ class Discovery:
         limit = number_of("limit", limits, RECOMMENDED_DEFAULT, 1, RECOMMENDED_MAX)
         keys = self._finder.keys(book_ids, titles)
         return self._call(lambda: self._suggestions.recommend(keys, limit))
+
+    def _by_meaning(self, query: str, limit: int) -> FoundBooks:
+        return self._call(lambda: self._suggestions.search(query, limit))
 
     def _call(self, request: Callable[[], _T]) -> _T:
         try:

@@ -152,9 +152,11 @@ export class Catalogue {
   }
 }
 
+// The customer may still be typing, so the start of a word is enough, but "war" must not find "software". Other scripts
+// may have no spaces between words.
 function hasWords({ title, author, subjects }, wanted) {
-  const words = wanted.length ? searchable([title, author, ...subjects].join(" ")) : "";
-  return wanted.every((word) => words.includes(word));
+  const words = wanted.length ? ` ${searchable([title, author, ...subjects].join(" "))}` : "";
+  return wanted.every((word) => words.includes(/^[a-z\d]/.test(word) ? ` ${word}` : word));
 }
 
 function titlesText(count) {
@@ -172,7 +174,7 @@ function foundText({ text, state }, isSearching, named, about) {
   }
   const byWords = state === "full-text";
   if (about) {
-    const alone = byWords ? `“${text}” is in the description` : `No exact match for “${text}”. Closest first.`;
+    const alone = byWords ? `These books mention “${text}”, or a similar word.` : `No exact match for “${text}”. Closest first.`;
     return named ? `${named} found, then ${byWords ? "those that mention it" : "the closest"}` : alone;
   }
   const words = state === "unavailable" ? " (Only titles, authors and subjects were searched.)" : "";

@@ -46,11 +46,18 @@ def test_semantic_matches_follow_exact_matches(page: Page, shop: FakeOrchestrato
     expect(status(page)).to_have_text("40 titles")
 
 
+def test_a_word_is_not_found_inside_another_word(page: Page, shop: FakeOrchestrator) -> None:
+    search(page).fill("manc")
+    expect(status(page)).to_have_text("No results for “manc”.")
+    search(page).fill("neuromanc")
+    expect(shown(page)).to_have_text(["Neuromancer"])
+
+
 def test_full_text_matches_are_labelled(page: Page, shop: FakeOrchestrator) -> None:
     shop.found["mountain"] = ["The Hobbit"]
     shop.ranking = "full-text"
     search(page).fill("mountain")
-    expect(status(page)).to_have_text("“mountain” is in the description")
+    expect(status(page)).to_have_text("These books mention “mountain”, or a similar word.")
 
 
 def test_a_book_is_found_by_its_isbn(page: Page, shop: FakeOrchestrator) -> None:

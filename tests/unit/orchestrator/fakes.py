@@ -259,9 +259,10 @@ def fail_first(count: int, method: str, error: ServiceError) -> Callable[[str, i
 
 
 class FakeGuide(SuggestionsClient):
-    """Always finds and recommends BOOK. If `failure` is set, every call raises it."""
+    """Always finds `found`, and recommends BOOK. If `failure` is set, every call raises it."""
 
     def __init__(self) -> None:
+        self.found = BOOK
         self.queries: list[tuple[object, int]] = []
         self.failure: ServiceError | None = None
         # Called while a query is in flight.
@@ -269,7 +270,7 @@ class FakeGuide(SuggestionsClient):
 
     def search(self, query: str, limit: int) -> FoundBooks:
         self._respond(query, limit)
-        return FoundBooks((BOOK,), "semantic")
+        return FoundBooks((self.found,), "semantic")
 
     def recommend(self, keys: Sequence[str], limit: int) -> RecommendedBooks:
         self._respond(list(keys), limit)

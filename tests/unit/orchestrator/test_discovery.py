@@ -6,13 +6,16 @@ import pytest
 
 from orchestrator.catalogue import discovery as module
 from orchestrator.catalogue.discovery import Discovery
+from orchestrator.clients.database import Stock
 from orchestrator.model.problems import ComponentUnavailable
 from tests.unit.orchestrator.fakes import FakeGuide
 from tests.unit.orchestrator.test_app import UNAVAILABLE, Shop
+from utils.domain.order import Book
 from utils.rpc.errors import DeadlineExceeded, InvalidArgument, ResourceExhausted, ServiceError
 
 SEARCH, RECOMMENDATIONS = "/books/search", "/books/recommendations"
 BOOKS = [{"bookId": "book-c", "title": "Book C", "author": "C. Author"}]
+BOOK_A = Book("book-a", "Book A", "An Author")
 
 
 @pytest.fixture
@@ -25,6 +28,39 @@ def test_a_search_returns_books_and_the_ranking(shop: Shop) -> None:
     assert response.get_json() == {"books": BOOKS, "ranking": "semantic"}
     shop.get(f"{SEARCH}?q={quote('Gödel')}", SEARCH)
     assert shop.guide.queries == [("white whale", 7), ("Gödel", 20)]
+
+
+def titles_found(shop: Shop, query: str) -> tuple[list[str], str]:
+    shop.follower.refresh()
+    found = shop.get(f"{SEARCH}?{query}", SEARCH).get_json()
+    return [book["title"] for book in found["books"]], found["ranking"]
+
+
+def test_books_with_the_words_come_before_similar_books_and_are_not_repeated(shop: Shop) -> None:
+    shop.database.add("The White Whale")
+    assert titles_found(shop, "q=whale") == (["The White Whale", "Book C"], "semantic")
+    shop.guide.found = BOOK_A
+    assert titles_found(shop, "q=fiction") == (["Book A"], "semantic")
+
+
+def test_words_that_fill_the_list_need_no_call_to_suggestions(shop: Shop) -> None:
+    shop.database.add("The White Whale")
+    assert titles_found(shop, "q=whale&limit=1") == (["The White Whale"], "full-text")
+    assert shop.guide.queries == []
+
+
+def test_words_are_found_while_suggestions_is_unavailable(shop: Shop) -> None:
+    shop.database.add("The White Whale")
+    shop.guide.failure = UNAVAILABLE
+    assert titles_found(shop, "q=wite%20whale") == (["The White Whale"], "full-text")
+
+
+def test_a_sold_one_off_is_not_offered_as_a_similar_book(shop: Shop) -> None:
+    shop.guide.found = BOOK_A
+    assert titles_found(shop, "q=whale") == (["Book A"], "semantic")
+    shop.database.add("Book A", condition="Used")
+    shop.database.stocks["Book A"] = Stock(0, 4, 0)
+    assert titles_found(shop, "q=whale") == ([], "semantic")
 
 
 def test_books_are_recommended_for_every_title_of_the_basket(shop: Shop) -> None:
