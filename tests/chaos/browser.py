@@ -10,8 +10,10 @@ from utils.catalogue import load_catalogue
 
 THINK_S = (0.1, 0.5)
 TIMEOUT_S = 5.0
-# Each new query costs the encoder's time, so the visitors share a few. A search needs PostgreSQL even so.
-QUERIES = ("gatsby", "harry potter", "a voyage at sea", "tolstoi", "love and war")
+# This word is only in a description, so the orchestrator cannot answer without the suggestions service and PostgreSQL.
+DESCRIPTION_QUERY = "whaling"
+# Each new query costs the encoder's time, so the visitors share a few.
+QUERIES = (DESCRIPTION_QUERY, "harry potter", "a voyage at sea", "tolstoi", "love and war")
 BASKET_BOOKS_MAX = 2
 
 

@@ -11,7 +11,7 @@ from typing import Any
 
 import psycopg
 
-from tests.chaos.browser import BASKET_BOOKS_MAX, QUERIES, TIMEOUT_S, recommendations_path, search_path
+from tests.chaos.browser import BASKET_BOOKS_MAX, DESCRIPTION_QUERY, TIMEOUT_S, recommendations_path, search_path
 from tests.chaos.history import APPROVED, Exchange, Recorder
 from tests.chaos.shop_client import ShopClient
 from tests.support.speed import PATIENCE
@@ -85,7 +85,7 @@ class Healing:
 
     def _finds(self) -> str:
         """The service caches no search results, so they come from PostgreSQL."""
-        status, body = self._shop.get(search_path(QUERIES[0]), TIMEOUT_S)
+        status, body = self._shop.get(search_path(DESCRIPTION_QUERY), TIMEOUT_S)
         return "" if body.get("books") else _describe(status, body)
 
     def _recommends(self) -> str:

@@ -144,9 +144,12 @@ def test_queries_reach_suggestions_and_an_outage_is_503(http: httpx.Client, clus
     assert (search.query, search.limit) == ("white whale", 3)
     assert (list(recommend.titles), recommend.limit) == (["Dune", "1984"], 5)
     cluster.hooks |= {"SearchBooks": unavailable, "RecommendBooks": unavailable}
-    for path, params in (("/books/search", {"q": "whale"}), ("/books/recommendations", {"title": "Dune"})):
+    for path, params in (("/books/search", {"q": "shipwreck"}), ("/books/recommendations", {"title": "Dune"})):
         refused = http.get(path, params=params)
         assert (refused.status_code, refused.json()["error"]["code"]) == (503, "unavailable")
+    # No book has the word "shipwreck", but the orchestrator knows that Moby-Dick is also called "The Whale".
+    found_alone = http.get("/books/search", params={"q": "whale"}).json()
+    assert ([book["title"] for book in found_alone["books"]], found_alone["ranking"]) == (["Moby-Dick"], "full-text")
 
 
 def test_a_chunked_body_is_read(http: httpx.Client) -> None:

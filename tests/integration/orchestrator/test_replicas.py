@@ -100,7 +100,8 @@ def test_search_uses_a_live_replica_and_several_payment_nodes_are_a_cluster(star
     client = start(
         SUGGESTIONS=f"{DOWN},{cluster.address}", PAYMENT_SERVICE=f"{DOWN},{cluster.address},{cluster.address}"
     )
-    assert client.get("/books/search?q=book").get_json()["ranking"] == "full-text"
+    # No book has this word, so only the suggestions service can have found one.
+    assert [book["title"] for book in client.get("/books/search?q=shipwreck").get_json()["books"]] == ["Book C"]
     payment = client.get("/readyz").get_json()["components"]["payment"]
     assert payment == {"ready": True, "detail": "n1 leads 2 of 3 nodes in term 1"}
 
