@@ -395,8 +395,10 @@ paths:
       operationId: searchBooks
       summary: Search for books
       description: |
-        Uses semantic search, or full-text search while the text encoder is busy or not ready. `ranking` says which was
-        used. Books that are unrelated to the query are left out.
+        Lists the books that have the query's words, allowing for typos, and then books that are similar in meaning.
+        `ranking` is `full-text` if only words were compared: they filled the list, or search by meaning is unavailable.
+        Books that are unrelated to the query are left out. While the suggestions service is unavailable, a query that
+        matches no title, author or subject gets 503.
       parameters:
         - name: q
           in: query
