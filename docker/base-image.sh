@@ -17,6 +17,10 @@ if ! command -v mmdebstrap >/dev/null; then
     exit 1
 fi
 options=(--dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/'{doc,info,locale,man}'/*')
+# The official image keeps none of apt's caches. They would add about 100 MB to each layer that installs a package.
+no_caches='Dir::Cache::pkgcache ""; Dir::Cache::srcpkgcache ""; APT::Keep-Downloaded-Packages "false";'
+options+=(--customize-hook="echo '$no_caches' >\"\$1/etc/apt/apt.conf.d/docker-clean\"")
+options+=(--customize-hook='rm -f "$1"/var/cache/apt/*.bin')
 certificates=/etc/ssl/certs/ca-certificates.crt
 if [ -f "$certificates" ]; then
     # A machine without registry access is often behind a proxy with its own CA. An image trusts the certificates in
