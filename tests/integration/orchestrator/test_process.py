@@ -147,7 +147,7 @@ def test_queries_reach_suggestions_and_an_outage_is_503(http: httpx.Client, clus
     for path, params in (("/books/search", {"q": "shipwreck"}), ("/books/recommendations", {"title": "Dune"})):
         refused = http.get(path, params=params)
         assert (refused.status_code, refused.json()["error"]["code"]) == (503, "unavailable")
-    # No book has the word "shipwreck", but the orchestrator knows that Moby-Dick is also called "The Whale".
+    # The orchestrator matches titles itself, and Moby-Dick is also called "The Whale".
     found_alone = http.get("/books/search", params={"q": "whale"}).json()
     assert ([book["title"] for book in found_alone["books"]], found_alone["ranking"]) == (["Moby-Dick"], "full-text")
 

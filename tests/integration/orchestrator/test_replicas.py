@@ -100,8 +100,9 @@ def test_search_uses_a_live_replica_and_several_payment_nodes_are_a_cluster(star
     client = start(
         SUGGESTIONS=f"{DOWN},{cluster.address}", PAYMENT_SERVICE=f"{DOWN},{cluster.address},{cluster.address}"
     )
-    # No book has this word, so only the suggestions service can have found one.
-    assert [book["title"] for book in client.get("/books/search?q=shipwreck").get_json()["books"]] == ["Book C"]
+    # No title, author or subject has this word, so only the suggestions service can find a book.
+    found = client.get("/books/search?q=shipwreck").get_json()
+    assert ([book["title"] for book in found["books"]], found["ranking"]) == (["Book C"], "full-text")
     payment = client.get("/readyz").get_json()["components"]["payment"]
     assert payment == {"ready": True, "detail": "n1 leads 2 of 3 nodes in term 1"}
 
