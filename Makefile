@@ -1,5 +1,5 @@
 # Each target installs what it needs. It requires only Python 3.11+, make and a package registry.
-.PHONY: bench-against bench-catalogue bench-orders bench-growth bench-telemetry sbom audit help setup up down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-outages chaos-compose chaos-machines last-copy sim mutants planted model linearizability golden
+.PHONY: bench-against bench-catalogue bench-orders bench-pages bench-growth bench-telemetry sbom audit help setup up down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-outages chaos-compose chaos-machines last-copy sim mutants planted model linearizability golden messages
 .DEFAULT_GOAL := help
 
 export UV_PYTHON_DOWNLOADS := never
@@ -93,6 +93,9 @@ audit: setup ## Queries osv.dev for known vulnerabilities of the locked packages
 proto: setup ## Generates the code of utils/pb/*.proto
 	@$(PYTHON) -m utils.pb.generate
 
+messages: setup ## Adds new texts for customers to the translation catalogues (docs/storefront.md)
+	@$(PYTHON) -m utils.i18n.extract
+
 golden: setup ## Writes the golden files of new formats (docs/formats.md)
 	@$(PYTHON) -m tests.formats
 
@@ -105,6 +108,9 @@ bench-against: setup ## Compares the speed of other commits and this checkout, e
 
 bench-catalogue: setup ## Compares shops of 2,000, 20,000 and 200,000 books with the sample shop (BOOKS="n ...")
 	@$(PYTHON) -m benchmarks.catalogue $(if $(BOOKS),--books $(BOOKS))
+
+bench-pages: setup ## Loads the storefront on a slow connection, with 200,000 books and with the sample books (BOOKS=n)
+	@$(PYTHON) -m benchmarks.pages $(if $(BOOKS),--books $(BOOKS))
 
 bench-orders: setup ## Compares lists of orders and a month's report in a small shop and in one with 200,000 orders
 	@$(PYTHON) -m benchmarks.order_lists

@@ -1,23 +1,30 @@
-"""Forwards the requests for book pages, covers, invoices and the sitemap to the orchestrator, as nginx.conf does."""
+"""Forwards the requests for pages, covers and the sitemap to the orchestrator, as nginx.conf does."""
 
 from pathlib import Path
 from typing import Final
 
 import httpx
 from starlette.requests import Request
-from starlette.responses import HTMLResponse, Response
+from starlette.responses import HTMLResponse, PlainTextResponse, Response
 from starlette.routing import Route
 
 _PATHS: Final = (
+    "/",
+    "/index.html",
+    "/basket",
     "/book/{rest:path}",
+    "/brand/{rest:path}",
     "/covers/{rest:path}",
+    "/info/{rest:path}",
     "/invoices/{rest:path}",
     "/sitemap.xml",
     "/sitemap-{part:int}.xml",
     "/robots.txt",
 )
-_REQUEST_HEADERS: Final = (b"host", b"x-forwarded-proto")
-_RESPONSE_HEADERS: Final = ("Content-Type", "Cache-Control", "Retry-After", "X-Robots-Tag")
+_FORM_PATHS: Final = ("/order", "/order/{rest:path}", "/withdraw", "/withdraw/{rest:path}")
+FORM_BYTES_MAX: Final = 16 * 1024
+_REQUEST_HEADERS: Final = (b"content-type", b"host", b"x-forwarded-proto")
+_RESPONSE_HEADERS: Final = ("Content-Type", "Cache-Control", "Location", "Retry-After", "X-Robots-Tag")
 _TIMEOUT: Final = httpx.Timeout(10, connect=2)
 
 
@@ -31,20 +38,32 @@ class Proxy:
         self._http = httpx.AsyncClient(timeout=_TIMEOUT, limits=httpx.Limits(max_connections=None), trust_env=False)
 
     def routes(self) -> list[Route]:
-        return [Route(path, self._forward) for path in _PATHS]
+        forms = [Route(path, self._forward, methods=("GET", "POST")) for path in _FORM_PATHS]
+        return [Route(path, self._forward) for path in _PATHS] + forms
 
     async def close(self) -> None:
         await self._http.aclose()
 
     async def _forward(self, request: Request) -> Response:
+        body = b""
+        async for piece in request.stream():
+            if len(body := body + piece) > FORM_BYTES_MAX:
+                return PlainTextResponse(f"A form may have at most {FORM_BYTES_MAX} bytes.", 413)
         headers = [(name, value) for name, value in request.headers.raw if name in _REQUEST_HEADERS]
+        if request.client:
+            headers.append((b"x-forwarded-for", request.client.host.encode()))
+        # Forward the raw path. httpx would otherwise resolve "..", which would expose every route of the orchestrator.
+        path = b"/home" if request.scope["path"] in ("/", "/index.html") else request.scope["raw_path"]
+        target = path + b"?" + query if (query := request.scope["query_string"]) else path
+        method = "POST" if request.method == "POST" else "GET"
         try:
-            # Forward the raw path. httpx would otherwise resolve "..", which would expose every route of the
-            # orchestrator.
-            response = await self._http.get(
-                self._url, headers=headers, extensions={"target": request.scope["raw_path"]}
+            response = await self._http.request(
+                method, self._url, headers=headers, content=body, extensions={"target": target}
             )
         except httpx.TransportError:
+            response = None
+        # The orchestrator responds with 502 while it does not know the shop's settings.
+        if response is None or response.status_code == 502:
             return HTMLResponse(self._unavailable, 503, {"Retry-After": "5"})
         kept = {name: response.headers[name] for name in _RESPONSE_HEADERS if name in response.headers}
         return Response(response.content, response.status_code, kept)

@@ -10,6 +10,7 @@ from granian.log import LogLevels
 from granian.server.embed import Server
 from starlette.applications import Starlette
 from starlette.middleware import Middleware
+from starlette.middleware.gzip import GZipMiddleware
 from starlette.responses import JSONResponse
 from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
@@ -32,10 +33,10 @@ def page_app(orchestrator_port: int, proxy: Proxy) -> Starlette:
         Route("/config.json", lambda _: JSONResponse({"orchestratorPort": orchestrator_port})),
         Route("/healthz", lambda _: JSONResponse({"status": "ok"})),
         *proxy.routes(),
-        Mount("/", StaticFiles(directory=PAGE, html=True, follow_symlink=True)),
+        Mount("/", StaticFiles(directory=PAGE, follow_symlink=True)),
     ]
-    headers = Middleware(PageHeaders, connect_to=lambda host: talks_to(host, orchestrator_port))
-    return Starlette(routes=routes, middleware=[headers])
+    headers = Middleware(PageHeaders, connect_to=lambda host: talks_to(host, orchestrator_port), form_action="'self'")
+    return Starlette(routes=routes, middleware=[headers, Middleware(GZipMiddleware, compresslevel=5)])
 
 
 def talks_to(host: str, orchestrator_port: int) -> str:

@@ -132,7 +132,7 @@ def _finish(response: Response) -> Response:
     # Requests that edge.py refuses are logged only as a count, so that a flood does not fill the log.
     if PROBLEM in request.environ:
         return response
-    is_quiet = _route() in _QUIET_ROUTES or request.blueprint == "covers"
+    is_quiet = _route() in _QUIET_ROUTES or request.blueprint in ("covers", "pages", "brand")
     if not is_quiet or response.status_code >= 500:
         log.info(
             "response sent",

@@ -25,9 +25,13 @@ from orchestrator.mail import start_mailer
 from orchestrator.mail.smtp_url import is_off
 from orchestrator.order_links import OrderLinks
 from orchestrator.routes import Routes
+from orchestrator.storefront.basket import BasketPage
+from orchestrator.storefront.brand import Brand
 from orchestrator.storefront.covers import Covers
+from orchestrator.storefront.info import Info
 from orchestrator.storefront.invoices import Invoices
 from orchestrator.storefront.pages import Pages
+from orchestrator.storefront.site import Site
 from orchestrator.verification import Verification
 from orchestrator.web.origins import Origins
 from utils.catalogue import sample_books
@@ -94,10 +98,11 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         back_office_url=config.back_office_url,
     )
     stack.callback(mail.close)
+    discovery = Discovery(suggestions, finder)
     routes = Routes(
         checkout,
         catalogue,
-        Discovery(suggestions, finder),
+        discovery,
         HistoryClient(runtime, clusters, participants),
         prober,
         finder=finder,
@@ -105,7 +110,14 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         billing=billing,
     )
     covers = Covers(suggestions.image, catalogue.book)
-    pages = Pages(catalogue, config.shop_url, catalogue.listed_settings)
+    site = Site(catalogue.listed_settings, config.shop_url)
     invoices = Invoices(queue, OrderLinks(config.order_id_key), sealer)
-    blueprints = covers.blueprint(), pages.blueprint(), invoices.blueprint(pages.problem_page)
+    blueprints = (
+        covers.blueprint(),
+        Pages(site, catalogue, discovery).blueprint(),
+        BasketPage(site).blueprint(),
+        Brand(site).blueprint(),
+        Info(site).blueprint(),
+        invoices.blueprint(site),
+    )
     return create_app(routes, *blueprints, cors_origins=config.cors_origins, shop_url=catalogue.shop_url), stack

@@ -154,6 +154,7 @@ def shop_response(
                 "eachFurtherBookCents": option.each_further_book_cents,
                 "freeFromCents": option.free_from_cents,
                 "collect": option.collect,
+                "time": option.time,
             }
             for option in settings.delivery
         ],

@@ -97,7 +97,6 @@ def _summary(book: Entry, shop: ShopSettings) -> str:
 
 
 FILTERS: Final[Mapping[str, Callable[..., object]]] = {
-    "money": _money,
     "year": _year,
     "edition": _edition,
     "attributes": _attributes,

@@ -1,14 +1,14 @@
 """The invoices and credit notes that customers' email links to. The storefront's web server forwards these paths."""
 
-from collections.abc import Callable
 from typing import Final
 
 from flask import Blueprint, Response
 
 from orchestrator.clients.order_queue import BlockingOrderQueue
-from orchestrator.model.problems import ComponentUnavailable, OrderNotFound, Problem
+from orchestrator.model.problems import ComponentUnavailable, OrderNotFound
 from orchestrator.order_links import OrderLinks
 from orchestrator.status.order_lookup import CALL_TIMEOUT_S
+from orchestrator.storefront.site import Site
 from utils.api.web_page import security_headers
 from utils.domain.delivery import Delivery
 from utils.invoices import rendering
@@ -28,14 +28,13 @@ class Invoices:
     def __init__(self, queue: BlockingOrderQueue, links: OrderLinks, sealer: Sealer) -> None:
         self._queue, self._links, self._sealer = queue, links, sealer
 
-    def blueprint(self, problem_page: Callable[[Problem], Response]) -> Blueprint:
-        routes = Blueprint("invoices", __name__)
+    def blueprint(self, site: Site) -> Blueprint:
+        routes = site.blueprint("invoices")
         # A route with the argument `order_id` is traced without any of its arguments, which protects the secret.
         routes.get("/invoices/<order_id>/<secret>/<int:number>")(self.get_document)
         # A link that was cut short gets the same page as a wrong one.
         routes.get("/invoices/<path:order_id>", endpoint="incomplete")(self.get_document)
         routes.get(_STYLESHEET, endpoint="stylesheet")(lambda: Response(rendering.stylesheet(), mimetype="text/css"))
-        routes.register_error_handler(Problem, problem_page)
         routes.after_request(_keep_private)
         return routes
 

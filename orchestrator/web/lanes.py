@@ -52,9 +52,9 @@ class Lane:
 
 
 def storefront_lanes() -> tuple[Lane, ...]:
-    """Creates separate lanes, because a cover may wait for the suggestions service, and an invoice for the queue."""
+    """Creates separate lanes, because a cover may wait for the suggestions service, and an order for the queue."""
     return (
-        Lane("page", ("/book/", "/sitemap", "/robots.txt"), threads=2),
+        Lane("page", ("/home", "/basket", "/book/", "/brand/", "/info/", "/sitemap", "/robots.txt"), threads=4),
         Lane("cover", ("/covers/",), threads=8),
-        Lane("invoice", ("/invoices/",), threads=2),
+        Lane("order", ("/invoices/", "/order", "/withdraw"), threads=8),
     )

@@ -54,7 +54,7 @@ def test_the_page_shows_the_reason_for_a_rejection(compose: Compose, browser: Br
 def test_nginx_sends_the_same_security_headers_as_the_local_server(compose: Compose, path: str) -> None:
     response = httpx.get(compose.page_url + path, timeout=10, trust_env=False)
     assert response.status_code == (404 if path == "/nowhere" else 200)
-    expected = security_headers(talks_to("127.0.0.1:8080", 8081))
+    expected = security_headers(talks_to("127.0.0.1:8080", 8081), "'self'")
     assert {name: response.headers.get(name) for name in expected} == expected
     assert response.headers["Cache-Control"] == "no-cache"
 
@@ -170,6 +170,6 @@ def test_nginx_completes_requests_in_flight_when_it_stops(compose: Compose) -> N
 
 def _is_open(compose: Compose) -> bool:
     try:
-        return httpx.get(compose.page_url, timeout=10, trust_env=False).is_success
+        return httpx.get(f"{compose.page_url}/style.css", timeout=10, trust_env=False).is_success
     except httpx.HTTPError:
         return False

@@ -211,9 +211,9 @@ async def api(scope: dict[str, Any], receive: Any, send: Any) -> None:
 
 
 def test_the_page_is_served_with_a_certificate_from_acme_and_may_call_only_its_own_origin(site: Site) -> None:
-    response = site.request("/")
-    assert response.content == (PAGE / "index.html").read_bytes()
-    expected = {**security_headers("'self'"), "Strict-Transport-Security": "max-age=31536000"}
+    response = site.request("/unavailable.html")
+    assert response.content == (PAGE / "unavailable.html").read_bytes()
+    expected = {**security_headers("'self'", "'self'"), "Strict-Transport-Security": "max-age=31536000"}
     assert {name: response.headers.get(name) for name in expected} == expected
     assert site.request("/config.json").json() == {"orchestratorPort": site.https_port}
 

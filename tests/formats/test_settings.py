@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from tests.formats.samples import SHOP_SETTINGS as SAMPLE, SHOP_SETTINGS_BY_VERSION
 from tests.formats.written import GOLDEN
-from utils.domain.settings import Pause, ShopSettings, Tax, Texts
+from utils.domain.settings import DeliveryOption, Pause, ShopSettings, Tax, Texts
 from utils.settings.stored import HEADER_KEY, VERSION, decode, encode
 from utils.storage.formats import FormatTooNewError
 
@@ -26,6 +26,14 @@ def test_settings_of_every_version_are_read(version: int) -> None:
         (2, ShopSettings(tax=Tax(home_country="GB"))),
         (2, ShopSettings(tax=Tax(by_country={"*": "0"}))),
         (2, ShopSettings(pause=Pause(active=True))),
+        (3, ShopSettings(logo=SHOP_SETTINGS_BY_VERSION[3].logo)),
+        (3, ShopSettings(accent="#1f5c4d")),
+        (3, ShopSettings(welcome="Hello")),
+        (3, ShopSettings(opening_hours="Always")),
+        (3, ShopSettings(featured=("1",))),
+        (3, ShopSettings(texts=Texts(about="Us"))),
+        (3, ShopSettings(texts=Texts(legal_notice="Us"))),
+        (3, ShopSettings(delivery=(DeliveryOption("Post", time="2 days"),))),
     ],
 )
 def test_settings_are_written_in_the_oldest_version_that_holds_them(version: int, settings: ShopSettings) -> None:

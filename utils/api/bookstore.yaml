@@ -971,6 +971,9 @@ components:
             required: [name, countries, priceCents, eachFurtherBookCents, freeFromCents, collect]
             properties:
               name: {type: string}
+              time:
+                description: The delivery time in the owner's words. It may be empty.
+                type: string
               countries:
                 description: ISO 3166 codes. If empty, the option serves the countries that no other of its name lists.
                 type: array

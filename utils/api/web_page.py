@@ -21,8 +21,9 @@ class PageHeaders:
     `connect_to` takes a request's Host header and returns the origins that the page may connect to.
     """
 
-    def __init__(self, app: ASGIApp, connect_to: Callable[[str], str]) -> None:
+    def __init__(self, app: ASGIApp, connect_to: Callable[[str], str], form_action: str = "'none'") -> None:
         self._app = app
+        self._form_action = form_action
         self._connect_to = connect_to
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -31,7 +32,8 @@ class PageHeaders:
                 headers = MutableHeaders(scope=message)
                 # File names contain no content hash, so browsers must revalidate each file (usually a 304).
                 headers.setdefault("Cache-Control", "no-cache")
-                headers.update(security_headers(self._connect_to(Headers(scope=scope).get("Host", ""))))
+                connect_to = self._connect_to(Headers(scope=scope).get("Host", ""))
+                headers.update(security_headers(connect_to, self._form_action))
             await send(message)
 
         await self._app(scope, receive, send_with_headers)

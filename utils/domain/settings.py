@@ -3,6 +3,7 @@
 The defaults describe the demonstration shop. Amounts include tax.
 """
 
+import zlib
 from typing import Final, Literal
 
 import msgspec
@@ -11,10 +12,11 @@ from utils.domain.money import CURRENCY_CODE, SHIPPING_CENTS
 from utils.domain.order import PaymentMethod, UnpaidLimits
 
 # The newest version of the stored settings. A new field needs the next one, and a case in `format_version`.
-SETTINGS_VERSION: Final = 2
+SETTINGS_VERSION: Final = 3
 # Among countries, this stands for all that are not listed.
 EVERYWHERE: Final = "*"
 TEXT_LENGTH_MAX: Final = 100_000
+FEATURED_MAX: Final = 12
 # Stripe accepts a lifetime of 30 minutes to 24 hours. The margins allow for a slow request and a skewed clock.
 STRIPE_MINUTES_MIN: Final = 35
 STRIPE_MINUTES_MAX: Final = 23 * 60
@@ -26,6 +28,8 @@ class Texts(msgspec.Struct, frozen=True):
     terms: str = ""
     returns: str = ""
     privacy: str = ""
+    about: str = ""
+    legal_notice: str = ""
 
 
 class Tax(msgspec.Struct, frozen=True):
@@ -69,6 +73,8 @@ class DeliveryOption(msgspec.Struct, frozen=True):
     free_from_cents: int | None = None
     # True if the customer collects the books in the shop.
     collect: bool = False
+    # The delivery time in the owner's words, such as "2–4 working days".
+    time: str = ""
 
 
 class Stripe(msgspec.Struct, frozen=True):
@@ -98,7 +104,7 @@ class ShopSettings(msgspec.Struct, frozen=True):
     # The storefront's public address, without a trailing slash.
     url: str = ""
     currency: str = CURRENCY_CODE
-    # The language tag that decides how amounts and dates are written.
+    # The language tag that decides what language customers read, and how amounts and dates are written.
     locale: str = "en"
     # An IANA name. If it is empty, commands use the machine's time zone, and email uses UTC.
     time_zone: str = ""
@@ -112,10 +118,21 @@ class ShopSettings(msgspec.Struct, frozen=True):
     on_collection: OnCollection | None = None
     unpaid_limits: UnpaidLimits = UnpaidLimits()
     pause: Pause = Pause()
+    # A small PNG file, or empty. It is stored here so that it is replicated and backed up with the settings.
+    logo: bytes = b""
+    # A colour such as "#1f5c4d", or empty for the default.
+    accent: str = ""
+    welcome: str = ""
+    opening_hours: str = ""
+    # The ids of the books at the top of the home page. `preview_settings` replaces other names of books with ids.
+    featured: tuple[str, ...] = ()
 
     @property
     def format_version(self) -> int:
         """The oldest stored format that holds these settings, so that older nodes can read them during an upgrade."""
+        storefront = (self.logo, self.accent, self.welcome, self.opening_hours, self.featured)
+        if any((*storefront, self.texts.about, self.texts.legal_notice, *(option.time for option in self.delivery))):
+            return 3
         if self.tax.number or self.tax.home_country or EVERYWHERE in self.tax.by_country or self.pause != Pause():
             return 2
         return 1
@@ -134,6 +151,16 @@ class ShopSettings(msgspec.Struct, frozen=True):
     @property
     def is_live(self) -> bool:
         return not self.payment_methods[0].is_simulated
+
+    @property
+    def logo_size(self) -> tuple[int, int]:
+        """The width and height in the PNG file's header, or zeros without a logo."""
+        return int.from_bytes(self.logo[16:20]), int.from_bytes(self.logo[20:24])
+
+    @property
+    def brand_version(self) -> str:
+        """Changes with the logo and the accent colour, so that browsers can cache what is derived from them."""
+        return f"{zlib.crc32(self.logo + self.accent.encode()):08x}"
 
 
 DEMONSTRATION: Final = ShopSettings()

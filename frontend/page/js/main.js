@@ -2,15 +2,13 @@
 
 import { Basket } from "./basket.js";
 import { BasketView } from "./basket_view.js";
-import { BookPage } from "./book_page.js";
 import { Books } from "./books.js";
-import { Catalogue } from "./catalogue.js";
+import { startBrowsing } from "./browse.js";
 import { Checkout } from "./checkout.js";
 import { CheckoutForm } from "./checkout_form.js";
 import { EarlierOrders } from "./earlier_orders.js";
 import { showPause } from "./pause.js";
 import { Recommendations } from "./recommendations.js";
-import { linkToSearch, Search } from "./search.js";
 import { settingsLoaded, withSettings } from "./settings.js";
 import { configurationHint } from "./shop.js";
 import { showShopDetails } from "./shop_details.js";
@@ -18,18 +16,11 @@ import { Totals } from "./totals.js";
 
 const notice = Object.assign(document.createElement("p"), { className: "notice", hidden: true });
 notice.setAttribute("role", "alert");
-document.getElementById("checkout").parentElement.before(notice);
+document.querySelector(".layout").before(notice);
 
 const basket = new Basket();
 const books = new Books(basket);
-if (document.getElementById("catalogue")) {
-  new Catalogue(new Search(), basket, books);
-} else {
-  linkToSearch();
-}
-if (document.getElementById("book")) {
-  new BookPage(basket, books);
-}
+startBrowsing(basket, books);
 const showHint = async () => {
   notice.textContent = await configurationHint();
   notice.hidden = !notice.textContent;

@@ -109,7 +109,7 @@ function idQuery(bookIds) {
   return new URLSearchParams(bookIds.slice(0, IDS_MAX).map((bookId) => ["id", bookId]));
 }
 
-async function request(path, { signal, ...options } = {}) {
+export async function request(path, { signal, ...options } = {}) {
   let response;
   let body;
   try {

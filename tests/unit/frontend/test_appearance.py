@@ -3,10 +3,10 @@
 import re
 from typing import Any
 
+import httpx
 import pytest
 from playwright.sync_api import Browser, Page, Route, expect
 
-from frontend.server import PAGE
 from tests.support.chromium import hook, needs_chromium, new_page
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
 from tests.unit.frontend.visit import opened
@@ -73,7 +73,7 @@ def test_nothing_moves_while_the_page_itself_arrives(browser: Browser, url: str,
     page = new_page(browser, viewport={"width": width, "height": 844})
     page.goto(f"{url}healthz")
     page.evaluate(WATCH_MOVES)
-    html = re.sub(r"<script.*?</script>", "", (PAGE / "index.html").read_text())
+    html = re.sub(r"<script.*?</script>", "", httpx.get(url, trust_env=False).text)
     # Simulate a slow network: write the page in pieces, and let the browser draw a frame after each piece.
     page.evaluate(
         """async (pieces) => {

@@ -15,6 +15,7 @@ import httpx
 import pytest
 
 from frontend import server as module
+from frontend.proxy import FORM_BYTES_MAX
 from frontend.server import PAGE, PageServer, talks_to
 from tests.support.plain_socket import answered
 from tests.support.waiting import TIMEOUT_S
@@ -26,8 +27,8 @@ NGINX = Path(module.__file__).with_name("nginx.conf")
 
 
 @pytest.fixture
-def server() -> Iterator[PageServer]:
-    with served(18_081) as server:
+def server(shop: FakeOrchestrator) -> Iterator[PageServer]:
+    with served(shop.port) as server:
         yield server
 
 
@@ -48,12 +49,14 @@ def http(server: PageServer) -> Iterator[httpx.Client]:
         ("/config.json", "application/json"),
     ],
 )
-def test_files_have_their_content_type_and_security_headers(http: httpx.Client, path: str, content_type: str) -> None:
+def test_files_have_their_content_type_and_security_headers(
+    http: httpx.Client, shop: FakeOrchestrator, path: str, content_type: str
+) -> None:
     response = http.get(path)
     assert response.status_code == 200
     assert response.headers["Content-Type"] == content_type
     assert response.headers["Cache-Control"] == "no-cache"
-    guards = security_headers(talks_to(http.base_url.host, 18_081))
+    guards = security_headers(talks_to(http.base_url.host, shop.port), "'self'")
     assert {name: response.headers.get(name) for name in guards} == guards
 
 
@@ -70,29 +73,31 @@ def test_files_have_their_content_type_and_security_headers(http: httpx.Client, 
         ("", "'self'"),
     ],
 )
-def test_page_may_talk_to_itself_and_the_orchestrator_only(http: httpx.Client, host: str, reached: str) -> None:
+def test_page_may_talk_to_itself_and_the_orchestrator_only(
+    http: httpx.Client, shop: FakeOrchestrator, host: str, reached: str
+) -> None:
     sent = http.get("/", headers={"Host": host}).headers["Content-Security-Policy"]
     policy = dict(part.split(" ", 1) for part in sent.split("; "))
     assert policy["default-src"] == "'none'"
     assert policy["script-src"] == policy["style-src"] == "'self'"
-    assert policy["connect-src"] == reached
+    assert policy["connect-src"] == reached.replace("18081", str(shop.port))
     assert len(policy) == 8
 
 
-def test_page_uses_nothing_that_its_policy_forbids() -> None:
-    page = (PAGE / "index.html").read_text()
-    assert not re.search(r"<style|\sstyle=|\son[a-z]+=|<script(?![^>]*\ssrc=)|https?://", page)
+def test_page_uses_nothing_that_its_policy_forbids(http: httpx.Client) -> None:
+    forbidden = r'<style|\sstyle=|\son[a-z]+=|<script(?![^>]*\s(src=|type="application/))|src="https?://'
+    assert not re.search(forbidden, http.get("/").text)
 
 
-def test_config_json_has_the_orchestrator_s_port(http: httpx.Client) -> None:
-    assert http.get("/config.json").json() == {"orchestratorPort": 18_081}
+def test_config_json_has_the_orchestrator_s_port(http: httpx.Client, shop: FakeOrchestrator) -> None:
+    assert http.get("/config.json").json() == {"orchestratorPort": shop.port}
 
 
 def test_container_serves_the_same_page_with_the_same_security_headers() -> None:
     assert json.loads((PAGE / "config.json").read_text()) == {"orchestratorPort": 8081}
     sent = dict(re.findall(r'add_header (\S+) "(.*)" always;', NGINX.read_text()))
     # nginx derives connect-src from the request's Host header, in the variable $talks_to.
-    assert {name: sent[name] for name in sent.keys() - {"Cache-Control"}} == security_headers("$talks_to")
+    assert {name: sent[name] for name in sent.keys() - {"Cache-Control"}} == security_headers("$talks_to", "'self'")
     # nginx must hide the orchestrator's security headers, because a second Content-Security-Policy would block the
     # page's calls to the REST API.
     assert set(re.findall(r"proxy_hide_header (\S+);", NGINX.read_text())) == security_headers("").keys()
@@ -107,20 +112,18 @@ def test_book_pages_and_covers_come_from_the_orchestrator(url: str, shop: FakeOr
             http.head(path).status_code for path in ("/sitemap.xml", "/sitemap-1.xml", "/robots.txt", "/book/x")
         ]
     assert '<link rel="canonical" href="https://shop.example/book/dune">' in page.text
-    guards = security_headers(talks_to("shop.example", shop.port))
+    guards = security_headers(talks_to("shop.example", shop.port), "'self'")
     assert {name: page.headers[name] for name in guards} == guards
     assert (cover.content, cover.headers["Content-Type"]) == (b"image", "image/webp")
     assert cover.headers["Cache-Control"] == "max-age=60"
     assert statuses == [200, 200, 200, 404]
 
 
-def test_files_are_served_and_book_pages_apologise_while_the_orchestrator_is_down(
-    url: str, shop: FakeOrchestrator
-) -> None:
+def test_files_are_served_and_pages_apologise_while_the_orchestrator_is_down(url: str, shop: FakeOrchestrator) -> None:
     shop.stop()
     with httpx.Client(base_url=url, trust_env=False) as http:
         page = http.get("/book/dune")
-        assert (page.status_code, http.get("/").status_code) == (503, 200)
+        assert (page.status_code, http.get("/style.css").status_code) == (503, 200)
         assert "The shop is temporarily unavailable" in page.text
         shop.start()
         assert http.get("/book/dune").status_code == 200
@@ -139,9 +142,9 @@ def test_page_is_served_at_an_ipv6_address() -> None:
 
 
 def test_head_has_the_headers_alone(http: httpx.Client) -> None:
-    response = http.head("/")
+    response = http.head("/style.css", headers={"Accept-Encoding": "identity"})
     assert (response.status_code, response.content) == (200, b"")
-    assert int(response.headers["Content-Length"]) == len((PAGE / "index.html").read_bytes())
+    assert int(response.headers["Content-Length"]) == len((PAGE / "style.css").read_bytes())
 
 
 @pytest.mark.parametrize(
@@ -163,6 +166,11 @@ def test_invalid_http_is_refused(server: PageServer) -> None:
 
 def test_other_methods_are_refused(http: httpx.Client) -> None:
     assert http.post("/", content=b"x").status_code == 405
+
+
+def test_a_form_above_the_limit_is_refused(http: httpx.Client) -> None:
+    assert http.post("/withdraw", content=b"x" * (FORM_BYTES_MAX + 1)).status_code == 413
+    assert f"client_max_body_size {FORM_BYTES_MAX // 1024}k;" in NGINX.read_text()
 
 
 def test_idle_clients_do_not_block_others(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -194,7 +202,7 @@ def test_process_serves_until_its_signal_and_names_a_port_in_use() -> None:
     with subprocess.Popen(command, env=environment, stderr=subprocess.PIPE, text=True) as process:
         assert process.stderr is not None
         port = json.loads(process.stderr.readline())["port"]
-        assert httpx.get(f"http://127.0.0.1:{port}/", trust_env=False).status_code == 200
+        assert httpx.get(f"http://127.0.0.1:{port}/style.css", trust_env=False).status_code == 200
         second = subprocess.run(
             command, env={**environment, "PORT": str(port)}, capture_output=True, text=True, timeout=20, check=False
         )

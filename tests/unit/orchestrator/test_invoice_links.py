@@ -7,7 +7,7 @@ from structlog.testing import capture_logs
 
 from orchestrator.order_links import OrderLinks
 from orchestrator.storefront.invoices import Invoices
-from orchestrator.storefront.pages import Pages
+from orchestrator.storefront.site import Site
 from tests.unit.orchestrator.fakes import SEALER, body, fail_first
 from tests.unit.orchestrator.test_live_shop import LiveShop
 from utils.domain.bill_events import Received
@@ -20,7 +20,7 @@ LINKS = OrderLinks("a secret of some length")
 
 def paid_order(sealer: Sealer = SEALER) -> tuple[LiveShop, str]:
     shop = LiveShop()
-    shop.app.register_blueprint(Invoices(shop.queue, LINKS, sealer).blueprint(Pages(shop.catalogue, "").problem_page))
+    shop.app.register_blueprint(Invoices(shop.queue, LINKS, sealer).blueprint(Site()))
     order = shop.order("prepayment").get_json()
     shop.queue.change_bill(order["orderId"], Received(order["amountCents"]))
     shop.queue.calls.clear()

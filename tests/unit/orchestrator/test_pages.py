@@ -14,6 +14,7 @@ from flask.testing import FlaskClient
 from orchestrator.config import OrchestratorConfig
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.storefront import pages
+from orchestrator.storefront.site import Site
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
 from utils.catalogue import CatalogueBook
 from utils.config import ConfigError, from_environment
@@ -29,7 +30,7 @@ FULL = CatalogueBook(
 
 def client(*books: CatalogueBook, shop_url: str = "", settings: ShopSettings = NO_SETTINGS) -> FlaskClient:
     app = Flask(__name__)
-    app.register_blueprint(pages.Pages(FakeOrchestrator(catalogue=books), shop_url, lambda: settings).blueprint())
+    app.register_blueprint(pages.Pages(Site(lambda: settings, shop_url), FakeOrchestrator(catalogue=books)).blueprint())
     return app.test_client()
 
 
@@ -109,7 +110,7 @@ def test_a_crawler_is_asked_to_return_while_the_catalogue_loads(monkeypatch: pyt
     monkeypatch.setattr(FakeOrchestrator, "book", loading)
     response = client(FULL).get("/book/own-1")
     assert (response.status_code, response.headers["Retry-After"]) == (503, "2")
-    assert "Prices have not been loaded yet." in response.text
+    assert "<h1>The shop is temporarily unavailable</h1>" in response.text
 
 
 def test_the_sitemap_lists_every_book_once(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,0 +1,48 @@
+"""The shop's logo, its icon for browser tabs, and the stylesheet with its colours."""
+
+import io
+from typing import Final
+
+from flask import Blueprint, Response, abort, request
+from PIL import Image, ImageOps
+
+from orchestrator.storefront import theme
+from orchestrator.storefront.site import Site
+
+_ICON_SIZE: Final = (96, 96)
+# The version covers only the settings. A release that derives other colours reaches all browsers within this time.
+_FOR_A_WEEK: Final = "public, max-age=604800, immutable"
+
+
+class Brand:
+    def __init__(self, site: Site) -> None:
+        self._site = site
+
+    def blueprint(self) -> Blueprint:
+        routes = self._site.blueprint("brand")
+        routes.get("/brand/logo.png")(self.get_logo)
+        routes.get("/brand/icon.png")(self.get_icon)
+        routes.get("/brand/theme.css")(self.get_theme)
+        return routes
+
+    def get_logo(self) -> Response:
+        return self._versioned(self._site.shop.logo or abort(404), "image/png")
+
+    def get_icon(self) -> Response:
+        with Image.open(io.BytesIO(self._site.shop.logo or abort(404)), formats=["PNG"]) as logo:
+            # An icon must be square, and a dark logo needs a background in a dark tab bar.
+            opaque = Image.alpha_composite(Image.new("RGBA", logo.size, "white"), logo.convert("RGBA"))
+        icon = io.BytesIO()
+        ImageOps.pad(opaque.convert("RGB"), _ICON_SIZE, color="white").save(icon, "PNG")
+        return self._versioned(icon.getvalue(), "image/png")
+
+    def get_theme(self) -> Response:
+        # A page from before the colour was removed may still request this, and would reload itself after a 404.
+        accent = self._site.shop.accent
+        return self._versioned(theme.stylesheet(accent).encode() if accent else b"", "text/css")
+
+    def _versioned(self, content: bytes, media_type: str) -> Response:
+        # Another orchestrator may have rendered the page from newer settings. Never cache old content under its URL.
+        is_current = request.args.get("v") == self._site.shop.brand_version
+        headers = {"Cache-Control": _FOR_A_WEEK if is_current else "no-cache"}
+        return Response(content, headers=headers, mimetype=media_type)

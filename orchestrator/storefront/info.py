@@ -1,0 +1,34 @@
+"""A page for each of the shop's texts, such as its terms."""
+
+import re
+from typing import Final
+
+from flask import Blueprint, Response
+
+from orchestrator.model.problems import Problem
+from orchestrator.storefront.site import Site
+from utils.domain.settings import Texts
+from utils.i18n.translation import _
+
+_NAMES_BY_PATH: Final = {name.replace("_", "-"): name for name in Texts.__struct_fields__}
+
+
+class TextNotFound(Problem, status=404, code="not_found"):
+    """The shop has not written this text."""
+
+
+class Info:
+    def __init__(self, site: Site) -> None:
+        self._site = site
+
+    def blueprint(self) -> Blueprint:
+        routes = self._site.blueprint("info")
+        routes.get("/info/", defaults={"path": ""})(self.get_text)
+        routes.get("/info/<path:path>")(self.get_text)
+        return routes
+
+    def get_text(self, path: str) -> Response:
+        name = _NAMES_BY_PATH.get(path.removesuffix("/"))
+        if not (text := name and getattr(self._site.shop.texts, name)):
+            raise TextNotFound(_("The shop has no page at this address."))
+        return self._site.page("info.html", name=name, paragraphs=re.split(r"\n\s*\n", text))
