@@ -8,12 +8,13 @@ from typing import Any, Final
 import msgspec
 
 from utils.clocks.history import EventHistory
-from utils.domain.bill_events import BillEvent, Disputed, NotOpened, RefundReported
+from utils.domain.bill_events import BillEvent, CustomerCancel, Disputed, NotOpened, RefundReported
 from utils.domain.bookings import Booking
 from utils.domain.lab_orders import passes_for_lab_order
 from utils.domain.mail import MailState
 from utils.domain.order import QUEUE_VERSION, QueuedOrder, Reason, UnpaidLimits
 from utils.domain.order_record import OrderRecord, OrderResult, Ready, Sent
+from utils.domain.withdrawal import Withdrawal
 from utils.storage.formats import Format
 
 
@@ -205,6 +206,34 @@ class SendMailAgain(msgspec.Struct, frozen=True, tag=True):
     archived: OrderRecord | None = None
 
 
+class SendLink(msgspec.Struct, frozen=True, tag=True):
+    """Adds an email with the order's link to its outbox, unless it has had one recently, or too many."""
+
+    order_id: str
+    at_ms: int
+    # The record from PostgreSQL, if the queue has evicted the order.
+    archived: OrderRecord | None = None
+
+
+class AddWithdrawal(msgspec.Struct, frozen=True, tag=True):
+    order_id: str
+    withdrawal: Withdrawal
+    # The record from PostgreSQL, if the queue has evicted the order.
+    archived: OrderRecord | None = None
+
+
+class CloseWithdrawals(msgspec.Struct, frozen=True, tag=True):
+    """Marks an order's first `count` withdrawals as dealt with. One that the operator has not seen stays open."""
+
+    order_id: str
+    count: int
+    at_ms: int
+    operator: str
+    bounds: Bounds
+    # The record from PostgreSQL, if the queue has evicted the order.
+    archived: OrderRecord | None = None
+
+
 class SetLive(msgspec.Struct, frozen=True, tag=True):
     """Records whether the shop takes real payments. See `OrderRecord.is_test`."""
 
@@ -232,7 +261,12 @@ Change = (
     | AddBooking
     | MarkReady
     | SetNote
+    | SendLink
+    | AddWithdrawal
+    | CloseWithdrawals
 )
+# These changes are accepted even if the queue is full.
+AlwaysAccepted = ChangeBill | AddBooking | FinishMail | SendLink | AddWithdrawal
 Command = (
     Enqueue
     | RecordRejection
@@ -255,6 +289,7 @@ _REVIEWS: Final = 9
 _RESENDING: Final = 10
 _LAB_MARK: Final = 11
 _LEDGER: Final = 12
+_STOREFRONT: Final = 13
 # The version that introduced each newer field of an order. An order needs it unless the field has its default.
 _ORDER_FIELDS_SINCE: Final = {
     **dict.fromkeys(("currency", "tax_cents", "tax_percent", "notify", "terms"), _BILLS),
@@ -297,6 +332,8 @@ def _version_for_order(order: QueuedOrder) -> int:
         needed.append(_LAB_MARK)
     if order.terms is not None and order.terms.needs_ledger:
         needed.append(_LEDGER)
+    if (terms := order.terms) is not None and (terms.payee or (terms.seller and terms.seller.language)):
+        needed.append(_STOREFRONT)
     return max(needed, default=_OLDEST)
 
 
@@ -304,6 +341,12 @@ def _version_for(command: Command) -> int:
     archived = command.archived if isinstance(command, Change) else None
     marks = (command.sent if isinstance(command, MarkSent) else None, archived.sent if archived else None)
     if (
+        isinstance(command, SendLink | AddWithdrawal | CloseWithdrawals)
+        or (isinstance(command, ChangeBill) and isinstance(command.event, CustomerCancel))
+        or (archived and (archived.withdrawals or any(mail.requested_at_ms for mail in archived.mails)))
+    ):
+        version = _STOREFRONT
+    elif (
         isinstance(command, AddBooking | ClosePeriod | MarkReady | SetNote)
         or (archived and (archived.entries or archived.ready or archived.note))
         or any(sent and sent.is_collected for sent in marks)

@@ -13,6 +13,7 @@ from order_queue.bills.refund_servicer import RefundServicer
 from order_queue.claims import Claims
 from order_queue.commands import Bounds
 from order_queue.config import QueueConfig
+from order_queue.fulfilment.customer_servicer import CustomerServicer
 from order_queue.fulfilment.eraser import Eraser
 from order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
 from order_queue.history_servicer import HistoryServicer
@@ -30,6 +31,7 @@ from utils.observe import metrics
 from utils.observe.logging import get_logger
 from utils.pb.archive_pb2_grpc import add_ArchiveServiceServicer_to_server
 from utils.pb.billing_pb2_grpc import add_BillServiceServicer_to_server
+from utils.pb.customer_pb2_grpc import add_CustomerServiceServicer_to_server
 from utils.pb.fulfilment_pb2_grpc import add_FulfilmentServiceServicer_to_server
 from utils.pb.order_queue_pb2_grpc import add_OrderQueueServiceServicer_to_server
 from utils.pb.outbox_pb2_grpc import add_OutboxServiceServicer_to_server
@@ -79,6 +81,8 @@ class QueueNode:
         add_StoryServiceServicer_to_server(HistoryServicer(*shared, **records), self._server)  # type: ignore[arg-type]
         add_RefundServiceServicer_to_server(RefundServicer(*shared, **records), self._server)  # type: ignore[arg-type]
         add_FulfilmentServiceServicer_to_server(self._fulfilment, self._server)  # type: ignore[arg-type]
+        customers = CustomerServicer(*shared, **records)
+        add_CustomerServiceServicer_to_server(customers, self._server)  # type: ignore[arg-type]
         QueueBackupServicer(self.consensus, self.machine, self.wakeups).add_to(self._server)
         archive = ArchiveServicer(*shared, **records)
         add_ArchiveServiceServicer_to_server(archive, self._server)  # type: ignore[arg-type]

@@ -11,7 +11,7 @@
   unfinished refund or open work (open_work.py) is not evicted. The id of an evicted order is kept, because an order
   must never run twice.
 - When too many orders are pending or not yet in PostgreSQL, new orders and refunds are refused. Results, events of
-  bills and outcomes of email are always accepted.
+  bills, outcomes of email and customers' requests are always accepted.
 """
 
 import itertools
@@ -353,7 +353,7 @@ class QueueMachine:
         if after is record:
             return commands.Changed(record, is_new=False)
         is_refund = after.refund is not None and record.refund is None
-        if not isinstance(command, commands.ChangeBill | commands.AddBooking | commands.FinishMail):
+        if not isinstance(command, commands.AlwaysAccepted):
             if is_refund and len(self._unfinished_refunds) >= command.bounds.pending_max:
                 return commands.Full("unfinished refunds", command.bounds.pending_max)
             if (full := self.full(command.bounds)) is not None:

@@ -30,7 +30,8 @@ from utils.domain.order import (
     UnpaidLimits,
 )
 from utils.domain.order_record import OrderResult
-from utils.pb import bill_pb2, ledger_pb2, order_pb2, order_queue_pb2
+from utils.domain.withdrawal import Withdrawal
+from utils.pb import bill_pb2, customer_pb2, ledger_pb2, order_pb2, order_queue_pb2
 from utils.rpc import convert
 from utils.rpc.errors import InvalidArgument
 from utils.rpc.mirror import booking_from_proto, event_from_proto, flat_from_proto
@@ -44,6 +45,8 @@ RESULTS_MAX: Final = 1_000
 _FINGERPRINT_BYTES: Final = 32
 # Each delivery field may have TEXT_LENGTH_MAX characters of up to four bytes each.
 _DELIVERY_BYTES_MAX: Final = 40 * 1024
+# A statement's name, comment and email address have fewer than 1,000 characters of up to four bytes each.
+_STATEMENT_BYTES_MAX: Final = 4 * 1024
 # Stripe's links have several hundred characters.
 _URL_LENGTH_MAX: Final = 4_000
 _SUGGESTED_BOOKS_MAX: Final = 50
@@ -62,6 +65,18 @@ _CUSTOMER_HASH: Final = re.compile(r"([0-9a-f]{32})?")
 def order_id(value: str) -> str:
     _require(ORDER_ID.fullmatch(value) is not None, "order_id must be 32 lower-case hexadecimal digits")
     return value
+
+
+def position(value: int) -> int:
+    _require(0 < value < _BIGINT_MAX, f"position must be from 1 to {_BIGINT_MAX - 1}")
+    return value
+
+
+def withdrawal(request: customer_pb2.AddWithdrawalRequest, at_ms: int) -> Withdrawal:
+    _require(re.fullmatch("[0-9a-f]{32}", request.key) is not None, "key must be 32 lower-case hexadecimal digits")
+    is_bounded = 0 < len(request.statement) <= _STATEMENT_BYTES_MAX
+    _require(is_bounded, f"statement must be from 1 to {_STATEMENT_BYTES_MAX} bytes")
+    return Withdrawal(at_ms, request.is_verified, request.key, request.statement)
 
 
 def fingerprint(value: bytes) -> bytes:
@@ -124,6 +139,7 @@ def queued_order(message: order_queue_pb2.QueuedOrder) -> QueuedOrder:
     if order.terms is not None:
         _storable(message.terms, _URL_LENGTH_MAX)
         _storable(message.terms.seller, _URL_LENGTH_MAX)
+        _storable(message.terms.payee, _URL_LENGTH_MAX)
         _require(order.terms.due_at_ms <= _TIME_MS_MAX, "due_at_ms must be before the year 10000")
     return order
 

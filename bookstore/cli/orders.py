@@ -8,6 +8,7 @@
     python -m bookstore orders reverse ORDER 1
     python -m bookstore orders settle ORDER --write-off 0.15
     python -m bookstore orders cancel ORDER
+    python -m bookstore orders close-withdrawal ORDER
     python -m bookstore orders pack
     python -m bookstore orders collected ORDER --method cash
     python -m bookstore orders note ORDER "Her brother collects it."
@@ -53,7 +54,7 @@ from bookstore.cli.nodes import (
     is_remote,
     parse_addresses,
 )
-from bookstore.cli.orders_output import read_settings_or_warn, show_delivery, show_note, show_order
+from bookstore.cli.orders_output import read_settings_or_warn, show_delivery, show_note, show_order, show_withdrawals
 from bookstore.launcher.system import ORCHESTRATOR, PORTS
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
@@ -163,8 +164,9 @@ def _resolve_numbers(shop: Shop, arguments: argparse.Namespace) -> None:
 def _act(shop: Shop, slips_folder: Path, arguments: argparse.Namespace) -> None:
     match arguments.action:
         case "show":
-            record = orders.get_order(shop, arguments.order_id)
-            show_order(record, read_settings_or_warn(shop).time_zone)
+            record, time_zone = orders.get_order(shop, arguments.order_id), read_settings_or_warn(shop).time_zone
+            show_order(record, time_zone)
+            show_withdrawals(record, shop.customers, time_zone)
             show_delivery(record, shop.customers)
             show_note(record, shop.customers)
         case action if action in orders_lists.ACTIONS:

@@ -40,6 +40,7 @@ def _add_filters(parser: argparse.ArgumentParser) -> None:
         "--attention", action="store_true", help="only owed refunds, notices, wrong amounts and undeliverable email"
     )
     parser.add_argument("--review", action="store_true", help="only orders that wait for a fraud review")
+    parser.add_argument("--withdrawn", action="store_true", help="only orders with an open withdrawal")
     parser.add_argument("--lab", action="store_true", help="only the lab's test orders, which are otherwise left out")
     sent = parser.add_mutually_exclusive_group()
     sent.add_argument("--sent", action="store_const", const=True, help="only shipped orders")
@@ -83,7 +84,7 @@ def _filtered(shop: Shop, given: argparse.Namespace, time_zone: str, *, lab: boo
     wanted = orders.OrderFilter(given.state, given.sent, given.day, given.title, given.id, customer=given.customer)
     wanted = replace(wanted, overdue=given.overdue, attention=given.attention, to_pack=given.to_pack, ready=given.ready)
     wanted = replace(wanted, first_day=given.first_day, last_day=given.last_day, review=given.review, lab=lab)
-    return orders.list_orders(shop, wanted, time_zone)
+    return orders.list_orders(shop, replace(wanted, withdrawn=given.withdrawn), time_zone)
 
 
 def _export(shop: Shop, arguments: argparse.Namespace) -> None:

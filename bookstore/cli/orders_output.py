@@ -22,6 +22,7 @@ from bookstore.shop.sales.order_facts import (
     sandbox_warning,
 )
 from bookstore.shop.sales.order_timeline import CLOSINGS
+from bookstore.shop.sales.withdrawals import refund_by_ms
 from bookstore.shop.settings import read_settings
 from utils.domain.bill import OWED, Bill, BillRefund, BillState, RefundState
 from utils.domain.entries import EntryKind
@@ -220,6 +221,24 @@ def _show_refund(record: OrderRecord, bill: Bill, refund: BillRefund, time_zone:
     if books := ", ".join(f"{refund.copies[item.title]} × {item.display_title}" for item in items):
         stock = "back in stock" if refund.restocked else "returning to stock" if refund.restock else "not restocked"
         say(f"    {books}: {stock}")
+
+
+def show_withdrawals(record: OrderRecord, customers: CustomerData | None, time_zone: str) -> None:
+    for one in record.withdrawals:
+        state = "open" if one in record.open_withdrawals else "the order is cancelled or refunded"
+        if one.closed_at_ms:
+            state = f"dealt with by {one.closed_by} at {local_time(one.closed_at_ms, time_zone)}"
+        kind = "withdrawal" if one.is_verified else "unverified withdrawal"
+        say(f"  {kind} received at {local_time(one.at_ms, time_zone)}: {state}")
+        if statement := customers and customers.statement(record, one):
+            say(f"    from {', '.join(filter(None, (statement.name, statement.email)))}")
+            if statement.comment:
+                say(f"    comment: {statement.comment}")
+        else:
+            print(f"    the statement is {'encrypted with another key' if one.statement else 'erased'}")
+    if due_ms := refund_by_ms(record):
+        hold = "" if record.is_sent else "the order is held; "
+        print(f"  {hold}the 14 days for a refund end on {local_time(due_ms, time_zone)[:10]}")
 
 
 def show_note(record: OrderRecord, customers: CustomerData | None) -> None:

@@ -1,4 +1,4 @@
-"""The actions of `bookstore orders` that ship, hand over, readdress or annotate one order."""
+"""The actions of `bookstore orders` that ship, hand over, readdress, annotate or stop holding one order."""
 
 import argparse
 import sys
@@ -8,10 +8,10 @@ from msgspec.structs import replace
 
 from bookstore.cli.nodes import Commands
 from bookstore.cli.orders_money import TENDERS
-from bookstore.cli.orders_output import say, show_delivery
+from bookstore.cli.orders_output import read_settings_or_warn, say, show_delivery, show_withdrawals
 from bookstore.shop.connection import Shop
 from bookstore.shop.fulfilment import collection, delivery, packing
-from bookstore.shop.sales import notes, orders
+from bookstore.shop.sales import notes, orders, withdrawals
 from bookstore.shop.sales.order_facts import due_cents, money
 from utils.domain.order import Address
 from utils.domain.order_number import order_number
@@ -32,7 +32,8 @@ def add_parsers(actions: Commands) -> None:
     either.add_argument("--method", choices=TENDERS, help="how the customer pays, if the order is unpaid")
     either.add_argument("--undo", action="store_true", help="remove the mark; the payment stays")
     note = actions.add_parser("note", help="write a private note, which `show` prints")
-    for parser in (ship, address, ready, collected, note):
+    close = actions.add_parser("close-withdrawal", help="mark a customer's withdrawal as dealt with, and end its hold")
+    for parser in (ship, address, ready, collected, note, close):
         parser.add_argument("order_id", metavar="ORDER", help="the order number or the order id")
         parser.add_argument("--operator", help="who is making the change (default: your user name)")
     note.add_argument("text", metavar="TEXT", help='replaces the earlier note; "" deletes it')
@@ -74,6 +75,20 @@ def _note(shop: Shop, given: argparse.Namespace, operator: str) -> None:
         say(f"  the earlier note was: {earlier}")
 
 
+def _close_withdrawal(shop: Shop, given: argparse.Namespace, operator: str) -> None:
+    record = orders.get_order(shop, given.order_id)
+    number = order_number(record.position)
+    if not record.open_withdrawals:
+        print(f"Order {number} has no open withdrawal.")
+        return
+    withdrawals.close_withdrawals(shop, given.order_id, len(record.withdrawals), operator=operator)
+    record = orders.get_order(shop, given.order_id)
+    show_withdrawals(record, shop.customers, read_settings_or_warn(shop).time_zone)
+    if record.open_withdrawals:
+        sys.exit(f"Order {number} has a new withdrawal, which stays open.")
+    print(f"The withdrawal from order {number} is dealt with.{' The order can be packed.' * record.is_to_be_packed}")
+
+
 def _address(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     changes = {field: text for field in Address.__struct_fields__ if (text := getattr(given, field)) is not None}
     if not changes and given.name is None:
@@ -90,4 +105,11 @@ def _address(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     show_delivery(record, shop.customers)
 
 
-ACTIONS: Final = {"ship": _ship, "ready": _ready, "collected": _collected, "address": _address, "note": _note}
+ACTIONS: Final = {
+    "ship": _ship,
+    "ready": _ready,
+    "collected": _collected,
+    "address": _address,
+    "note": _note,
+    "close-withdrawal": _close_withdrawal,
+}

@@ -5,6 +5,7 @@ from utils.domain import spelling
 from utils.domain.delivery import Delivery
 from utils.domain.keyed_hashes import customer_hash, keyed_hash
 from utils.domain.order_record import OrderRecord
+from utils.domain.withdrawal import Statement, Withdrawal, statement_owner
 from utils.i18n import addresses
 from utils.storage.sealing import CannotOpenError, Sealer
 
@@ -36,6 +37,13 @@ class CustomerData:
 
     def sealed_note(self, text: str, order_id: str) -> bytes:
         return self._sealer.seal(text.encode(), _note_owner(order_id)) if text else b""
+
+    def statement(self, record: OrderRecord, withdrawal: Withdrawal) -> Statement | None:
+        """Returns None if the statement is erased, or was encrypted with another key."""
+        try:
+            return Statement.decoded(self._sealer.open(withdrawal.statement, statement_owner(record.order_id)))
+        except CannotOpenError:
+            return None
 
     def hash_of(self, contact: str) -> str:
         """Returns the `customer_hash` of orders that were placed with this email address or phone number."""

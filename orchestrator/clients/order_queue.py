@@ -8,7 +8,15 @@ import msgspec
 from utils.clocks.history import EventHistory
 from utils.domain.order import QueuedOrder, Reason, UnpaidLimits
 from utils.domain.order_record import OrderRecord
-from utils.pb import billing_pb2, billing_pb2_grpc, order_queue_pb2 as pb, order_queue_pb2_grpc
+from utils.domain.withdrawal import Withdrawal
+from utils.pb import (
+    billing_pb2,
+    billing_pb2_grpc,
+    customer_pb2,
+    customer_pb2_grpc,
+    order_queue_pb2 as pb,
+    order_queue_pb2_grpc,
+)
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.convert import order_record_from_proto, queued_order_to_proto, reason_to_proto
@@ -30,6 +38,7 @@ class BlockingOrderQueue:
         channel = runtime.open(ClusterChannel, addresses, linger_s=LINGER_S)
         self._stub: Any = order_queue_pb2_grpc.OrderQueueServiceStub(channel)  # type: ignore[arg-type]
         self._bills: Any = billing_pb2_grpc.BillServiceStub(channel)  # type: ignore[arg-type]
+        self._customers: Any = customer_pb2_grpc.CustomerServiceStub(channel)  # type: ignore[arg-type]
 
     def enqueue(
         self,
@@ -104,7 +113,26 @@ class BlockingOrderQueue:
             record = msgspec.structs.replace(record, orders_ahead=response.orders_ahead)
         return record
 
-    def withdraw(self, order_id: str, *, timeout_s: float) -> OrderRecord:
-        """Starts to close the order's Stripe bill, unless it is paid."""
-        request = billing_pb2.WithdrawOrderRequest(order_id=order_id)
+    def find_order(self, position: int, *, timeout_s: float) -> OrderRecord:
+        """Returns the approved order at this position, with its encrypted data. Raises NotFound."""
+        request = customer_pb2.FindOrderRequest(position=position)
+        return order_record_from_proto(self._runtime.run(self._customers.FindOrder(request, timeout=timeout_s)).record)
+
+    def send_link(self, order_id: str, *, timeout_s: float) -> None:
+        self._runtime.run(self._customers.SendLink(customer_pb2.SendLinkRequest(order_id=order_id), timeout=timeout_s))
+
+    def add_withdrawal(
+        self, order_id: str, key: str, statement: bytes, *, is_verified: bool, timeout_s: float
+    ) -> tuple[OrderRecord, Withdrawal | None]:
+        """`statement` must already be encrypted. The withdrawal is None if the order has too many."""
+        request = customer_pb2.AddWithdrawalRequest(
+            order_id=order_id, is_verified=is_verified, key=key, statement=statement
+        )
+        response = self._runtime.run(self._customers.AddWithdrawal(request, timeout=timeout_s))
+        record = order_record_from_proto(response.record)
+        return record, record.withdrawals[response.number - 1] if response.number else None
+
+    def withdraw(self, order_id: str, *, timeout_s: float, any_method: bool = False) -> OrderRecord:
+        """Starts to close the order's bill, unless it is paid. A bill that is not Stripe's needs `any_method`."""
+        request = billing_pb2.WithdrawOrderRequest(order_id=order_id, any_method=any_method)
         return order_record_from_proto(self._runtime.run(self._bills.WithdrawOrder(request, timeout=timeout_s)).record)

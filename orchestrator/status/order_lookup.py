@@ -1,4 +1,4 @@
-"""Finds an accepted order, waits for it to complete, and withdraws it for the customer."""
+"""Finds an accepted order, waits for it to complete, and cancels it for the customer."""
 
 import threading
 from collections.abc import Callable, Iterator
@@ -18,7 +18,7 @@ from orchestrator.status.single_flight import SingleFlight
 from utils.domain.order import ORDER_ID, Reason
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.observe.logging import get_logger
-from utils.rpc.errors import DeadlineExceeded, NotFound, ResourceExhausted, Unavailable
+from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, NotFound, ResourceExhausted, Unavailable
 from utils.rpc.transport import backoff_s
 
 log = get_logger()
@@ -33,6 +33,8 @@ TRANSIENT: Final = (Unavailable, DeadlineExceeded)
 _WITHDRAWN: Final = Reason(
     "withdrawn", "This order was cancelled because it had not arrived when its status was requested."
 )
+
+_ASK_THE_SHOP: Final = "Only the shop can cancel this order. Please contact the shop."
 
 Sleep = Callable[[float], object]
 
@@ -111,22 +113,29 @@ class OrderLookup:
                 self._sleep(min(backoff_s(attempt), deadline.remaining_s()))
         return record
 
-    def order(self, order_id: str, *, wait_s: float) -> OrderRecord:
+    def order(self, order_id: str, *, wait_s: float, with_delivery: bool = False) -> OrderRecord:
         """Returns the order, waiting up to `wait_s` for it to complete. Raises OrderNotFound, ComponentUnavailable."""
-        record = self._find(order_id, check_bill=True)
+        record = self._find(order_id, check_bill=True, with_delivery=with_delivery)
         if record.bill is not None:
             wait_s = max(wait_s, _BILL_WAIT_S)
-        return self.wait_for_completion(record, Deadline(wait_s, self._shutdown)) if wait_s > 0 else record
+        latest = self.wait_for_completion(record, Deadline(wait_s, self._shutdown)) if wait_s > 0 else record
+        if with_delivery and latest is not record:
+            return self._find(order_id, check_bill=False, with_delivery=True)
+        return latest
 
-    def cancel(self, order_id: str) -> OrderRecord:
-        """Withdraws an unpaid Stripe order, and waits until its bill has lapsed or has turned out to be paid.
+    def cancel(self, order_id: str, *, any_method: bool = False) -> OrderRecord:
+        """Cancels an unpaid order, and waits until its bill has lapsed or has turned out to be paid.
+
+        Order ids appear in logs, so an id alone cancels only a Stripe order, which would soon expire anyway. Pass
+        `any_method` for a customer who has the secret of the order's link.
 
         Raises OrderNotFound, NotCancellable, ComponentUnavailable.
         """
         deadline = Deadline(self._limits.wait_s, self._shutdown)
         record = self._find(order_id, check_bill=False)
-        if record.order is not None and not record.order.instrument.method.is_hosted:
-            raise NotCancellable("Only the shop can cancel this order. Please contact the shop.")
+        is_hosted = record.order is None or record.order.instrument.method.is_hosted
+        if not (is_hosted or any_method):
+            raise NotCancellable(_ASK_THE_SHOP)
         if record.state is OrderState.PENDING:
             record = self.wait_for_completion(record, deadline)
         if record.state is OrderState.REJECTED:
@@ -134,18 +143,22 @@ class OrderLookup:
         if record.state is OrderState.PENDING:
             raise ComponentUnavailable("The order is still being processed, and was not cancelled. Please try again.")
         try:
-            record = self._queue.withdraw(order_id, timeout_s=CALL_TIMEOUT_S)
+            record = self._queue.withdraw(order_id, timeout_s=CALL_TIMEOUT_S, any_method=not is_hosted)
+        except FailedPrecondition as error:
+            raise NotCancellable(_ASK_THE_SHOP) from error
         except (*TRANSIENT, ResourceExhausted) as error:
             raise ComponentUnavailable(
                 "We do not know yet whether the order was cancelled. Please try again."
             ) from error
         return self.wait_for_completion(record, deadline)
 
-    def _find(self, order_id: str, *, check_bill: bool) -> OrderRecord:
+    def _find(self, order_id: str, *, check_bill: bool, with_delivery: bool = False) -> OrderRecord:
         if not ORDER_ID.fullmatch(order_id):
             raise OrderNotFound("This is not a valid order id.")
         try:
-            return self._queue.get_order(order_id, wait_s=0, timeout_s=CALL_TIMEOUT_S, check_bill=check_bill)
+            return self._queue.get_order(
+                order_id, wait_s=0, timeout_s=CALL_TIMEOUT_S, check_bill=check_bill, with_delivery=with_delivery
+            )
         except NotFound:
             raise OrderNotFound("There is no order with this id.") from None
         except TRANSIENT as error:

@@ -68,7 +68,8 @@ class BillServicer(NodeServicer, billing_pb2_grpc.BillServiceServicer):
 
     async def WithdrawOrder(self, request: pb.WithdrawOrderRequest, context: Any) -> pb.WithdrawOrderResponse:
         deadline = poll_deadline(request.wait_ms, context)
-        record = await self._apply_if_new(validation.order_id(request.order_id), bill_events.Withdraw(), context)
+        event = bill_events.CustomerCancel() if request.any_method else bill_events.Withdraw()
+        record = await self._apply_if_new(validation.order_id(request.order_id), event, context)
         return pb.WithdrawOrderResponse(record=order_record_to_proto(await self._until_settled(record, deadline)))
 
     async def SetLive(self, request: pb.SetLiveRequest, context: Any) -> pb.SetLiveResponse:
@@ -190,7 +191,8 @@ class BillServicer(NodeServicer, billing_pb2_grpc.BillServiceServicer):
         if result.is_new and (bill := record.bill) is not None:
             fields = {"order_id": order_id, "change": type(event).__name__, "state": bill.state, "operator": operator}
             log.info("bill changed", **fields)
-            if not operator and (bill.open_notices or (bill.owed_cents and bill.session_id)):
+            is_routine = operator or isinstance(event, bill_events.CustomerCancel)
+            if not is_routine and (bill.open_notices or (bill.owed_cents and bill.session_id)):
                 count("order_queue.alarms")
                 log.error("alarm: a bill needs the owner's attention", **fields)
         return result

@@ -5,6 +5,7 @@
 - An order for collection is marked as ready first, even if it is paid only when it is collected.
 - The address can be corrected until the order is shipped. The contact can be corrected later, too.
 - A message that no longer waits can be sent again once. So can its copy.
+- A verified withdrawal cancels an unpaid order, and holds any other. customer_changes.py has its limits.
 - Personal data can be erased once the shop no longer needs it.
 """
 
@@ -14,18 +15,23 @@ from typing import Final
 from msgspec.structs import replace
 
 from order_queue import commands
+from order_queue.completed.customer_changes import with_link, with_withdrawal, with_withdrawals_closed
 from utils.clocks.history import ORDER_QUEUE, append_event
 from utils.clocks.vector_clock import VectorClock
 from utils.domain import bill_events, bookings
 from utils.domain.bill import REVIEW, Closing
 from utils.domain.ledger import entries_of
-from utils.domain.mail import Mail, MailKind, MailState
+from utils.domain.mail import MailKind, MailState
 from utils.domain.order_record import OrderRecord, OrderState, Ready, Refund, Sent
+from utils.domain.withdrawal import Withdrawal
 
 # No copy is added to an outbox of this size, so that room is left for the email about later changes.
 _MAILS_WITH_COPIES_MAX: Final = 250
 # An order with this many entries takes no further payment or reversal. This bounds the size of its record.
 _ENTRIES_MAX: Final = 250
+_UNPACK: Final = bill_events.Noticed(
+    "unpack", "The customer cancelled this packed order. Put its books back on the shelf."
+)
 
 
 def changed(record: OrderRecord, command: commands.Change, index: int) -> OrderRecord | None:  # noqa: C901 - one case each
@@ -58,6 +64,12 @@ def changed(record: OrderRecord, command: commands.Change, index: int) -> OrderR
             return _mail_finished(record, number, state, index)
         case commands.SendMailAgain(number=number):
             return _mail_copied(record, number, index)
+        case commands.SendLink(at_ms=at_ms):
+            return with_link(record, at_ms, index)
+        case commands.AddWithdrawal(withdrawal=withdrawal):
+            return _withdrawn(record, withdrawal, index)
+        case commands.CloseWithdrawals(count=count, at_ms=at_ms, operator=operator):
+            return with_withdrawals_closed(record, count, at_ms, operator, index)
 
 
 def with_event(record: OrderRecord, event: bill_events.BillEvent, at_ms: int, index: int) -> OrderRecord | None:
@@ -71,6 +83,9 @@ def with_event(record: OrderRecord, event: bill_events.BillEvent, at_ms: int, in
         raise bill_events.BillRefusedError("its books have left the shop, so record its payment or write it off")
     if isinstance(event, bill_events.Received):
         _require_room(record)
+    if isinstance(event, bill_events.CustomerCancel) and record.ready:
+        # The copies go back on sale, and only the owner can take them out of the parcel.
+        bill = bill_events.apply(record.order, bill, _UNPACK, at_ms)
     after = replace(record, bill=bill, revised_index=index)
     # A cancellation or a whole refund ends the fraud review. A withdrawn order can still be paid, so it stays held.
     is_cancelled = bill.closing is not None and not (bill.closing is Closing.WITHDRAWN and bill.collecting)
@@ -102,7 +117,15 @@ def without_texts(record: OrderRecord) -> OrderRecord:
         sent=record.sent and replace(record.sent, tracking_url=""),
         bill=record.bill and bill_events.without_texts(record.bill),
         mails=mails,
+        withdrawals=tuple(replace(one, key="", statement=b"") for one in record.withdrawals),
     )
+
+
+def _withdrawn(record: OrderRecord, withdrawal: Withdrawal, index: int) -> OrderRecord | None:
+    after = with_withdrawal(record, withdrawal, index)
+    if after is None or after is record or not (withdrawal.is_verified and after.can_be_cancelled):
+        return after
+    return with_event(after, bill_events.CustomerCancel(), withdrawal.at_ms, index)
 
 
 def _booked(record: OrderRecord, command: commands.AddBooking, index: int) -> OrderRecord | None:
@@ -214,4 +237,4 @@ def _mail_copied(record: OrderRecord, number: int, index: int) -> OrderRecord | 
     if len(mails) >= _MAILS_WITH_COPIES_MAX:
         return None
     mails[number] = replace(mail, resent_as=len(mails))
-    return replace(record, mails=(*mails, Mail(mail.kind, refund_id=mail.refund_id)), revised_index=index)
+    return replace(record, mails=(*mails, replace(mail, state=MailState.WAITING)), revised_index=index)

@@ -71,4 +71,6 @@ def _posting(before: OrderRecord, after: OrderRecord, command: commands.Command)
             return Posting(command.at_ms, command.operator, reverses=number)
         case commands.AddBooking():
             return Posting(command.at_ms, command.operator)
+        case commands.AddWithdrawal():
+            return Posting(command.withdrawal.at_ms)
     return Posting(0)

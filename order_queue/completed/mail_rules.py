@@ -28,6 +28,9 @@ def with_mails(before: OrderRecord, after: OrderRecord) -> OrderRecord:
 def _caused(before: OrderRecord, after: OrderRecord) -> Iterator[Mail]:
     assert after.order is not None
     is_new = before.state is OrderState.PENDING
+    if len(after.withdrawals) > len(before.withdrawals) and after.withdrawals[-1].is_verified:
+        for kind in (MailKind.WITHDRAWAL, MailKind.NEW_WITHDRAWAL):
+            yield Mail(kind, withdrawal=len(after.withdrawals))
     if after.bill is not None:
         is_hosted = after.order.instrument.method.is_hosted
         yield from _about_bill(before.bill or Bill(), after.bill, is_new=is_new, is_hosted=is_hosted)
@@ -71,7 +74,9 @@ def _about_bill(before: Bill, after: Bill, *, is_new: bool, is_hosted: bool) -> 
     # Many customers leave a payment page without paying, so the owner hears of such an order once it is paid.
     if was_just_paid if is_hosted else is_new:
         yield Mail(MailKind.NEW_ORDER)
-    if after.restocked and not before.restocked and after.closing is not Closing.WITHDRAWN:
+    is_withdrawn = after.closing is Closing.WITHDRAWN
+    # A customer who leaves a payment page to change the order has had no email, and needs none.
+    if after.restocked and not before.restocked and not (is_withdrawn and is_hosted):
         yield Mail(MailKind.LAPSED)
     earlier = {refund.refund_id: refund.state for refund in before.refunds}
     changed = [refund for refund in after.refunds if refund.state is not earlier.get(refund.refund_id)]
@@ -79,7 +84,7 @@ def _about_bill(before: Bill, after: Bill, *, is_new: bool, is_hosted: bool) -> 
         # A refund without an amount either removes copies, or was replaced by one in the provider's dashboard.
         if refund.state in RETURNED and (refund.amount_cents or refund.refund_id not in earlier):
             yield Mail(MailKind.REFUNDED, refund_id=refund.refund_id)
-    is_unexpectedly_owed = is_hosted and any(refund.state is RefundState.OWED for refund in changed)
+    is_unexpectedly_owed = (is_hosted or is_withdrawn) and any(refund.state is RefundState.OWED for refund in changed)
     # The message about the new order mentions a fraud review.
     added = after.notices[len(before.notices) :]
     if is_unexpectedly_owed or any(notice.key != REVIEW and not notice.released for notice in added):

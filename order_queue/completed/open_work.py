@@ -1,4 +1,4 @@
-"""Indexes of the orders that hold unpaid copies, need a step for their bill, or have email waiting.
+"""Indexes of the orders that hold unpaid copies, need a step for their bill, have email waiting, or are withdrawn.
 
 The indexes are derived from the records, so they are not part of a snapshot.
 """
@@ -22,13 +22,19 @@ class OpenWork:
         # For each order, the numbers of the messages that can be sent now.
         self._mails: dict[str, tuple[int, ...]] = {}
         self._unpaid: dict[str, QueuedOrder] = {}
+        # An unverified withdrawal does not count, because a stranger could then keep every order in memory.
+        self._withdrawn: set[str] = set()
 
     def __contains__(self, order_id: str) -> bool:
-        return order_id in self.steps or order_id in self._mails or order_id in self._unpaid
+        return any(order_id in index for index in (self.steps, self._mails, self._unpaid, self._withdrawn))
 
     def track(self, record: OrderRecord) -> None:
         """Brings the indexes up to date with a new or changed record."""
         order, bill = record.order, record.bill
+        if record.is_withdrawn:
+            self._withdrawn.add(record.order_id)
+        else:
+            self._withdrawn.discard(record.order_id)
         if order is None or (order.terms is None and not record.mails):
             return
         order_id = record.order_id

@@ -65,6 +65,15 @@ class FulfilmentServicer(ListingServicer, fulfilment_pb2_grpc.FulfilmentServiceS
             log.info("note changed", order_id=order_id, operator=operator)
         return pb.SetNoteResponse(record=order_record_to_proto(changed.record, with_delivery=True))
 
+    async def CloseWithdrawals(self, request: pb.CloseWithdrawalsRequest, context: Any) -> pb.CloseWithdrawalsResponse:
+        order_id = validation.order_id(request.order_id)
+        operator = validation.required_text("operator", request.operator)
+        command = partial(commands.CloseWithdrawals, order_id, request.count, now_ms(), operator, self._bounds)
+        result = await self._change(order_id, command, context)
+        if isinstance(result, commands.Changed) and result.is_new:
+            log.info("withdrawals marked as dealt with", order_id=order_id, operator=operator)
+        return pb.CloseWithdrawalsResponse(record=order_record_to_proto(known(order_id, result.record)))
+
     async def TakeBackSent(self, request: pb.TakeBackSentRequest, context: Any) -> pb.TakeBackSentResponse:
         order_id = validation.order_id(request.order_id)
         operator = validation.required_text("operator", request.operator)
@@ -122,6 +131,8 @@ class FulfilmentServicer(ListingServicer, fulfilment_pb2_grpc.FulfilmentServiceS
         result = await self.erase(order_id, context)
         has_bill = result.record is not None and result.record.bill is not None
         refusal = "has an open bill, or still has to be sent" if has_bill else "is pending, or still has to be sent"
+        if result.record is not None and result.record.open_withdrawals:
+            refusal = "has a withdrawal that is not dealt with"
         changed = _accepted(order_id, result, refusal)
         return pb.ErasePersonalDataResponse(record=order_record_to_proto(changed.record))
 
@@ -172,6 +183,8 @@ def _accepted(order_id: str, result: commands.Changed | commands.ChangeRefused, 
 
 
 def _state(record: OrderRecord) -> str:
+    if record.is_withdrawn:
+        return "withdrawn by the customer"
     if record.bill is not None:
         return "held by a notice" if record.bill.open_notices else f"bill {record.bill.state}"
     return "refunded" if record.refund else "a test order" if record.is_test else record.state

@@ -188,4 +188,9 @@ CREATE INDEX order_records_by_ready_list ON order_records ((ready->>'packing_lis
 CREATE INDEX order_records_with_note ON order_records (recorded_at) WHERE note IS NOT NULL;
 ANALYZE order_records
 """,
+    b"""
+-- NULL if the order has none. Each statement is encrypted like delivery, and then encoded in base64.
+ALTER TABLE order_records ADD COLUMN withdrawals jsonb;
+CREATE INDEX order_records_with_statement ON order_records (recorded_at) WHERE withdrawals @? '$[*].statement'
+""",
 )

@@ -51,6 +51,9 @@ TO_BE_SENT: Final = (
     "state = 'approved' AND refund IS NULL AND sent IS NULL AND delivery <> '' AND is_to_be_sent IS NOT FALSE AND "
     + _IS_NO_TEST
 )
+# The SQL form of OrderRecord.needs_personal_data. The column is NULL for an order without a bill, which can need
+# attention only because of an open withdrawal, or while it is to be shipped.
+NEEDS_PERSONAL_DATA: Final = f"coalesce(needs_personal_data, {TO_BE_SENT} OR needs_attention IS TRUE AND {_IS_NO_TEST})"
 # The condition for each field of OrderFilter that is set.
 _CONDITIONS: Final[dict[str, str]] = {
     "after": "position > %(after)s",
@@ -76,6 +79,8 @@ _DERIVED_CONDITIONS: Final[dict[str, str]] = {
     "has_committed_copies": "committed_copies IS NOT NULL",
     "to_be_packed": f"is_to_be_packed AND {_IS_NO_TEST}",
     "is_ready": f"is_ready AND {_IS_NO_TEST}",
+    # This also finds the few orders that have a closed withdrawal and another problem. The queue drops those.
+    "has_open_withdrawal": f"needs_attention AND withdrawals IS NOT NULL AND {_IS_NO_TEST}",
 }
 
 _DAY: Final = "(accepted_at AT TIME ZONE 'UTC')::date"

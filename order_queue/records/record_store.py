@@ -45,7 +45,7 @@ _DERIVED: Final = ("is_to_be_sent", "needs_personal_data")
 _CHANGING: Final = (
     "refund", "story", "changed_index", "delivery", "customer_hash", "sent", "erased_index", "mails", "revised_index",
     "terms", "bill", "bill_state", *_DERIVED, "review_reasons", *search.COLUMNS, "derived_index", "copies_index",
-    "ledger_index", "entries", "ready", "note",
+    "ledger_index", "entries", "ready", "note", "withdrawals",
 )  # fmt: skip
 # Each field of an order is stored in the column of the same name, except for these two.
 _ORDER_COLUMNS: Final = [name for name in QueuedOrder.__struct_fields__ if name not in ("instrument", "accepted_at_ms")]
@@ -86,9 +86,9 @@ SELECT order_id FROM order_records
 WHERE recorded_at < now() - make_interval(secs => %(age_s)s)
     AND coalesce(to_timestamp((sent->>'sent_at_ms')::bigint / 1000.0), recorded_at)
         < now() - make_interval(secs => %(age_s)s)
-    AND (customer_hash <> '' OR note IS NOT NULL) AND NOT coalesce(needs_personal_data, {})
+    AND (customer_hash <> '' OR note IS NOT NULL OR withdrawals @? '$[*].statement') AND NOT {}
 ORDER BY recorded_at LIMIT %(count)s
-""").format(SQL(search.TO_BE_SENT))
+""").format(SQL(search.NEEDS_PERSONAL_DATA))
 
 _RECORDED_BEFORE: Final = """
 SELECT ended_index FROM order_records WHERE recorded_at < now() - make_interval(secs => %s)
@@ -306,6 +306,7 @@ def _row(record: OrderRecord) -> dict[str, Any]:
         "entries": _json_list(record.entries) if record.entries else None,
         "ready": record.ready and Jsonb(asdict(record.ready)),
         "note": record.note or None,
+        "withdrawals": _json_list(record.withdrawals) if record.withdrawals else None,
         "sent": Jsonb(asdict(record.sent)) if record.sent is not None and record.is_sent else None,
     }
 

@@ -27,6 +27,7 @@ from utils.domain.mail import MailState
 from utils.domain.order import (
     BillTerms,
     Book,
+    Payee,
     PaymentInstrument,
     PaymentMethod,
     PricedItem,
@@ -38,6 +39,7 @@ from utils.domain.order import (
 )
 from utils.domain.order_record import OrderResult, Ready, Sent
 from utils.domain.settings import DeliveryOption, OnCollection, Pause, Prepayment, ShopSettings, Stripe, Tax, Texts
+from utils.domain.withdrawal import Withdrawal
 from utils.etcd.layout import EtcdLeader, SnapshotPointer
 from utils.raft.core.configuration import Configuration
 from utils.raft.core.messages import EntryKind, LogEntry, RaftSnapshot
@@ -122,6 +124,15 @@ _COUNTER_SALE = QueuedOrder(
     tax_cents=150,
     tax_percent="20",
     terms=BillTerms(seller=_SELLER, country="shop", operator="ada", tender=Tender.CASH, is_practice=True),
+)
+_TRANSFER = replace(
+    _SUSPECT,
+    order_id="5" * 32,
+    review_reasons=(),
+    terms=BillTerms(
+        seller=replace(_SELLER, locale="de-CH", language="de"),
+        payee=Payee("Bücher am Fluss", "CH9300762011623852957", "POFICHBEXXX", "Konto 1"),
+    ),
 )
 _TRACKED = Sent("ada", "2026-01-02-abcd", 1_767_226_100_000, tracking_url="https://post.example/track/1")
 _DECIDED = pack(HistoryEvent(ORDER_EXECUTOR, "committed", _CLOCK.tick(ORDER_QUEUE).tick(ORDER_EXECUTOR), 3, 1))
@@ -211,6 +222,14 @@ QUEUE_COMMANDS: Final[dict[str, queue.Command]] = {
     "TakeBackSent for collection": queue.TakeBackSent(_SUSPECT.order_id, _BOUNDS),
     "MarkReady": queue.MarkReady(_SUSPECT.order_id, Ready("ada", "2026-01-03-abcd", 1_767_226_800_000), _BOUNDS),
     "SetNote": queue.SetNote(_SUSPECT.order_id, hashlib.sha256(b"").digest(), b"\x01note", _BOUNDS),
+    "Enqueue with a payee": queue.Enqueue(_TRANSFER, b"\x0bfingerprint", _BOUNDS, delivery=b"\x01sealed"),
+    "Complete with a payee": queue.CompleteOrders((OrderResult(_TRANSFER.order_id, 3, True, "T"),), 1_767_226_900_000),
+    "SendLink": queue.SendLink(_TRANSFER.order_id, 1_767_227_000_000),
+    "ChangeBill: customer_cancel": queue.ChangeBill(
+        _TRANSFER.order_id, bill_events.CustomerCancel(), 1_767_227_100_000
+    ),
+    "AddWithdrawal": queue.AddWithdrawal(_SUSPECT.order_id, Withdrawal(1_767_227_200_000, True, "0a1b", b"\x01words")),
+    "CloseWithdrawals": queue.CloseWithdrawals(_SUSPECT.order_id, 1, 1_767_227_300_000, "ada", _BOUNDS),
 }
 
 _ATTEMPTS = tuple(Attempt(order_id, 3, 1) for order_id in (_FIRST, _SECOND, _THIRD))

@@ -28,6 +28,7 @@ from utils.domain.order import PaymentMethod
 CHARGED_ONCE = "charged at most once"
 SHIPPED_PAID = "nothing is shipped unpaid"
 NO_MONEY_KEPT = "no money is kept for a closed bill"
+NOT_REVIVED = "a bill whose closing has refunded money is never paid"
 RETURNED_ONCE = "copies return at most once"
 NOT_WHILE_PAYABLE = "copies never return while the page can be paid"
 REFUNDS_COVERED = "refunds never exceed the payment"
@@ -39,12 +40,12 @@ _STRIPE, _TRANSFER = PaymentMethod.STRIPE, PaymentMethod.PREPAYMENT
 _ANY_OUTCOME = (SUCCEEDED, PENDING, FAILED, REFUSED)
 _ALL_REQUESTS = ("withdraw", "cancel", "whole", "copy", "amount")
 SHORT_BILLS = (
-    BillScenario("bill-pages", _STRIPE, ("withdraw", "cancel", "whole"), 2, (TOTAL, TOO_LITTLE)),
+    BillScenario("bill-pages", _STRIPE, ("withdraw", "give up", "cancel", "whole"), 2, (TOTAL, TOO_LITTLE)),
     BillScenario("bill-partial", _STRIPE, _ALL_REQUESTS, refund_outcomes=(SUCCEEDED, PENDING, REFUSED)),
     BillScenario("bill-failing", _STRIPE, ("cancel", "whole"), refund_outcomes=(*_ANY_OUTCOME, UNCERTAIN)),
     BillScenario("bill-dashboard", _STRIPE, ("cancel", "whole"), 1, (TOTAL,), (SUCCEEDED, FAILED), (2, TOTAL)),
     BillScenario("bill-dispute", _STRIPE, ("cancel", "whole"), refund_outcomes=(PENDING, REFUSED), has_dispute=True),
-    BillScenario("bill-transfer", _TRANSFER, _ALL_REQUESTS, payments=(TOTAL, TOO_LITTLE, TOO_MUCH)),
+    BillScenario("bill-transfer", _TRANSFER, (*_ALL_REQUESTS, "give up"), payments=(TOTAL, TOO_LITTLE, TOO_MUCH)),
 )
 # These run only on request.
 LONG_BILLS = (
@@ -93,6 +94,9 @@ def _unsafe(world: BillWorld, before: State, state: State) -> Fault | None:
         return Fault(CHARGED_ONCE, "two pages are paid")
     if state.shipped and (state.money_in < TOTAL or bill.closing):
         return Fault(SHIPPED_PAID, f"{state.money_in} of {TOTAL} is paid, and the bill is {bill.state}")
+    # In this model, only the refund of a closed bill has a reason.
+    if bill.is_paid and any(refund.reason for refund in bill.refunds):
+        return Fault(NOT_REVIVED, "the order stands, although a part of its price goes back")
     claimed = sum(refund.amount_cents for refund in bill.refunds)
     if state.shipped != before.shipped and (
         claimed >= state.money_in or state.shipped + state.copies_returned > COPIES

@@ -57,6 +57,10 @@ def revives_a_closed_bill(bill: Bill, _: events.Received, real: Callable) -> Bil
     return real(replace(bill, closing=None, collecting=True) if bill.closing and not bill.received_cents else bill)
 
 
+def keeps_collecting(bill: Bill, _: events.CustomerCancel, real: Callable) -> Bill:
+    return replace(real(bill), collecting=bill.collecting)
+
+
 def forgets_refunded_copies(bill: Bill, _: events.Refund, real: Callable) -> Bill:
     after = real(replace(bill, refunds=tuple(replace(refund, copies={}) for refund in bill.refunds)))
     return replace(after, refunds=bill.refunds + after.refunds[len(bill.refunds) :])
@@ -110,6 +114,7 @@ BILL_MUTANTS = {
         (events.Received, takes_any_amount, "transfer", guarantees.SHIPPED_PAID),
         (events.Received, keeps_late_money, "pages", guarantees.NO_MONEY_KEPT),
         (events.Received, revives_a_closed_bill, "transfer", guarantees.SHIPPED_PAID),
+        (events.CustomerCancel, keeps_collecting, "transfer", guarantees.NOT_REVIVED),
         (events.Refund, forgets_refunded_copies, "partial", guarantees.RETURNED_ONCE),
         (events.RefundReported, ignores_a_late_failure, "failing", guarantees.NO_MONEY_KEPT),
         (events.RefundReported, trusts_the_latest_report, "failing", guarantees.REFUNDS_COVERED),

@@ -28,6 +28,7 @@ BLOCKED, STOPPED = "blocked", "stopped"
 
 REQUESTS = {
     "withdraw": ("the customer withdraws", events.Withdraw()),
+    "give up": ("the customer cancels on the order's page", events.CustomerCancel()),
     "cancel": ("the owner cancels", events.Cancel()),
     "whole": ("the owner refunds everything", events.Refund(restock=True)),
     "copy": ("the owner refunds one copy", events.Refund("copy", restock=True, copies={BOOK: 1})),

@@ -10,6 +10,7 @@ from order_queue.backup.archive_servicer import ArchiveServicer
 from order_queue.bills.bill_servicer import BillServicer
 from order_queue.bills.refund_servicer import RefundServicer
 from order_queue.claims import Claims
+from order_queue.fulfilment.customer_servicer import CustomerServicer
 from order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
 from order_queue.queue_machine import QueueMachine
 from order_queue.records.record_store import RecordStore
@@ -47,6 +48,7 @@ class MemoryQueue:
         self.servicer = OrderQueueServicer(*self.shared, archive=archive)
         self._other_servicers = (
             FulfilmentServicer(*self.shared, archive=archive),
+            CustomerServicer(*self.shared, archive=archive),
             RefundServicer(*self.shared, archive=archive),
             ArchiveServicer(*self.shared, archive=archive),
             BillServicer(*self.shared, archive=archive, read_interval_s=30),

@@ -30,7 +30,7 @@ class Closing(enum.StrEnum):
 
     EXPIRED = "expired"
     CANCELLED = "cancelled"
-    # The customer wants to change the order. If the payment wins the race, the order stands.
+    # The customer has cancelled the order. If a payment on the provider's page wins the race, the order stands.
     WITHDRAWN = "withdrawn"
     # The provider created no payment page, which is the shop's fault.
     NOT_OPENED = "notOpened"

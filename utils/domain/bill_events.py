@@ -115,7 +115,11 @@ class Noticed(msgspec.Struct, frozen=True, tag="noticed"):
 
 
 class Withdraw(msgspec.Struct, frozen=True, tag="withdraw"):
-    """The customer gives up an unpaid order, in order to change it."""
+    """The customer gives up an unpaid Stripe order. This needs only the order's id."""
+
+
+class CustomerCancel(msgspec.Struct, frozen=True, tag="customer_cancel"):
+    """The customer gives up an unpaid order, whatever its payment method."""
 
 
 class Cancel(msgspec.Struct, frozen=True, tag="cancel"):
@@ -150,7 +154,7 @@ class Release(msgspec.Struct, frozen=True, tag="release"):
 
 Report = Opened | NotOpened | Received | Expired | RefundReported | Disputed | Restocked | Noticed
 OwnerRequest = Received | Cancel | Refund | Repaid | Release
-BillEvent = Report | OwnerRequest | Withdraw
+BillEvent = Report | OwnerRequest | Withdraw | CustomerCancel
 
 
 def new_bill(order: QueuedOrder) -> Bill:
@@ -205,14 +209,10 @@ def apply(order: QueuedOrder, bill: Bill, event: BillEvent, at_ms: int) -> Bill:
             if not bill.collecting or session_id != bill.session_id:
                 return bill
             return replace(bill, collecting=False, closing=bill.closing or Closing.EXPIRED)
-        case Withdraw():
-            if order.instrument.method is not PaymentMethod.STRIPE:
-                raise BillRefusedError("only the shop can cancel it, because a payment may be on its way")
-            return (
-                bill
-                if bill.closing or bill.is_paid or bill.received_cents
-                else replace(bill, closing=Closing.WITHDRAWN)
-            )
+        case Withdraw() if order.instrument.method is not PaymentMethod.STRIPE:
+            raise BillRefusedError("only the shop can cancel it, because a payment may be on its way")
+        case Withdraw() | CustomerCancel():
+            return _given_up(order, bill, at_ms)
         case Cancel():
             if bill.is_paid:
                 raise BillRefusedError("it is paid, so it can only be refunded")
@@ -274,6 +274,15 @@ def _received(order: QueuedOrder, bill: Bill, event: Received, at_ms: int) -> Bi
         f"Stripe received {amount} instead of {amount_text(order, bill.amount_cents)}. Cancel the order to refund it."
     )
     return bill if bill.closing else _noticed(bill, event.session_id, text)
+
+
+def _given_up(order: QueuedOrder, bill: Bill, at_ms: int) -> Bill:
+    if bill.closing or bill.is_paid:
+        return bill
+    if order.instrument.method.is_hosted:
+        return bill if bill.received_cents else replace(bill, closing=Closing.WITHDRAWN)
+    # There is no page to close. Collecting ends here, or the rest of a part payment would revive a refunded order.
+    return refund_if_closed(order, replace(bill, closing=Closing.WITHDRAWN, collecting=False), at_ms)
 
 
 def _cancelled(order: QueuedOrder, bill: Bill, at_ms: int) -> Bill:

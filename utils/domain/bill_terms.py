@@ -4,21 +4,38 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 from zoneinfo import ZoneInfo
 
-from utils.domain.order import BillTerms, PaymentMethod, QueuedOrder, Seller
+from utils.domain.order import BillTerms, Payee, PaymentMethod, QueuedOrder, Seller
 from utils.domain.settings import OnCollection, ShopSettings
 
 _MINUTE_MS: Final = 60_000
+# The languages with a catalogue. Any other is stored as English, so that a new catalogue changes no issued invoice.
+INVOICE_LANGUAGES: Final = ("de", "es", "fr")
 
 
 def terms_for(order: QueuedOrder, settings: ShopSettings, country: str, storefront: str) -> BillTerms:
     """See `BillTerms.country`. `storefront` is the address at which the customer reaches the shop."""
+    language = settings.locale.partition("-")[0]
+    seller = (settings.address, settings.email, settings.tax.number, settings.locale, settings.time_zone)
     return BillTerms(
         due_at_ms=_due_at_ms(order, settings),
         shop_name=settings.name,
         return_url=f"{storefront}/?order={order.order_id}",
-        seller=Seller(settings.address, settings.email, settings.tax.number, settings.locale, settings.time_zone),
+        seller=Seller(*seller, language if language in INVOICE_LANGUAGES else ""),
         country=country,
+        payee=payee_of(order, settings),
     )
+
+
+def payee_of(order: QueuedOrder, settings: ShopSettings | None) -> Payee | None:
+    """Returns the account to which the order's transfer should go, or None for any other payment method.
+
+    The shop's current account comes first, because an account that the owner has replaced may be closed.
+    """
+    if order.instrument.method is not PaymentMethod.PREPAYMENT:
+        return None
+    if settings and (bank := settings.prepayment):
+        return Payee(bank.account_holder, bank.iban, bank.bic, bank.account)
+    return order.terms.payee if order.terms else None
 
 
 def _due_at_ms(order: QueuedOrder, settings: ShopSettings) -> int:

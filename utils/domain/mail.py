@@ -16,10 +16,15 @@ class MailKind(enum.StrEnum):
     ATTENTION = "attention"
     # The books wait for collection in the shop.
     READY = "ready"
+    # The customer has asked for the link to the order's page.
+    LINK = "link"
+    # The acknowledgement of a withdrawal, and the owner's message about it.
+    WITHDRAWAL = "withdrawal"
+    NEW_WITHDRAWAL = "newWithdrawal"
 
     @property
     def is_for_owner(self) -> bool:
-        return self in (MailKind.NEW_ORDER, MailKind.ATTENTION)
+        return self in (MailKind.NEW_ORDER, MailKind.ATTENTION, MailKind.NEW_WITHDRAWAL)
 
 
 class MailState(enum.StrEnum):
@@ -43,3 +48,7 @@ class Mail(msgspec.Struct, frozen=True, omit_defaults=True):
     refund_id: str = ""
     # The number of the copy that the owner sent in this message's place, or 0.
     resent_as: int = 0
+    # The place in `OrderRecord.withdrawals`, counted from 1, of the withdrawal that the message is about, or 0.
+    withdrawal: int = 0
+    # When the customer asked for a LINK message.
+    requested_at_ms: int = 0

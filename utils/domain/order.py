@@ -28,7 +28,7 @@ REASONS_MAX: Final = 50
 
 # The format version of the queue's commands and snapshots, which contain orders. Increment the version for every new
 # field.
-QUEUE_VERSION: Final = 12
+QUEUE_VERSION: Final = 13
 
 
 class PaymentMethod(enum.StrEnum):
@@ -172,6 +172,17 @@ class Seller(msgspec.Struct, frozen=True, omit_defaults=True):
     tax_number: str = ""
     locale: str = ""
     time_zone: str = ""
+    # The ISO 639 code of the language in which the invoices are issued. Empty for English.
+    language: str = ""
+
+
+class Payee(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The shop's bank account. See `settings.Prepayment`."""
+
+    account_holder: str = ""
+    iban: str = ""
+    bic: str = ""
+    account: str = ""
 
 
 # The country of an order that is handed over in the shop.
@@ -197,6 +208,8 @@ class BillTerms(msgspec.Struct, frozen=True, omit_defaults=True):
     tender: Tender | None = None
     # True if the owner entered the order while the shop was not live. Its money counts as simulated.
     is_practice: bool = False
+    # The shop's account when a transfer was ordered. Read it with `bill_terms.payee_of`.
+    payee: Payee | None = None
 
     @property
     def needs_ledger(self) -> bool:

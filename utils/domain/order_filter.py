@@ -44,6 +44,7 @@ class OrderFilter(msgspec.Struct, frozen=True):
     is_ready: bool = False
     entries_from_ms: int = 0
     entries_before_ms: int = 0
+    has_open_withdrawal: bool = False
 
     def includes(self, record: OrderRecord) -> bool:
         bill, placed_ms, is_from_lab = record.bill, record.accepted_at_ms, is_lab_order(record.order)
@@ -73,6 +74,7 @@ class OrderFilter(msgspec.Struct, frozen=True):
             and (not self.to_be_packed or (record.is_to_be_packed and not is_from_lab))
             and (not self.is_ready or record.is_ready)
             and (not self.entries_before_ms or self._has_entries(record))
+            and (not self.has_open_withdrawal or bool(record.open_withdrawals))
         )
 
     def _has_entries(self, record: OrderRecord) -> bool:

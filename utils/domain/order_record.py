@@ -14,6 +14,7 @@ from utils.domain.entries import Entry
 from utils.domain.mail import Mail
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import PaymentMethod, PricedItem, QueuedOrder, Reason
+from utils.domain.withdrawal import Withdrawal
 
 
 class OrderState(enum.StrEnum):
@@ -100,7 +101,8 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     # Set once an order with a real payment method is approved. Its refunds are in the bill, and `refund` stays None.
     bill: Bill | None = None
     mails: tuple[Mail, ...] = ()
-    # The log index of the latest change to `bill`, `mails`, `ready` or `note`, or correction of `delivery`, or 0.
+    # The log index of the latest change to `bill`, `mails`, `ready`, `note` or `withdrawals`, or correction of
+    # `delivery`, or 0.
     revised_index: int = 0
     # True if the payment was simulated and the shop has gone live since. A test order is never shipped or counted.
     # Outside the queue it is also True for the lab's orders. The queue's state machine does not know about those,
@@ -112,6 +114,7 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     ready: Ready | None = None
     # The owner's private note. It is encrypted, and is erased with the customer's data.
     note: bytes = b""
+    withdrawals: tuple[Withdrawal, ...] = ()
 
     @property
     def items(self) -> tuple[PricedItem, ...]:
@@ -177,7 +180,7 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def is_to_be_sent(self) -> bool:
-        """Whether the order awaits shipping: it is sold, not yet shipped, not held by a notice, and has an address."""
+        """Whether the order awaits shipping: it is sold, not yet shipped, not held, and has an address."""
         return self.is_sold and self._can_be_packed
 
     @property
@@ -202,8 +205,28 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def _can_be_packed(self) -> bool:
-        is_held = self.bill is not None and bool(self.bill.open_notices)
+        is_held = self.is_withdrawn or (self.bill is not None and bool(self.bill.open_notices))
         return not is_held and not self.is_sent and self.delivery != b""
+
+    @property
+    def open_withdrawals(self) -> tuple[Withdrawal, ...]:
+        """The withdrawals that wait for the owner. None does while the order is cancelled or wholly refunded."""
+        unclosed = tuple(one for one in self.withdrawals if not one.closed_at_ms)
+        return unclosed if unclosed and (self.is_sold or self._is_unpaid) else ()
+
+    @property
+    def is_withdrawn(self) -> bool:
+        """Whether a verified withdrawal is open. The order then cannot be packed, shipped or collected."""
+        return any(one.is_verified for one in self.open_withdrawals)
+
+    @property
+    def can_be_cancelled(self) -> bool:
+        """Whether the customer can cancel the order. A wrong amount on a payment page is left to the owner."""
+        return self._is_unpaid and not self.is_sent and not (self.bill and self.bill.url and self.bill.received_cents)
+
+    @property
+    def _is_unpaid(self) -> bool:
+        return self.bill is not None and not self.bill.is_paid and self.bill.closing is None
 
     @property
     def is_held_for_review(self) -> bool:
@@ -213,6 +236,8 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def needs_personal_data(self) -> bool:
         """Whether the shop may still have to ship this order, or to contact the customer about money."""
+        if self.open_withdrawals:
+            return True
         if self.bill is not None and self.bill.state not in (BillState.PAID, BillState.LAPSED, BillState.REFUNDED):
             return True
         if self.bill is not None and self.bill.difference_cents > 0:

@@ -27,6 +27,10 @@ class Problem(enum.Enum):
     SURPLUS = enum.auto()
     # The payment was reversed after the books had left the shop.
     SENT_UNPAID = enum.auto()
+    # The customer has withdrawn from an order that is still in the shop, or from one that has left it.
+    WITHDRAWN = enum.auto()
+    RETURN_AWAITED = enum.auto()
+    WITHDRAWAL_UNVERIFIED = enum.auto()
 
 
 class Finding(NamedTuple):
@@ -49,6 +53,10 @@ def is_due_before(record: OrderRecord, unix_ms: int) -> bool:
 
 def findings(record: OrderRecord) -> Iterator[Finding]:
     """Yields what the owner has to deal with."""
+    if record.is_withdrawn:
+        yield Finding(Problem.RETURN_AWAITED if record.is_sent else Problem.WITHDRAWN)
+    elif record.open_withdrawals:
+        yield Finding(Problem.WITHDRAWAL_UNVERIFIED)
     if record.bill is not None:
         yield from _notice_findings(record, record.bill)
         yield from _money_findings(record, record.bill)

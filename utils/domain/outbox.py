@@ -3,6 +3,7 @@
 from utils.domain.bill import RETURNED, BillRefund, BillState, RefundState
 from utils.domain.mail import Mail, MailKind, MailState
 from utils.domain.order_record import OrderRecord
+from utils.domain.withdrawal import Withdrawal
 
 
 def is_true(record: OrderRecord, mail: Mail) -> bool:
@@ -33,13 +34,17 @@ def is_current(record: OrderRecord, number: int) -> bool:
     mail, copies = record.mails[number], {it.resent_as for it in record.mails}
     later = (it for index, it in enumerate(record.mails) if index > number and index not in copies)
     is_replaced = not mail.kind.is_for_owner and any(
-        (it.kind, it.refund_id) == (mail.kind, mail.refund_id) for it in later
+        (it.kind, it.refund_id, it.withdrawal) == (mail.kind, mail.refund_id, mail.withdrawal) for it in later
     )
     return is_true(record, mail) and not is_replaced
 
 
 def refund_of(record: OrderRecord, mail: Mail) -> BillRefund | None:
     return next((it for it in record.bill.refunds if it.refund_id == mail.refund_id), None) if record.bill else None
+
+
+def withdrawal_of(record: OrderRecord, mail: Mail) -> Withdrawal | None:
+    return record.withdrawals[mail.withdrawal - 1] if mail.withdrawal else None
 
 
 def undelivered(record: OrderRecord) -> list[Mail]:
@@ -60,6 +65,8 @@ def why_not_again(record: OrderRecord, number: int) -> str:
         return ""
     if mail.state is MailState.WAITING:
         return "it is still waiting to be sent"
-    if not record.delivery and mail.kind is not MailKind.ATTENTION:
+    # A withdrawal can arrive after an erasure. Its messages need only its statement.
+    withdrawal = withdrawal_of(record, mail)
+    if not (withdrawal.key if withdrawal else record.delivery) and mail.kind is not MailKind.ATTENTION:
         return "the customer's data was erased"
     return "" if is_current(record, number) else "the order has changed, so the message is no longer true"

@@ -71,10 +71,16 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "MarkSent": _OWNER,
         "MarkReady": _OWNER,
         "SetNote": _OWNER,
+        "CloseWithdrawals": _OWNER,
         "TakeBackSent": _OWNER,
         "CorrectDelivery": _OWNER,
         "SendMailAgain": _OWNER,
         "ErasePersonalData": _OWNER,
+    },
+    "bookstore.v1.CustomerService": {
+        "FindOrder": (ORCHESTRATOR,),
+        "SendLink": (ORCHESTRATOR,),
+        "AddWithdrawal": (ORCHESTRATOR,),
     },
     "bookstore.v1.ArchiveService": {
         "CheckArchive": _OWNER,

@@ -56,11 +56,13 @@ class Seller(_message.Message):
     TAX_NUMBER_FIELD_NUMBER: _builtins.int
     LOCALE_FIELD_NUMBER: _builtins.int
     TIME_ZONE_FIELD_NUMBER: _builtins.int
+    LANGUAGE_FIELD_NUMBER: _builtins.int
     address: _builtins.str
     email: _builtins.str
     tax_number: _builtins.str
     locale: _builtins.str
     time_zone: _builtins.str
+    language: _builtins.str
     def __init__(
         self,
         *,
@@ -69,14 +71,43 @@ class Seller(_message.Message):
         tax_number: _builtins.str = ...,
         locale: _builtins.str = ...,
         time_zone: _builtins.str = ...,
+        language: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "email", b"email", "locale", b"locale", "tax_number", b"tax_number", "time_zone", b"time_zone"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "email", b"email", "language", b"language", "locale", b"locale", "tax_number", b"tax_number", "time_zone", b"time_zone"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___Seller: _TypeAlias = Seller  # noqa: Y015
+
+@_typing.final
+class Payee(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ACCOUNT_HOLDER_FIELD_NUMBER: _builtins.int
+    IBAN_FIELD_NUMBER: _builtins.int
+    BIC_FIELD_NUMBER: _builtins.int
+    ACCOUNT_FIELD_NUMBER: _builtins.int
+    account_holder: _builtins.str
+    iban: _builtins.str
+    bic: _builtins.str
+    account: _builtins.str
+    def __init__(
+        self,
+        *,
+        account_holder: _builtins.str = ...,
+        iban: _builtins.str = ...,
+        bic: _builtins.str = ...,
+        account: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["account", b"account", "account_holder", b"account_holder", "bic", b"bic", "iban", b"iban"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___Payee: _TypeAlias = Payee  # noqa: Y015
 
 @_typing.final
 class BillTerms(_message.Message):
@@ -91,6 +122,7 @@ class BillTerms(_message.Message):
     OPERATOR_FIELD_NUMBER: _builtins.int
     TENDER_FIELD_NUMBER: _builtins.int
     IS_PRACTICE_FIELD_NUMBER: _builtins.int
+    PAYEE_FIELD_NUMBER: _builtins.int
     due_at_ms: _builtins.int
     client_hash: _builtins.str
     shop_name: _builtins.str
@@ -101,6 +133,8 @@ class BillTerms(_message.Message):
     is_practice: _builtins.bool
     @_builtins.property
     def seller(self) -> Global___Seller: ...
+    @_builtins.property
+    def payee(self) -> Global___Payee: ...
     def __init__(
         self,
         *,
@@ -113,10 +147,11 @@ class BillTerms(_message.Message):
         operator: _builtins.str = ...,
         tender: _builtins.str = ...,
         is_practice: _builtins.bool = ...,
+        payee: Global___Payee | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["seller", b"seller"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["payee", b"payee", "seller", b"seller"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["client_hash", b"client_hash", "country", b"country", "due_at_ms", b"due_at_ms", "is_practice", b"is_practice", "operator", b"operator", "return_url", b"return_url", "seller", b"seller", "shop_name", b"shop_name", "tender", b"tender"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["client_hash", b"client_hash", "country", b"country", "due_at_ms", b"due_at_ms", "is_practice", b"is_practice", "operator", b"operator", "payee", b"payee", "return_url", b"return_url", "seller", b"seller", "shop_name", b"shop_name", "tender", b"tender"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -615,6 +650,7 @@ class BillEvent(_message.Message):
     REPAID_FIELD_NUMBER: _builtins.int
     RELEASE_FIELD_NUMBER: _builtins.int
     DISPUTED_FIELD_NUMBER: _builtins.int
+    CUSTOMER_CANCEL_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def opened(self) -> Global___BillEvent.Opened: ...
     @_builtins.property
@@ -641,6 +677,8 @@ class BillEvent(_message.Message):
     def release(self) -> Global___BillEvent.Release: ...
     @_builtins.property
     def disputed(self) -> Global___BillEvent.Disputed: ...
+    @_builtins.property
+    def customer_cancel(self) -> Global___BillEvent.Empty: ...
     def __init__(
         self,
         *,
@@ -657,12 +695,13 @@ class BillEvent(_message.Message):
         repaid: Global___BillEvent.Repaid | None = ...,
         release: Global___BillEvent.Release | None = ...,
         disputed: Global___BillEvent.Disputed | None = ...,
+        customer_cancel: Global___BillEvent.Empty | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["cancel", b"cancel", "disputed", b"disputed", "event", b"event", "expired", b"expired", "not_opened", b"not_opened", "noticed", b"noticed", "opened", b"opened", "received", b"received", "refund", b"refund", "refund_reported", b"refund_reported", "release", b"release", "repaid", b"repaid", "restocked", b"restocked", "withdraw", b"withdraw"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["cancel", b"cancel", "customer_cancel", b"customer_cancel", "disputed", b"disputed", "event", b"event", "expired", b"expired", "not_opened", b"not_opened", "noticed", b"noticed", "opened", b"opened", "received", b"received", "refund", b"refund", "refund_reported", b"refund_reported", "release", b"release", "repaid", b"repaid", "restocked", b"restocked", "withdraw", b"withdraw"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cancel", b"cancel", "disputed", b"disputed", "event", b"event", "expired", b"expired", "not_opened", b"not_opened", "noticed", b"noticed", "opened", b"opened", "received", b"received", "refund", b"refund", "refund_reported", b"refund_reported", "release", b"release", "repaid", b"repaid", "restocked", b"restocked", "withdraw", b"withdraw"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cancel", b"cancel", "customer_cancel", b"customer_cancel", "disputed", b"disputed", "event", b"event", "expired", b"expired", "not_opened", b"not_opened", "noticed", b"noticed", "opened", b"opened", "received", b"received", "refund", b"refund", "refund_reported", b"refund_reported", "release", b"release", "repaid", b"repaid", "restocked", b"restocked", "withdraw", b"withdraw"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    _WhichOneofReturnType_event: _TypeAlias = _typing.Literal["opened", "not_opened", "received", "expired", "refund_reported", "restocked", "noticed", "withdraw", "cancel", "refund", "repaid", "release", "disputed"]  # noqa: Y015
+    _WhichOneofReturnType_event: _TypeAlias = _typing.Literal["opened", "not_opened", "received", "expired", "refund_reported", "restocked", "noticed", "withdraw", "cancel", "refund", "repaid", "release", "disputed", "customer_cancel"]  # noqa: Y015
     _WhichOneofArgType_event: _TypeAlias = _typing.Literal["event", b"event"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType_event) -> _WhichOneofReturnType_event | None: ...
 

@@ -120,18 +120,22 @@ class WithdrawOrderRequest(_message.Message):
 
     ORDER_ID_FIELD_NUMBER: _builtins.int
     WAIT_MS_FIELD_NUMBER: _builtins.int
+    ANY_METHOD_FIELD_NUMBER: _builtins.int
     order_id: _builtins.str
     wait_ms: _builtins.int
     """How long to wait until the bill has lapsed or has turned out to be paid."""
+    any_method: _builtins.bool
+    """Also closes a bill that is not Stripe's. Set it only for a customer who has shown more than the order's id."""
     def __init__(
         self,
         *,
         order_id: _builtins.str = ...,
         wait_ms: _builtins.int = ...,
+        any_method: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["order_id", b"order_id", "wait_ms", b"wait_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["any_method", b"any_method", "order_id", b"order_id", "wait_ms", b"wait_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -92,7 +92,7 @@ class BillServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def WithdrawOrder(self, request, context):
-        """Closes a Stripe bill at the customer's request. A paid bill stays paid.
+        """Closes a bill at the customer's request. A paid bill stays paid.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -22,7 +22,7 @@ class BillServiceStub:
     AddBooking: _aio.UnaryUnaryMultiCallable[_billing_pb2.AddBookingRequest, _billing_pb2.ChangeBillResponse]
     """Records one payment, reverses an entry, or settles a difference."""
     WithdrawOrder: _aio.UnaryUnaryMultiCallable[_billing_pb2.WithdrawOrderRequest, _billing_pb2.WithdrawOrderResponse]
-    """Closes a Stripe bill at the customer's request. A paid bill stays paid."""
+    """Closes a bill at the customer's request. A paid bill stays paid."""
     SetLive: _aio.UnaryUnaryMultiCallable[_billing_pb2.SetLiveRequest, _billing_pb2.SetLiveResponse]
     """While the shop is live, every order with a simulated payment is a test order. It remains one afterwards."""
     PollBills: _aio.UnaryUnaryMultiCallable[_billing_pb2.PollBillsRequest, _billing_pb2.PollBillsResponse]
@@ -58,7 +58,7 @@ class BillServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _billing_pb2.WithdrawOrderRequest,
         context: _aio.ServicerContext[_billing_pb2.WithdrawOrderRequest, _abc.Awaitable[_billing_pb2.WithdrawOrderResponse]],
     ) -> _abc.Awaitable[_billing_pb2.WithdrawOrderResponse]:
-        """Closes a Stripe bill at the customer's request. A paid bill stays paid."""
+        """Closes a bill at the customer's request. A paid bill stays paid."""
 
     @_abc_1.abstractmethod
     def SetLive(

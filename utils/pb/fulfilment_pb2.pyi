@@ -55,6 +55,7 @@ class ListOrdersRequest(_message.Message):
     IS_READY_FIELD_NUMBER: _builtins.int
     ENTRIES_FROM_MS_FIELD_NUMBER: _builtins.int
     ENTRIES_BEFORE_MS_FIELD_NUMBER: _builtins.int
+    HAS_OPEN_WITHDRAWAL_FIELD_NUMBER: _builtins.int
     after: _builtins.int
     """The page starts after this index of the queue's log. Pass 0 for the first page. For later pages, pass `next` from
     the previous response.
@@ -106,6 +107,8 @@ class ListOrdersRequest(_message.Message):
     entries_from_ms: _builtins.int
     """If the second field is set, lists only the orders with a ledger entry in this period, in Unix milliseconds."""
     entries_before_ms: _builtins.int
+    has_open_withdrawal: _builtins.bool
+    """Lists only the orders with a withdrawal that waits for the owner, whether or not it is verified."""
     @_builtins.property
     def bill_states(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """If set, lists only the orders whose bill has one of these states (utils/domain/bill.py)."""
@@ -140,10 +143,11 @@ class ListOrdersRequest(_message.Message):
         is_ready: _builtins.bool = ...,
         entries_from_ms: _builtins.int = ...,
         entries_before_ms: _builtins.int = ...,
+        has_open_withdrawal: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_from_lab", b"_from_lab", "from_lab", b"from_lab"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_from_lab", b"_from_lab", "after", b"after", "before", b"before", "bill_states", b"bill_states", "book_key", b"book_key", "count", b"count", "customer_hash", b"customer_hash", "due_before_ms", b"due_before_ms", "entries_before_ms", b"entries_before_ms", "entries_from_ms", b"entries_from_ms", "from_lab", b"from_lab", "has_committed_copies", b"has_committed_copies", "has_waiting_mail", b"has_waiting_mail", "id_prefix", b"id_prefix", "is_ready", b"is_ready", "is_sent", b"is_sent", "needs_attention", b"needs_attention", "needs_review", b"needs_review", "newest_first", b"newest_first", "or_with_address", b"or_with_address", "packing_list", b"packing_list", "placed_before_ms", b"placed_before_ms", "placed_from_ms", b"placed_from_ms", "sought_position", b"sought_position", "status", b"status", "title_part", b"title_part", "to_be_packed", b"to_be_packed", "to_be_sent", b"to_be_sent"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_from_lab", b"_from_lab", "after", b"after", "before", b"before", "bill_states", b"bill_states", "book_key", b"book_key", "count", b"count", "customer_hash", b"customer_hash", "due_before_ms", b"due_before_ms", "entries_before_ms", b"entries_before_ms", "entries_from_ms", b"entries_from_ms", "from_lab", b"from_lab", "has_committed_copies", b"has_committed_copies", "has_open_withdrawal", b"has_open_withdrawal", "has_waiting_mail", b"has_waiting_mail", "id_prefix", b"id_prefix", "is_ready", b"is_ready", "is_sent", b"is_sent", "needs_attention", b"needs_attention", "needs_review", b"needs_review", "newest_first", b"newest_first", "or_with_address", b"or_with_address", "packing_list", b"packing_list", "placed_before_ms", b"placed_before_ms", "placed_from_ms", b"placed_from_ms", "sought_position", b"sought_position", "status", b"status", "title_part", b"title_part", "to_be_packed", b"to_be_packed", "to_be_sent", b"to_be_sent"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__from_lab: _TypeAlias = _typing.Literal["from_lab"]  # noqa: Y015
     _WhichOneofArgType__from_lab: _TypeAlias = _typing.Literal["_from_lab", b"_from_lab"]  # noqa: Y015
@@ -519,6 +523,52 @@ class SetNoteResponse(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___SetNoteResponse: _TypeAlias = SetNoteResponse  # noqa: Y015
+
+@_typing.final
+class CloseWithdrawalsRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ORDER_ID_FIELD_NUMBER: _builtins.int
+    OPERATOR_FIELD_NUMBER: _builtins.int
+    COUNT_FIELD_NUMBER: _builtins.int
+    order_id: _builtins.str
+    operator: _builtins.str
+    count: _builtins.int
+    """How many of the order's withdrawals the operator has seen. Later ones stay open."""
+    def __init__(
+        self,
+        *,
+        order_id: _builtins.str = ...,
+        operator: _builtins.str = ...,
+        count: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["count", b"count", "operator", b"operator", "order_id", b"order_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CloseWithdrawalsRequest: _TypeAlias = CloseWithdrawalsRequest  # noqa: Y015
+
+@_typing.final
+class CloseWithdrawalsResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    RECORD_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def record(self) -> _order_queue_pb2.OrderRecord: ...
+    def __init__(
+        self,
+        *,
+        record: _order_queue_pb2.OrderRecord | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["record", b"record"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["record", b"record"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CloseWithdrawalsResponse: _TypeAlias = CloseWithdrawalsResponse  # noqa: Y015
 
 @_typing.final
 class TakeBackSentRequest(_message.Message):

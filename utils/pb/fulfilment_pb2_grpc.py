@@ -70,6 +70,11 @@ class FulfilmentServiceStub:
                 request_serializer=utils_dot_pb_dot_fulfilment__pb2.SetNoteRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_fulfilment__pb2.SetNoteResponse.FromString,
                 _registered_method=True)
+        self.CloseWithdrawals = channel.unary_unary(
+                '/bookstore.v1.FulfilmentService/CloseWithdrawals',
+                request_serializer=utils_dot_pb_dot_fulfilment__pb2.CloseWithdrawalsRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_fulfilment__pb2.CloseWithdrawalsResponse.FromString,
+                _registered_method=True)
         self.TakeBackSent = channel.unary_unary(
                 '/bookstore.v1.FulfilmentService/TakeBackSent',
                 request_serializer=utils_dot_pb_dot_fulfilment__pb2.TakeBackSentRequest.SerializeToString,
@@ -123,7 +128,7 @@ class FulfilmentServiceServicer:
 
     def MarkSent(self, request, context):
         """FAILED_PRECONDITION if the order cannot be shipped: it is pending, rejected, unpaid, refunded, held by a notice
-        or a test order, or it has no address.
+        or a withdrawal, or a test order, or it has no address.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -138,6 +143,13 @@ class FulfilmentServiceServicer:
 
     def SetNote(self, request, context):
         """FAILED_PRECONDITION if the order is pending or erased, or no longer has the note in `before`.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def CloseWithdrawals(self, request, context):
+        """Marks withdrawals as dealt with, which ends their hold.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -166,7 +178,7 @@ class FulfilmentServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def ErasePersonalData(self, request, context):
-        """FAILED_PRECONDITION if the order is pending, is waiting to be shipped, or has an open bill.
+        """FAILED_PRECONDITION if the order is pending, is waiting to be shipped, or has an open bill or withdrawal.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -209,6 +221,11 @@ def add_FulfilmentServiceServicer_to_server(servicer, server):
                     servicer.SetNote,
                     request_deserializer=utils_dot_pb_dot_fulfilment__pb2.SetNoteRequest.FromString,
                     response_serializer=utils_dot_pb_dot_fulfilment__pb2.SetNoteResponse.SerializeToString,
+            ),
+            'CloseWithdrawals': grpc.unary_unary_rpc_method_handler(
+                    servicer.CloseWithdrawals,
+                    request_deserializer=utils_dot_pb_dot_fulfilment__pb2.CloseWithdrawalsRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_fulfilment__pb2.CloseWithdrawalsResponse.SerializeToString,
             ),
             'TakeBackSent': grpc.unary_unary_rpc_method_handler(
                     servicer.TakeBackSent,
@@ -421,6 +438,33 @@ class FulfilmentService:
             '/bookstore.v1.FulfilmentService/SetNote',
             utils_dot_pb_dot_fulfilment__pb2.SetNoteRequest.SerializeToString,
             utils_dot_pb_dot_fulfilment__pb2.SetNoteResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def CloseWithdrawals(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.FulfilmentService/CloseWithdrawals',
+            utils_dot_pb_dot_fulfilment__pb2.CloseWithdrawalsRequest.SerializeToString,
+            utils_dot_pb_dot_fulfilment__pb2.CloseWithdrawalsResponse.FromString,
             options,
             channel_credentials,
             insecure,

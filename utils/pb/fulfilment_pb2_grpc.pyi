@@ -23,12 +23,14 @@ class FulfilmentServiceStub:
     SumCommitted: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.SumCommittedRequest, _fulfilment_pb2.SumCommittedResponse]
     MarkSent: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.MarkSentRequest, _fulfilment_pb2.MarkSentResponse]
     """FAILED_PRECONDITION if the order cannot be shipped: it is pending, rejected, unpaid, refunded, held by a notice
-    or a test order, or it has no address.
+    or a withdrawal, or a test order, or it has no address.
     """
     MarkReady: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.MarkReadyRequest, _fulfilment_pb2.MarkReadyResponse]
     """Marks an order as ready for collection. FAILED_PRECONDITION if it is not to be packed."""
     SetNote: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.SetNoteRequest, _fulfilment_pb2.SetNoteResponse]
     """FAILED_PRECONDITION if the order is pending or erased, or no longer has the note in `before`."""
+    CloseWithdrawals: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.CloseWithdrawalsRequest, _fulfilment_pb2.CloseWithdrawalsResponse]
+    """Marks withdrawals as dealt with, which ends their hold."""
     TakeBackSent: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.TakeBackSentRequest, _fulfilment_pb2.TakeBackSentResponse]
     """Marks an order as not shipped. Fails with FAILED_PRECONDITION if the order was refunded or its address was erased."""
     CorrectDelivery: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.CorrectDeliveryRequest, _fulfilment_pb2.CorrectDeliveryResponse]
@@ -38,7 +40,7 @@ class FulfilmentServiceStub:
     waiting or no longer true, or if the customer's data is erased.
     """
     ErasePersonalData: _aio.UnaryUnaryMultiCallable[_fulfilment_pb2.ErasePersonalDataRequest, _fulfilment_pb2.ErasePersonalDataResponse]
-    """FAILED_PRECONDITION if the order is pending, is waiting to be shipped, or has an open bill."""
+    """FAILED_PRECONDITION if the order is pending, is waiting to be shipped, or has an open bill or withdrawal."""
 
 class FulfilmentServiceServicer(metaclass=_abc_1.ABCMeta):
     """Every method is idempotent. A call that needs PostgreSQL fails with UNAVAILABLE while PostgreSQL is down."""
@@ -79,7 +81,7 @@ class FulfilmentServiceServicer(metaclass=_abc_1.ABCMeta):
         context: _aio.ServicerContext[_fulfilment_pb2.MarkSentRequest, _abc.Awaitable[_fulfilment_pb2.MarkSentResponse]],
     ) -> _abc.Awaitable[_fulfilment_pb2.MarkSentResponse]:
         """FAILED_PRECONDITION if the order cannot be shipped: it is pending, rejected, unpaid, refunded, held by a notice
-        or a test order, or it has no address.
+        or a withdrawal, or a test order, or it has no address.
         """
 
     @_abc_1.abstractmethod
@@ -97,6 +99,14 @@ class FulfilmentServiceServicer(metaclass=_abc_1.ABCMeta):
         context: _aio.ServicerContext[_fulfilment_pb2.SetNoteRequest, _abc.Awaitable[_fulfilment_pb2.SetNoteResponse]],
     ) -> _abc.Awaitable[_fulfilment_pb2.SetNoteResponse]:
         """FAILED_PRECONDITION if the order is pending or erased, or no longer has the note in `before`."""
+
+    @_abc_1.abstractmethod
+    def CloseWithdrawals(
+        self,
+        request: _fulfilment_pb2.CloseWithdrawalsRequest,
+        context: _aio.ServicerContext[_fulfilment_pb2.CloseWithdrawalsRequest, _abc.Awaitable[_fulfilment_pb2.CloseWithdrawalsResponse]],
+    ) -> _abc.Awaitable[_fulfilment_pb2.CloseWithdrawalsResponse]:
+        """Marks withdrawals as dealt with, which ends their hold."""
 
     @_abc_1.abstractmethod
     def TakeBackSent(
@@ -130,6 +140,6 @@ class FulfilmentServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _fulfilment_pb2.ErasePersonalDataRequest,
         context: _aio.ServicerContext[_fulfilment_pb2.ErasePersonalDataRequest, _abc.Awaitable[_fulfilment_pb2.ErasePersonalDataResponse]],
     ) -> _abc.Awaitable[_fulfilment_pb2.ErasePersonalDataResponse]:
-        """FAILED_PRECONDITION if the order is pending, is waiting to be shipped, or has an open bill."""
+        """FAILED_PRECONDITION if the order is pending, is waiting to be shipped, or has an open bill or withdrawal."""
 
 def add_FulfilmentServiceServicer_to_server(servicer: FulfilmentServiceServicer, server: _aio.Server) -> None: ...

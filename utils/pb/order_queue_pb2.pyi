@@ -159,12 +159,16 @@ class Mail(_message.Message):
     STATE_FIELD_NUMBER: _builtins.int
     REFUND_ID_FIELD_NUMBER: _builtins.int
     RESENT_AS_FIELD_NUMBER: _builtins.int
+    WITHDRAWAL_FIELD_NUMBER: _builtins.int
+    REQUESTED_AT_MS_FIELD_NUMBER: _builtins.int
     kind: _builtins.str
     state: _builtins.str
     """Empty while the message is waiting."""
     refund_id: _builtins.str
     resent_as: _builtins.int
     """The index of the copy that the owner sent in this message's place, or 0."""
+    withdrawal: _builtins.int
+    requested_at_ms: _builtins.int
     def __init__(
         self,
         *,
@@ -172,14 +176,53 @@ class Mail(_message.Message):
         state: _builtins.str = ...,
         refund_id: _builtins.str = ...,
         resent_as: _builtins.int = ...,
+        withdrawal: _builtins.int = ...,
+        requested_at_ms: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["kind", b"kind", "refund_id", b"refund_id", "resent_as", b"resent_as", "state", b"state"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["kind", b"kind", "refund_id", b"refund_id", "requested_at_ms", b"requested_at_ms", "resent_as", b"resent_as", "state", b"state", "withdrawal", b"withdrawal"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___Mail: _TypeAlias = Mail  # noqa: Y015
+
+@_typing.final
+class Withdrawal(_message.Message):
+    """See utils/domain/withdrawal.py."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    AT_MS_FIELD_NUMBER: _builtins.int
+    IS_VERIFIED_FIELD_NUMBER: _builtins.int
+    KEY_FIELD_NUMBER: _builtins.int
+    STATEMENT_FIELD_NUMBER: _builtins.int
+    CLOSED_AT_MS_FIELD_NUMBER: _builtins.int
+    CLOSED_BY_FIELD_NUMBER: _builtins.int
+    at_ms: _builtins.int
+    is_verified: _builtins.bool
+    key: _builtins.str
+    statement: _builtins.bytes
+    """Encrypted. It is included wherever OrderRecord.delivery is."""
+    closed_at_ms: _builtins.int
+    closed_by: _builtins.str
+    def __init__(
+        self,
+        *,
+        at_ms: _builtins.int = ...,
+        is_verified: _builtins.bool = ...,
+        key: _builtins.str = ...,
+        statement: _builtins.bytes = ...,
+        closed_at_ms: _builtins.int = ...,
+        closed_by: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["at_ms", b"at_ms", "closed_at_ms", b"closed_at_ms", "closed_by", b"closed_by", "is_verified", b"is_verified", "key", b"key", "statement", b"statement"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___Withdrawal: _TypeAlias = Withdrawal  # noqa: Y015
 
 @_typing.final
 class OrderRecord(_message.Message):
@@ -224,6 +267,7 @@ class OrderRecord(_message.Message):
     ENTRIES_FIELD_NUMBER: _builtins.int
     READY_FIELD_NUMBER: _builtins.int
     NOTE_FIELD_NUMBER: _builtins.int
+    WITHDRAWALS_FIELD_NUMBER: _builtins.int
     order_id: _builtins.str
     state: Global___OrderRecord.State.ValueType
     position: _builtins.int
@@ -273,6 +317,8 @@ class OrderRecord(_message.Message):
     def ready(self) -> Global___ReadyMark:
         """Set once an operator has packed the order for collection."""
 
+    @_builtins.property
+    def withdrawals(self) -> _containers.RepeatedCompositeFieldContainer[Global___Withdrawal]: ...
     def __init__(
         self,
         *,
@@ -294,10 +340,11 @@ class OrderRecord(_message.Message):
         entries: _abc.Iterable[_ledger_pb2.LedgerEntry] | None = ...,
         ready: Global___ReadyMark | None = ...,
         note: _builtins.bytes = ...,
+        withdrawals: _abc.Iterable[Global___Withdrawal] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["bill", b"bill", "order", b"order", "ready", b"ready", "refund", b"refund", "sent", b"sent"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["bill", b"bill", "confirmation_code", b"confirmation_code", "delivery", b"delivery", "entries", b"entries", "erased", b"erased", "fingerprint", b"fingerprint", "is_test", b"is_test", "mails", b"mails", "note", b"note", "order", b"order", "order_id", b"order_id", "position", b"position", "ready", b"ready", "reasons", b"reasons", "refund", b"refund", "risk_score", b"risk_score", "sent", b"sent", "state", b"state"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["bill", b"bill", "confirmation_code", b"confirmation_code", "delivery", b"delivery", "entries", b"entries", "erased", b"erased", "fingerprint", b"fingerprint", "is_test", b"is_test", "mails", b"mails", "note", b"note", "order", b"order", "order_id", b"order_id", "position", b"position", "ready", b"ready", "reasons", b"reasons", "refund", b"refund", "risk_score", b"risk_score", "sent", b"sent", "state", b"state", "withdrawals", b"withdrawals"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 import msgspec
-from msgspec.structs import asdict, fields
+from msgspec.structs import asdict, fields, replace
 
 from utils.clocks.history import EventHistory, HistoryEvent, PackedClock, pack_clock, unpack, unpack_clock
 from utils.clocks.vector_clock import VectorClock
@@ -35,6 +35,7 @@ from utils.domain.order import (
     Reason,
 )
 from utils.domain.order_record import OrderRecord, OrderState, Ready, Refund, Sent
+from utils.domain.withdrawal import Withdrawal
 from utils.pb import order_pb2, order_queue_pb2, vector_clock_pb2
 from utils.rpc.errors import InvalidArgument
 from utils.rpc.mirror import fields_of, flat_from_proto, flat_to_proto, struct_from_proto
@@ -258,8 +259,9 @@ def queued_order_from_proto(message: order_queue_pb2.QueuedOrder) -> QueuedOrder
 
 
 def order_record_to_proto(record: OrderRecord, *, with_delivery: bool = False) -> order_queue_pb2.OrderRecord:
-    """Omits the encrypted delivery details and note unless `with_delivery` is set. Few callers need them."""
+    """Omits the encrypted delivery details, note and statements unless `with_delivery` is set."""
     refund = record.refund or _whole_refund(record)
+    withdrawals = (one if with_delivery else replace(one, statement=b"") for one in record.withdrawals)
     return order_queue_pb2.OrderRecord(
         order_id=record.order_id,
         state=_STATES_TO_PROTO[record.state],
@@ -279,6 +281,7 @@ def order_record_to_proto(record: OrderRecord, *, with_delivery: bool = False) -
         entries=[fields_of(entry) for entry in record.entries],
         ready=fields_of(record.ready),
         note=record.note if with_delivery else b"",
+        withdrawals=[flat_to_proto(one, order_queue_pb2.Withdrawal) for one in withdrawals],
     )
 
 
@@ -305,6 +308,7 @@ def order_record_from_proto(message: order_queue_pb2.OrderRecord) -> OrderRecord
         entries=tuple(struct_from_proto(entry, Entry) for entry in message.entries),
         ready=flat_from_proto(message.ready, Ready) if message.HasField("ready") else None,
         note=message.note,
+        withdrawals=tuple(flat_from_proto(one, Withdrawal) for one in message.withdrawals),
     )
 
 

@@ -16,7 +16,7 @@ from bookstore.shop.books import levels
 from bookstore.shop.customers import address_lines
 from bookstore.shop.errors import InvalidInputError, NotFoundError
 from bookstore.shop.fulfilment import packing, parcels, slips
-from bookstore.shop.sales import accounts, bills, emails, notes, order_facts, order_timeline, orders
+from bookstore.shop.sales import accounts, bills, emails, notes, order_facts, order_timeline, orders, withdrawals
 from bookstore.shop.sales.order_search import QUERY_LENGTH_MAX, search_orders
 from bookstore.shop.sales.orders import OrderFilter, OrderPage
 from utils.domain.bill import OWED, REVIEW, Bill, BillState
@@ -43,6 +43,7 @@ _VIEWS: Final = {
     "unpaid": ("Unpaid", OrderFilter(state="unpaid"), "No unpaid orders"),
     "overdue": ("Overdue", OrderFilter(overdue=True), "No payment is overdue"),
     "review": ("Fraud review", OrderFilter(review=True), "Nothing to review"),
+    "withdrawn": ("Withdrawals", OrderFilter(withdrawn=True), "No withdrawal is open"),
     "attention": ("Needs attention", OrderFilter(attention=True), "No order needs attention"),
     "shipped": ("Shipped or collected", OrderFilter(sent=True), "No order has left the shop"),
     "cancelled": ("Cancelled", OrderFilter(state="lapsed"), "No cancelled orders"),
@@ -75,6 +76,7 @@ class Order:
         self.version = order_timeline.version(record)
         self.has_slip = self.delivery is not None and not parcels.why_no_slip(record)
         self.holds = [notice for notice in (self.bill or Bill()).open_notices if notice.key != REVIEW]
+        self.refund_by_ms = withdrawals.refund_by_ms(record)
 
     @property
     def method(self) -> str:
@@ -116,7 +118,9 @@ class Order:
     def badges(self) -> list[tuple[str, str]]:
         """Returns pairs of a text and a tone: first the payment's, then the parcel's."""
         record, badges = self.record, [self._payment_badge()]
-        if record.is_held_for_review:
+        if record.is_withdrawn:
+            badges.append(("Withdrawn", "bad"))
+        elif record.is_held_for_review:
             badges.append(("Fraud review", "bad"))
         elif self.holds:
             badges.append(("On hold", "bad"))
@@ -232,6 +236,7 @@ def show(order_id: str) -> str:
         tenders=[(tender, accounts.method_label(tender)) for tender in Tender],
         note=shop().require_customers().note(record),
         note_version=notes.note_version(record),
+        statements=[(one, shop().require_customers().statement(record, one)) for one in record.withdrawals],
         events=order_timeline.timeline(record),
         changes=office().store.activity(PAGE_SIZE, link=order.url),
         emails=emails.emails_of(record),

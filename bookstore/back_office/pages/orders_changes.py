@@ -18,7 +18,7 @@ from bookstore.back_office.display import count, money
 from bookstore.back_office.pages.orders import SLIPS_MAX, Order, blueprint, load, new_link, print_slips, show
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.fulfilment import collection, delivery, packing, parcels, privacy
-from bookstore.shop.sales import bills, emails, notes, refunds
+from bookstore.shop.sales import bills, emails, notes, refunds, withdrawals
 from utils.domain.bill import RETURNED, REVIEW
 from utils.domain.bill_events import WHOLE, refund_id_of
 from utils.domain.ledger import entries_of
@@ -124,6 +124,13 @@ def release(order: Order) -> str:
     # The form names the notices that it showed, so one that arrived later still holds the order.
     bills.release_notices(shop(), order.id, request.form.getlist("notice"), operator=operator())
     return f"Released the hold on order {order.number}."
+
+
+@_change("close-withdrawals")
+def close_withdrawals(order: Order) -> str:
+    # The form's version shows that these are the withdrawals that the owner saw.
+    withdrawals.close_withdrawals(shop(), order.id, len(order.record.withdrawals), operator=operator())
+    return f"Marked the withdrawal from order {order.number} as dealt with."
 
 
 @_change("ship")

@@ -15,7 +15,7 @@ from bookstore.shop.books import browsing, levels
 from bookstore.shop.checks import health, public_certificate
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
-from bookstore.shop.sales import accounts, order_facts, orders, reports
+from bookstore.shop.sales import accounts, order_facts, orders, reports, withdrawals
 from bookstore.shop.sales.orders import OrderFilter
 from utils.cluster.topology import split_addresses
 from utils.domain.order_record import OrderRecord
@@ -31,6 +31,7 @@ _LISTS: Final = {
     "to_pack": OrderFilter(to_pack=True),
     "ready": OrderFilter(ready=True),
     "unpaid": OrderFilter(state="unpaid"),
+    "withdrawn": OrderFilter(withdrawn=True),
     "attention": OrderFilter(attention=True),
     "review": OrderFilter(review=True),
 }
@@ -73,10 +74,11 @@ def index() -> str:
         **parts,
         today=today,
         shown=_SHOWN,
-        alerts=_alerts(parts["attention"], parts["review"]),
+        alerts=_alerts(parts["withdrawn"], parts["attention"], parts["review"]),
         chart=parts["sales"] and _chart(parts["sales"]),
         titles=_titles,
         is_overdue=order_facts.is_overdue,
+        refund_by_ms=withdrawals.refund_by_ms,
         late_minutes=reports.MAIL_LATE_AFTER_S // 60,
     )
 
@@ -110,7 +112,9 @@ def _nodes() -> health.Nodes:
 def _alerts(*pages: orders.OrderPage | None) -> list[tuple[OrderRecord, list[str]]]:
     """Returns each order once, with its problems. In test mode, an order that is marked for review has none."""
     records = {record.order_id: record for page in pages if page for record in page.orders}
-    return [(record, order_facts.problems(record, with_commands=False)) for record in records.values()]
+    # The page shows only the first few, so the withdrawal with the nearest deadline leads.
+    by_urgency = sorted(records.values(), key=lambda record: withdrawals.refund_by_ms(record) or math.inf)
+    return [(record, order_facts.problems(record, with_commands=False)) for record in by_urgency]
 
 
 def _titles(record: OrderRecord) -> str:

@@ -86,8 +86,8 @@ def _why_not_payable(record: OrderRecord) -> str:
     """Checks in advance what the queue would refuse only after the payment has been recorded."""
     if record.bill is None or status_of(record) != "unpaid":
         return parcels.why_no_slip(record)
-    if record.bill.open_notices:
-        return f"it is {parcels.HELD}"
+    if hold := parcels.hold_of(record):
+        return f"it is {hold}"
     return "" if due_cents(record) else "too much was paid, so settle the difference first"
 
 

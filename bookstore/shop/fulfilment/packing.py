@@ -25,6 +25,7 @@ from bookstore.shop.fulfilment.parcels import (
     HELD,
     MISSING,
     UNPAID,
+    WITHDRAWN,
     WRONG_KEY,
     Printout,
     is_for_collection,
@@ -103,6 +104,9 @@ def pack(
                 notes.append(str(error))
             if warning := sandbox_warning(record):
                 notes.append(f"Order {order_id} was {warning}.")
+            if record.open_withdrawals:
+                number = order_number(record.position)
+                notes.append(f"Order {number} has an unverified withdrawal. Ask the customer before it leaves.")
         result = reprint(shop, folder, name, settings)
         result = PackingResult(name, result.page, [*notes, *result.notes])
         deliver(result)
@@ -139,6 +143,8 @@ def mark_shipped(
     number = order_number(record.position)
     if is_for_collection(shop, record) and not (tracking_url or record.is_sent):
         return collection.mark_collected(shop, order_id, operator=operator, packing_list=name)
+    if record.is_withdrawn and not record.is_sent:
+        raise RefusedError(f"order {number} cannot be shipped: it is {WITHDRAWN}")
     if record.is_collected and tracking_url:
         raise RefusedError(f"order {number} was collected, so it has no parcel to track")
     if order_id in unfillable_orders(shop, [record]):
@@ -241,7 +247,8 @@ def _blocked_orders(shop: Shop) -> dict[str, str]:
             blocked[record.order_id] = HELD if bill.open_notices and is_paid_on_collection(record) else UNPAID
         elif bill.open_notices and record.is_sold:
             blocked[record.order_id] = HELD
-    return blocked
+    withdrawn = iter_matching(shop, OrderFilter(withdrawn=True))
+    return blocked | {record.order_id: WITHDRAWN for record in withdrawn if record.is_withdrawn and not record.is_sent}
 
 
 @contextlib.contextmanager

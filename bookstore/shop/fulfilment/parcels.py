@@ -26,6 +26,7 @@ from utils.domain.settings import ShopSettings
 from utils.i18n.money_text import display_amount
 
 HELD: Final = "held by a notice"
+WITHDRAWN: Final = "held by a withdrawal"
 UNPAID: Final = "waiting for payment"
 MISSING: Final = "a count did not find its copies. If they exist, count the book again"
 WRONG_KEY: Final = "its address cannot be decrypted with this key"
@@ -81,11 +82,18 @@ def why_no_slip(record: OrderRecord) -> str:
         return f"it is {state}"
     elif record.refund or not record.is_sold:
         return "it was refunded"
-    if record.bill and record.bill.open_notices:
-        return f"it is {HELD}"
+    if hold := hold_of(record):
+        return f"it is {hold}"
     if not record.delivery:
         return "the customer's data was erased" if record.is_erased else "it has no address"
     return ""
+
+
+def hold_of(record: OrderRecord) -> str:
+    """Returns WITHDRAWN, HELD, or "" if nothing holds the order."""
+    if record.is_withdrawn:
+        return WITHDRAWN
+    return HELD if record.bill and record.bill.open_notices else ""
 
 
 def is_for_collection(shop: Shop, record: OrderRecord) -> bool:

@@ -33,8 +33,9 @@ def erase_customer(
     """Erases the customer's personal data from all their orders, and deletes all saved packing slips. Idempotent.
 
     `contact` is an email address or a phone number, never a name. An order that is pending, is not yet shipped or has
-    an open bill keeps its data, and is reported with an error that says what to do. The result is empty if no order
-    has this contact. Raises InvalidInputError if a national phone number belongs to customers in several countries.
+    an open bill or withdrawal keeps its data, and is reported with an error that says what to do. The result is empty
+    if no order has this contact. Raises InvalidInputError if a national phone number belongs to customers in several
+    countries.
     """
     customers, outcomes = shop.require_customers(), []
     # A filter without a contact would match every customer.
@@ -53,7 +54,7 @@ def erase_customer(
 
 
 def erase_order(shop: Shop, order_id: str) -> OrderRecord:
-    """Erases the personal data of one order, with its note, refund reasons, tracking link and waiting email.
+    """Erases the personal data of one order, with its note, statements, refund reasons, tracking and waiting email.
 
     Idempotent. Raises RefusedError, which says what to do, if the shop still needs the data.
     """
@@ -78,7 +79,10 @@ def _require_one_customer(customers: CustomerData, records: list[OrderRecord], c
 
 def _explained(record: OrderRecord, error: RefusedError) -> RefusedError:
     cause, advice = str(error), "Ship or refund it"
-    if (bill := record.bill) is not None and bill.state in _OPEN_BILLS:
+    bill = record.bill
+    if record.open_withdrawals:
+        cause, advice = f"order {record.order_id} has an open withdrawal", "Refund it, or run `orders close-withdrawal`"
+    elif bill is not None and bill.state in _OPEN_BILLS:
         state, advice = _OPEN_BILLS[bill.state]
         cause = f"order {record.order_id} {state}"
     elif bill is not None and bill.difference_cents > 0:

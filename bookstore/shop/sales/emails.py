@@ -9,7 +9,7 @@ from bookstore.shop.sales.orders import get_order
 from utils.domain.mailbox import mailbox
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
-from utils.domain.outbox import why_not_again
+from utils.domain.outbox import why_not_again, withdrawal_of
 from utils.domain.settings import ShopSettings
 from utils.pb.fulfilment_pb2 import SendMailAgainRequest
 
@@ -52,6 +52,9 @@ def _why_no_address(shop: Shop, record: OrderRecord, index: int, settings: ShopS
         return ""
     if mail.kind.is_for_owner:
         return "" if settings is None or mailbox(settings.email) else "the shop's settings have no email address"
-    if (delivery := shop.require_customers().delivery(record)) is None:
+    customers, withdrawal = shop.require_customers(), withdrawal_of(record, mail)
+    if withdrawal and (statement := customers.statement(record, withdrawal)) and mailbox(statement.email):
+        return ""
+    if (delivery := customers.delivery(record)) is None:
         return "the customer's address was encrypted with another key"
     return "" if mailbox(delivery.customer.contact) else "the order has no email address. Correct its contact first"

@@ -21,6 +21,9 @@ _SENTENCES: Final = {
     Problem.SURPLUS: "{amount} too much was received: repay it, keep it, or reverse the payment",
     Problem.SENT_UNPAID: "the books have left the shop, but {amount} is not paid",
     Problem.MAIL_UNDELIVERABLE: "email was undeliverable: {detail}",
+    Problem.WITHDRAWN: "held: the customer has withdrawn from the order",
+    Problem.RETURN_AWAITED: "the customer has withdrawn from the order, and will return the books",
+    Problem.WITHDRAWAL_UNVERIFIED: "an unverified withdrawal names this order, so ask the customer about it",
 }
 _LAST_DAY: Final = date(9000, 1, 1)
 

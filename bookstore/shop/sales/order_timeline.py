@@ -17,7 +17,7 @@ from utils.domain.order_record import OrderRecord, OrderState
 CLOSINGS: Final = {
     Closing.EXPIRED: "the payment page expired",
     Closing.CANCELLED: "the shop cancelled the order",
-    Closing.WITHDRAWN: "the customer withdrew the order",
+    Closing.WITHDRAWN: "the customer cancelled the order",
     Closing.NOT_OPENED: "no payment page could be created",
 }
 _OPEN_REFUNDS: Final = {
@@ -42,6 +42,9 @@ _MAILS: Final = {
     MailKind.LAPSED: "Cancellation",
     MailKind.NEW_ORDER: "New order (to you)",
     MailKind.ATTENTION: "Needs attention (to you)",
+    MailKind.LINK: "Link to the order",
+    MailKind.WITHDRAWAL: "Withdrawal acknowledgement",
+    MailKind.NEW_WITHDRAWAL: "Withdrawal (to you)",
 }
 
 
@@ -68,13 +71,13 @@ def emails(record: OrderRecord) -> list[tuple[str, MailState]]:
 
 
 def version(record: OrderRecord) -> str:
-    """Returns a text that changes when somebody pays, cancels, refunds, packs, ships or readdresses the order.
+    """Returns a text that changes when somebody pays, cancels, refunds, packs, ships, readdresses or withdraws.
 
     Background work, such as sending email or completing a refund, does not change it.
     """
     bill = record.bill or Bill()
     money_facts = (bill.received_cents, bill.price_cents, bill.closing, len(bill.refunds), record.refund is not None)
-    parcel_facts = (record.packing_list, record.tracking_url, record.delivery, record.ready)
+    parcel_facts = (record.packing_list, record.tracking_url, record.delivery, record.ready, len(record.withdrawals))
     return hashlib.sha256(msgspec.json.encode((money_facts, parcel_facts))).hexdigest()[:16]
 
 
@@ -87,6 +90,8 @@ def _events(record: OrderRecord) -> Iterator[Event]:
         yield Event("The order was rejected. Nothing was charged.", 0, tuple(each.message for each in record.reasons))
     if order and (reasons := order.review_reasons):
         yield Event("The order was flagged as possible fraud.", 0, tuple(reason.message for reason in reasons))
+    # A withdrawal comes before the cancellation that it causes, which has the same time.
+    yield from _withdrawal_events(record)
     if record.bill is not None:
         yield from _bill_events(record, record.bill)
     elif order and record.state is OrderState.APPROVED:
@@ -102,6 +107,14 @@ def _events(record: OrderRecord) -> Iterator[Event]:
         yield from _open_refunds(record, record.bill)
     if record.is_erased:
         yield Event("The customer's personal data was erased.")
+
+
+def _withdrawal_events(record: OrderRecord) -> Iterator[Event]:
+    for one in record.withdrawals:
+        text = "The customer withdrew from the order." if one.is_verified else "An unverified withdrawal was received."
+        yield Event(text, one.at_ms)
+    for at_ms, operator in {one.closed_at_ms: one.closed_by for one in record.withdrawals if one.closed_at_ms}.items():
+        yield _event("The withdrawal was marked as dealt with.", at_ms, operator)
 
 
 def _simulated_events(record: OrderRecord, total: str) -> Iterator[Event]:

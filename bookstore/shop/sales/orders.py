@@ -37,6 +37,7 @@ class OrderFilter(msgspec.Struct, frozen=True):
     orders that have `problems`. `first_day` and `last_day` are inclusive. `review` selects the orders that fraud
     detection marked and that still await a decision, and `mail_waiting` those with an email that has not been sent yet.
     `to_pack` selects the orders that need their packing slip, and `ready` those that are packed and await collection.
+    `withdrawn` selects the orders with an open withdrawal, whether or not it is verified.
 
     `contact` is a whole email address or phone number. `customer` is one of these, a name or a postcode, so it can
     match several people.
@@ -60,6 +61,7 @@ class OrderFilter(msgspec.Struct, frozen=True):
     customer: str | None = None
     to_pack: bool = False
     ready: bool = False
+    withdrawn: bool = False
 
 
 class OrderPage(msgspec.Struct, frozen=True):
@@ -212,7 +214,9 @@ def _request(shop: Shop, wanted: OrderFilter, time_zone: str) -> ListOrdersReque
         # Only an email address has one spelling, and so one hash. Anything else needs the decrypted address.
         or_with_address=person != "" and "@" not in person,
         due_before_ms=time.time_ns() // 1_000_000 if wanted.overdue else 0,
-        needs_attention=wanted.attention,
+        # An older queue does not know the second filter, and would otherwise return every order.
+        needs_attention=wanted.attention or wanted.withdrawn,
+        has_open_withdrawal=wanted.withdrawn,
         needs_review=wanted.review,
         has_waiting_mail=wanted.mail_waiting,
         to_be_packed=wanted.to_pack,

@@ -74,7 +74,7 @@ def orders_with_late_mail(shop: Shop) -> list[OrderRecord]:
 
 
 def _last_event_ms(record: OrderRecord, now_ms: int) -> int:
-    """An email has no time of its own, so its age is estimated from the latest event that can have caused it."""
+    """Most email has no time of its own, so its age is estimated from the latest event that can have caused it."""
     bill = record.bill or Bill()
     return max(
         record.accepted_at_ms,
@@ -83,6 +83,9 @@ def _last_event_ms(record: OrderRecord, now_ms: int) -> int:
         bill.received_at_ms,
         bill.due_at_ms if bill.closing and bill.due_at_ms < now_ms else 0,
         *(refund.requested_at_ms for refund in bill.refunds),
+        bill.closed_at_ms,
+        *(mail.requested_at_ms for mail in record.mails),
+        *(withdrawal.at_ms for withdrawal in record.withdrawals if withdrawal.is_verified),
     )
 
 

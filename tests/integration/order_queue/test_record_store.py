@@ -12,11 +12,14 @@ from psycopg.rows import dict_row
 from psycopg.types.range import Range
 
 from order_queue.commands import (
+    AddWithdrawal,
     ChangeBill,
+    CloseWithdrawals,
     Command,
     CompleteRefund,
     Enqueue,
     ErasePersonalData,
+    EraseWithTexts,
     MarkSent,
     TakeBackSent,
     encode,
@@ -29,6 +32,7 @@ from utils.clocks.history import unpack
 from utils.domain import bill_events
 from utils.domain.order import PaymentMethod
 from utils.domain.order_record import OrderRecord, Sent
+from utils.domain.withdrawal import Withdrawal
 
 
 @pytest.fixture
@@ -108,7 +112,7 @@ async def test_orders_are_stored_with_all_their_fields_and_can_be_read(
         "derived_index": 3,
         **dict.fromkeys(("committed_copies", "changing_copies")),
         "copies_index": 3,
-        **dict.fromkeys(("entries", "ready", "note")),
+        **dict.fromkeys(("entries", "ready", "note", "withdrawals")),
         "implied_entries": [
             {"kind": kind, "at_ms": 1_900_000_000_000, "amount_cents": 1_749, "method": "card"}
             for kind in ("payment", "sale")
@@ -236,6 +240,23 @@ async def test_a_reader_that_times_out_does_not_close_the_connection_of_another(
         with pytest.raises(TimeoutError):
             await store.read(words.order_id(1))
         assert await (await cursor.execute("SELECT 1")).fetchone() is not None
+
+
+async def test_a_statement_is_stored_and_becomes_erasable_once_its_withdrawal_is_closed(store: RecordStore) -> None:
+    machine, order_id, indexes = words.machine(), words.order_id(1), iter(range(1, 9))
+
+    async def open_and_erasable_after(*history: Command) -> tuple[int, int]:
+        for command in history:
+            machine.apply(next(indexes), encode(command))
+        await store.write(machine.first_unrecorded(9))
+        assert await store.read(order_id) == machine.record(order_id)
+        return len(await store.find(OrderFilter(has_open_withdrawal=True), 9)), len(await store.erasable(0, 9))
+
+    erase = EraseWithTexts(order_id, words.BOUNDS)
+    assert await open_and_erasable_after(words.enqueue(1), words.complete(words.approved(1)), erase) == (0, 0)
+    assert await open_and_erasable_after(AddWithdrawal(order_id, Withdrawal(5, True, "a", b"\0\xff"))) == (1, 0)
+    assert await open_and_erasable_after(CloseWithdrawals(order_id, 1, 6, "ada", words.BOUNDS)) == (0, 1)
+    assert await open_and_erasable_after(erase) == (0, 0)
 
 
 async def test_orders_are_listed_until_they_are_shipped_and_become_erasable_when_old(store: RecordStore) -> None:

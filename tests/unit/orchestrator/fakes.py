@@ -1,9 +1,11 @@
 """In-memory fakes of the services that the orchestrator calls."""
 
+import asyncio
 import threading
 import time
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Coroutine, Iterator, Sequence
 from concurrent.futures import Future
+from types import SimpleNamespace
 from typing import Any
 
 from orchestrator.clients.database import BlockingDatabase, Stock
@@ -29,6 +31,7 @@ from utils.domain import bill_events
 from utils.domain.order import Book, PaymentInstrument, PaymentMethod, QueuedOrder, Reason, UnpaidLimits
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.domain.settings import ShopSettings
+from utils.pb.customer_pb2_grpc import CustomerServiceStub
 from utils.rpc.errors import DeadlineExceeded, NotFound, ServiceError
 from utils.settings import stored
 from utils.storage.sealing import Sealer
@@ -148,6 +151,8 @@ class FakeQueue(BlockingOrderQueue):
 
     def __init__(self) -> None:
         self.node = MemoryQueue()
+        # The calls of CustomerService go through the real client and the real servicer.
+        self._customers, self._runtime = CustomerServiceStub(self.node), SimpleNamespace(run=self._run)
         # Requests run in several threads, and the state machine expects one.
         self._lock = threading.Lock()
         self.calls: list[str] = []
@@ -212,8 +217,19 @@ class FakeQueue(BlockingOrderQueue):
 
         return self._call("get_order", find)
 
-    def withdraw(self, order_id: str, *, timeout_s: float) -> OrderRecord:
-        return self._call("withdraw", lambda: self.change_bill(order_id, bill_events.Withdraw()))
+    def withdraw(self, order_id: str, *, timeout_s: float, any_method: bool = False) -> OrderRecord:
+        event = bill_events.CustomerCancel() if any_method else bill_events.Withdraw()
+        return self._call("withdraw", lambda: self.change_bill(order_id, event))
+
+    def _run(self, call: Coroutine[Any, Any, Any]) -> Any:
+        def run() -> Any:
+            with self._lock:
+                return asyncio.run(call)
+
+        try:
+            return self._call("customer", run)
+        finally:
+            call.close()
 
     def change_bill(self, order_id: str, event: bill_events.BillEvent) -> OrderRecord:
         return self.commit(commands.ChangeBill(order_id, event, 1))

@@ -8,6 +8,7 @@ from order_queue.commands import Bounds
 from order_queue.records.record_store import RecordStore
 from tests.support.order_queue import Context, MemoryQueue
 from tests.unit.order_queue import words
+from utils.domain.order_filter import OrderFilter
 from utils.domain.order_record import OrderRecord
 from utils.pb import order_queue_pb2 as pb
 from utils.rpc.convert import queued_order_to_proto, reason_to_proto
@@ -28,6 +29,11 @@ class FakeArchive(RecordStore):
         if self.failure is not None:
             raise self.failure
         return self.records.get(order_id)
+
+    async def find(self, wanted: OrderFilter, count: int) -> list[OrderRecord]:
+        if self.failure is not None:
+            raise self.failure
+        return [record for record in self.records.values() if wanted.includes(record)][:count]
 
     async def recorded_before(self, age_s: float) -> int:
         if self.failure is not None:

@@ -190,7 +190,7 @@ def test_an_earlier_bill_keeps_its_implied_entries_when_it_changes() -> None:
 
 
 def test_no_earlier_version_can_apply_a_command_that_opens_the_ledger() -> None:
-    assert {commands.encode(one)[0] for one in QUEUE_COMMANDS.values() if commands.opens_ledger(one)} == {12}
+    assert min(commands.encode(one)[0] for one in QUEUE_COMMANDS.values() if commands.opens_ledger(one)) == 12
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,59 @@
+"""Finds an order by its number, emails its link, and records a withdrawal. The caller decides who the customer is."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+
+import msgspec
+
+from orchestrator.clients.order_queue import BlockingOrderQueue
+from orchestrator.identity import Identities
+from orchestrator.model.problems import ComponentUnavailable, OrderNotFound
+from orchestrator.status.order_lookup import CALL_TIMEOUT_S, TRANSIENT
+from utils.domain.order_number import position_of
+from utils.domain.order_record import OrderRecord
+from utils.domain.withdrawal import Statement, Withdrawal, statement_owner
+from utils.observe.logging import get_logger
+from utils.rpc.errors import NotFound, Unimplemented
+from utils.storage.sealing import Sealer
+
+log = get_logger()
+
+
+class CustomerRequests:
+    """Every method is idempotent, and raises ComponentUnavailable if its outcome is unknown."""
+
+    def __init__(self, queue: BlockingOrderQueue, identities: Identities, sealer: Sealer) -> None:
+        self._queue, self._identities, self._sealer = queue, identities, sealer
+
+    def find(self, number: str) -> OrderRecord | None:
+        """Returns the approved order with this number, as people type it. The record has the encrypted data."""
+        if (position := position_of(number)) is not None:
+            with suppress(OrderNotFound), _problems():
+                return self._queue.find_order(position, timeout_s=CALL_TIMEOUT_S)
+        return None
+
+    def send_link(self, order_id: str) -> None:
+        """Queues an email to the order's own address. The queue limits how often. Raises OrderNotFound."""
+        with _problems():
+            self._queue.send_link(order_id, timeout_s=CALL_TIMEOUT_S)
+
+    def withdraw(
+        self, order_id: str, statement: Statement, *, is_verified: bool
+    ) -> tuple[OrderRecord, Withdrawal | None]:
+        """Returns the order and the withdrawal, which is None if the order has too many. Raises OrderNotFound."""
+        key = self._identities.fingerprint({order_id: msgspec.structs.astuple(statement)}).hex()[:32]
+        sealed = self._sealer.seal(statement.encoded(), statement_owner(order_id))
+        with _problems():
+            return self._queue.add_withdrawal(order_id, key, sealed, is_verified=is_verified, timeout_s=CALL_TIMEOUT_S)
+
+
+@contextmanager
+def _problems() -> Iterator[None]:
+    try:
+        yield
+    except NotFound:
+        raise OrderNotFound("There is no such order.") from None
+    # A queue that is not upgraded yet lacks these methods.
+    except (*TRANSIENT, Unimplemented) as error:
+        log.warning("the queue did not take a customer's request", error=error.message)
+        raise ComponentUnavailable("The order is temporarily unavailable. Please try again.") from error

@@ -1,0 +1,70 @@
+"""A customer's withdrawal, as the owner sees it in the back office and in the terminal."""
+
+from msgspec.structs import replace
+
+from order_queue import commands
+from tests.unit.back_office.local_office import LocalOffice
+from tests.unit.back_office.test_orders_changes import opened, press
+from tests.unit.bookstore.local_queue import ADA, KEY, NOW_MS
+from utils.domain.withdrawal import Statement, Withdrawal, statement_owner
+from utils.storage.sealing import Sealer
+
+STATEMENT = Statement("<i>Ada</i>", "Only <b>Emma</b>.\x1b[2J", "other@example.com")
+
+
+def withdraw(office: LocalOffice, number: str, *, is_verified: bool = True, key: str = "a") -> str:
+    order_id = office.queue.record(number).order_id
+    sealed = Sealer([KEY]).seal(STATEMENT.encoded(), statement_owner(order_id))
+    office.queue.harness.commit(commands.AddWithdrawal(order_id, Withdrawal(NOW_MS, is_verified, key, sealed)))
+    return number
+
+
+def test_a_withdrawal_leads_today_and_holds_the_order_until_it_is_dealt_with(office: LocalOffice) -> None:
+    queue, number = office.queue, withdraw(office, office.queue.paid_order())
+    for _ in range(6):
+        withdraw(office, queue.order(), is_verified=False)
+    today = office.get("/office/").text
+    assert "To pack 0" in today
+    assert f"Withdrawal {number} The customer has withdrawn from the order. Refund it by 31 Mar 2030." in today
+    assert "1 order is held by a withdrawal." in queue.output("pack")
+    assert f"order {number} cannot be shipped: it is held by a withdrawal" in queue.run("ship", number)[1]
+    page = opened(office, number)
+    assert "<i>Ada</i> other@example.com Only <b>Emma</b>." in page.text
+    assert "The customer withdrew from the order. 17 Mar 2030" in page.text
+    assert "Mark as shipped" not in page.text
+    page = office.submit(page, "Mark as dealt with")
+    assert ("Only <b>Emma</b>." in page.text, "Mark as shipped" in page.text) == (True, True)
+
+
+def test_a_stale_page_does_not_close_a_later_withdrawal(office: LocalOffice) -> None:
+    page = opened(office, number := withdraw(office, office.queue.paid_order(), is_verified=False))
+    withdraw(office, number)
+    assert office.submit(page, "Mark as dealt with").status == 409
+    assert office.queue.record(number).is_withdrawn
+
+
+def test_the_packer_is_warned_of_an_unverified_withdrawal(office: LocalOffice) -> None:
+    number = withdraw(office, office.queue.paid_order(), is_verified=False)
+    assert "An unverified withdrawal names this order" in office.get("/office/").text
+    assert f"Order {number} has an unverified withdrawal" in office.get("/office/orders/slips").text
+    assert f"Order {number} has an unverified withdrawal" in office.queue.output("pack")
+
+
+def test_a_withdrawn_order_cannot_be_collected(office: LocalOffice) -> None:
+    number = office.queue.paid_order("onCollection", delivery=replace(ADA, collect=True))
+    office.queue.output("ready", number)
+    assert "it is held by a withdrawal" in office.queue.run("collected", withdraw(office, number))[1]
+
+
+def test_the_terminal_shows_closes_and_erases_a_withdrawal(office: LocalOffice) -> None:
+    queue, number, other = office.queue, office.queue.paid_order(), office.queue.paid_order()
+    queue.output("ship", number)
+    shown = queue.output("show", withdraw(office, number))
+    assert "from <i>Ada</i>, other@example.com\n    comment: Only <b>Emma</b>.\ufffd[2J" in shown
+    assert "the 14 days for a refund end on 2030-0" in shown
+    assert [it in queue.output("list", "--withdrawn") for it in (number, other)] == [True, False]
+    assert "has an open withdrawal: nothing was erased" in queue.run("erase", "--order", number)[1]
+    assert queue.output("close-withdrawal", number).endswith(f"The withdrawal from order {number} is dealt with.\n")
+    assert "has no open withdrawal" in queue.output("close-withdrawal", number)
+    press(office, number, "Erase customer")
+    assert "the statement is erased" in queue.output("show", number)

@@ -1,0 +1,269 @@
+"""Withdrawals, cancellations and link emails, in the queue's state machine and its service."""
+
+import pytest
+from msgspec.structs import replace
+
+from order_queue import commands
+from order_queue.completed.customer_changes import (
+    LINK_PAUSE_MS,
+    LINKS_MAX,
+    OPEN_UNVERIFIED_MAX,
+    REPEAT_MS,
+    WITHDRAWALS_MAX,
+)
+from order_queue.queue_machine import QueueMachine
+from tests.formats.samples import QUEUE_COMMANDS
+from tests.unit.order_queue import words
+from tests.unit.order_queue.harness import Harness
+from utils.domain import bill_events as events, bookings
+from utils.domain.bill import BillState, RefundState
+from utils.domain.mail import MailState
+from utils.domain.order import PaymentMethod
+from utils.domain.order_record import OrderRecord, Ready, Sent
+from utils.domain.order_status import Problem, findings
+from utils.domain.outbox import is_current
+from utils.domain.withdrawal import Withdrawal
+from utils.pb import billing_pb2, customer_pb2 as pb, fulfilment_pb2
+from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable
+
+ID, AT_MS, TOTAL = words.order_id(1), 1_900_000_000_000, 2_999
+SHIP = commands.MarkSent(ID, Sent("ada", "monday", AT_MS), words.BOUNDS)
+PACK = commands.MarkReady(ID, Ready("ada", "monday", AT_MS), words.BOUNDS)
+ERASE = fulfilment_pb2.ErasePersonalDataRequest(order_id=ID)
+
+
+def withdraw(key: object = "a", *, is_verified: bool = True, at_ms: int = AT_MS) -> commands.AddWithdrawal:
+    return commands.AddWithdrawal(ID, Withdrawal(at_ms, is_verified, str(key), b"sealed statement"))
+
+
+def close(count: int) -> commands.CloseWithdrawals:
+    return commands.CloseWithdrawals(ID, count, AT_MS, "ada", words.BOUNDS)
+
+
+def happens(event: events.BillEvent) -> commands.ChangeBill:
+    return commands.ChangeBill(ID, event, AT_MS)
+
+
+def request(**fields: object) -> pb.AddWithdrawalRequest:
+    return pb.AddWithdrawalRequest(**{"order_id": ID, "is_verified": True, "key": "a" * 32, "statement": b"x"} | fields)
+
+
+class Queue(Harness):
+    """A queue with one approved order."""
+
+    def __init__(self, method: PaymentMethod = PaymentMethod.PREPAYMENT, *, paid_cents: int = TOTAL) -> None:
+        super().__init__()
+        self.put(words.order(1) if method.is_simulated else words.billed(1, method), delivery=b"sealed")
+        self.execute(ID)
+        if method.is_hosted:
+            self.commit(happens(events.Opened("cs_1", "https://pay.example")))
+        if paid_cents and not method.is_simulated:
+            self.commit(happens(events.Received(paid_cents, "cs_1" * method.is_hosted)))
+        self.send_mail()
+
+    @property
+    def record(self) -> OrderRecord:
+        record = self.machine.record(ID)
+        assert record is not None
+        return record
+
+    def send_mail(self) -> list[str]:
+        waiting = [(n, mail.kind) for n, mail in enumerate(self.record.mails) if mail.state is MailState.WAITING]
+        self.commit(*(commands.FinishMail(ID, number, MailState.SENT) for number, _ in waiting))
+        return [kind for _, kind in waiting]
+
+    def try_to_evict(self) -> bool:
+        record = self.archive.records[ID] = self.record
+        self.commit(words.mark_recorded(record.changed_index), words.evict(record.changed_index))
+        return self.machine.is_evicted(ID)
+
+    def restart(self) -> None:
+        restarted = QueueMachine()
+        restarted.restore(self.machine.snapshot())
+        self.machine.restore(restarted.snapshot())
+
+
+@pytest.mark.parametrize("method", [PaymentMethod.PREPAYMENT, PaymentMethod.STRIPE, PaymentMethod.CARD])
+def test_a_withdrawn_order_stays_held_across_a_restart_until_the_owner_has_dealt_with_it(method: PaymentMethod) -> None:
+    queue = Queue(method)
+    queue.commit(withdraw())
+    queue.send_mail()
+    queue.restart()
+    for mark in (SHIP, PACK, replace(SHIP, sent=replace(SHIP.sent, is_collected=True))):
+        assert isinstance(queue.commit(mark), commands.ChangeRefused)
+    assert not queue.try_to_evict()
+    assert queue.commit(close(1), SHIP).record.is_sent
+    queue.send_mail()
+    assert queue.try_to_evict()
+
+
+def test_a_withdrawal_that_the_owner_has_not_seen_keeps_the_hold() -> None:
+    assert isinstance(Queue().commit(withdraw("a"), withdraw("b"), close(1), SHIP), commands.ChangeRefused)
+
+
+def test_each_withdrawal_gets_its_two_emails_and_a_repeat_adds_nothing() -> None:
+    queue = Queue()
+    queue.commit(withdraw("a"), withdraw("a", at_ms=AT_MS + 10 * REPEAT_MS), withdraw("b"))
+    assert [one.at_ms for one in queue.record.withdrawals] == [AT_MS, AT_MS]
+    assert all(is_current(queue.record, len(queue.record.mails) - back) for back in (1, 2, 3, 4))
+    assert queue.send_mail() == ["withdrawal", "newWithdrawal"] * 2
+    copy = queue.commit(commands.SendMailAgain(ID, len(queue.record.mails) - 2, words.BOUNDS)).record.mails[-1]
+    assert (copy.kind, copy.withdrawal, copy.state) == ("withdrawal", 2, "waiting")
+
+
+def test_the_same_words_are_a_new_withdrawal_only_well_after_the_first_was_closed() -> None:
+    queue = Queue()
+    assert not queue.commit(withdraw(), close(1), withdraw(at_ms=AT_MS + REPEAT_MS - 1)).is_new
+    assert queue.commit(withdraw(at_ms=AT_MS + REPEAT_MS)).record.is_withdrawn
+
+
+def test_a_shipped_order_waits_for_its_whole_refund() -> None:
+    queue = Queue(PaymentMethod.STRIPE)
+    queue.commit(SHIP, withdraw(), happens(events.Refund("one", copies={"Book A": 1})))
+    assert [finding.problem for finding in findings(queue.record)] == [Problem.RETURN_AWAITED]
+    assert not list(findings(queue.commit(happens(events.Refund())).record))
+
+
+@pytest.mark.parametrize("method", [PaymentMethod.PREPAYMENT, PaymentMethod.ON_COLLECTION])
+def test_a_withdrawal_cancels_an_unpaid_order(method: PaymentMethod) -> None:
+    queue = Queue(method, paid_cents=0)
+    record = queue.commit(withdraw(), withdraw(), happens(events.Restocked())).record
+    assert (record.bill.state, record.open_withdrawals, len(record.withdrawals)) == (BillState.LAPSED, (), 1)
+    assert queue.send_mail() == ["withdrawal", "newWithdrawal", "lapsed"]
+
+
+def test_a_payment_that_wins_the_race_against_a_withdrawal_leaves_the_order_held() -> None:
+    queue = Queue(PaymentMethod.STRIPE, paid_cents=0)
+    assert queue.commit(withdraw()).record.bill.state is BillState.CLOSING
+    assert queue.commit(happens(events.Received(TOTAL, "cs_1"))).record.bill.is_paid
+    assert isinstance(queue.commit(SHIP), commands.ChangeRefused)
+
+
+def test_unverified_withdrawals_only_alert_the_owner_and_never_block_the_customer() -> None:
+    queue = Queue(PaymentMethod.ON_COLLECTION, paid_cents=0)
+    queue.commit(*(withdraw(key, is_verified=False) for key in range(9)))
+    assert (len(queue.record.withdrawals), queue.send_mail()) == (OPEN_UNVERIFIED_MAX, [])
+    assert queue.record.is_to_be_packed
+    assert [finding.problem for finding in findings(queue.record)] == [Problem.WITHDRAWAL_UNVERIFIED]
+    for key in range(9, 30):
+        queue.commit(close(99), withdraw(key, is_verified=False))
+    assert len(queue.record.withdrawals) == WITHDRAWALS_MAX
+    assert queue.commit(withdraw(0)).record.bill.closing
+
+
+async def test_a_cancelled_transfer_owes_its_part_payment_and_the_rest_does_not_revive_it() -> None:
+    queue = Queue(paid_cents=1_000)
+    with pytest.raises(FailedPrecondition, match="only the shop"):
+        await queue.call("WithdrawOrder", billing_pb2.WithdrawOrderRequest(order_id=ID))
+    await queue.call("WithdrawOrder", billing_pb2.WithdrawOrderRequest(order_id=ID, any_method=True))
+    queue.commit(happens(events.RefundReported(RefundState.OWED, queue.record.bill.refunds[0].refund_id)))
+    assert (queue.record.bill.owed_cents, queue.send_mail()) == (1_000, ["attention"])
+    bill = queue.commit(happens(events.Received(TOTAL))).record.bill
+    assert (bill.is_paid, bill.refundable_cents) == (False, 0)
+
+
+def test_the_owner_is_told_to_unpack_a_cancelled_order() -> None:
+    queue = Queue(PaymentMethod.ON_COLLECTION, paid_cents=0)
+    record = queue.commit(PACK, happens(events.CustomerCancel())).record
+    assert "Put its books back on the shelf." in next(findings(record)).detail
+    assert (record.is_ready, queue.send_mail()[-1]) == (False, "attention")
+
+
+def test_an_unpaid_order_that_has_left_the_shop_is_not_cancelled() -> None:
+    queue = Queue()
+    assert not queue.commit(SHIP, commands.AddBooking(ID, bookings.Reversal(1), AT_MS, "ada")).record.bill.is_paid
+    assert isinstance(queue.commit(happens(events.CustomerCancel())), commands.ChangeRefused)
+    record = queue.commit(withdraw()).record
+    assert (record.bill.closing, record.is_withdrawn) == (None, True)
+
+
+@pytest.mark.parametrize("is_evicted", [False, True])
+@pytest.mark.parametrize("was_erased", [False, True])
+async def test_erasure_waits_for_an_open_withdrawal_and_then_removes_its_statement(
+    was_erased: bool, is_evicted: bool
+) -> None:
+    queue = Queue()
+    queue.commit(SHIP)
+    if was_erased:
+        await queue.call("ErasePersonalData", ERASE)
+    queue.commit(withdraw())
+    with pytest.raises(FailedPrecondition, match="withdrawal that is not dealt with"):
+        await queue.call("ErasePersonalData", ERASE)
+    queue.commit(close(1))
+    queue.send_mail()
+    assert not is_evicted or queue.try_to_evict()
+    await queue.call("ErasePersonalData", ERASE)
+    assert queue.machine.first_unrecorded(1)[0].withdrawals == (Withdrawal(AT_MS, True, "", b"", AT_MS, "ada"),)
+
+
+async def test_an_evicted_order_is_found_and_takes_a_withdrawal_unless_postgresql_is_down() -> None:
+    queue = Queue()
+    position = queue.record.position
+    assert queue.try_to_evict()
+    found = (await queue.call("FindOrder", pb.FindOrderRequest(position=position))).record
+    assert (found.order_id, found.delivery) == (ID, b"sealed")
+    with pytest.raises(NotFound):
+        await queue.call("FindOrder", pb.FindOrderRequest(position=position + 1))
+    queue.archive.failure = OSError("down")
+    with pytest.raises(Unavailable):
+        await queue.call("AddWithdrawal", request())
+    queue.archive.failure = None
+    assert (await queue.call("AddWithdrawal", request())).number == 1
+    assert isinstance(queue.commit(SHIP), commands.ChangeRefused)
+
+
+async def test_requests_without_effect_stay_out_of_the_log() -> None:
+    queue, link = Queue(), pb.SendLinkRequest(order_id=ID)
+    for key in range(WITHDRAWALS_MAX):
+        await queue.call("AddWithdrawal", request(key=f"{key:032}"))
+    await queue.call("SendLink", link)
+    index = queue.consensus.status.last_applied
+    await queue.call("SendLink", link)
+    numbers = [(await queue.call("AddWithdrawal", request(key=f"{key:032}"))).number for key in (1, 99)]
+    assert (numbers, queue.consensus.status.last_applied) == ([2, 0], index)
+
+
+def test_a_full_queue_still_takes_a_withdrawal() -> None:
+    queue = Queue()
+    queue.put(*map(words.order, range(2, 2 + words.BOUNDS.pending_max)))
+    assert isinstance(queue.commit(SHIP), commands.Full)
+    assert queue.commit(withdraw()).record.is_withdrawn
+
+
+@pytest.mark.parametrize("fields", [{"key": "A"}, {"statement": b""}, {"statement": bytes(4_097)}, {"order_id": "1"}])
+async def test_a_malformed_withdrawal_is_refused(fields: dict[str, object]) -> None:
+    with pytest.raises(InvalidArgument):
+        await Queue().call("AddWithdrawal", request(**fields))
+
+
+async def test_a_rejected_order_is_not_found() -> None:
+    queue = Harness()
+    position = queue.commit(words.rejection(1)).record.position
+    for method, message in (("FindOrder", pb.FindOrderRequest(position=position)), ("AddWithdrawal", request())):
+        with pytest.raises(NotFound):
+            await queue.call(method, message)
+
+
+def test_links_have_a_pause_and_a_total() -> None:
+    queue = Queue()
+
+    def sent_after(*times_ms: int) -> list[str]:
+        queue.commit(*(commands.SendLink(ID, AT_MS + at_ms) for at_ms in times_ms))
+        return queue.send_mail()
+
+    assert sent_after(0, 5 * LINK_PAUSE_MS) == ["link"], "the first one is still waiting"
+    assert sent_after(LINK_PAUSE_MS - 1) == []
+    assert sum(len(sent_after(turn * LINK_PAUSE_MS)) for turn in range(1, 50)) == LINKS_MAX - 1
+
+
+def test_an_order_without_email_gets_no_link() -> None:
+    assert Queue(PaymentMethod.CARD).commit(commands.SendLink(ID, AT_MS)).record.mails == ()
+
+
+def test_only_the_features_of_version_13_need_it() -> None:
+    newest = {name for name, command in QUEUE_COMMANDS.items() if commands.encode(command)[0] == 13}
+    assert newest == {
+        "Enqueue with a payee", "SendLink", "ChangeBill: customer_cancel", "AddWithdrawal", "CloseWithdrawals",
+    }  # fmt: skip
+    for change in (withdraw(), commands.SendLink(ID, AT_MS)):
+        assert commands.encode(replace(SHIP, archived=Queue().commit(change).record))[0] == 13
