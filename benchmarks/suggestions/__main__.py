@@ -102,7 +102,7 @@ def _report(kind: str, ways: dict[str, dict[str, Results]]) -> dict[str, Any]:
             print(f"  multilingual minus default, {label}: {mean:+.3f} (95% interval {low:+.3f} to {high:+.3f})")
     elif not kind.startswith(MEANING):
         share = summary["precision"] = round(fmean(precision(*each) for each in of_kind[_WORDS].lists), 3)
-        print(f"  precision of the word matches: {share:.3f}")
+        print(f"  precision before the divider: {share:.3f}")
     return summary
 
 

@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from benchmarks.processes import running_postgres
 from orchestrator.catalogue.discovery import Discovery
+from orchestrator.model.book_query import BookQuery
 from orchestrator.model.catalogue import Catalogue
 from suggestions.book_rows import text_of
 from suggestions.book_store import BookStore
@@ -55,8 +56,8 @@ class Rankings:
         return [book.book_id for book in found.books]
 
     async def search_by_words(self, query: str) -> Sequence[str]:
-        """Returns the books that the storefront lists first."""
-        return [entry.book_id for entry in self._catalogue.search(query, LIMIT)]
+        """Returns the books that the storefront lists before its divider."""
+        return [entry.book_id for entry in self._catalogue.search(BookQuery(text=query), range(LIMIT)).entries]
 
     async def search_by_full_text(self, query: str) -> Sequence[str]:
         return [book.book_id for book in await self._store.by_words(query, LIMIT, timeout_s=TIMEOUT_S)]

@@ -1,7 +1,7 @@
 """Serves the catalogue and the shop's settings from memory, so that browsing never waits for the database."""
 
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
 import msgspec
@@ -9,6 +9,7 @@ import msgspec
 from orchestrator.catalogue import book_finder
 from orchestrator.catalogue.catalogue_follower import CatalogueFollower, Loaded
 from orchestrator.catalogue.part import LIMIT_MAX, Part
+from orchestrator.model.book_query import BookQuery, Counts, Sort
 from orchestrator.model.catalogue import Entry
 from orchestrator.model.problems import BookNotFound, ComponentUnavailable
 from orchestrator.model.readiness import Component
@@ -17,6 +18,16 @@ from utils.domain.settings import ShopSettings
 
 _LOADING: Final = "prices and stock have not been loaded yet"
 _UNREADABLE: Final = "the shop's settings cannot be read"
+
+
+class Listing(msgspec.Struct, frozen=True):
+    """Works like `Results`, but each book is an entry of GET /books."""
+
+    books: list[dict[str, Any]]
+    total: int
+    corrected: str
+    counts: Counts
+    others: list[dict[str, Any]]
 
 
 class CatalogueCache:
@@ -93,10 +104,23 @@ class CatalogueCache:
                 return {**_listed(entry), "editions": [_listed(other) for other in catalogue.editions(entry)]}
         raise BookNotFound("We do not sell a book with this id.")
 
-    def book_ids(self, offset: int, limit: int) -> tuple[list[str], int]:
-        """Returns the book ids in a range of the listing, and the total number of listed books."""
+    def search(self, query: BookQuery, part: range, candidates: Sequence[str] = ()) -> Listing:
+        """Returns a `part` of a list of the storefront. See `Catalogue.search`."""
+        found = self._loaded().catalogue.search(query, part, candidates=candidates, with_counts=True)
+        assert found.counts is not None
+        books, others = ([_listed(entry) for entry in entries] for entries in (found.entries, found.others))
+        return Listing(books, found.total, found.corrected, found.counts, others)
+
+    def in_stock(self, book_ids: Sequence[str]) -> list[dict[str, Any]]:
+        """Returns those of the books that can be bought now."""
         catalogue = self._loaded().catalogue
-        return [entry.book_id for entry in catalogue.page(offset, limit)], catalogue.count()
+        entries = [entry for book_id in book_ids for entry in catalogue.with_id(book_id)]
+        return [_listed(entry) for entry in entries if entry.is_listed and entry.stock > 0]
+
+    def book_ids(self, offset: int, limit: int) -> tuple[list[str], int]:
+        """Returns the ids in a range of the books that the storefront's lists have, and the number of those books."""
+        found = self._loaded().catalogue.search(BookQuery(sort=Sort.TITLE), range(offset, offset + limit))
+        return [entry.book_id for entry in found.entries], found.total
 
     def _loaded(self) -> Loaded:
         if (loaded := self._follower.loaded) is None:

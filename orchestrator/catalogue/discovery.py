@@ -8,6 +8,7 @@ from typing import Final, TypeVar
 from orchestrator.catalogue.book_finder import BookFinder
 from orchestrator.catalogue.part import number_of
 from orchestrator.clients.suggestions import FoundBooks, RecommendedBooks, SuggestionsClient
+from orchestrator.model.book_query import BookQuery
 from orchestrator.model.problems import ComponentUnavailable, QueryInvalid
 from utils.domain.order import ITEMS_MAX, TITLE_LENGTH_MAX
 from utils.observe.logging import get_logger
@@ -48,7 +49,7 @@ class Discovery:
         if (catalogue := self._finder.cached()) is None:
             return self._by_meaning(query, limit)
         with self._slot():
-            books = [entry.book().book for entry in catalogue.search(query, limit)]
+            books = [entry.book().book for entry in catalogue.search(BookQuery(text=query), range(limit)).entries]
         try:
             similar = self._by_meaning(query, limit) if len(books) < limit else _NO_OTHERS
         except ComponentUnavailable:

@@ -1,10 +1,10 @@
-"""Searches the catalogue's rows in memory, and ranks the matches."""
+"""Searches, filters, counts and sorts the catalogue's rows in memory."""
 
 import threading
 from array import array
 from bisect import bisect_left, insort
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final
 
@@ -12,34 +12,54 @@ import msgspec
 import numpy as np
 from numpy.typing import NDArray
 
-from orchestrator.model.postings import Mask, grown
+from orchestrator.model.book_query import BookQuery, Choice, Counts, Sort
+from orchestrator.model.facets import Facet, is_one_off, key_of, values_of
+from orchestrator.model.postings import Mask, Postings, grown, mask_of
 from orchestrator.model.word_index import WordIndex
 from orchestrator.model.words import folded
 from utils.catalogue import CatalogueBook
-from utils.domain import spelling
 
+# The number of values of a facet that are offered, apart from the chosen ones.
+CHOICES_MAX: Final = 30
 # This exceeds any score of words.
 _EXACT_SCORE: Final = 100
 # Titles are sorted by their first bytes.
 _TITLE_BYTES: Final = 64
-_NEW_NAMES: Final = frozenset(
-    "new brandnew neu neuware verlagsneu neuf nuevo nuovo nieuw novo nowa nowy ny uus uusi".split()  # noqa: SIM905
-)
+_PLACEHOLDER_SUBJECT: Final = "sampler"
+_SAMPLES_BEFORE_PLACEHOLDERS: Final = 18
 
 
 class Offer(msgspec.Struct, frozen=True, gc=False):
+    price_cents: int
     in_stock: bool
+
+
+class Rows(msgspec.Struct, frozen=True):
+    """A range of the matching rows."""
+
+    rows: list[int]
+    total: int
+    corrected: str
+    # None unless counts were requested.
+    counts: Counts | None
+    # The candidates that pass the filters but do not match the text, in their given order.
+    others: list[int]
 
 
 class BookIndex:
     """Thread-safe, for one writer. A write never waits for a query: the next holder of the lock applies it."""
 
-    def __init__(self) -> None:
+    def __init__(self, samples: Sequence[CatalogueBook]) -> None:
+        """The sample books occupy the first rows."""
         self._lock = threading.Lock()
         self._backlog: deque[tuple[int, CatalogueBook | Offer | None]] = deque()
         self._words = WordIndex()
+        self._facets = {facet: _FacetIndex(facet) for facet in Facet}
+        self._sample_rows = np.array(_arranged(samples), np.int32)
         self._titles: dict[int, bytes] = {}
         self._by_title = array("i")
+        self._years = np.zeros(0, np.int32)
+        self._prices = np.zeros(0, np.int64)
         self._is_listed, self._in_stock, self._is_one_off = (np.zeros(0, np.bool_) for _ in range(3))
 
     def put(self, row: int, change: CatalogueBook | Offer | None) -> None:
@@ -51,35 +71,85 @@ class BookIndex:
             finally:
                 self._lock.release()
 
-    def search(self, text: str, limit: int, exact: list[int]) -> list[int]:
-        """Returns the best rows. The `exact` rows match the text whatever their words, and come first."""
+    def search(
+        self, query: BookQuery, part: range, *, exact: list[int], candidates: list[int], with_counts: bool
+    ) -> Rows:
+        """Returns a `part` of the results. The `exact` rows match the text whatever their words, and come first."""
         with self._current() as shown:
-            scores = self._scores(text, exact, shown)
-            rows = np.array(self._by_title, np.int32)
-            rows = rows[scores[rows] > 0]
-            # Among equal scores, books in stock come first. The stable sort then keeps the order of the titles.
-            ranks = -2 * scores[rows].astype(np.int16) - self._in_stock[rows]
-            return rows[np.argsort(ranks, kind="stable")[:limit]].tolist()  # type: ignore[no-any-return]
+            scores, corrected = np.zeros(len(shown), np.uint8), ""
+            if query.text:
+                scores, corrected = self._scores(query.text, exact, shown)
+            matches = scores > 0 if query.text else shown
+            filters = self._filters(query)
+            allowed = _passing(shown, filters)
+            found = matches & allowed
+            return Rows(
+                self._sorted(found, query.sort, scores, part),
+                int(np.count_nonzero(found)),
+                corrected,
+                self._counts(query, matches, filters) if with_counts else None,
+                [row for row in candidates if row < len(shown) and allowed[row] and not matches[row]],
+            )
 
     @contextmanager
     def _current(self) -> Iterator[Mask]:
-        """Yields the rows that a search may return."""
+        """Yields the rows that lists show."""
         with self._lock:
             self._catch_up()
             yield self._is_listed & (self._in_stock | ~self._is_one_off)
 
-    def _scores(self, text: str, exact: list[int], shown: Mask) -> NDArray[np.uint8]:
+    def _scores(self, text: str, exact: list[int], shown: Mask) -> tuple[NDArray[np.uint8], str]:
         exact = [row for row in exact if row < len(shown) and shown[row]]
         matches = self._words.match(text, shown)
         # What looked like a typo is a book's code, or its title in another spelling.
-        scores = np.zeros_like(matches.scores) if exact and matches.has_typo else matches.scores
+        scores = np.zeros_like(matches.scores) if exact and matches.corrected else matches.scores
         scores[exact] = _EXACT_SCORE
-        return scores
+        return scores, "" if exact else matches.corrected
+
+    def _filters(self, query: BookQuery) -> dict[str, Mask]:
+        filters: dict[str, Mask] = {}
+        for facet, index in self._facets.items():
+            if values := _chosen(query, facet):
+                filters[facet] = mask_of(index.rows_with(values), len(self._prices))
+        if query.min_cents is not None:
+            filters["min"] = self._prices >= query.min_cents
+        if query.max_cents is not None:
+            filters["max"] = self._prices <= query.max_cents
+        if query.in_stock:
+            filters["stock"] = self._in_stock
+        return filters
+
+    def _counts(self, query: BookQuery, matches: Mask, filters: dict[str, Mask]) -> Counts:
+        """A facet's own filter does not apply to its counts, because choosing a second value widens the results."""
+        choices = {
+            facet: index.choices(_passing(matches, filters, but=facet), _chosen(query, facet))
+            for facet, index in self._facets.items()
+        }
+        return Counts(choices, int(np.count_nonzero(_passing(matches, filters) & self._in_stock)))
+
+    def _sorted(self, found: Mask, sort: Sort, scores: NDArray[np.uint8], part: range) -> list[int]:
+        rows = np.array(self._by_title, np.int32)
+        if sort is Sort.RELEVANCE:
+            rows = np.concatenate((rows[rows >= len(self._sample_rows)], self._sample_rows))
+        rows = rows[found[rows]]
+        if sort is Sort.TITLE or part.start >= len(rows):
+            return rows[part.start : part.stop].tolist()  # type: ignore[no-any-return]
+        if sort is Sort.RELEVANCE:
+            ranks = -2 * scores[rows].astype(np.int64) - self._in_stock[rows]
+        elif sort is Sort.NEWEST:
+            # Year 0 means unknown.
+            ranks = np.where(self._years[rows], -self._years[rows].astype(np.int64), np.iinfo(np.int32).max)
+        else:
+            ranks = self._prices[rows] * (1 if sort is Sort.CHEAPEST else -1)
+        # Each row's position breaks ties, so that no book appears on two pages.
+        keys = np.sort(ranks * len(rows) + np.arange(len(rows)))
+        return rows[keys[part.start : part.stop] % len(rows)].tolist()  # type: ignore[no-any-return]
 
     def _catch_up(self) -> None:
         while self._backlog:
             row, change = self._backlog.popleft()
-            if row >= len(self._is_listed):
+            if row >= len(self._prices):
+                self._years, self._prices = grown(self._years, row + 1), grown(self._prices, row + 1)
                 flags = self._is_listed, self._in_stock, self._is_one_off
                 self._is_listed, self._in_stock, self._is_one_off = (grown(column, row + 1) for column in flags)
             if isinstance(change, CatalogueBook):
@@ -87,11 +157,15 @@ class BookIndex:
             else:
                 self._is_listed[row] = change is not None
                 if change is not None:
-                    self._in_stock[row] = change.in_stock
+                    self._prices[row], self._in_stock[row] = change.price_cents, change.in_stock
 
     def _put_book(self, row: int, book: CatalogueBook) -> None:
         old_title = self._titles.get(row)
-        self._words.put(row, book, replaces=old_title is not None)
+        replaces = old_title is not None
+        self._words.put(row, book, replaces=replaces)
+        for facet, values in values_of(book).items():
+            self._facets[facet].put(row, values, replaces=replaces)
+        self._years[row] = book.year if abs(book.year) <= np.iinfo(np.int16).max else 0
         self._is_one_off[row] = is_one_off(book.condition)
         title = _sorting_key(book)
         if title != old_title:
@@ -101,12 +175,68 @@ class BookIndex:
             insort(self._by_title, row, key=self._titles.__getitem__)
 
 
-def is_one_off(condition: str) -> bool:
-    """Returns whether a book in this condition is a particular copy, which the shop cannot order again."""
-    return bool(condition) and spelling.key(condition) not in _NEW_NAMES
+class _FacetIndex:
+    def __init__(self, facet: Facet) -> None:
+        self._facet = facet
+        self._terms: dict[str, int] = {}
+        # The latest spelling of each term, so that a correction shows.
+        self._values: list[str] = []
+        self._postings = Postings()
+
+    def put(self, row: int, values: Sequence[str], *, replaces: bool) -> None:
+        terms = []
+        for value in values:
+            term = self._terms.setdefault(key_of(self._facet, value), len(self._values))
+            self._values[term : term + 1] = (value,)
+            if term not in terms:
+                terms.append(term)
+        self._postings.put(row, terms, replaces=replaces)
+
+    def rows_with(self, values: Sequence[str]) -> NDArray[np.int32]:
+        return self._postings.rows_with([term for term in map(self._term, values) if term is not None])
+
+    def choices(self, rows: Mask, chosen: Sequence[str]) -> list[Choice]:
+        counts = self._postings.counts(rows, len(self._values))
+        choices = []
+        for value in chosen:
+            if (term := self._term(value)) is None:
+                choices.append(Choice(value, 0, is_chosen=True))
+            else:
+                choices.append(Choice(self._values[term], int(counts[term]), is_chosen=True))
+                counts[term] = 0
+        terms = np.flatnonzero(counts)
+        common = terms[np.argsort(-counts[terms], kind="stable")[:CHOICES_MAX]]
+        others = [Choice(self._values[term], int(counts[term]), is_chosen=False) for term in common]
+        return choices + sorted(others, key=lambda choice: (-choice.count, folded(choice.value)))
+
+    def _term(self, value: str) -> int | None:
+        return self._terms.get(key_of(self._facet, value))
+
+
+def _chosen(query: BookQuery, facet: Facet) -> list[str]:
+    return [value for other, value in query.chosen if other is facet]
+
+
+def _passing(rows: Mask, filters: dict[str, Mask], but: str = "") -> Mask:
+    for name, mask in filters.items():
+        if name != but:
+            rows = rows & mask
+    return rows
 
 
 def _sorting_key(book: CatalogueBook) -> bytes:
     """Ignores case, accents and leading quotes. The id makes the key unique, and the same on every orchestrator."""
     title = folded(book.title).lstrip("\"'“”„‘’«»¿¡([. ").encode(errors="replace")[:_TITLE_BYTES]
     return title + b"\0" + book.book_id.removeprefix("own-").encode()
+
+
+def _arranged(samples: Sequence[CatalogueBook]) -> list[int]:
+    """Orders the sample books so that neighbours differ in subject, and the placeholder books do not come first."""
+    placeholders = [row for row, book in enumerate(samples) if _PLACEHOLDER_SUBJECT in book.subjects]
+    waiting = [row for row in range(len(samples)) if row not in placeholders]
+    rows: list[int] = []
+    while waiting:
+        last = samples[rows[-1]].subjects[:1] if rows else ()
+        rows.append(next((row for row in waiting if samples[row].subjects[:1] != last), waiting[0]))
+        waiting.remove(rows[-1])
+    return [*rows[:_SAMPLES_BEFORE_PLACEHOLDERS], *placeholders, *rows[_SAMPLES_BEFORE_PLACEHOLDERS:]]

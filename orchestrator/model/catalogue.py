@@ -12,7 +12,9 @@ from msgspec.structs import replace
 from sortedcontainers import SortedList
 from stdnum import isbn
 
-from orchestrator.model.book_index import BookIndex, Offer, is_one_off
+from orchestrator.model.book_index import BookIndex, Offer
+from orchestrator.model.book_query import BookQuery, Counts
+from orchestrator.model.facets import is_one_off
 from orchestrator.model.name_index import NameIndex
 from utils.catalogue import CatalogueBook
 from utils.catalogue.details import BookDetails, book_of, decode, own_book_id
@@ -57,7 +59,7 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def is_shown(self) -> bool:
-        """Whether searches and the lists of other editions have the book. They leave out a sold one-off."""
+        """Whether the storefront's lists have the book. They leave out a one-off that has been sold."""
         return self.is_listed and (self.stock > 0 or not is_one_off(self.book().condition))
 
     def book(self) -> CatalogueBook:
@@ -65,6 +67,18 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
         if self.details:
             return _decoded(self.key, self.details, self.sample)
         return self.sample or book_of(self.key, BookDetails())
+
+
+class Results(msgspec.Struct, frozen=True):
+    """A range of the books that match a query."""
+
+    entries: list[Entry]
+    total: int
+    # The text that was searched for instead of a misspelt one, or "".
+    corrected: str
+    counts: Counts | None
+    # The candidates that pass the filters but do not match the text.
+    others: list[Entry]
 
 
 class Catalogue:
@@ -78,7 +92,7 @@ class Catalogue:
         self._sample_count = len(samples)
         self._names = NameIndex()
         # The index has its own lock, so that a search never delays the lookups of an order.
-        self._index = BookIndex()
+        self._index = BookIndex(samples)
         # Holds a (title, key) pair for each listed book, except for the sample books.
         self._own = SortedList()
         self._listed_samples = SortedList()
@@ -141,13 +155,17 @@ class Catalogue:
         others = {other.key: other for other in found if other.is_shown and other.key != entry.key}
         return sorted(others.values(), key=lambda other: (not other.stock, other.price_cents, other.key))[:EDITIONS_MAX]
 
-    def search(self, text: str, limit: int) -> list[Entry]:
-        """Returns the books that have the text's words, or whose SKU, ISBN or title it is. The best match is first."""
+    def search(
+        self, query: BookQuery, part: range, *, candidates: Sequence[str] = (), with_counts: bool = False
+    ) -> Results:
+        """Returns a `part` of the results. `candidates` are the ids of books that may be offered after them."""
         with self._lock:
-            exact = [row for name in _exact_names(text) for row in self._names.rows(name, _EXACT_MAX)]
-        rows = self._index.search(text, limit, exact)
+            exact = [row for name in _exact_names(query.text) for row in self._names.rows(name, _EXACT_MAX)]
+            rows = [row for book_id in candidates for row in self._names.rows(f"id {book_id}", 1)]
+        found = self._index.search(query, part, exact=exact, candidates=rows, with_counts=with_counts)
         with self._lock:
-            return [self._entries[row] for row in rows]
+            entries, others = ([self._entries[row] for row in rows] for rows in (found.rows, found.others))
+        return Results(entries, found.total, found.corrected, found.counts, others)
 
     def count(self) -> int:
         """Returns the number of listed books."""
@@ -249,7 +267,7 @@ def _sku_name(sku: str) -> str:
 
 
 def _offer(entry: Entry) -> Offer | None:
-    return Offer(entry.stock > 0) if entry.is_listed else None
+    return Offer(entry.price_cents or 0, entry.stock > 0) if entry.is_listed else None
 
 
 def _edition_names(book: CatalogueBook) -> list[str]:

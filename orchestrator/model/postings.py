@@ -49,6 +49,11 @@ class Postings:
             is_wanted |= self._terms[: self._size] == term
         return self._rows[: self._size][is_wanted]
 
+    def counts(self, rows: Mask, terms: int) -> NDArray[np.intp]:
+        """Returns how many of the rows have each term. `terms` is the number of terms."""
+        self._compact()
+        return np.bincount(self._terms[: self._size][rows[self._rows[: self._size]]], minlength=terms)
+
     def _compact(self) -> None:
         if not self._has_replaced:
             return
@@ -67,3 +72,9 @@ def grown(values: _Array, length: int) -> _Array:
     longer = np.zeros(max(_CAPACITY_MIN, length * 3 // 2), values.dtype)
     longer[: len(values)] = values
     return longer  # type: ignore[return-value]
+
+
+def mask_of(rows: NDArray[np.int32] | list[int], length: int) -> Mask:
+    mask = np.zeros(length, np.bool_)
+    mask[rows] = True
+    return mask

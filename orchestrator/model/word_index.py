@@ -1,5 +1,6 @@
 """Finds the books that have every word of a query in their title, author or subjects, and corrects typos."""
 
+import re
 from collections import defaultdict
 from collections.abc import Iterable
 from typing import Final
@@ -11,7 +12,7 @@ from rapidfuzz import process
 from rapidfuzz.distance import OSA
 
 from orchestrator.model.postings import Mask, Postings
-from orchestrator.model.words import indexed_words, query_words
+from orchestrator.model.words import folded, indexed_words, query_words
 from utils.catalogue import CatalogueBook
 
 # Further words of a query are ignored, because each takes a scan of the index.
@@ -34,7 +35,8 @@ Scores = NDArray[np.uint8]
 class Matches(msgspec.Struct, frozen=True):
     # The score of each row. It is 0 if the row does not match.
     scores: Scores
-    has_typo: bool
+    # The query as it was understood, if it had a typo.
+    corrected: str = ""
 
 
 class WordIndex:
@@ -66,7 +68,9 @@ class WordIndex:
         words |= {word: self._scores((correction,), shown) for word, correction in corrections.items()}
         total = sum(words.values(), np.zeros(len(shown), np.uint8))
         scores = total * _having((words[word] for word in required), shown)
-        return Matches(scores, bool(corrections))
+        if not corrections:
+            return Matches(scores)
+        return Matches(scores, re.sub(r"\w+", lambda word: corrections.get(word[0], word[0]), folded(query)))
 
     def _corrections(self, suspects: list[str], rows: Mask, *, is_alone: bool) -> dict[str, str]:
         """Returns the nearest word for each suspect, such that one of the rows has them all. Otherwise returns {}."""

@@ -156,7 +156,7 @@ def test_a_partial_listing_includes_the_total_number_of_books(
 def test_ids_are_listed_by_range(shop: Shop) -> None:
     shop.database.add("Solaris")
     shop.follower.refresh()
-    assert shop.cache.book_ids(0, 2) == ([own_book_id("Solaris"), "book-a"], 3)
+    assert shop.cache.book_ids(1, 2) == (["book-b", own_book_id("Solaris")], 3)
 
 
 def test_a_title_with_many_copies_leaves_room_for_the_other_titles(shop: Shop) -> None:

@@ -1,14 +1,20 @@
-"""Tests the catalogue's index: words, typos, ranking, and changes to books."""
+"""Tests the catalogue's index: words, typos, filters with their counts, sort orders, and changes to books."""
+
+from typing import Any
 
 import pytest
 
-from orchestrator.catalogue.catalogue_cache import CatalogueCache
+from orchestrator.catalogue.catalogue_cache import CatalogueCache, Listing
 from orchestrator.catalogue.catalogue_follower import CatalogueFollower
 from orchestrator.clients.database import Stock
 from orchestrator.model.book_index import BookIndex, Offer
+from orchestrator.model.book_query import BookQuery, Sort
+from orchestrator.model.facets import Facet, authors_of, language_code
 from tests.unit.orchestrator.fakes import FakeDatabase
 from utils.catalogue import CatalogueBook, load_catalogue
 from utils.catalogue.details import own_book_id
+
+SUBJECT, AUTHOR, LANGUAGE, FORMAT, CONDITION = Facet
 
 
 class Shop:
@@ -20,12 +26,15 @@ class Shop:
         self.follower = CatalogueFollower(self.database, samples)
         self.cache = CatalogueCache(self.follower)
 
-    def search(self, text: str) -> list[CatalogueBook]:
+    def search(self, text: str = "", part: range = range(50), **query: Any) -> Listing:
         self.follower.refresh()
-        return [entry.book() for entry in self.follower.loaded.catalogue.search(text, 50)]
+        return self.cache.search(BookQuery(text=text, **query), part)
 
-    def titles(self, text: str) -> list[str]:
-        return [book.title for book in self.search(text)]
+    def titles(self, text: str = "", part: range = range(50), **query: Any) -> list[str]:
+        return [book["title"] for book in self.search(text, part, **query).books]
+
+    def counts(self, facet: Facet, text: str = "", **query: Any) -> dict[str, int]:
+        return {choice.value: choice.count for choice in self.search(text, **query).counts.choices[facet]}
 
 
 @pytest.fixture(scope="module")
@@ -46,51 +55,53 @@ def samples() -> Shop:
 @pytest.fixture
 def shop() -> Shop:
     shop = Shop()
-    shop.add("Éclair", subjects=("garden",), condition="Neu")
-    shop.add("apples", subjects=("garden",))
-    shop.add("Zinnia", subjects=("garden",), condition="Used - Good")
-    shop.add("Moss", subjects=("garden",))
+    shop.add("Éclair", 1250, year=2001, subjects=("Cuisine", "cuisine"), language="French", format="Paperback")
+    shop.add("apples", 300, 0, year=-50, subjects=("CUISINE", "Gärten"), language="de", format="Hardcover")
+    shop.add("Zinnia", 900, subjects=("garten",), language="Deutsch", format="paperback", condition="Used - Good")
+    shop.add("Moss", 900, year=2020, subjects=("garten",), language="ger; Elvish", condition="Neu")
     return shop
 
 
 def test_a_word_is_not_found_inside_another_word(samples: Shop) -> None:
-    books = samples.search("war")
-    assert books[0].title in {"The Art of War", "War and Peace", "The War of the Worlds"}
+    books = samples.search("war").books
+    assert books[0]["title"] in {"The Art of War", "War and Peace", "The War of the Worlds"}
     for book in books:
-        assert "war" in f"{book.title} {' '.join(book.subjects)}".lower().split()
+        assert "war" in f"{book['title']} {' '.join(book['subjects'])}".lower().split()
     assert "Clean Code" in samples.titles("programming")
     assert samples.titles("soft") == []
 
 
 @pytest.mark.parametrize(
-    ("text", "title"),
+    ("text", "title", "corrected"),
     [
-        ("hary poter", "Harry Potter"),
-        ("frankenstien", "Frankenstein"),
-        ("dostojevski crime", "Crime and Punishment"),
-        ("Dune by Frank Herbert", "Dune"),
-        ("jrr tolkien hobbit", "The Hobbit"),
-        ("J.K. Rowling", "Harry Potter"),
-        ("hitchhikers guide", "The Hitchhiker's Guide to the Galaxy"),
-        ("Hitchhiker’s", "The Hitchhiker's Guide to the Galaxy"),
-        ("etranger ETONNE", "L’Étranger étonné"),
-        ("effective c++", "Effective C++"),
-        ("ノルウェイ", "ノルウェイの森"),
-        ("村上 森", "ノルウェイの森"),
-        ("红楼", "红楼梦"),
-        ("प्रेमचंद", "गोदान"),
-        ("978-0-340-96019-6", "Die Blechtrommel"),
-        ("ISBN 0340960191", "Die Blechtrommel"),
-        ("u-17", "Die Blechtrommel"),
+        ("hary poter", "Harry Potter", "harry potter"),
+        ("frankenstien", "Frankenstein", "frankenstein"),
+        ("dostojevski crime", "Crime and Punishment", "dostoevsky crime"),
+        ("Dune by Frank Herbert", "Dune", ""),
+        ("jrr tolkien hobbit", "The Hobbit", ""),
+        ("J.K. Rowling", "Harry Potter", ""),
+        ("hitchhikers guide", "The Hitchhiker's Guide to the Galaxy", ""),
+        ("Hitchhiker’s", "The Hitchhiker's Guide to the Galaxy", ""),
+        ("etranger ETONNE", "L’Étranger étonné", ""),
+        ("effective c++", "Effective C++", ""),
+        ("ノルウェイ", "ノルウェイの森", ""),
+        ("村上 森", "ノルウェイの森", ""),
+        ("红楼", "红楼梦", ""),
+        ("प्रेमचंद", "गोदान", ""),
+        ("978-0-340-96019-6", "Die Blechtrommel", ""),
+        ("ISBN 0340960191", "Die Blechtrommel", ""),
+        ("u-17", "Die Blechtrommel", ""),
     ],
 )
-def test_a_book_is_found_as_people_type_it(samples: Shop, text: str, title: str) -> None:
-    assert samples.titles(text)[0] == title
+def test_a_book_is_found_as_people_type_it(samples: Shop, text: str, title: str, corrected: str) -> None:
+    found = samples.search(text)
+    assert (found.books[0]["title"], found.corrected) == (title, corrected)
 
 
 @pytest.mark.parametrize("text", ["Guenter Grass", "Günter Grass"])
 def test_an_umlaut_equals_its_transcription(samples: Shop, text: str) -> None:
     assert {"Die Blechtrommel", "Katz und Maus"} <= set(samples.titles(text))
+    assert samples.search(text).corrected == ""
 
 
 @pytest.mark.parametrize("text", ["1985", "978-0-340-96019-7", "bizard", "hary potter", "?!", "森林", "x " * 100])
@@ -112,33 +123,101 @@ def test_a_whole_title_comes_before_words_in_titles_authors_and_subjects() -> No
     assert shop.titles("rose") == ["The Rose", "One Rose", "A Rose Garden", "Beds", "About Roses"]
 
 
-def test_a_sold_one_off_is_not_found_until_it_is_back(shop: Shop) -> None:
+def test_the_placeholder_books_do_not_come_first() -> None:
+    titles = Shop(*load_catalogue()).titles()
+    assert (titles[0], titles.index("Book A")) == ("Harry Potter", 18)
+
+
+def test_spellings_of_a_value_are_counted_together(shop: Shop) -> None:
+    assert shop.counts(SUBJECT) == {"garten": 3, "CUISINE": 2}
+    assert shop.counts(LANGUAGE) == {"ger": 3, "Elvish": 1, "French": 1}
+    assert shop.counts(CONDITION) == {"Neu": 3, "Used - Good": 1}
+    assert shop.titles(chosen=((LANGUAGE, "allemand"), (SUBJECT, "GÄRTEN"), (FORMAT, "Paperback"))) == ["Zinnia"]
+
+
+def test_a_count_applies_every_filter_but_its_own(shop: Shop) -> None:
+    chosen = (FORMAT, "paperback"), (SUBJECT, "cuisine")
+    assert shop.titles(chosen=chosen) == ["Éclair"]
+    assert shop.counts(FORMAT, chosen=chosen) == {"paperback": 1, "Hardcover": 1}
+    assert shop.counts(FORMAT, chosen=chosen, in_stock=True) == {"paperback": 1}
+    assert shop.counts(SUBJECT, "zinnia", chosen=chosen) == {"CUISINE": 0, "garten": 1}
+    assert shop.titles(chosen=(*chosen, (FORMAT, "hardcover"))) == ["Éclair", "apples"]
+    assert shop.search(chosen=chosen[1:]).counts.in_stock == 1
+    assert shop.counts(AUTHOR, chosen=((AUTHOR, "Nobody"),)) == {"Nobody": 0}
+
+
+def test_a_price_range_includes_its_ends(shop: Shop) -> None:
+    assert shop.titles(min_cents=900, max_cents=1249) == ["Moss", "Zinnia"]
+    assert shop.titles(max_cents=300) == ["apples"]
+
+
+@pytest.mark.parametrize(
+    ("sort", "titles"),
+    [
+        (Sort.RELEVANCE, ["Éclair", "Moss", "Zinnia", "apples"]),
+        (Sort.TITLE, ["apples", "Éclair", "Moss", "Zinnia"]),
+        (Sort.CHEAPEST, ["apples", "Moss", "Zinnia", "Éclair"]),
+        (Sort.DEAREST, ["Éclair", "Moss", "Zinnia", "apples"]),
+        (Sort.NEWEST, ["Moss", "Éclair", "apples", "Zinnia"]),
+    ],
+)
+def test_pages_follow_the_sort_order(shop: Shop, sort: Sort, titles: list[str]) -> None:
+    assert [title for start in (0, 2, 4) for title in shop.titles("", range(start, start + 2), sort=sort)] == titles
+
+
+def test_a_sold_one_off_leaves_the_lists_until_it_is_back(shop: Shop) -> None:
     shop.add("Zinnia [2]", title="Zinnia", author="A. Bell")
     shop.add("Zinnia", stock=0, author="A. Bell", condition="Used - Good")
-    shop.database.stocks["Éclair"] = Stock(0, 2, 0)
-    assert [book.key for book in shop.search("zinnia")] == ["Zinnia [2]"]
-    assert shop.titles("garden") == ["apples", "Moss", "Éclair"]
+    assert shop.titles(sort=Sort.TITLE) == ["apples", "Éclair", "Moss", "Zinnia"]
+    assert shop.counts(CONDITION) == {"new": 4}
+    assert own_book_id("Zinnia") not in shop.cache.book_ids(0, 10)[0]
     assert shop.cache.book(own_book_id("Zinnia [2]"))["editions"] == []
     assert shop.cache.book(own_book_id("Zinnia"))["stock"] == 0
     shop.database.stocks["Zinnia"] = Stock(1, 2, 0)
     assert shop.titles("zinnia") == ["Zinnia", "Zinnia"]
 
 
-def test_edits_and_removals_reach_the_words_and_the_order(shop: Shop) -> None:
+def test_edits_and_removals_reach_words_counts_and_order(shop: Shop) -> None:
     for number in range(300):
-        shop.add("Moss", title=f"Algae {number}", subjects=("garden", f"sea {number}"))
+        shop.add("Moss", title=f"Algae {number}", subjects=(f"sea {number}",))
         shop.follower.refresh()
     shop.add("Zinnia", removed=True)
-    assert shop.titles("garden") == ["Algae 299", "apples", "Éclair"]
+    assert shop.titles(sort=Sort.TITLE) == ["Algae 299", "apples", "Éclair"]
     assert (shop.titles("moss"), shop.titles("298"), shop.titles("algae sea 299")) == ([], [], ["Algae 299"])
+    assert shop.counts(SUBJECT) == {"CUISINE": 2, "garten": 1, "sea 299": 1}
     shop.add("Zinnia")
     assert shop.titles("zinnia") == ["Zinnia"]
 
 
+def test_candidates_obey_the_filters_and_do_not_repeat_matches(shop: Shop) -> None:
+    shop.follower.refresh()
+    candidates = [own_book_id(key) for key in ("Zinnia", "unknown", "Éclair", "apples", "Moss")]
+    found = shop.cache.search(BookQuery(text="moss", chosen=((SUBJECT, "garten"),)), range(9), candidates)
+    assert [book["title"] for book in found.others] == ["Zinnia", "apples"]
+
+
 def test_a_stock_change_does_not_wait_for_a_running_query() -> None:
     book = load_catalogue()[0]
-    index = BookIndex()
+    index = BookIndex([book])
     index.put(0, book)
     with index._current():
-        index.put(0, Offer(in_stock=True))
-    assert index.search(book.title, 1, exact=[]) == [0]
+        index.put(0, Offer(100, in_stock=True))
+    assert index.search(BookQuery(), range(1), exact=[], candidates=[], with_counts=False).rows == [0]
+
+
+@pytest.mark.parametrize(
+    ("text", "authors"),
+    [
+        ("Gene Kim, Kevin Behr and George Spafford", ["Gene Kim", "Kevin Behr", "George Spafford"]),
+        ("Herbert, Frank; Le Guin, Ursula K.", ["Herbert, Frank", "Le Guin, Ursula K."]),
+        ("Arkady and Boris Strugatsky", ["Arkady and Boris Strugatsky"]),
+        ("", []),
+    ],
+)
+def test_each_of_several_authors_is_a_value(text: str, authors: list[str]) -> None:
+    assert authors_of(text) == authors
+
+
+def test_languages_are_recognised_by_code_and_name() -> None:
+    names = ("en-GB", "ENG", "Englisch", "fre", "Français", "日本語", "Eesti", "Elvish")
+    assert [language_code(name) for name in names] == ["en", "en", "en", "fr", "fr", "ja", "et", ""]
