@@ -19,6 +19,7 @@ from orchestrator.clients.history import HistoryClient
 from orchestrator.model import problems
 from orchestrator.model.history import OrderHistory
 from orchestrator.model.readiness import Component
+from orchestrator.order_links import OrderLinks
 from orchestrator.quotes import quote
 from orchestrator.responses import json_response
 from orchestrator.status.history import clock_response, shiviz_response, trace_response
@@ -57,6 +58,8 @@ class Routes:
     # Covers only what accepting an order needs. It defaults to `probe`.
     checkout_probe: Probe | None = None
     billing: Billing | None = None
+    # Without it, no response has `orderPath`.
+    links: OrderLinks | None = None
     _api: bytes = field(default_factory=API_FILE.read_bytes, init=False, repr=False)
 
     def blueprint(self) -> Blueprint:
@@ -112,7 +115,7 @@ class Routes:
                 "Your order is accepted and still being processed; you do not need to order again.",
                 order_id=record.order_id,
             )
-        return self._order(record)
+        return self._order(record, **self._page_link(record))
 
     def checkout_async(self) -> Response:
         _, record = self._accepted(waits=False)
@@ -127,7 +130,7 @@ class Routes:
             headers["Preference-Applied"] = "respond-async"
         # A retry gets the same response as the first request, even if the order has completed since then.
         body = {"orderId": record.order_id, "status": responses.STATUSES[OrderState.PENDING]}
-        return json_response(body, status=status, headers=headers)
+        return json_response(body | self._page_link(record), status=status, headers=headers)
 
     def get_outcome(self) -> Response:
         """Returns the outcome of an earlier checkout to a client that never received the response."""
@@ -136,7 +139,7 @@ class Routes:
             raise problems.KeyInvalid("Idempotency-Key is required: send the key of the checkout to look up.")
         record = self.checkout.outcome(key)
         g.order_id = record.order_id
-        return self._order(record)
+        return self._order(record, **self._page_link(record))
 
     def get_order(self, order_id: str) -> Response:
         return self._order(self.checkout.order(order_id, wait_s=_wait_s()))
@@ -219,9 +222,13 @@ class Routes:
         _trace_outcome(record)
         return ticket, record
 
-    def _order(self, record: OrderRecord) -> Response:
+    def _order(self, record: OrderRecord, **fields: str) -> Response:
         _trace_outcome(record)
-        return json_response(responses.order_response(record, self.cache.known_settings(_SETTINGS_WAIT_S)))
+        return json_response(responses.order_response(record, self.cache.known_settings(_SETTINGS_WAIT_S)) | fields)
+
+    def _page_link(self, record: OrderRecord) -> dict[str, str]:
+        """The page shows the address, so its path is only for a client that has placed the order or knows its key."""
+        return {"orderPath": self.links.page_path(record.order_id)} if self.links and record.order else {}
 
     def _history(self, order_id: str) -> OrderHistory:
         if not ORDER_ID.fullmatch(order_id):

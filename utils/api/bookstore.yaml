@@ -651,7 +651,8 @@ components:
       in: header
       description: |
         Identifies this order, with 1 to 255 printable ASCII characters. Send the same key when you retry. All clients
-        share one key space, so choose a random key, such as a UUID.
+        share one key space, and the key is enough to get the order's `orderPath`, so choose a random key, such as a
+        UUID, and keep it secret.
       schema: {type: string, minLength: 1, maxLength: 255, pattern: "^[!-~]+$"}
       example: 8e03978e-40d5-43dd-bc93-6894a57f9324
     OrderId:
@@ -968,7 +969,7 @@ components:
           type: array
           items:
             type: object
-            required: [name, countries, priceCents, eachFurtherBookCents, freeFromCents, collect]
+            required: [name, countries, priceCents, eachFurtherBookCents, freeFromCents, collect, time]
             properties:
               name: {type: string}
               time:
@@ -1059,6 +1060,12 @@ components:
     OrderId:
       type: string
       pattern: "^[0-9a-f]{32}$"
+    OrderPath:
+      description: |
+        The storefront's path of the order's page, which shows the address and can cancel the order. Keep it secret.
+        Only `POST /checkout`, `POST /v2/checkout` and `POST /v2/checkout/outcome` return it, for an accepted order.
+      type: string
+      pattern: "^/order/[0-9a-f]{32}/[0-9a-f]{32}$"
     BookId:
       description: Identifies a book for as long as the shop exists, even if its title changes.
       type: string
@@ -1120,12 +1127,14 @@ components:
       properties:
         orderId: {$ref: "#/components/schemas/OrderId"}
         status: {const: PENDING}
+        orderPath: {$ref: "#/components/schemas/OrderPath"}
     Order:
       type: object
       required: [orderId, status, suggestedBooks, reasons]
       properties:
         orderId: {$ref: "#/components/schemas/OrderId"}
         status: {enum: [PENDING, Order Approved, Order Rejected]}
+        orderPath: {$ref: "#/components/schemas/OrderPath"}
         suggestedBooks:
           description: Empty unless the order is approved.
           type: array

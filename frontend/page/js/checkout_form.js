@@ -4,8 +4,10 @@ import { addresses, destination, showAddresses } from "./addresses.js";
 import { chosen, offer, radios } from "./choices.js";
 import { addDemoFields, demoPayment, showDemoPayment } from "./demo.js";
 import { summarise } from "./folds.js";
+import { _ } from "./i18n.js";
 import { $, element } from "./messages.js";
 import { isDefaultShop, settings, withSettings } from "./settings.js";
+import { request } from "./shop.js";
 import { read, write } from "./storage.js";
 
 // The draft is in sessionStorage, so it ends with the tab. It lets the customer return from the payment page.
@@ -76,6 +78,17 @@ export class CheckoutForm extends EventTarget {
       shippingMethod: this.shippingMethod,
       termsAndConditionsAccepted: $("terms").checked,
     };
+  }
+
+  // Resolves with every mistake in a checkout request, as reasons for `showError`. It never rejects: if the shop cannot
+  // be asked, the checkout itself still finds the mistakes.
+  async check({ creditCard, bankAccount, ...body }) {
+    try {
+      const options = { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) };
+      return (await request("/v2/checkout/check", options)).reasons;
+    } catch {
+      return body.termsAndConditionsAccepted ? [] : [{ message: _("Accept the terms and conditions to order."), field: "/termsAndConditionsAccepted" }];
+    }
   }
 
   // The next customer at this tab must not find the previous one's address.

@@ -15,6 +15,7 @@ from flask import Flask
 
 from orchestrator.catalogue.part import Part, part_of
 from orchestrator.model.problems import ComponentUnavailable, Problem
+from orchestrator.order_links import OrderLinks
 from orchestrator.responses import books_response, problem_response, shop_response
 from orchestrator.storefront.basket import BasketPage
 from orchestrator.storefront.brand import Brand
@@ -29,6 +30,8 @@ from utils.i18n.countries import country_code
 from utils.rpc.errors import NotFound
 
 ORDER_ID = "4f1d2c3b4a5968778695a4b3c2d1e0f1"
+LINKS = OrderLinks("the key of the fake orchestrator")
+ORDER_PATH = LINKS.page_path(ORDER_ID)
 PENDING = {"orderId": ORDER_ID, "status": "PENDING", "suggestedBooks": [], "reasons": [], "riskScore": 3}
 APPROVED = {
     **PENDING,
@@ -146,7 +149,9 @@ class FakeOrchestrator(FakeCatalogue):
     def outcome(self, key: str) -> tuple[int, dict[str, Any]]:
         if self.outcome_unavailable:
             return 503, refusal("unavailable", "The order's status is temporarily unavailable.")
-        return 200, self.order() if key in self.arrived else rejected(("withdrawn", "It did not arrive.", ""))
+        if key in self.arrived:
+            return 200, {**self.order(), "orderPath": ORDER_PATH}
+        return 200, rejected(("withdrawn", "It did not arrive.", ""))
 
     def order(self) -> dict[str, Any]:
         """Returns the next of `order_states`. The last one repeats."""
@@ -207,7 +212,7 @@ class _Handler(BaseHTTPRequestHandler):
             self.orchestrator.arrived.add(self.headers["Idempotency-Key"])
             self.close_connection = True
             return
-        accepted = (200, {"orderId": ORDER_ID, "status": "PENDING"})
+        accepted = (200, {"orderId": ORDER_ID, "status": "PENDING", "orderPath": ORDER_PATH})
         self._respond(
             *(self.orchestrator.checkout_responses.pop(0) if self.orchestrator.checkout_responses else accepted)
         )
