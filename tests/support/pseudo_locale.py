@@ -1,4 +1,4 @@
-"""A pseudo-translation without ASCII letters. Any word in ASCII that remains is data, or text that nobody has marked."""
+"""A pseudo-translation without ASCII letters. A word in ASCII that remains is data, or was never marked."""
 
 import functools
 import re
@@ -37,7 +37,7 @@ def pseudo_locale() -> Iterator[str]:
 
 
 def untranslated(text: str, *data: str) -> list[str]:
-    """Returns the ASCII words of `text` that occur in none of `data`. Addresses, ids and single letters do not count."""
+    """Returns the ASCII words of `text` that are not in `data`. Addresses, ids and single letters do not count."""
     known = set(_words(" ".join(data)))
     return sorted(set(_words(re.sub(r"\S*(://|@)\S*", " ", text))) - known)
 
