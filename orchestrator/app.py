@@ -31,6 +31,7 @@ _QUIET_ROUTES = _HEALTH_PATHS | {
     "/quote",
     "/v2/shop",
     "/v2/quote",
+    "/v2/checkout/check",
 }
 
 

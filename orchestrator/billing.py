@@ -18,6 +18,7 @@ from orchestrator.web.origins import Origins
 from utils.domain.bill_terms import terms_for
 from utils.domain.order import PaymentMethod, QueuedOrder, Reason, UnpaidLimits
 from utils.domain.settings import ShopSettings
+from utils.i18n.translation import N_
 from utils.observe.logging import get_logger
 from utils.rpc.errors import FailedPrecondition, ServiceError
 
@@ -93,10 +94,22 @@ class Billing:
 def too_many_unpaid(limit: str, order: QueuedOrder, limits: UnpaidLimits) -> TooManyUnpaid:
     """`limit` names the field of UnpaidLimits that the queue has applied."""
     if order.quantity > (most := min(msgspec.structs.astuple(limits))):
-        advice = f"One order can have at most {most} copies. Please order fewer, or contact the shop."
+        template = N_(
+            "Nothing was ordered. One order can have at most %(most)s copies. Please order fewer, or contact the shop."
+        )
     elif limit == "in_total":
-        advice = "The shop is waiting for too many payments. Please try again later, or contact the shop."
+        template = N_(
+            "Nothing was ordered. The shop is waiting for too many payments. "
+            "Please try again later, or contact the shop."
+        )
+    elif limit == "per_client_address":
+        template = N_(
+            "Nothing was ordered. Too many copies ordered by your network are not paid yet. "
+            "Please pay for them first, or contact the shop."
+        )
     else:
-        whose = "your network" if limit == "per_client_address" else "you"
-        advice = f"Too many copies ordered by {whose} are not paid yet. Please pay for them first, or contact the shop."
-    return TooManyUnpaid(f"Nothing was ordered. {advice}")
+        template = N_(
+            "Nothing was ordered. Too many copies ordered by you are not paid yet. "
+            "Please pay for them first, or contact the shop."
+        )
+    return TooManyUnpaid(template, copies_max=most)

@@ -213,7 +213,7 @@ class Checkout(OrderLookup):
         check_currency(settings.currency, self._settings)
         amounts = charges_for(priced.items, request.option, request.country, settings)
         if amounts.total_cents > AMOUNT_CENTS_MAX:
-            raise problems.RequestInvalid("The order total exceeds the limit for a single payment.")
+            raise problems.TotalTooHigh("The order total exceeds the limit for a single payment.")
         from_lab = priced.is_lab_book and request.payment_method.is_simulated
         return PricedCheckout(
             order_id=order_id,

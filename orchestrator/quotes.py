@@ -25,5 +25,6 @@ def quote(body: Mapping[str, Any], books: Books, current_settings: Callable[[], 
     for option in request.options:
         amounts = charges_for(priced.items, option, request.country, settings)
         totals = {"totalCents": amounts.total_cents, "taxPercent": amounts.tax_percent or "0"}
-        options.append({"name": option.name, "collect": option.collect, **amounts_response(amounts), **totals})
+        terms = {"name": option.name, "collect": option.collect, "time": option.time}
+        options.append({**terms, "freeFromCents": option.free_from_cents, **amounts_response(amounts), **totals})
     return {"currency": settings.currency, "itemsCents": items_cents(priced.items), "options": options}

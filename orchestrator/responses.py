@@ -7,6 +7,7 @@ from typing import Any, Final
 import msgspec
 from flask import Response
 
+from orchestrator.customer_messages import pause_notice, problem_message, translated_reasons
 from orchestrator.model.problems import BookAmbiguous, Problem, TotalRaised
 from utils.domain.amounts import Amounts
 from utils.domain.bill import Bill, BillState
@@ -49,6 +50,11 @@ def shows_internals(settings: ShopSettings | None, record: OrderRecord | None = 
 
 
 def reasons_response(record: OrderRecord, settings: ShopSettings | None) -> tuple[Reason, ...]:
+    """Returns why an order was rejected, in the shop's language."""
+    return translated_reasons(public_reasons(record, settings), settings)
+
+
+def public_reasons(record: OrderRecord, settings: ShopSettings | None) -> tuple[Reason, ...]:
     if shows_internals(settings, record):
         return record.reasons
     return tuple(dict.fromkeys(_FRAUD if reason.code.startswith("fraud_") else reason for reason in record.reasons))
@@ -115,6 +121,8 @@ def _bill_response(bill: Bill, order: QueuedOrder, reference: str, settings: Sho
     }
     if bill.state is BillState.DUE and bill.difference_cents < 0:
         body["missingCents"] = -bill.difference_cents
+    if bill.owed_cents:
+        body["owedCents"] = bill.owed_cents
     if bill.is_disputed:
         body["disputed"] = True
     if bill.closing:
@@ -162,15 +170,15 @@ def shop_response(
         "paymentDays": {method.value: details.days for method, details in days.items() if details},
     }
     if settings.pause.active:
-        body["pauseNotice"] = settings.pause.notice
+        body["pauseNotice"] = pause_notice(settings)
     if unavailable:
         body["unavailablePaymentMethods"] = unavailable
-    if country := _home_country(settings):
+    if country := home_country(settings):
         body["homeCountry"] = country
     return body
 
 
-def _home_country(settings: ShopSettings) -> str | None:
+def home_country(settings: ShopSettings) -> str | None:
     """If the settings do not name the shop's country, returns the first country that a delivery option lists."""
     named = settings.tax.home_country or country_of_address(settings.address)
     return named or next((country for option in settings.delivery for country in option.countries), None)
@@ -195,14 +203,18 @@ def books_response(books: Sequence[Book]) -> list[dict[str, str]]:
     return [{"bookId": book.book_id, "title": book.title, "author": book.author} for book in books]
 
 
-def problem_response(problem: Problem) -> Response:
-    """Returns the error response, with Retry-After and Location headers where they apply."""
+def problem_response(problem: Problem, settings: ShopSettings | None = None) -> Response:
+    """Returns the error response, with Retry-After and Location headers where they apply.
+
+    Its messages are English unless `settings` name another language.
+    """
     headers: dict[str, str] = {}
     if problem.retry_after_s is not None:
         headers["Retry-After"] = str(problem.retry_after_s)
     if problem.order_id:
         headers["Location"] = order_location(problem.order_id)
-    body = error_response(problem.code, problem.message, problem.reasons, problem.order_id)
+    message, reasons = problem_message(problem, settings), translated_reasons(problem.reasons, settings)
+    body = error_response(problem.code, message, reasons, problem.order_id)
     if isinstance(problem, TotalRaised):
         body["totalCents"] = problem.total_cents
     if isinstance(problem, BookAmbiguous):

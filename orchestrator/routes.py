@@ -15,6 +15,7 @@ from orchestrator.catalogue.catalogue_cache import CatalogueCache
 from orchestrator.catalogue.discovery import Discovery
 from orchestrator.catalogue.part import part_of
 from orchestrator.checkout import Checkout, Ticket
+from orchestrator.checkout_check import check_checkout
 from orchestrator.clients.history import HistoryClient
 from orchestrator.model import problems
 from orchestrator.model.history import OrderHistory
@@ -64,6 +65,7 @@ class Routes:
 
     def blueprint(self) -> Blueprint:
         routes = Blueprint("bookstore", __name__)
+        routes.register_error_handler(problems.Problem, self._problem)
         routes.get("/")(self.get_index)
         routes.get(_API_PATH)(self.get_api)
         # A proxy that was set up for an earlier release forwards /v2, but neither /shop nor /quote.
@@ -72,6 +74,7 @@ class Routes:
             routes.post(f"{prefix}/quote")(self.get_quote)
         routes.post("/checkout")(self.checkout_and_wait)
         routes.post("/v2/checkout")(self.checkout_async)
+        routes.post("/v2/checkout/check")(self.check_checkout)
         routes.post("/v2/checkout/outcome")(self.get_outcome)
         routes.get("/v2/orders/<order_id>")(self.get_order)
         routes.post("/v2/orders/<order_id>/cancel")(self.cancel_order)
@@ -120,7 +123,7 @@ class Routes:
     def checkout_async(self) -> Response:
         _, record = self._accepted(waits=False)
         if record.order is None:
-            reasons = responses.reasons_response(record, self.cache.known_settings(_SETTINGS_WAIT_S))
+            reasons = responses.public_reasons(record, self.cache.known_settings(_SETTINGS_WAIT_S))
             causes = " ".join(reason.message for reason in reasons)
             raise problems.OrderRejected(f"Order Rejected: {causes}", reasons=reasons, order_id=record.order_id)
         headers = {"Location": responses.order_location(record.order_id)}
@@ -131,6 +134,9 @@ class Routes:
         # A retry gets the same response as the first request, even if the order has completed since then.
         body = {"orderId": record.order_id, "status": responses.STATUSES[OrderState.PENDING]}
         return json_response(body | self._page_link(record), status=status, headers=headers)
+
+    def check_checkout(self) -> Response:
+        return json_response({"reasons": check_checkout(_body(), self.cache.settings())})
 
     def get_outcome(self) -> Response:
         """Returns the outcome of an earlier checkout to a client that never received the response."""
@@ -225,6 +231,9 @@ class Routes:
     def _order(self, record: OrderRecord, **fields: str) -> Response:
         _trace_outcome(record)
         return json_response(responses.order_response(record, self.cache.known_settings(_SETTINGS_WAIT_S)) | fields)
+
+    def _problem(self, problem: problems.Problem) -> Response:
+        return responses.problem_response(problem, self.cache.known_settings())
 
     def _page_link(self, record: OrderRecord) -> dict[str, str]:
         """The page shows the address, so its path is only for a client that has placed the order or knows its key."""

@@ -42,6 +42,10 @@ class NotOffered(RequestInvalid, status=400, code="request_invalid"):
     """The shop's current settings do not allow a field's value. Earlier settings may have allowed it."""
 
 
+class TotalTooHigh(RequestInvalid, status=400, code="request_invalid"):
+    """The order's total exceeds the limit for a single payment."""
+
+
 class KeyInvalid(Problem, status=400, code="idempotency_key_invalid"):
     """The Idempotency-Key is malformed or missing."""
 
@@ -135,6 +139,12 @@ class TooManyRequests(Problem, status=429, code="too_many_requests", retry_after
 
 class TooManyUnpaid(Problem, status=429, code="too_many_unpaid"):
     """Nothing was ordered, because the order would exceed a limit on unpaid copies."""
+
+    def __init__(self, template: str, *, copies_max: int) -> None:
+        """`template` is a message of the catalogues. Its placeholder `most` stands for `copies_max`."""
+        super().__init__(template % {"most": copies_max})
+        self.template = template
+        self.copies_max = copies_max
 
 
 class Overloaded(Problem, status=503, code="overloaded", retry_after_s=1):

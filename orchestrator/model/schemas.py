@@ -7,8 +7,8 @@ text field becomes an empty string, which the verification services judge later.
 
 import re
 import time
-from collections.abc import Callable, Mapping
-from typing import Any, Final
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, Final, Literal
 
 import msgspec
 
@@ -88,6 +88,15 @@ class CheckoutRequest(msgspec.Struct, frozen=True):
     country: str = ""
 
 
+class CheckoutDraft(msgspec.Struct, frozen=True):
+    """What could be read of a request. If there are errors, `request` has stand-ins, and must not be ordered."""
+
+    request: CheckoutRequest
+    # The addresses as they were sent, even if empty. A request without any has an empty billing address.
+    addresses: dict[Literal["billing", "shipping"], Address]
+    errors: tuple[RequestInvalid, ...]
+
+
 class QuoteRequest(msgspec.Struct, frozen=True):
     items: tuple[RequestedItem, ...]
     # The requested options that serve the country.
@@ -146,38 +155,43 @@ class PricedCheckout(msgspec.Struct, HasAmounts, frozen=True):
 
 
 class _Object:
-    """A JSON object in the request body. Each method reads one member and raises RequestInvalid if it is invalid.
+    """A JSON object in the request body. Each method reads one member.
 
-    An array is represented as an object with the members "0", "1" and so on.
+    For an invalid member, a method adds an error to `errors`, which all objects of a body share, and returns a
+    stand-in. An array is represented as an object with the members "0", "1" and so on.
     """
 
-    def __init__(self, members: Mapping[str, Any], path: str = "") -> None:
+    def __init__(self, members: Mapping[str, Any], path: str = "", errors: list[RequestInvalid] | None = None) -> None:
         self.members = members
+        self.errors = [] if errors is None else errors
         self._path = path
 
     def object(self, name: str) -> "_Object":
-        return _Object(self._member(name, dict, "an object", {}), f"{self._path}/{name}")
+        return _Object(self._member(name, dict, "an object", {}), f"{self._path}/{name}", self.errors)
 
     def array(self, name: str, length_max: int) -> "_Object":
         elements = self._member(name, list, "an array", [])
         if len(elements) > length_max:
-            raise self.invalid(name, f"should have at most {length_max} elements")
-        return _Object({str(number): element for number, element in enumerate(elements)}, f"{self._path}/{name}")
+            self.refuse(name, f"should have at most {length_max} elements")
+            elements = []
+        members = {str(number): element for number, element in enumerate(elements)}
+        return _Object(members, f"{self._path}/{name}", self.errors)
 
     def line(
         self, name: str, normalize: Callable[[str], str] = spelling.line, *, length_max: int = TEXT_LENGTH_MAX
     ) -> str:
         text = normalize(self._member(name, str, "text", ""))
         if problem := spelling.line_problem(text, length_max):
-            raise self.invalid(name, problem)
+            self.refuse(name, problem)
+            return ""
         return text
 
     def lines(self, name: str) -> str:
         text: str = self._member(name, str, "text", "")
         if len(text) > TEXT_LENGTH_MAX:
-            raise self.invalid(name, f"should have at most {TEXT_LENGTH_MAX} characters")
-        if _CONTROL_IN_LINES.search(text):
-            raise self.invalid(name, "should not contain control characters")
+            self.refuse(name, f"should have at most {TEXT_LENGTH_MAX} characters")
+        elif _CONTROL_IN_LINES.search(text):
+            self.refuse(name, "should not contain control characters")
         return text
 
     def whole_number(self, name: str, least: int, most: int) -> int:
@@ -185,19 +199,21 @@ class _Object:
         number: Any = self.members.get(name)
         is_whole = isinstance(number, int | float) and not isinstance(number, bool) and number == int(number)
         if not is_whole or not least <= number <= most:
-            raise self.invalid(name, f"should be a whole number from {least} to {most}")
+            self.refuse(name, f"should be a whole number from {least} to {most}")
+            return least
         return int(number)
 
     def flag(self, name: str, *, default: bool = False) -> bool:
         return bool(self._member(name, bool, "true or false", default))
 
-    def invalid(self, name: str, what: str) -> RequestInvalid:
-        return field_invalid(f"{self._path}/{name}", what)
+    def refuse(self, name: str, what: str, kind: type[RequestInvalid] = RequestInvalid) -> None:
+        self.errors.append(field_invalid(f"{self._path}/{name}", what, kind))
 
     def _member(self, name: str, kind: type, what: str, default: Any) -> Any:
         value = self.members.get(name, default)
         if not isinstance(value, kind):
-            raise self.invalid(name, f"should be {what}")
+            self.refuse(name, f"should be {what}")
+            return default
         return value
 
 
@@ -212,25 +228,40 @@ def parse_checkout(body: Mapping[str, Any], settings: ShopSettings = DEMONSTRATI
 
     The error is a NotOffered if other settings might allow the value.
     """
+    draft = read_checkout(body, settings)
+    _raise_first(draft.errors)
+    return draft.request
+
+
+def read_checkout(body: Mapping[str, Any], settings: ShopSettings) -> CheckoutDraft:
+    """Reads the whole body, and collects its errors instead of raising the first."""
     checkout = _Object(body)
     _check_unused(checkout)
     user, shipping = checkout.object("user"), checkout.object("shippingAddress")
     customer = Customer(user.line("name"), user.line("contact", _contact))
-    billing_address = _address(checkout.object("billingAddress"))
+    billing = checkout.object("billingAddress")
+    billing_address = _address(billing)
     shipping_address = _address(shipping) if shipping.members else None
+    addresses: dict[Literal["billing", "shipping"], Address] = {}
+    if billing.members or not shipping.members:
+        addresses["billing"] = billing_address or _NO_ADDRESS
+    if shipping.members:
+        addresses["shipping"] = shipping_address or _NO_ADDRESS
     address = shipping_address or billing_address or _NO_ADDRESS
     billing_address = billing_address or address
     items = _items(checkout.array("items", ITEMS_MAX))
     payment_method = payment_method_of(body)
     if payment_method is None or payment_method not in settings.payment_methods:
-        raise field_invalid("/paymentMethod", f"should be one of: {', '.join(settings.payment_methods)}", NotOffered)
+        checkout.refuse("paymentMethod", f"should be one of: {', '.join(settings.payment_methods)}", NotOffered)
+        # This stand-in demands nothing of the other fields.
+        payment_method = PaymentMethod.PREPAYMENT
     card, bank_account = _payment_details(checkout, payment_method)
     country = _destination(address.country, settings)
     country_field = "/shippingAddress/country" if shipping_address else "/billingAddress/country"
     option = _option(checkout, settings, payment_method, country, country_field)
     if option.collect:
         address, country = billing_address, ""
-    return CheckoutRequest(
+    request = CheckoutRequest(
         customer=customer,
         billing_address=billing_address,
         items=items,
@@ -259,6 +290,7 @@ def parse_checkout(body: Mapping[str, Any], settings: ShopSettings = DEMONSTRATI
             collect=option.collect,
         ),
     )
+    return CheckoutDraft(request, addresses, tuple(checkout.errors))
 
 
 def parse_quote(body: Mapping[str, Any], settings: ShopSettings) -> QuoteRequest:
@@ -267,19 +299,28 @@ def parse_quote(body: Mapping[str, Any], settings: ShopSettings) -> QuoteRequest
     written = quote.line("country")
     country = _destination(written, settings) if written else ""
     options = options_serving(_options_named(quote, settings) or settings.delivery, country)
-    return QuoteRequest(_items(quote.array("items", ITEMS_MAX)), tuple(options), country or "")
+    items = _items(quote.array("items", ITEMS_MAX))
+    _raise_first(quote.errors)
+    return QuoteRequest(items, tuple(options), country or "")
 
 
 def parse_shipping_address(fields: Mapping[str, Any]) -> tuple[str, Address]:
     """Returns the recipient and the address of a `shippingAddress` object. Only other programs call this."""
     shipping = _Object(fields)
-    return shipping.line("name"), _address(shipping) or _NO_ADDRESS
+    recipient, address = shipping.line("name"), _address(shipping) or _NO_ADDRESS
+    _raise_first(shipping.errors)
+    return recipient, address
 
 
 def payment_method_of(body: Mapping[str, Any]) -> PaymentMethod | None:
     """Returns None if the body names an unknown method."""
     written = body.get("paymentMethod", "")
     return _PAYMENT_METHODS.get(spelling.key(written)) if isinstance(written, str) else None
+
+
+def _raise_first(errors: Sequence[RequestInvalid]) -> None:
+    if errors:
+        raise errors[0]
 
 
 def _payment_details(checkout: _Object, method: PaymentMethod) -> tuple[PaymentCard, BankAccount]:
@@ -316,7 +357,7 @@ def _options_named(request: _Object, settings: ShopSettings) -> list[DeliveryOpt
     named = options_named(settings.delivery, name)
     if spelling.key(name) and not named:
         names = dict.fromkeys(option.name for option in settings.delivery)
-        raise field_invalid("/shippingMethod", f"should be one of: {', '.join(names)}", NotOffered)
+        request.refuse("shippingMethod", f"should be one of: {', '.join(names)}", NotOffered)
     return named
 
 
@@ -330,19 +371,27 @@ def _option(
         or [option for option in settings.delivery if option.collect == must_collect]
         or settings.delivery
     )
-    if must_collect and not (wanted := [option for option in wanted if option.collect]):
-        message = "You can pay on collection only if you collect the books in the shop."
-        raise _not_offered("collection_required", message, "/paymentMethod")
+    if must_collect:
+        if collections := [option for option in wanted if option.collect]:
+            wanted = collections
+        else:
+            message = "You can pay on collection only if you collect the books in the shop."
+            checkout.errors.append(_not_offered("collection_required", message, "/paymentMethod"))
     if serving := options_serving(wanted, country):
         return serving[0]
+    checkout.errors.append(_not_served(settings, country, country_field))
+    return wanted[0]
+
+
+def _not_served(settings: ShopSettings, country: str | None, field: str) -> NotOffered:
     if country is None:
         message = "The country is missing, or we do not recognise it. Please give its name or its two-letter code."
-        raise _not_offered("country_unknown", message, country_field)
+        return _not_offered("country_unknown", message, field)
     others = ", ".join(option.name for option in options_serving(settings.delivery, country) if not option.collect)
     message = (
         f"For this country, delivery should be one of: {others}." if others else "We do not deliver to this country."
     )
-    raise _not_offered("country_not_served", message, country_field)
+    return _not_offered("country_not_served", message, field)
 
 
 def _not_offered(code: str, message: str, field: str) -> NotOffered:
@@ -357,7 +406,7 @@ def _item(item: _Object) -> RequestedItem:
     book_id = item.line("bookId", length_max=TITLE_LENGTH_MAX)
     name = "" if book_id else item.line("name", length_max=TITLE_LENGTH_MAX)
     if not (book_id or name):
-        raise item.invalid("name", "should not be empty unless bookId is given")
+        item.refuse("name", "should not be empty unless bookId is given")
     return RequestedItem(name, item.whole_number("quantity", 1, QUANTITY_MAX), book_id)
 
 

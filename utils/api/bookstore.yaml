@@ -7,7 +7,8 @@ info:
     Money is an integer number of the currency's minor units, which field names call cents. Every error is JSON:
     `{"error": {"code", "message"}}`. The `code` is for programs, and the `message` for people. `reasons` name the
     invalid fields. A 503 or 504 never means that an order was rejected; its message says what to do. An unknown path
-    gets 404 `not_found`, and an unsupported method gets 405 `method_not_allowed`, with `Allow`.
+    gets 404 `not_found`, and an unsupported method gets 405 `method_not_allowed`, with `Allow`. Messages that a
+    customer may see are in the shop's language. Codes, pointers and statuses never change with it.
 
     A shop that offers a real payment method is live. There, "Order Approved" means that the copies are reserved, and
     `bill.state` says whether they are paid. A live shop shows no risk score, vector clock, event history, node name,
@@ -197,6 +198,45 @@ paths:
         "413": {$ref: "#/components/responses/BodyTooLarge"}
         "415": {$ref: "#/components/responses/UnsupportedMediaType"}
         "422": {$ref: "#/components/responses/KeyReused"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /v2/checkout/check:
+    post:
+      operationId: checkCheckout
+      summary: Every mistake in a checkout request
+      description: |
+        Applies the checkout's rules for the fields' types, the customer, the addresses, the delivery option, the
+        payment method and the terms. It orders and stores nothing. It does not check cards, prices, stock or fraud, so
+        leave out `creditCard` and `bankAccount`. Unlike a checkout, it does not replace an address whose fields are
+        empty with the other one: leave out an address that does not apply.
+      requestBody:
+        $ref: "#/components/requestBodies/Checkout"
+      responses:
+        "200":
+          description: One reason for each field with a mistake, in a customer's words. There may be none.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [reasons]
+                properties:
+                  reasons:
+                    type: array
+                    items: {$ref: "#/components/schemas/Reason"}
+        "400":
+          description: "`body_invalid`: the body is not a JSON object."
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "409":
+          description: "`orders_paused`, as for a checkout."
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Error"}
+        "413": {$ref: "#/components/responses/BodyTooLarge"}
+        "415": {$ref: "#/components/responses/UnsupportedMediaType"}
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -943,7 +983,7 @@ components:
         url: {description: "The storefront's address, or empty.", type: string}
         currency: {$ref: "#/components/schemas/Currency"}
         currencyDecimals: {description: "2 if 1250 cents are 12.50, and 0 if they are 1250.", type: integer}
-        locale: {description: The language tag for writing amounts and dates., type: string}
+        locale: {description: "The language tag for messages, amounts and dates.", type: string}
         timeZone: {description: "An IANA name, or empty.", type: string}
         live: {description: Whether the payment methods are real ones., type: boolean}
         sendsEmail: {type: boolean}
@@ -1030,10 +1070,12 @@ components:
           type: array
           items:
             type: object
-            required: [name, collect, shippingCents, totalCents, taxCents, taxPercent]
+            required: [name, collect, time, freeFromCents, shippingCents, totalCents, taxCents, taxPercent]
             properties:
               name: {type: string}
               collect: {type: boolean}
+              time: {description: The delivery time in the owner's words. It may be empty., type: string}
+              freeFromCents: {description: Delivery is free if the books cost this much., type: [integer, "null"]}
               shippingCents: {$ref: "#/components/schemas/Cents"}
               adjustments: {$ref: "#/components/schemas/Adjustments"}
               totalCents: {$ref: "#/components/schemas/Cents"}
@@ -1207,6 +1249,9 @@ components:
           description: What is still to pay. Present only while the bill is due and too little has arrived.
           $ref: "#/components/schemas/Cents"
         refundedCents: {$ref: "#/components/schemas/Cents"}
+        owedCents:
+          description: What the shop has yet to refund. Absent if it is nothing.
+          $ref: "#/components/schemas/Cents"
         disputed:
           description: Present while the customer's bank disputes the payment, or has taken it back. Promise no refund then.
           const: true

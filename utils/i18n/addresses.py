@@ -12,7 +12,7 @@ from i18naddress import get_validation_rules
 
 from utils.domain.order import Address
 from utils.domain.spelling import key
-from utils.i18n.countries import country_code, country_name
+from utils.i18n.countries import country_code, translated_country_name
 
 # In a format, %N is the name, %A the street, %C the city, %S the state, %Z the postal code, and %n a line break.
 _UNKNOWN_COUNTRY: Final = "%N%n%A%n%Z %C%n%S"
@@ -20,7 +20,7 @@ _FIELD: Final = re.compile(r"%([A-Z])")
 
 
 def address_lines(name: str, address: Address) -> list[str]:
-    """Returns the lines of a label. The last is the country: its English name, or the typed text if it is unknown."""
+    """Returns the lines of a label. The last is the country: in the current language, or as typed if it is unknown."""
     code = country_code(address.country) or ""
     street = f"{address.street.strip()}\n{address.street2}"
     typed = {"N": name, "A": street, "C": address.city, "S": address.state, "Z": address.zip}
@@ -31,7 +31,7 @@ def address_lines(name: str, address: Address) -> list[str]:
     if key(address.state) == key(address.city) and not (needs_state and "%C" in layout):
         values["S"] = ""
     lines = [_filled(line, values, " " if is_latin else "") for line in _with_all_fields(layout, values).split("%n")]
-    lines.append(country_name(code) if code else address.country)
+    lines.append(translated_country_name(code) if code else address.country)
     return [line.strip() for line in "\n".join(lines).splitlines() if line.strip()]
 
 

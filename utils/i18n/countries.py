@@ -1,6 +1,7 @@
 """The countries, with the names that the shop prints and the names that it reads.
 
-The printed names are CLDR's, which browsers use too. Those are read, and so are ISO's in all languages of pycountry.
+The printed names are CLDR's, which browsers use too. Those are read in every language of the storefront, and so are
+ISO's in all languages of pycountry.
 """
 
 import gettext
@@ -15,6 +16,7 @@ import pycountry
 from babel import Locale
 
 from utils.domain.spelling import key
+from utils.i18n.translation import LANGUAGES, names_locale
 
 # Neither ISO nor CLDR has these common names. They are normalised with `_english_key`.
 _ALIASES: Final = {
@@ -22,7 +24,11 @@ _ALIASES: Final = {
     "northernireland": "GB", "holland": "NL", "uae": "AE", "россия": "RU", "turkey": "TR", "korea": "KR",
     "ivorycoast": "CI", "easttimor": "TL", "swaziland": "SZ", "burma": "MM", "macau": "MO", "macedonia": "MK",
     "bosnia": "BA", "trinidad": "TT", "palestine": "PS", "drcongo": "CD", "drc": "CD", "kosova": "XK", "kosove": "XK",
+    "grossbritannien": "GB", "schottland": "GB", "nordirland": "GB", "angleterre": "GB", "grandebretagne": "GB",
+    "ecosse": "GB", "inglaterra": "GB", "granbretana": "GB", "escocia": "GB", "hollande": "NL", "holanda": "NL",
+    "eeuu": "US", "brd": "DE",
 }  # fmt: skip
+_UMLAUTS: Final = str.maketrans({"ä": "ae", "ö": "oe", "ü": "ue"})
 # The optional parts of a country's name, such as "Republic of" or the "(Malvinas)" in "Falkland Islands (Malvinas)".
 _FORMAL: Final = re.compile(r"\b(the|(republic|kingdom|commonwealth) of|sar|city)\b|\(.*\)", re.IGNORECASE)
 # A form's country drop-down often has a placeholder entry that starts with one of these words.
@@ -38,7 +44,11 @@ def may_be_country(text: str) -> bool:
 
 def country_code(text: str) -> str | None:
     """Returns one of CODES, or None if the country is not known."""
-    return _in_english().get(_english_key(text)) or _in_other_languages().get(text.strip().casefold())
+    return (
+        _in_storefront_languages().get(key(text))
+        or _in_english().get(_english_key(text))
+        or _in_other_languages().get(text.strip().casefold())
+    )
 
 
 def country_of_address(address: str) -> str | None:
@@ -52,6 +62,11 @@ def country_name(code: str) -> str:
     return str(Locale("en").territories.get(code, code))
 
 
+def translated_country_name(code: str) -> str:
+    """Returns the name in the current language, or an unknown code as it is."""
+    return str(names_locale().territories.get(code, code))
+
+
 @cache
 def _in_english() -> dict[str, str]:
     names = [(name, code) for code in CODES for name in (code, country_name(code), *_NAMES.get(code, ()))]
@@ -62,6 +77,12 @@ def _in_english() -> dict[str, str]:
 def _spellings(name: str) -> Iterator[str]:
     for conjunction, saint in itertools.product((" and ", " & "), ("Saint ", "St ")):
         yield re.sub(r"\b(Saint|St\.) ", saint, re.sub(" (and|&) ", conjunction, name))
+
+
+@cache
+def _in_storefront_languages() -> dict[str, str]:
+    names = [(Locale(language).territories.get(code, code), code) for language in LANGUAGES for code in CODES]
+    return _unambiguous((key(each), code) for name, code in names for each in (name, name.lower().translate(_UMLAUTS)))
 
 
 @cache

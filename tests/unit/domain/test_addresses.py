@@ -3,6 +3,7 @@ import pytest
 from utils.domain.order import Address
 from utils.i18n.addresses import address_lines
 from utils.i18n.countries import CODES, country_code
+from utils.i18n.translation import LANGUAGES, use_locale
 
 
 @pytest.mark.parametrize(
@@ -43,6 +44,19 @@ def test_a_country_is_known_by_the_names_that_people_use() -> None:
         "Ivory Coast": "CI", "Cote d'Ivoire": "CI", "Trinidad & Tobago": "TT", "Trinidad and Tobago": "TT",
         "St Kitts and Nevis": "KN", "Cape Verde": "CV", "Congo": "CG", "DR Congo": "CD", "Europe": None,
     }  # fmt: skip
+    assert {name: country_code(name) for name in names} == names
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_every_country_is_read_back_in_the_shop_s_language(language: str) -> None:
+    with use_locale(language):
+        names = {code: address_lines("Ada", Address("", "", "", "", code))[-1] for code in CODES}
+    assert names["DE"] == {"de": "Deutschland", "es": "Alemania", "fr": "Allemagne"}[language]
+    assert [name for code, name in names.items() if country_code(name) != code] == []
+
+
+def test_a_translated_country_may_be_typed_without_its_accents() -> None:
+    names = {"Oesterreich": "AT", "osterreich": "AT", "Großbritannien": "GB", "Etats Unis": "US", "EE. UU.": "US"}
     assert {name: country_code(name) for name in names} == names
 
 

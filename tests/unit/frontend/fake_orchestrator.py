@@ -11,12 +11,13 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
-from flask import Flask
+from flask import Flask, Response, request
 
 from orchestrator.catalogue.part import Part, part_of
+from orchestrator.checkout_check import check_checkout
 from orchestrator.model.problems import ComponentUnavailable, Problem
 from orchestrator.order_links import OrderLinks
-from orchestrator.responses import books_response, problem_response, shop_response
+from orchestrator.responses import books_response, json_response, problem_response, shop_response
 from orchestrator.storefront.basket import BasketPage
 from orchestrator.storefront.brand import Brand
 from orchestrator.storefront.covers import Covers
@@ -81,6 +82,9 @@ class FakeOrchestrator(FakeCatalogue):
     checkout_responses: list[tuple[int, dict[str, Any]]] = field(default_factory=list)
     order_states: list[dict[str, Any]] = field(default_factory=lambda: [PENDING, APPROVED])
     posted: list[Posted] = field(default_factory=list)
+    # The bodies of POST /v2/checkout/check, which applies the real rules unless it is unavailable.
+    checked: list[dict[str, Any]] = field(default_factory=list)
+    check_unavailable: bool = False
     # The image at each path below /covers/.
     covers: dict[str, bytes] = field(default_factory=dict)
     # The fake accepts this many checkouts and then closes their connections without responding.
@@ -103,6 +107,7 @@ class FakeOrchestrator(FakeCatalogue):
         pages.register_error_handler(Problem, problem_response)
         pages.register_error_handler(404, lambda _: (refusal("not_found", "There is nothing here."), 404))
         pages.register_blueprint(Covers(_no_image, self.cache.book).blueprint())
+        pages.post("/v2/checkout/check")(self.check)
         site = Site(lambda: self.settings)
         for group in (Pages(site, self.cache, self.discovery), BasketPage(site), Brand(site), Info(site)):
             pages.register_blueprint(group.blueprint())
@@ -136,8 +141,15 @@ class FakeOrchestrator(FakeCatalogue):
             charges = charges_for(items, option, country, self.settings)
             amounts = {"shippingCents": charges.shipping_cents, "totalCents": charges.total_cents}
             tax = {"taxCents": charges.tax_cents, "taxPercent": charges.tax_percent or "0"}
-            options.append({"name": option.name, "collect": option.collect, **amounts, **tax})
+            terms = {"time": option.time, "freeFromCents": option.free_from_cents}
+            options.append({"name": option.name, "collect": option.collect, **terms, **amounts, **tax})
         return {"currency": self.settings.currency, "itemsCents": items_cents(items), "options": options}
+
+    def check(self) -> Response:
+        self.checked.append(request.get_json())
+        if self.check_unavailable:
+            raise ComponentUnavailable("The catalogue is still loading. Please try again.")
+        return json_response({"reasons": check_checkout(self.checked[-1], self.settings)})
 
     def recommend(self, query: dict[str, list[str]]) -> tuple[int, dict[str, Any]]:
         try:

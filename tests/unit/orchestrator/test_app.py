@@ -16,6 +16,7 @@ from orchestrator.checkout import Checkout, CheckoutLimits
 from orchestrator.clients.database import Stock
 from orchestrator.identity import Identities
 from orchestrator.model.readiness import Component
+from orchestrator.order_links import OrderLinks
 from orchestrator.routes import Routes
 from orchestrator.verification import Verdict
 from orchestrator.web.origins import Origins
@@ -41,6 +42,7 @@ from utils.domain.order_record import Sent
 from utils.rpc.errors import Internal, ResourceExhausted, Unavailable
 
 UNAVAILABLE = Unavailable("gone")
+LINKS = OrderLinks("a secret of some length")
 PAGE = "http://localhost:8080"
 FRAUD = Verdict((Reason("fraud_domain", "We suspect fraud.", "/user/contact"),), 95, VectorClock(), None, ())
 
@@ -85,6 +87,7 @@ class Shop:
             lambda: self.components,
             finder=self.finder,
             billing=billing,
+            links=LINKS,
         )
         self.app: Flask = create_app(routes, cors_origins=[PAGE], shop_url=self.catalogue.shop_url)
         self.client: FlaskClient = self.app.test_client()
@@ -114,6 +117,7 @@ def test_checkout_responds_with_the_completed_order(shop: Shop) -> None:
     payload = response.get_json()
     assert payload == {
         "orderId": payload["orderId"],
+        "orderPath": LINKS.page_path(payload["orderId"]),
         "status": "Order Approved",
         "suggestedBooks": [{"bookId": "book-c", "title": "Book C", "author": "C. Author"}],
         "reasons": [],
@@ -180,7 +184,8 @@ def test_a_slow_order_is_reported_as_pending() -> None:
 def test_the_asynchronous_checkout_responds_immediately(shop: Shop) -> None:
     response = shop.post("/v2/checkout")
     payload = response.get_json()
-    assert (response.status_code, payload) == (200, {"orderId": payload["orderId"], "status": "PENDING"})
+    accepted = {"orderId": payload["orderId"], "status": "PENDING", "orderPath": LINKS.page_path(payload["orderId"])}
+    assert (response.status_code, payload) == (200, accepted)
     assert response.headers["Location"] == f"/v2/orders/{payload['orderId']}"
     order = shop.get(response.headers["Location"], "/v2/orders/{orderId}")
     assert (order.get_json()["status"], order.get_json()["suggestedBooks"]) == ("PENDING", [])

@@ -8,6 +8,7 @@ from unittest import mock
 import pytest
 from flask import Response
 from msgspec.structs import replace
+from structlog.testing import capture_logs
 
 from orchestrator.identity import Identities
 from orchestrator.model.history import OrderHistory
@@ -17,7 +18,7 @@ from orchestrator.web.origins import accept_host_aliases
 from order_queue.commands import MarkReady, MarkSent, RequestRefund
 from tests.support.order_queue import NO_BOUNDS
 from tests.unit.orchestrator.fakes import body, fail_first
-from tests.unit.orchestrator.test_app import FRAUD, PAGE, Shop
+from tests.unit.orchestrator.test_app import FRAUD, LINKS, PAGE, Shop
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.watch import Changes
 from utils.domain import bill_events
@@ -180,12 +181,15 @@ def test_an_order_is_refused_if_the_currency_changes_while_it_is_priced(shop: Li
 def test_a_quote_has_the_totals_that_a_checkout_charges(shop: LiveShop) -> None:
     standard = {"shippingCents": 1150, "totalCents": 2650, "taxCents": 173, "taxPercent": "7"}
     collection = {"shippingCents": 0, "totalCents": 1500, "taxCents": 0, "taxPercent": "0"}
+    options = (replace(SETTINGS.delivery[0], time="4–6 days", free_from_cents=9000), *SETTINGS.delivery[1:])
+    shop.import_settings(replace(SETTINGS, delivery=options))
+    assert [option["time"] for option in shop.get("/shop").get_json()["delivery"]] == ["4–6 days", "", ""]
     assert shop.quote(country="Germany").get_json() == {
         "currency": "GBP",
         "itemsCents": 1500,
         "options": [
-            {"name": "Standard", "collect": False, **standard},
-            {"name": "Collection", "collect": True, **collection},
+            {"name": "Standard", "collect": False, "time": "4–6 days", "freeFromCents": 9000, **standard},
+            {"name": "Collection", "collect": True, "time": "", "freeFromCents": None, **collection},
         ],
     }
     assert not shop.queue.calls
@@ -229,8 +233,23 @@ def test_a_stripe_order_has_its_link_until_it_is_paid_and_a_confirmation_code_on
     assert shop.queue.bill_checks == 1
 
 
+@pytest.mark.parametrize("path", ["/checkout", "/v2/checkout"])
+def test_only_the_key_gets_the_path_of_the_order_s_page_and_no_log_has_it(shop: LiveShop, path: str) -> None:
+    with capture_logs() as logs:
+        placed = shop.order(path=path, headers=KEY).get_json()
+        outcome = shop.post("/v2/checkout/outcome", headers=KEY).get_json()
+    order_id = placed["orderId"]
+    assert placed["orderPath"] == outcome["orderPath"] == LINKS.page_path(order_id)
+    never_placed = shop.post("/v2/checkout/outcome", headers={"Idempotency-Key": "other"}).get_json()
+    assert "orderPath" not in never_placed
+    assert order_id in repr(logs)
+    secret = placed["orderPath"].rpartition("/")[2]
+    assert secret not in repr((logs, shop.state(order_id), shop.cancel(order_id).get_json()))
+
+
 def test_a_collection_shows_what_is_missing_and_is_ready_and_then_collected(shop: LiveShop) -> None:
     placed = shop.order("onCollection").get_json()
+    del placed["orderPath"]
     order_id, total = placed["orderId"], placed["amountCents"]
     shop.queue.change_bill(order_id, bill_events.Received(total - 15))
     shop.queue.commit(MarkReady(order_id, Ready("Olga", "monday", 1_767_225_600_000), NO_BOUNDS))
