@@ -1,10 +1,11 @@
 // The billing address and the optional delivery address. The ids of the delivery address's fields start with "ship-".
 
+import { _, language } from "./i18n.js";
 import { $, element } from "./messages.js";
 import { settings } from "./settings.js";
 import { countryName } from "./text.js";
 
-const PARTS = ["street", "city", "state", "zip", "country"];
+const PARTS = ["street", "street2", "city", "state", "zip", "country"];
 
 const shippingFields = $("shipping-template").content.firstElementChild.cloneNode(true);
 
@@ -28,7 +29,7 @@ export function destination() {
 
 // Returns the addresses of a checkout request.
 export function addresses() {
-  const read = (prefix, parts) => Object.fromEntries(parts.map((part) => [part, $(prefix + part).value.trim()]));
+  const read = (prefix, parts) => Object.fromEntries(parts.map((part) => [part, $(prefix + part).value.trim()]).filter(([part, value]) => value || part !== "street2"));
   const shipping = shippingFields.isConnected ? { shippingAddress: read("ship-", ["name", ...PARTS]) } : {};
   return { billingAddress: read("", PARTS), ...shipping };
 }
@@ -38,7 +39,7 @@ function servedCountries() {
   const sent = settings.delivery.filter((option) => !option.collect);
   const codes = sent.every((option) => option.countries.length) ? sent.flatMap((option) => option.countries) : [];
   const isHome = (code) => code === settings.homeCountry;
-  return [...new Set(codes)].sort((one, other) => isHome(other) - isHome(one) || countryName(one).localeCompare(countryName(other)));
+  return [...new Set(codes)].sort((one, other) => isHome(other) - isHome(one) || countryName(one).localeCompare(countryName(other), language));
 }
 
 // Replaces the field with a list of these countries, or with a text field if there are none. Keeps the country.
@@ -51,9 +52,10 @@ function offerCountries(field, codes) {
   for (const { name, value } of field.attributes) {
     other.setAttribute(name, value);
   }
+  other.autocomplete = field.getAttribute("autocomplete").replace(/\S+$/, codes.length ? "country" : "country-name");
   other.dataset.codes = codes.join();
   if (codes.length) {
-    other.append(new Option("Choose…", ""), ...codes.map((code) => new Option(countryName(code), code)));
+    other.append(new Option(_("Choose…"), ""), ...codes.map((code) => new Option(countryName(code), code)));
     other.value = codes.find((code) => [code, countryName(code)].some((text) => text.toLowerCase() === country.toLowerCase())) ?? "";
   } else {
     other.value = country;

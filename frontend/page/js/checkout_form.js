@@ -4,21 +4,24 @@ import { addresses, destination, showAddresses } from "./addresses.js";
 import { chosen, offer, radios } from "./choices.js";
 import { addDemoFields, demoPayment, showDemoPayment } from "./demo.js";
 import { summarise } from "./folds.js";
-import { _ } from "./i18n.js";
+import { _, ngettext, pgettext } from "./i18n.js";
 import { $, element } from "./messages.js";
 import { isDefaultShop, settings, withSettings } from "./settings.js";
 import { request } from "./shop.js";
 import { read, write } from "./storage.js";
+import { deliveryLabel } from "./text.js";
 
 // The draft is in sessionStorage, so it ends with the tab. It lets the customer return from the payment page.
 const DRAFT_KEY = "bookstore.draft";
 const DRAFTED = "#customer-fold input, #address-fold :is(input:not([type]), select)";
+// A customer should not wait long for a check that the checkout repeats.
+const CHECK_TIMEOUT_MS = 5_000;
 const METHODS = {
-  card: "Card",
-  bankTransfer: "Bank transfer",
-  stripe: "Card",
-  prepayment: "Bank transfer in advance",
-  onCollection: "Pay on collection",
+  card: pgettext("payment method", "Card"),
+  bankTransfer: _("Bank transfer"),
+  stripe: pgettext("payment method", "Card"),
+  prepayment: _("Bank transfer in advance"),
+  onCollection: _("Pay on collection"),
 };
 
 // Dispatches "change" when the delivery option or the destination may have changed.
@@ -27,9 +30,6 @@ export class CheckoutForm extends EventTarget {
     super();
     if (settings.live) {
       $("checkout-form").classList.add("live");
-      // The delivery option decides whether an address is needed, and which payment methods are possible.
-      $("address-fold").before($("delivery-fold"));
-      document.querySelectorAll(".fold").forEach((fold) => (fold.open = true));
     } else {
       addDemoFields();
     }
@@ -81,13 +81,22 @@ export class CheckoutForm extends EventTarget {
   }
 
   // Resolves with every mistake in a checkout request, as reasons for `showError`. It never rejects: if the shop cannot
-  // be asked, the checkout itself still finds the mistakes.
+  // be asked, the checkout itself still finds the mistakes. Card and bank details are not sent.
   async check({ creditCard, bankAccount, ...body }) {
     try {
       const options = { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) };
-      return (await request("/v2/checkout/check", options)).reasons;
+      return (await request("/v2/checkout/check", { ...options, signal: AbortSignal.timeout(CHECK_TIMEOUT_MS) })).reasons;
     } catch {
       return body.termsAndConditionsAccepted ? [] : [{ message: _("Accept the terms and conditions to order."), field: "/termsAndConditionsAccepted" }];
+    }
+  }
+
+  // Options for different countries may share a name. If their times differ, only a quote says which one applies.
+  showDeliveryTimes(quoted = []) {
+    for (const radio of radios("shipping-method")) {
+      const isNamed = (option) => option.name === radio.value;
+      const times = new Set((quoted.some(isNamed) ? quoted : settings.delivery).filter(isNamed).map((option) => option.time));
+      radio.parentElement.querySelector(".time").textContent = (times.size === 1 && [...times][0]) || "";
     }
   }
 
@@ -97,15 +106,16 @@ export class CheckoutForm extends EventTarget {
   }
 
   #showOffers() {
-    const label = (name) => (isDefaultShop() && name === "Next-Day" ? "Next day" : name);
+    const label = (name) => (isDefaultShop() && name === "Next-Day" ? pgettext("delivery option", "Next day") : deliveryLabel(name));
     const names = [...new Set(settings.delivery.map((option) => option.name))];
-    offer($("shipping-methods"), "shipping-method", names.map((name) => [name, element("span", "", label(name)), element("span", "price")]));
+    offer($("shipping-methods"), "shipping-method", names.map((name) => [name, element("span", "", label(name)), element("span", "price"), element("small", "time")]));
+    this.showDeliveryTimes();
     const hadChosenCard = chosen("payment-method") === "stripe";
-    offer($("payment-methods"), "payment-method", settings.paymentMethods.map((method) => [method, METHODS[method] + (isUnavailable(method) ? " (temporarily unavailable)" : "")]));
+    offer($("payment-methods"), "payment-method", settings.paymentMethods.map((method) => [method, isUnavailable(method) ? _("Card (temporarily unavailable)") : METHODS[method]]));
     // A card that is selected stays selected, so that nobody orders with a method that they have not seen.
     radios("payment-method").forEach((radio) => (radio.checked &&= hadChosenCard || !isUnavailable(radio.value)));
     $("payment-methods").classList.toggle("stacked", settings.live);
-    $("contact-hint").textContent = settings.sendsEmail ? "If you give an email address, we send your receipt there." : "";
+    $("contact-hint").textContent = settings.sendsEmail ? _("If you give an email address, we send your receipt there.") : "";
     this.#update();
   }
 
@@ -160,14 +170,19 @@ function isUnavailable(method) {
 
 function paymentHint(method) {
   if (isUnavailable(method)) {
-    return `Card payment is temporarily unavailable. Please ${settings.paymentMethods.length > 1 ? "choose another method" : "try again later"}.`;
+    return settings.paymentMethods.length > 1
+      ? _("Card payment is temporarily unavailable. Please choose another method.")
+      : _("Card payment is temporarily unavailable. Please try again later.");
   }
-  const count = settings.paymentDays[method];
-  const days = count === 1 ? "1 day" : `${count} days`;
-  return {
-    stripe: "After you order, you pay on Stripe’s secure page.",
-    prepayment: `After you order, we show you our bank details. Please pay within ${days}.`,
-    onCollection: `Please collect and pay for your books within ${days}.`,
-    "": "Choose collection as the delivery option to pay in the shop.",
-  }[method];
+  const days = settings.paymentDays[method];
+  switch (method) {
+    case "stripe":
+      return _("After you order, you pay on Stripe’s secure page.");
+    case "prepayment":
+      return ngettext("After you order, we show you our bank details. Please pay within %(num)s day.", "After you order, we show you our bank details. Please pay within %(num)s days.", days);
+    case "onCollection":
+      return ngettext("Please collect and pay for your books within %(num)s day.", "Please collect and pay for your books within %(num)s days.", days);
+    default:
+      return _("Choose collection as the delivery option to pay in the shop.");
+  }
 }

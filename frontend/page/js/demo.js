@@ -1,6 +1,7 @@
 // The test data and the simulated payment methods of a shop that is not live. None of it is in a live shop's HTML.
 
-import { $ } from "./messages.js";
+import { _ } from "./i18n.js";
+import { $, element } from "./messages.js";
 import { expiryAhead, withoutSeparators, withSlash } from "./text.js";
 
 const CUSTOMER = {
@@ -12,40 +13,33 @@ const CUSTOMER = {
   state: "Tartu County",
   country: "Estonia",
 };
-const PAYMENT_FIELDS = `
-  <div id="card-fields">
-    <div class="field">
-      <label for="card-number">Card number</label>
-      <input id="card-number" data-pointer="/creditCard/number" inputmode="numeric" autocomplete="cc-number" value="4111111111111111" maxlength="64">
-    </div>
-    <div class="field-row">
-      <div class="field grow">
-        <label for="card-expiry">Expires (MM/YY)</label>
-        <input id="card-expiry" data-pointer="/creditCard/expirationDate" inputmode="numeric" autocomplete="cc-exp" placeholder="MM/YY" maxlength="64">
-      </div>
-      <div class="field grow">
-        <label for="card-cvv">Security code (CVV)</label>
-        <input id="card-cvv" data-pointer="/creditCard/cvv" inputmode="numeric" autocomplete="cc-csc" value="123" maxlength="64">
-      </div>
-    </div>
-  </div>
-  <div id="bank-fields" hidden>
-    <div class="field">
-      <label for="iban">IBAN</label>
-      <input id="iban" data-pointer="/bankAccount/iban" autocomplete="off" value="EE38 2200 2210 2014 5685" maxlength="64" spellcheck="false" autocapitalize="characters">
-    </div>
-  </div>`;
-const HINT = `<p class="hint">This is a demo shop: the form has test data, and nothing is really charged.</p>`;
 
 export function addDemoFields() {
   for (const [id, value] of Object.entries(CUSTOMER)) {
     $(id).value = value;
   }
-  $("payment-methods").insertAdjacentHTML("afterend", PAYMENT_FIELDS);
-  $("folds").insertAdjacentHTML("beforeend", HINT);
-  $("card-expiry").value = expiryAhead(new Date());
+  const card = element("div", "",
+    field("card-number", _("Card number"), "/creditCard/number", { inputmode: "numeric", autocomplete: "cc-number", value: "4111111111111111" }),
+    element("div", "field-row",
+      field("card-expiry", _("Expires (MM/YY)"), "/creditCard/expirationDate", { inputmode: "numeric", autocomplete: "cc-exp", placeholder: _("MM/YY"), value: expiryAhead(new Date()) }),
+      field("card-cvv", _("Security code (CVV)"), "/creditCard/cvv", { inputmode: "numeric", autocomplete: "cc-csc", value: "123" }),
+    ),
+  );
+  const bank = element("div", "",
+    field("iban", _("IBAN"), "/bankAccount/iban", { autocomplete: "off", spellcheck: "false", autocapitalize: "characters", value: "EE38 2200 2210 2014 5685" }),
+  );
+  $("payment-methods").after(Object.assign(card, { id: "card-fields" }), Object.assign(bank, { id: "bank-fields", hidden: true }));
+  $("folds").append(element("p", "hint", _("This is a demo shop: the form has test data, and nothing is really charged.")));
   // A phone's numeric keypad has no slash.
   $("card-expiry").addEventListener("change", ({ target }) => (target.value = withSlash(target.value)));
+}
+
+function field(id, label, pointer, attributes) {
+  const input = element("input");
+  for (const [name, value] of Object.entries({ id, "data-pointer": pointer, maxlength: 64, ...attributes })) {
+    input.setAttribute(name, value);
+  }
+  return element("div", "field grow", Object.assign(element("label", "", label), { htmlFor: id }), input);
 }
 
 export function showDemoPayment(method) {

@@ -1,10 +1,12 @@
-// Collapses each section of the checkout form to a one-line summary. A section expands when one of its fields gets the
-// focus or an error, or when find-in-page matches text in it.
+// Collapses each section of the demonstration's form to a one-line summary. A section expands when one of its fields gets
+// the focus or an error, or when find-in-page matches text in it.
+
+import { _ } from "./i18n.js";
 
 const form = document.getElementById("checkout-form");
 const value = (id) => document.getElementById(id).value.trim();
 const label = (name) => form.querySelector(`[name=${name}]:checked`)?.closest("label");
-const place = (prefix) => [value(`${prefix}street`), `${value(`${prefix}zip`)} ${value(`${prefix}city`)}`.trim()];
+const place = (prefix) => [value(`${prefix}street`), value(`${prefix}street2`), `${value(`${prefix}zip`)} ${value(`${prefix}city`)}`.trim()];
 
 const SUMMARIES = {
   customer: () => [value("name"), value("contact")],
@@ -21,7 +23,7 @@ function ending(choice) {
 
 export function summarise() {
   for (const line of form.querySelectorAll("[data-summary]")) {
-    line.textContent = SUMMARIES[line.dataset.summary]().filter(Boolean).join(", ") || "Not filled in";
+    line.textContent = SUMMARIES[line.dataset.summary]().filter(Boolean).join(", ") || _("Not filled in");
   }
 }
 
