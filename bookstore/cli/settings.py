@@ -1,4 +1,4 @@
-"""`bookstore settings`: the shop's name, currency, delivery prices, tax and payment methods.
+"""`bookstore settings`: the shop's name, logo, language, currency, delivery prices, tax and payment methods.
 
     python -m bookstore settings export shop.toml        # writes the current settings, for you to edit
     python -m bookstore settings import shop.toml        # shows what would change
@@ -111,7 +111,7 @@ def _import(data_directory: Path, arguments: argparse.Namespace) -> None:
 def _read(path: Path) -> ShopSettings:
     try:
         with path.open("rb") as file:
-            return settings.read_file(file)
+            return settings.read_file(file, path.parent)
     except OSError as error:
         sys.exit(f"{path} cannot be read: {error.strerror}")
     except InvalidInputError as error:
@@ -149,6 +149,10 @@ def _warnings(preview: SettingsPreview) -> Iterator[str]:
             )
     if before.is_live and not after.is_live:
         yield "The shop stops being live: payments are simulated again, so anybody can order without paying."
+    if before.logo and not after.logo:
+        yield "The file has no logo, so the shop's logo is removed. To keep it, start from `settings export`."
+    if notice := settings.language_notice(after.locale):
+        yield notice
     if after.pause.active:
         yield "With these settings, online orders are paused until you set pause.active to false."
     elif before.pause.active:

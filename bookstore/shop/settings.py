@@ -10,11 +10,14 @@ ensures that the queue treats simulated orders as test orders whenever the store
 | Another import, or a change of the catalogue that matters, comes first. | ConflictError, and nothing is written. |
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 import msgspec
+from babel import Locale
+from msgspec.structs import replace
 
 from bookstore.shop import storage
+from bookstore.shop.books import catalogue_cache, featured
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
 from bookstore.shop.settings_file.problems import problem
@@ -25,6 +28,7 @@ from utils.db_client import keys
 from utils.db_client.client import Operation
 from utils.domain.settings import EVERYWHERE, ShopSettings
 from utils.i18n.money_text import display_amount
+from utils.i18n.translation import ENGLISH, LANGUAGES
 from utils.pb.billing_pb2 import SetLiveRequest
 from utils.settings import stored
 
@@ -70,11 +74,19 @@ def read_settings(shop: Shop) -> ShopSettings:
 
 
 def preview_settings(shop: Shop, settings: ShopSettings) -> SettingsPreview:
-    """Returns what replacing all settings would change, without writing anything."""
+    """Returns what replacing all settings would change, without writing anything.
+
+    `settings.featured` may name books by ISBN, SKU or title. The preview's `after` has their ids.
+    """
     # A program can build settings without `read_file`, and a wrong rate would go unnoticed.
     if EVERYWHERE in settings.tax.by_country and not settings.tax.home_country:
         raise InvalidInputError(f"tax.home_country: {problem('no_home_country')}")
     current = storage.read_stored_settings(shop, may_be_damaged=True)
+    titles: dict[str, str] = {}
+    if settings.featured != current.settings.featured:
+        listed = catalogue_cache.read_inventory(shop).books
+        settings = replace(settings, featured=featured.ids_of(settings.featured, listed))
+        titles = {book.book_id: book.title for book in listed}
     try:
         # Keys cannot be deleted, so the leftover parts of longer settings are emptied.
         entries = dict.fromkeys(current.keys, "") | stored.encode(settings)
@@ -96,7 +108,7 @@ def preview_settings(shop: Shop, settings: ShopSettings) -> SettingsPreview:
                 Operation(storage.IDENTITIES_KEY, expected_version=inventory.identities_version),
             ]
     own, samples = [book for book in books if not _is_sample(book)], list(filter(_is_sample, books))
-    changes = differences(before, settings)
+    changes = [_with_titles(each, titles) for each in differences(before, settings)]
     return SettingsPreview(before, settings, changes, own, samples, current.is_damaged, current.version, operations)
 
 
@@ -136,6 +148,26 @@ def apply_settings(shop: Shop, preview: SettingsPreview, *, keep_prices: bool = 
         message = f"the settings are stored, but the order queue may not know whether the shop is live: {error}"
         raise UnavailableError(message, code=error.code) from error
     return preview.version + 1
+
+
+def language_notice(locale: str) -> str:
+    """Tells the owner what customers read in a shop with this language tag. It is empty for English."""
+    language = Locale(Locale.parse(locale, sep="-").language)
+    if language.language == ENGLISH:
+        return ""
+    if language.language in LANGUAGES:
+        return f"Customers read {language.english_name}. It is model-translated, so read it before you rely on it."
+    return (
+        f"There is no {language.english_name} translation, so customers read English, apart from your own texts. "
+        "Only German, French and Spanish exist, and they are model-translated."
+    )
+
+
+def _with_titles(change: Difference, titles: Mapping[str, str]) -> Difference:
+    if change.key != "featured":
+        return change
+    sides = ("\n".join(titles.get(each, each) for each in ids.splitlines()) for ids in (change.before, change.after))
+    return Difference(change.key, *sides)
 
 
 def _inform_queue(shop: Shop) -> None:

@@ -2,6 +2,7 @@
 
 import functools
 import time
+import weakref
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
@@ -128,8 +129,17 @@ def read_entry(shop: Shop, key: str) -> DatabaseEntry | None:
         return None
 
 
+# The settings that each connection read last, with their header.
+_last_read: Final[weakref.WeakKeyDictionary[Shop, tuple[DatabaseEntry, StoredSettings]]] = weakref.WeakKeyDictionary()
+
+
 def read_stored_settings(shop: Shop, *, may_be_damaged: bool = False) -> StoredSettings:
     """Raises RefusedError if the settings cannot be read. With `may_be_damaged`, damaged ones count as the defaults."""
+    # Every page of the back office needs the settings, and the logo and the texts make them large. Every import changes
+    # the header, so the rest is read only after one. A caller that repairs damage must see what is really stored.
+    last = None if may_be_damaged else _last_read.get(shop)
+    if last and read_entry(shop, stored_settings.HEADER_KEY) == last[0]:
+        return last[1]
     entries = {each.key: each for each in shop.run(shop.database.read_all, stored_settings.PREFIX, timeout_s=TIMEOUT_S)}
     version = header.version if (header := entries.get(stored_settings.HEADER_KEY)) else 0
     try:
@@ -140,7 +150,10 @@ def read_stored_settings(shop: Shop, *, may_be_damaged: bool = False) -> StoredS
         if not may_be_damaged:
             raise RefusedError(f"{error}. Import the settings again") from error
         return StoredSettings(ShopSettings(), version, tuple(entries), is_damaged=True)
-    return StoredSettings(settings, version, tuple(entries))
+    current = StoredSettings(settings, version, tuple(entries))
+    if header:
+        _last_read[shop] = header, current
+    return current
 
 
 def read_inventory(shop: Shop, settings: StoredSettings | None = None) -> Inventory:

@@ -3,6 +3,7 @@
 Never change a sample. When a format gains a field or a command, append a new sample that uses it.
 """
 
+import base64
 import hashlib
 from typing import Final
 
@@ -380,5 +381,17 @@ SHOP_SETTINGS_BY_VERSION: Final = {
         SHOP_SETTINGS,
         tax=Tax("2.6", {"DE": "7", "*": "0"}, "CHE-123.456.789 MWST", "CH"),
         pause=Pause(active=True, message="Ferien bis 14. August.\nBis bald!"),
+    ),
+    3: replace(
+        SHOP_SETTINGS,
+        texts=Texts("Terms.", about="Über uns.", legal_notice="Impressum."),
+        delivery=(DeliveryOption("Post", ("CH",), 700, time="2–4 Werktage"),),
+        logo=base64.b64decode(
+            "iVBORw0KGgoAAAANSUhEUgAAAAIAAAABCAIAAAB7QOjdAAAAD0lEQVR4nGOUj/FlYGAAAAPIAMpEaSMgAAAAAElFTkSuQmCC"
+        ),
+        accent="#1f5c4d",
+        welcome="Grüezi!",
+        opening_hours="Di–Fr 9–18 Uhr\nSa 9–16 Uhr",
+        featured=("own-0123456789abcdef01234567",),
     ),
 }

@@ -171,10 +171,10 @@ class Setting(msgspec.Struct, frozen=True):
     # The kind selects the parser and the form control. Only a delivery option can have an amount.
     kind: Literal[
         "line", "lines", "email", "phone", "url", "currency", "locale", "time_zone", "country", "countries", "amount",
-        "percent", "whole_number", "boolean", "iban", "bic", "table",
+        "percent", "whole_number", "boolean", "iban", "bic", "colour", "image", "books", "table",
     ] = "line"  # fmt: skip
     hint: str = ""
-    # The range of a whole number. The maximum also limits the characters of a line or of lines.
+    # The range of a whole number. The maximum also limits the characters of a line or of lines, or counts books.
     minimum: int = 1
     maximum: int = 100
     # Whether its table is invalid without it.
@@ -182,6 +182,8 @@ class Setting(msgspec.Struct, frozen=True):
     # In a form, neighbouring narrow fields share a row, and a field for lines is `rows` high.
     is_narrow: bool = False
     rows: int = 3
+    # The form that shows a key of the top level. A table is in one form as a whole.
+    section: Literal["details", "storefront", "delivery"] = "details"
 
 
 # The keys are those of the file, in the order of the forms. The last part of a key names its field in a struct above.
@@ -193,11 +195,51 @@ SETTINGS: Final = {
     "phone": Setting("Phone", "phone", "Optional.", is_narrow=True),
     "address": Setting("Postal address", "lines", maximum=500),
     "url": Setting("Web address", "url", "Where customers find your shop, such as https://books.example.com."),
-    "currency": Setting("Currency", "currency", "Choose it before you add books, because prices are never converted."),
+    "currency": Setting(
+        "Currency",
+        "currency",
+        "Choose it before you add books, because prices are never converted.",
+        section="delivery",
+    ),
     "locale": Setting(
-        "Number and date format", "locale", "A language code, such as en-GB, en-US, de or ja. It translates nothing."
+        "Language and formats",
+        "locale",
+        "A language code, such as en-GB or de. German, French and Spanish are model-translated. "
+        "With any other language, customers read English.",
     ),
     "time_zone": Setting("Time zone", "time_zone", "Type a large city near you, and pick it from the list."),
+    "accent": Setting(
+        "Accent colour",
+        "colour",
+        "Optional. For buttons and links, such as #1f5c4d. It is made darker or lighter where text needs contrast.",
+        section="storefront",
+    ),
+    "welcome": Setting(
+        "Welcome text",
+        "lines",
+        "Optional. A few sentences at the top of the home page, up to 1,000 characters.",
+        maximum=1000,
+        rows=4,
+        section="storefront",
+    ),
+    "featured": Setting(
+        "Featured books",
+        "books",
+        f"Optional. Up to {FEATURED_MAX} books for the home page, one in each line, by ISBN, SKU, id or title.",
+        maximum=FEATURED_MAX,
+        rows=6,
+        section="storefront",
+    ),
+    "opening_hours": Setting(
+        "Opening hours", "lines", "Optional. They appear at the foot of every page.", maximum=500, section="storefront"
+    ),
+    # It is the last key of the top level, because an export writes the image into one long line.
+    "logo": Setting(
+        "Logo",
+        "image",
+        "A PNG, JPEG or WebP image of up to 30 MB. It is scaled down for your pages, emails, slips and invoices.",
+        section="storefront",
+    ),
     "texts.terms": Setting(
         "Terms of sale",
         "lines",
@@ -207,6 +249,14 @@ SETTINGS: Final = {
     ),
     "texts.returns": Setting("Returns policy", "lines", maximum=TEXT_LENGTH_MAX, rows=6),
     "texts.privacy": Setting("Privacy policy", "lines", maximum=TEXT_LENGTH_MAX, rows=6),
+    "texts.legal_notice": Setting(
+        "Legal notice",
+        "lines",
+        "Who runs the shop. Some countries require it, such as Germany (Impressum).",
+        maximum=TEXT_LENGTH_MAX,
+        rows=6,
+    ),
+    "texts.about": Setting("About us", "lines", maximum=TEXT_LENGTH_MAX, rows=6),
     "tax.percent": Setting(
         "Standard rate (%)", "percent", "It applies to sales in your shop, and to parcels that have no other rate."
     ),
@@ -220,6 +270,7 @@ SETTINGS: Final = {
     "delivery.price": Setting("Price", "amount", "Includes the first book.", is_narrow=True),
     "delivery.each_further_book": Setting("Each further book", "amount", "Optional.", is_narrow=True),
     "delivery.free_from": Setting("Free from", "amount", "Optional. The books’ total.", is_narrow=True),
+    "delivery.time": Setting("Delivery time", hint="Optional. For example: 2–4 working days", maximum=60),
     "delivery.collect": Setting("Collection in the shop", "boolean"),
     "payment.stripe": Setting(
         "Card, through Stripe",

@@ -12,17 +12,20 @@ import hashlib
 from collections.abc import Sequence
 
 import msgspec
-from flask import Blueprint, g, render_template, request, url_for
+from flask import Blueprint, Response, abort, g, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from bookstore.back_office import forms
 from bookstore.back_office.context import display_settings, shop
 from bookstore.back_office.pages import settings_words as words
 from bookstore.shop import settings, storage
+from bookstore.shop.books import featured
+from bookstore.shop.books.cover_images import FILE_BYTES_MAX
 from bookstore.shop.checks.settings_checklist import checklist
-from bookstore.shop.errors import RefusedError, ShopError
+from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError
 from bookstore.shop.settings import SettingsPreview
 from bookstore.shop.settings_file import form
+from bookstore.shop.settings_file.logo import encode_logo, to_data_url
 from bookstore.shop.settings_file.reading import InvalidSettingsError
 from utils.domain.settings import ShopSettings
 
@@ -53,17 +56,29 @@ def index() -> str:
 @blueprint.get(_SECTION)
 def edit(section: str) -> str:
     current = _current()
-    return _render(section, form.fields_of(current, section) | {"seen": form.fingerprint(current, section)})
+    fields = form.fields_of(current, section) | {"seen": form.fingerprint(current, section)}
+    if "featured" in fields:
+        fields["featured"] = "\n".join(featured.names_of(shop(), current.featured))
+    return _render(section, fields)
+
+
+@blueprint.get("/logo.png")
+def logo() -> Response:
+    return Response(display_settings().logo or abort(404), mimetype="image/png")
 
 
 @blueprint.post(_SECTION)
+# A file that is somewhat too large gets its error beside the field, and the rest of the form is kept.
+@forms.upload_limit(10 * FILE_BYTES_MAX)
 def save(section: str) -> ResponseReturnValue:
+    fields = request.form.to_dict()
     try:
-        review = _review(section)
+        fields |= _new_logo()
+        review = _review(section, fields)
         if (review.warnings or review.is_stale) and forms.text("confirmed") != review.digest:
             if review.is_stale:
                 forms.show_error(RefusedError("these settings were changed after you opened the page"))
-            return _render(section, request.form, review)
+            return _render(section, fields, review)
         settings.apply_settings(shop(), review.preview, keep_prices=True)
     except InvalidSettingsError as error:
         for field, cause in error.problems.items():
@@ -75,7 +90,17 @@ def save(section: str) -> ResponseReturnValue:
     else:
         here = url_for(".edit", section=section)
         return forms.done(words.saved(review.preview, section), here, link=here)
-    return _render(section, request.form)
+    return _render(section, fields)
+
+
+def _new_logo() -> dict[str, str]:
+    """Returns the field "logo" if the form uploads or removes the logo. An upload takes precedence."""
+    if file := request.files.get("logo_file"):
+        try:
+            return {"logo": to_data_url(encode_logo(file.stream))}
+        except InvalidInputError as error:
+            raise InvalidInputError(str(error), argument="logo_file") from None
+    return {"logo": forms.text("logo")} if "remove_logo" in request.form else {}
 
 
 def _current() -> ShopSettings:
@@ -85,9 +110,9 @@ def _current() -> ShopSettings:
     return stored.settings
 
 
-def _review(section: str) -> Review:
+def _review(section: str, fields: form.Fields) -> Review:
     current = _current()
-    preview = settings.preview_settings(shop(), form.read_form(current, section, request.form))
+    preview = settings.preview_settings(shop(), form.read_form(current, section, fields))
     if preview.before != current:
         raise storage.ConflictError("the settings changed between two reads")
     # A form that changes nothing may be the repetition of one whose response was lost.
@@ -102,6 +127,7 @@ def _render(section: str, fields: form.Fields, review: Review | None = None) -> 
         fields=fields,
         review=review,
         is_live=display_settings().is_live,
+        language_notice=settings.language_notice(display_settings().locale),
         words=words,
         form=form,
     )

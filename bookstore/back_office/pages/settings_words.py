@@ -24,6 +24,7 @@ USUAL: Final = form.fields_of(
 )
 SECTIONS: Final = {
     "details": "Shop details",
+    "storefront": "Storefront",
     "delivery": "Currency and delivery",
     "tax": "Tax",
     "policies": "Policies",

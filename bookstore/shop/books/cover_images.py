@@ -1,4 +1,4 @@
-"""Converts an uploaded image to the WebP file that the shop serves as a cover."""
+"""Decodes an uploaded image, and converts it to the WebP file that the shop serves as a cover."""
 
 import contextlib
 import io
@@ -23,13 +23,19 @@ _TOO_MANY_PIXELS: Final = f"the image has more than {PIXELS_MAX // 1_000_000} me
 
 def encode_cover(file: IO[bytes]) -> bytes:
     """Returns the image upright, opaque, in sRGB, without metadata and within SIZE_MAX. Raises InvalidInputError."""
-    data = _read(file)
+    output = io.BytesIO()
+    on_background(decode_image(read_image_file(file), SIZE_MAX), "white").save(output, "WEBP", quality=_QUALITY)
+    return output.getvalue()
+
+
+def decode_image(data: bytes, size_max: tuple[int, int]) -> Image.Image:
+    """Returns the image as RGBA, upright, in sRGB, without metadata and within `size_max`. Raises InvalidInputError."""
     try:
         with Image.open(io.BytesIO(data), formats=_FORMATS) as image:
             # Pillow has read only the header so far.
             if image.width * image.height > PIXELS_MAX:
                 raise InvalidInputError(_TOO_MANY_PIXELS)
-            cover = _normalised(image)
+            return _normalised(image, size_max)
     except InvalidInputError:
         raise
     except (Image.DecompressionBombError, Image.DecompressionBombWarning):
@@ -39,12 +45,17 @@ def encode_cover(file: IO[bytes]) -> bytes:
     except Exception as error:
         # Pillow's decoders report damaged data with many unrelated exception types.
         raise InvalidInputError(f"the image is damaged or incomplete ({error})") from error
-    output = io.BytesIO()
-    cover.save(output, "WEBP", quality=_QUALITY)
-    return output.getvalue()
 
 
-def _read(file: IO[bytes]) -> bytes:
+def on_background(image: Image.Image, colour: str) -> Image.Image:
+    """Returns an RGBA image as RGB."""
+    opaque = Image.new("RGB", image.size, colour)
+    opaque.paste(image, mask=image)
+    return opaque
+
+
+def read_image_file(file: IO[bytes]) -> bytes:
+    """Raises InvalidInputError if the file exceeds FILE_BYTES_MAX."""
     data = bytearray()
     # A network stream may return fewer bytes than were requested.
     while chunk := file.read(FILE_BYTES_MAX + 1 - len(data)):
@@ -65,22 +76,23 @@ def _why_unidentified(data: bytes) -> str:
     return "the file is damaged, or is not a JPEG, PNG, WebP, GIF, TIFF, BMP or AVIF image"
 
 
-def _normalised(image: Image.Image) -> Image.Image:
+def _normalised(image: Image.Image, size_max: tuple[int, int]) -> Image.Image:
     # A JPEG decodes several times faster at a reduced scale. A square target size works for either orientation.
-    image.draft(None, (max(SIZE_MAX), max(SIZE_MAX)))
+    image.draft(None, (max(size_max), max(size_max)))
     image.load()
     # Phones and editors often write malformed metadata. Ignore such errors, because the image itself is intact.
     with contextlib.suppress(SyntaxError, TypeError, ValueError, struct.error):
         ImageOps.exif_transpose(image, in_place=True)
     profile = image.info.get("icc_profile")
     image = _in_8_bits(image)
-    image.thumbnail(SIZE_MAX, Image.Resampling.LANCZOS)
+    image.thumbnail(size_max, Image.Resampling.LANCZOS)
     alpha = image.getchannel("A") if image.mode in ("LA", "RGBA") else None
     colours = _in_srgb(image if alpha is None else image.convert(image.mode.removesuffix("A")), profile)
     # Copying the pixels to a new image drops all metadata, such as the place where a photo was taken.
-    cover = Image.new("RGB", image.size, "white")
-    cover.paste(colours, mask=alpha)
-    return cover
+    plain = Image.new("RGB", image.size)
+    plain.paste(colours)
+    plain.putalpha(255 if alpha is None else alpha)
+    return plain
 
 
 def _in_8_bits(image: Image.Image) -> Image.Image:

@@ -18,14 +18,19 @@ from utils.i18n.countries import country_code, country_name
 
 Fields = Mapping[str, str]
 
-# The top-level keys of the file that each form replaces. The currency goes with the only amounts that the file has.
-SECTIONS: Final = {
-    "details": tuple(key for key in settings_in("") if key != "currency"),
-    "delivery": ("currency", "delivery"),
+_TABLES: Final = {
+    "details": (),
+    "storefront": (),
+    "delivery": ("delivery",),
     "tax": ("tax",),
     "policies": ("texts",),
     "payments": ("payment", "limits"),
     "pause": ("pause",),
+}
+# The top-level keys of the file that each form replaces.
+SECTIONS: Final = {
+    section: (*(key for key, setting in settings_in("").items() if setting.section == section), *tables)
+    for section, tables in _TABLES.items()
 }
 RATE_PREFIX: Final = "tax.by_country."
 REST_OF_WORLD: Final = RATE_PREFIX + EVERYWHERE
@@ -96,11 +101,12 @@ def delivery_rows(fields: Fields) -> list[str]:
 
 
 def _typed(fields: Fields, table: str) -> dict[str, object]:
-    """Returns the single values of one table of the file."""
+    """Returns the single values of one table of the file. An image stays as it is unless the form has its field."""
     typed: dict[str, object] = {}
     for key, setting in settings_in(table).items():
-        text = fields.get(f"{table}.{key}" if table else key, "")
-        typed[key] = text == TICKED if setting.kind == "boolean" else text
+        name = f"{table}.{key}" if table else key
+        if setting.kind != "image" or name in fields:
+            typed[key] = fields.get(name) == TICKED if setting.kind == "boolean" else fields.get(name, "")
     return typed
 
 

@@ -5,6 +5,7 @@ import tomllib
 from collections.abc import Callable, Collection, Mapping
 from decimal import Decimal
 from functools import partial, reduce
+from pathlib import Path
 from typing import IO, Any, Final
 
 from bookstore.shop.book_lists.encodings import unicode_encoding
@@ -43,15 +44,18 @@ class InvalidSettingsError(InvalidInputError):
         self.problems = problems
 
 
-def read_file(file: IO[bytes]) -> ShopSettings:
-    """Raises InvalidInputError, whose message lists every wrong key with its cause."""
-    return read_document(_document(file))
+def read_file(file: IO[bytes], directory: Path | None = None) -> ShopSettings:
+    """Raises InvalidInputError, whose message lists every wrong key with its cause.
+
+    The logo may be a path, which starts at `directory`. Pass no directory for a file that must not read other files.
+    """
+    return read_document(_document(file), directory)
 
 
-def read_document(document: Mapping[str, Any]) -> ShopSettings:
+def read_document(document: Mapping[str, Any], directory: Path | None = None) -> ShopSettings:
     """Validates the tables of a settings file, which may also come from a form. Raises InvalidSettingsError."""
     problems: dict[str, Problem] = {}
-    settings = _settings(Table(document, "", problems))
+    settings = _settings(Table(document, "", problems), directory)
     if problems:
         count = "a problem" if len(problems) == 1 else f"{len(problems):,} problems"
         message = "\n  ".join([f"the file has {count}:", *map(": ".join, problems.items())])
@@ -97,8 +101,8 @@ def _syntax_hint(text: str, error: str) -> str:
     return next((f". Hint: {hint}" for pattern, hint in hints.items() if re.search(pattern, line[:1000])), "")
 
 
-def _settings(root: Table) -> ShopSettings:
-    fields = _fields(root, "", tables=("texts", "tax", "delivery", "payment", "limits", "pause"))
+def _settings(root: Table, directory: Path | None) -> ShopSettings:
+    fields = _fields(root, "", tables=("texts", "tax", "delivery", "payment", "limits", "pause"), directory=directory)
     # Amounts cannot be checked if the currency is invalid.
     currency = fields.get("currency", None if root.has("currency") else CURRENCY_CODE)
     fields |= {
@@ -121,10 +125,12 @@ def _settings(root: Table) -> ShopSettings:
     return settings
 
 
-def _fields(table: Table, name: str, *, tables: Collection[str] = (), currency: str | None = None) -> dict[str, Any]:
+def _fields(
+    table: Table, name: str, *, tables: Collection[str] = (), currency: str | None = None, directory: Path | None = None
+) -> dict[str, Any]:
     """Reads the values that SETTINGS lists for the table `name`, and returns the arguments of the table's struct."""
     settings = settings_in(name)
-    fields = table.read({key: _parser(setting, currency) for key, setting in settings.items()}, tables)
+    fields = table.read({key: _parser(setting, currency, directory) for key, setting in settings.items()}, tables)
     for key, setting in settings.items():
         if setting.is_required and key not in fields:
             table.refuse(key, problem("missing"))
@@ -133,7 +139,7 @@ def _fields(table: Table, name: str, *, tables: Collection[str] = (), currency: 
     return {f"{key}_cents" if settings[key].kind == "amount" else key: value for key, value in fields.items()}
 
 
-def _parser(setting: Setting, currency: str | None) -> Parse:
+def _parser(setting: Setting, currency: str | None, directory: Path | None) -> Parse:
     """Each kind of setting has a function of its name in `values`."""
     parse: Callable[..., object] = getattr(values, setting.kind)
     match setting.kind:
@@ -141,6 +147,10 @@ def _parser(setting: Setting, currency: str | None) -> Parse:
             return partial(parse, length_max=setting.maximum)
         case "whole_number":
             return partial(parse, minimum=setting.minimum, maximum=setting.maximum)
+        case "books":
+            return partial(parse, count_max=setting.maximum)
+        case "image":
+            return partial(parse, directory=directory)
         case "amount":
             return partial(parse, currency_code=currency) if currency else lambda _: 0
     return parse

@@ -6,16 +6,21 @@ import unicodedata
 import zoneinfo
 from collections import Counter
 from decimal import Decimal
+from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
 
 import pycountry
 from babel import Locale, UnknownLocaleError
+from PIL import ImageColor
 from stdnum import bic as bic_numbers, iban as iban_numbers
 from stdnum.exceptions import InvalidChecksum, ValidationError
 
+from bookstore.shop.errors import InvalidInputError
+from bookstore.shop.settings_file import logo
 from bookstore.shop.settings_file.problems import problem, problem_of
 from utils.domain import spelling
+from utils.domain.order import TITLE_LENGTH_MAX
 from utils.domain.settings import EVERYWHERE
 from utils.i18n.countries import country_code
 from utils.i18n.money_text import parse_amount
@@ -183,6 +188,41 @@ def bic(value: object) -> str:
         return str(bic_numbers.validate(written))
     except ValidationError:
         raise ValueError(problem("bic", value=quoted(written))) from None
+
+
+def colour(value: object) -> str:
+    """Takes three or six hexadecimal digits, or a name from CSS, and returns a text such as "#1f5c4d"."""
+    written = spelling.code(line(value)).lower()
+    if digits := re.fullmatch(r"#?((?:[0-9a-f]{3}){1,2})", written):
+        written = f"#{digits[1]}"
+    elif written not in ImageColor.colormap:
+        raise ValueError(problem("colour", value=quoted(written)))
+    return f"#{bytes(ImageColor.getrgb(written)).hex()}"
+
+
+def image(value: object, directory: Path | None) -> bytes:
+    """Takes a data URL, or a path relative to `directory`. Without a directory, as in a form, no file is read."""
+    try:
+        if isinstance(value, str) and value.lstrip().startswith("data:"):
+            return logo.from_data_url(value)
+        name = _text(value, 1000, controls="")
+        if directory is None:
+            raise ValueError(problem("not_embedded"))
+        with (directory / name).open("rb") as file:
+            return logo.encode_logo(file)
+    except OSError as error:
+        raise ValueError(problem("unreadable_file", value=quoted(str(value)), cause=error.strerror)) from None
+    except InvalidInputError as error:
+        raise ValueError(problem("invalid", cause=error)) from None
+
+
+def books(value: object, count_max: int) -> tuple[str, ...]:
+    """Takes a list of names, or a text with one name in each line. An ISBN may be written as a number."""
+    listed = value.splitlines() if isinstance(value, str) else value if isinstance(value, list) else [value]
+    texts = (line(str(each) if type(each) is int else each, TITLE_LENGTH_MAX) for each in listed)
+    if len(names := tuple(filter(None, texts))) > count_max:
+        raise ValueError(problem("too_many_books", count=len(names), maximum=count_max))
+    return names
 
 
 def _text(value: object, length_max: int, *, controls: str) -> str:

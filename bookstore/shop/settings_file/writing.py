@@ -1,11 +1,13 @@
 """Writes settings as a file that can be imported again, and compares settings in the file's terms."""
 
+import zlib
 from collections.abc import Iterator, Mapping
 from typing import Any
 
 import msgspec
 import tomlkit
 
+from bookstore.shop.settings_file.logo import to_data_url
 from utils.domain.money import format_cents
 from utils.domain.settings import EVERYWHERE, DeliveryOption, ShopSettings, settings_in
 from utils.i18n.money_text import display_amount
@@ -37,6 +39,8 @@ def as_document(settings: ShopSettings) -> dict[str, Any]:
     document: dict[str, Any] = msgspec.to_builtins(
         {
             **{key: getattr(settings, key) for key in settings_in("")},
+            "logo": to_data_url(settings.logo),
+            "featured": list(settings.featured),
             "texts": settings.texts,
             "tax": settings.tax,
             "delivery": [_option(option, settings.currency) for option in settings.delivery],
@@ -58,6 +62,7 @@ def _option(option: DeliveryOption, currency: str) -> dict[str, object]:
         "name": option.name,
         **({"collect": True} if option.collect else {"countries": list(option.countries or [EVERYWHERE])}),
         **{key: format_cents(cents, currency) for key, cents in amounts.items() if cents is not None},
+        **({"time": option.time} if option.time else {}),
     }
 
 
@@ -73,16 +78,19 @@ def _flat(settings: ShopSettings) -> dict[str, str]:
         f"delivery[{number}]": _described(option, settings.currency)
         for number, option in enumerate(settings.delivery, 1)
     }
-    return dict(leaves(as_document(settings) | {"delivery": {}})) | options
+    width, height = settings.logo_size
+    # The checksum tells two logos of the same size apart.
+    logo = f"an image of {width} × {height} pixels ({zlib.crc32(settings.logo):08x})" if settings.logo else ""
+    return dict(leaves(as_document(settings) | {"delivery": {}, "logo": logo})) | options
 
 
 def leaves(table: Mapping[str, object], prefix: str = "") -> Iterator[tuple[str, str]]:
-    """Yields each value of nested tables with its dotted key."""
+    """Yields each value of nested tables with its dotted key. A list has one item in each line."""
     for key, value in table.items():
         if isinstance(value, dict):
             yield from leaves(value, f"{prefix}{key}.")
         else:
-            yield prefix + key, str(value)
+            yield prefix + key, "\n".join(value) if isinstance(value, list) else str(value)
 
 
 def _described(option: DeliveryOption, currency: str) -> str:
@@ -92,4 +100,4 @@ def _described(option: DeliveryOption, currency: str) -> str:
         parts.append(f"{display_amount(option.each_further_book_cents, currency)} for each further book")
     if option.free_from_cents is not None:
         parts.append(f"free from {display_amount(option.free_from_cents, currency)}")
-    return ", ".join(parts)
+    return ", ".join(filter(None, [*parts, option.time]))

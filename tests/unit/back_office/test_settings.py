@@ -1,5 +1,6 @@
 """The settings pages and the setup guide."""
 
+import io
 from typing import Any
 from unittest import mock
 
@@ -13,6 +14,7 @@ from db_node.database_machine import WriteAll
 from db_node.remembered_requests import RequestId
 from order_queue.commands import FinishMail
 from tests.unit.back_office.local_office import LocalOffice, Page
+from tests.unit.bookstore.test_logo import WORDMARK, file_of
 from tests.unit.bookstore.test_settings_form import SHOP
 from utils.domain.mail import MailState
 from utils.domain.settings import DeliveryOption, Pause, ShopSettings, Stripe, Tax
@@ -35,6 +37,58 @@ def test_saving_an_untouched_page_changes_nothing(office: LocalOffice, section: 
     store(office, SHOP)
     assert "Saved" in save(office, section, {}).text
     assert read_settings(office.shop) == SHOP
+
+
+def test_a_logo_is_uploaded_shown_and_removed(office: LocalOffice) -> None:
+    page = save(office, "storefront", {"logo_file": (file_of(WORDMARK), "logo.png")})
+    assert "Saved Storefront: Logo." in page.text
+    assert read_settings(office.shop).logo_size == (600, 150)
+    assert office.client.get("/office/settings/logo.png").data == read_settings(office.shop).logo
+    office.submit(page, "Save", remove_logo="on")
+    assert read_settings(office.shop) == ShopSettings()
+    assert office.get("/office/settings/logo.png").status == 404
+
+
+def test_a_refused_logo_keeps_the_old_one_and_what_was_typed(office: LocalOffice) -> None:
+    store(office, SHOP)
+    page = save(office, "storefront", {"logo_file": (io.BytesIO(b"<svg/>"), "logo.svg"), "welcome": "<b>Hello"})
+    assert 'id="logo_file-error">The file has the format SVG: save the logo as PNG, JPEG or WebP.' in page.html
+    assert (page.status, page.value("welcome"), read_settings(office.shop)) == (422, "<b>Hello", SHOP)
+
+
+def test_an_upload_survives_an_error_in_another_field(office: LocalOffice) -> None:
+    store(office, SHOP)
+    typed = {"logo_file": (file_of(WORDMARK), "logo.png"), "remove_logo": "on", "featured": "<i>Emma"}
+    page = save(office, "storefront", typed)
+    assert 'id="featured-error">No book is called “&lt;i&gt;Emma”.' in page.html
+    office.submit(page, "Save", featured="")
+    assert read_settings(office.shop).logo_size == (600, 150)
+
+
+def test_a_stale_form_keeps_a_newer_logo(office: LocalOffice) -> None:
+    stale = office.get("/office/settings/storefront")
+    store(office, ShopSettings(logo=SHOP.logo))
+    office.submit(office.submit(stale, "Save", welcome="Hello"), "Replace the newer settings")
+    assert read_settings(office.shop) == ShopSettings(logo=SHOP.logo, welcome="Hello")
+
+
+def test_featured_books_are_shown_by_title_where_it_identifies_them(office: LocalOffice) -> None:
+    titles = {"E-1": "Emma", "E-2": "Emma", "K-1": "Kim", "W-1": "Walden"}
+    ids = [
+        catalogue.add_book(office.shop, title, price="1", copies="1", sku=sku).book_id for sku, title in titles.items()
+    ]
+    save(office, "storefront", {"featured": "E-2\r\n\r\nK-1\r\nWalden"})
+    catalogue.remove_book(office.shop, "Walden")
+    page = save(office, "storefront", {"welcome": "Hello"})
+    assert page.value("featured").split() == [ids[1], "Kim", ids[3]]
+    assert read_settings(office.shop) == ShopSettings(welcome="Hello", featured=tuple(ids[1:]))
+
+
+def test_a_language_without_a_translation_is_explained_where_it_is_set(office: LocalOffice) -> None:
+    store(office, SHOP)
+    text = save(office, "details", {"locale": "et"}).text
+    assert "There is no Estonian translation, so customers read English" in text
+    assert "they are model-translated" in text
 
 
 def test_a_form_that_is_sent_twice_adds_one_delivery_option(office: LocalOffice) -> None:

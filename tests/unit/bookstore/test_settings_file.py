@@ -45,7 +45,7 @@ def test_the_example_describes_a_live_shop_to_which_stripe_can_be_added() -> Non
     assert (settings.stripe, settings.tax) == (Stripe(35), Tax("0", {"NL": "9", "BE": "6"}))
     assert settings.address == "14 Mill Lane\nLudlow SY8 1AA\nUnited Kingdom"
     assert settings.delivery[::2] == (
-        DeliveryOption("Post", ("GB",), 320, 60, 3500),
+        DeliveryOption("Post", ("GB",), 320, 60, 3500, time="2–4 working days"),
         DeliveryOption("Post", (), 1400, 400),
     )
 
@@ -61,7 +61,7 @@ def test_a_file_is_read_as_editors_save_it(encoding: str, line_end: str) -> None
         ('"3.20"', "3.2"), ('"3.20"', '"3,20"'), ('"35.00"', "35"), ('"GBP"', '" gbp"'), ('["GB"]', '"gb"'),
         ('NL = "9"', "nl = 9.0"), ('"6"', '"6 %"'), ("en-GB", "en_gb"), ("Europe/London", "europe/london"),
         ("GB33 BUKB 2020 1555 5555 55", "gb33bukb20201555555555"), ("days = 10", 'days = "10"'),
-        ("https://heron-quill.example", "HTTPS://Heron-Quill.example/"),
+        ("https://heron-quill.example", "HTTPS://Heron-Quill.example/"), ("#1f5c4d", "1F5C4D"),
     ],
 )  # fmt: skip
 def test_values_are_read_as_people_type_them(usual: str, typed: str) -> None:
@@ -76,6 +76,15 @@ MISTAKES = [
     ('"GBP"', "GBP", "line 10, column 12). Hint: put text in quotation marks"),
     ('"GBP"', "“GBP”", "use straight quotation marks"),
     ("Europe/London", "London", "time_zone: “London” is not an IANA time zone: did you mean Europe/London?"),
+    ("#1f5c4d", "#1f5c4", "accent: “#1f5c4” is not a colour such as #1f5c4d"),
+    ("#1f5c4d", "red; } body { display: none", "is not a colour"),
+    ('"#1f5c4d"', "#1f5c4d", "Hint: put text in quotation marks"),
+    ("# logo", "logo", "logo: must be a data: URL here"),
+    ('# logo = "logo.png"', "logo = 1", "logo: must be text"),
+    ('# logo = "logo.png"', 'logo = "data:image/png;base64,iVBOR…"', "logo: the embedded image is damaged"),
+    ('# featured = [', "featured = [" + '"Emma", ' * 11, "featured: has 13 books, and the limit is 12"),
+    ('# featured = [', "featured = [true, ", "featured: must be text"),
+    ("2–4 working days", "x" * 61, "delivery[1].time: has 61 characters, and the limit is 60"),
     ("en-GB", "xx", "locale: “xx” is not a known language tag"),
     ("5555 55", "5555 56", "payment.prepayment.iban: the checksum"),
     ("iban =", "bic =", "payment.prepayment.iban: is missing"),
@@ -123,6 +132,11 @@ MISTAKES = [
 @pytest.mark.parametrize(("right", "wrong", "message"), MISTAKES, ids=[message for _, _, message in MISTAKES])
 def test_a_wrong_value_is_refused_with_its_key_and_the_cause(right: str, wrong: str, message: str) -> None:
     assert message in refusal(EXAMPLE.replace(right, wrong))
+
+
+@pytest.mark.parametrize(("typed", "stored"), [("#C0f", "#cc00ff"), ("Navy", "#000080")])
+def test_a_colour_is_stored_with_six_digits(typed: str, stored: str) -> None:
+    assert read(f'accent = "{typed}"').accent == stored
 
 
 def test_a_problem_has_a_code_and_the_details_of_its_message() -> None:
@@ -181,10 +195,12 @@ def test_unusable_files_are_refused() -> None:
 
 def test_an_export_can_be_imported_again() -> None:
     awkward = replace(read(EXAMPLE), stripe=Stripe(), texts=Texts('"A"\n\n\t""" \\n \\\n本 """"', "'''", "\\"))
-    assert SAMPLE.prepayment is not None
-    complete = replace(SAMPLE, prepayment=replace(SAMPLE.prepayment, iban="CH93 0076 2011 6238 5295 7"))
+    # The samples are stored settings, which lack some of what a file must have.
+    bank = Prepayment("Bücher am Fluss", "CH93 0076 2011 6238 5295 7", "POFICHBEXXX", "Konto 1", 10)
+    complete = replace(SHOP_SETTINGS_BY_VERSION[2], prepayment=bank)
+    branded = replace(SAMPLE, prepayment=bank, delivery=(*SAMPLE.delivery, *complete.delivery[1:]))
     yen = ShopSettings(currency="JPY", delivery=(DeliveryOption("郵便", ("JP",), 500, 0, 0),))
-    for settings in (ShopSettings(), complete, awkward, yen):
+    for settings in (ShopSettings(), complete, branded, awkward, yen):
         assert read(export_settings(settings)) == settings
 
 

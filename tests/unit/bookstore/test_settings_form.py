@@ -5,11 +5,11 @@ from msgspec.structs import replace
 
 from bookstore.shop.settings_file.form import SECTIONS, fields_of, read_form, section_of
 from bookstore.shop.settings_file.reading import InvalidSettingsError
-from tests.unit.bookstore.test_settings_file import EXAMPLE, read
+from tests.unit.bookstore.test_settings_file import EXAMPLE, SAMPLE, read
 from utils.domain.settings import DeliveryOption, ShopSettings, Tax
 from utils.i18n.countries import CODES
 
-SHOP = read(EXAMPLE + "[payment.stripe]\nminutes = 60\n[limits]\nin_total = 70")
+SHOP = replace(read(EXAMPLE + "[payment.stripe]\nminutes = 60\n[limits]\nin_total = 70"), logo=SAMPLE.logo)
 
 
 def edited(typed: dict[str, str]) -> ShopSettings:
@@ -60,6 +60,8 @@ def test_tax_rates_are_added_and_removed() -> None:
          "Option 2 is also called “Post” and also serves all other countries."),
         ({"delivery[4].remove": "on"}, "payment.onCollection",
          "Paying on collection needs a delivery option with which customers collect their books."),
+        ({"logo": "logo.png"}, "logo",
+         "This must be a data: URL here, because only a settings file on disk can name another file."),
         ({"tax.new_country": "FR"}, "tax.new_percent", "This has no rate."),
         ({"tax.new_percent": "7"}, "tax.new_country", "Choose the country for this rate."),
         ({"tax.new_country": "NL", "tax.new_percent": "7"}, "tax.new_country", "This country already has a rate."),

@@ -21,6 +21,7 @@ from db_node.remembered_requests import RequestId
 from tests.support.order_queue import MemoryQueue
 from tests.unit.bookstore.local_database import LocalDatabase, lose_response, preview, run
 from tests.unit.bookstore.test_books import after
+from tests.unit.bookstore.test_logo import WORDMARK
 from tests.unit.bookstore.test_settings_file import EXAMPLE_FILE
 from utils.domain.settings import Pause, ShopSettings, Stripe, Tax, Texts
 from utils.pb.billing_pb2_grpc import BillServiceStub
@@ -76,7 +77,7 @@ def test_the_preview_explains_going_live_and_changes_nothing(
     shown = capsys.readouterr().out
     for expected in (
         "name: Bookstore → Heron & Quill",
-        "→ Post to GB, £3.20, £0.60 for each further book, free from £35.00",
+        "→ Post to GB, £3.20, £0.60 for each further book, free from £35.00, 2–4 working days",
         "Only sample books are on sale, and their prices are not converted. Book A: €",
         "The shop goes live",
         "`orders refund` returns their copies",
@@ -86,6 +87,74 @@ def test_the_preview_explains_going_live_and_changes_nothing(
     ):
         assert expected in shown
     assert (read_settings(shop), queue.machine.is_live) == (DEMO, False)
+
+
+def test_a_logo_beside_the_file_is_imported_and_survives_an_export(shop: Shop, capsys: Output, tmp_path: Path) -> None:
+    file = tmp_path / "shop.toml"
+    file.write_text('logo = "logo.png"')
+    with pytest.raises(SystemExit, match=r"logo: “logo\.png” cannot be read: No such file"):
+        run("settings", "import", file)
+    WORDMARK.save(tmp_path / "logo.png")
+    run("settings", "import", file, *APPLY)
+    assert "logo: none → an image of 600 × 150 pixels" in capsys.readouterr().out
+    run("settings", "export", tmp_path / "export.toml")
+    for same in (file, tmp_path / "export.toml"):
+        run("settings", "import", same, *APPLY)
+        assert "The shop already has these settings." in capsys.readouterr().out
+    assert read_settings(shop).logo_size == (600, 150)
+    run("settings", "import", EXAMPLE_FILE)
+    assert "the shop's logo is removed" in capsys.readouterr().out
+
+
+def test_featured_books_are_named_in_any_way_and_stored_by_id(shop: Shop, capsys: Output, tmp_path: Path) -> None:
+    books = [
+        catalogue.add_book(shop, "Emma", price="1", copies="1", isbn="9780141439587"),
+        catalogue.add_book(shop, "Kim", price="1", copies="1", sku="K-1"),
+        catalogue.add_book(shop, "Ulysses", price="1", copies="1"),
+        catalogue.add_book(shop, "Walden", price="1", copies="1"),
+    ]
+    file = tmp_path / "shop.toml"
+    file.write_text(f'featured = [9780141439587, "k-1", "{books[2].book_id}", "walden", "Emma"]')
+    run("settings", "import", file, *APPLY)
+    assert "featured: none → Emma, Kim, Ulysses, Walden" in capsys.readouterr().out
+    exported = read_settings(shop)
+    assert exported.featured == tuple(book.book_id for book in books)
+
+    catalogue.remove_book(shop, "Kim")
+    store(shop, DEMO)
+    store(shop, exported)
+    assert read_settings(shop) == exported
+
+
+def test_every_featured_book_that_is_unknown_or_ambiguous_is_reported(shop: Shop) -> None:
+    for sku in ("E-1", "E-2"):
+        catalogue.add_book(shop, "Emma", price="1", copies="1", sku=sku)
+    with pytest.raises(InvalidInputError, match="featured: no book is called “Kim”; several books match “Emma”"):
+        preview_settings(shop, ShopSettings(featured=("Kim", "Emma")))
+
+
+@pytest.mark.parametrize(
+    ("locale", "notice"),
+    [
+        ("de-CH", "Customers read German. It is model-translated"),
+        ("ja", "no Japanese translation, so customers read English"),
+    ],
+)
+def test_the_preview_says_what_language_customers_read(
+    capsys: Output, tmp_path: Path, locale: str, notice: str
+) -> None:
+    (tmp_path / "shop.toml").write_text(f'locale = "{locale}"')
+    run("settings", "import", tmp_path / "shop.toml")
+    assert notice in capsys.readouterr().out
+
+
+def test_the_settings_are_fetched_again_only_after_a_change(shop: Shop, database: LocalDatabase) -> None:
+    for settings in (POUNDS, YEN):
+        store(shop, settings)
+        database.prefixes_read.clear()
+        assert (read_settings(shop), database.prefixes_read) == (settings, [])
+    overwrite(database, stored.encode(DEMO))
+    assert read_settings(shop) == DEMO
 
 
 def test_imported_settings_are_exported_again(queue: Queue, capsys: Output, tmp_path: Path) -> None:

@@ -1,0 +1,86 @@
+"""Converts an image to the small PNG file that is stored as the shop's logo, and writes that file as text."""
+
+import base64
+import binascii
+import io
+import re
+from typing import IO, Final
+
+from PIL import Image, ImageOps
+
+from bookstore.shop.books.cover_images import decode_image, on_background, read_image_file
+from bookstore.shop.errors import InvalidInputError
+
+SIZE_MAX: Final = (600, 240)
+# Every page and email shows the logo, and it shares the size limit of the stored settings with the shop's texts.
+BYTES_MAX: Final = 40_000
+DATA_URL: Final = "data:image/png;base64,"
+# Margins are cropped at this size, so that a small motif on a large canvas stays sharp.
+_WORKING_SIZE: Final = (2400, 2400)
+_NEARLY_WHITE: Final = 235
+_DARK: Final = "#2b2622"
+_ACCEPTED: Final = re.compile(rb"\x89PNG|\xff\xd8\xff|RIFF....WEBP", re.DOTALL)
+_REFUSED: Final = {
+    "SVG": rb".{0,1000}<svg\b",
+    "PDF": rb"%PDF",
+    "GIF": rb"GIF8",
+    "TIFF": rb"II\*\0|MM\0\*",
+    "HEIC or AVIF": rb"....ftyp",
+}
+
+
+def encode_logo(file: IO[bytes]) -> bytes:
+    """Returns the image upright, without margins and metadata, and within both limits. Raises InvalidInputError."""
+    data = read_image_file(file)
+    if data and not _ACCEPTED.match(data):
+        kind = next((name for name, start in _REFUSED.items() if re.match(start, data, re.DOTALL)), "")
+        cause = f"the file has the format {kind}" if kind else "the file is not a PNG, JPEG or WebP image"
+        raise InvalidInputError(f"{cause}: save the logo as PNG, JPEG or WebP")
+    image = _for_light_paper(_without_margins(decode_image(data, _WORKING_SIZE)))
+    image.thumbnail(SIZE_MAX, Image.Resampling.LANCZOS)
+    while len(png := _png(image)) > BYTES_MAX and len(png := _png(image.quantize())) > BYTES_MAX:
+        image.thumbnail((image.width * 0.85, image.height * 0.85), Image.Resampling.LANCZOS)
+    return png
+
+
+def to_data_url(logo: bytes) -> str:
+    return DATA_URL + base64.b64encode(logo).decode() if logo else ""
+
+
+def from_data_url(text: str) -> bytes:
+    """A logo that was exported keeps its bytes, and any other image is converted. Raises InvalidInputError."""
+    try:
+        data = base64.b64decode("".join(text.partition(",")[2].split()), validate=True)
+    except (binascii.Error, ValueError):
+        raise InvalidInputError("the embedded image is damaged: export the settings again, or name a file") from None
+    converted = encode_logo(io.BytesIO(data))
+    with Image.open(io.BytesIO(data)) as image:
+        is_plain = image.format == "PNG" and image.mode in ("P", "RGB", "RGBA") and set(image.info) <= {"transparency"}
+        fits = len(data) <= BYTES_MAX and image.width <= SIZE_MAX[0] and image.height <= SIZE_MAX[1]
+    return data if is_plain and fits else converted
+
+
+def _without_margins(image: Image.Image) -> Image.Image:
+    """Crops transparent margins, or the white ones of an opaque image."""
+    alpha = image.getchannel("A")
+    if not (box := (_ink(image) if alpha.getextrema()[0] == 255 else alpha).getbbox()):
+        raise InvalidInputError("the image is blank")
+    return image.crop(box)
+
+
+def _for_light_paper(image: Image.Image) -> Image.Image:
+    """Gives a white logo a dark background, because it would be invisible on pages, emails and invoices."""
+    if _ink(image).getbbox():
+        return image
+    return on_background(ImageOps.expand(image, max(1, min(image.size) // 6)), _DARK)
+
+
+def _ink(image: Image.Image) -> Image.Image:
+    """Returns a mask of the pixels that can be seen on white."""
+    return on_background(image, "white").convert("L").point(lambda grey: 255 * (grey < _NEARLY_WHITE))
+
+
+def _png(image: Image.Image) -> bytes:
+    output = io.BytesIO()
+    image.save(output, "PNG", optimize=True)
+    return output.getvalue()
