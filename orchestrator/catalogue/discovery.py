@@ -47,11 +47,11 @@ class Discovery:
             )
         limit = number_of("limit", limits, FOUND_DEFAULT, 1, FOUND_MAX)
         if (catalogue := self._finder.cached()) is None:
-            return self._by_meaning(query, limit)
+            return self.by_meaning(query, limit)
         with self._slot():
             books = [entry.book().book for entry in catalogue.search(BookQuery(text=query), range(limit)).entries]
         try:
-            similar = self._by_meaning(query, limit) if len(books) < limit else _NO_OTHERS
+            similar = self.by_meaning(query, limit) if len(books) < limit else _NO_OTHERS
         except ComponentUnavailable:
             if not books:
                 raise
@@ -76,7 +76,8 @@ class Discovery:
         keys = self._finder.keys(book_ids, titles)
         return self._call(lambda: self._suggestions.recommend(keys, limit))
 
-    def _by_meaning(self, query: str, limit: int) -> FoundBooks:
+    def by_meaning(self, query: str, limit: int) -> FoundBooks:
+        """Asks only the suggestions service. The query must be valid. Raises ComponentUnavailable."""
         return self._call(lambda: self._suggestions.search(query, limit))
 
     def _call(self, request: Callable[[], _T]) -> _T:

@@ -3,7 +3,7 @@
 import threading
 from array import array
 from bisect import bisect_left, insort
-from collections import deque
+from collections import OrderedDict, deque
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final
@@ -21,6 +21,10 @@ from utils.catalogue import CatalogueBook
 
 # The number of values of a facet that are offered, apart from the chosen ones.
 CHOICES_MAX: Final = 30
+# The number of recent lists that are kept until a book changes.
+_KEPT_MAX: Final = 64
+# A price limit is one of these numbers, times a power of ten.
+_ROUND_PRICES: Final = (10, 15, 20, 30, 50, 100)
 # This exceeds any score of words.
 _EXACT_SCORE: Final = 100
 # Titles are sorted by their first bytes.
@@ -53,6 +57,7 @@ class BookIndex:
         """The sample books occupy the first rows."""
         self._lock = threading.Lock()
         self._backlog: deque[tuple[int, CatalogueBook | Offer | None]] = deque()
+        self._kept: OrderedDict[object, Rows] = OrderedDict()
         self._words = WordIndex()
         self._facets = {facet: _FacetIndex(facet) for facet in Facet}
         self._sample_rows = np.array(_arranged(samples), np.int32)
@@ -75,28 +80,41 @@ class BookIndex:
         self, query: BookQuery, part: range, *, exact: list[int], candidates: list[int], with_counts: bool
     ) -> Rows:
         """Returns a `part` of the results. The `exact` rows match the text whatever their words, and come first."""
-        with self._current() as shown:
-            scores, corrected = np.zeros(len(shown), np.uint8), ""
-            if query.text:
-                scores, corrected = self._scores(query.text, exact, shown)
-            matches = scores > 0 if query.text else shown
-            filters = self._filters(query)
-            allowed = _passing(shown, filters)
-            found = matches & allowed
-            return Rows(
-                self._sorted(found, query.sort, scores, part),
-                int(np.count_nonzero(found)),
-                corrected,
-                self._counts(query, matches, filters) if with_counts else None,
-                [row for row in candidates if row < len(shown) and allowed[row] and not matches[row]],
-            )
+        key = query, part, tuple(exact), tuple(candidates)
+        with self._current():
+            if not with_counts:
+                return self._scan(query, part, exact, candidates, with_counts=False)
+            # Most visitors ask for the same few lists. A sale changes the index only if it takes a book's last copy.
+            rows = self._kept.pop(key, None) or self._scan(query, part, exact, candidates, with_counts=True)
+            self._kept[key] = rows
+            if len(self._kept) > _KEPT_MAX:
+                self._kept.popitem(last=False)
+            return rows
 
     @contextmanager
-    def _current(self) -> Iterator[Mask]:
-        """Yields the rows that lists show."""
+    def _current(self) -> Iterator[None]:
         with self._lock:
             self._catch_up()
-            yield self._is_listed & (self._in_stock | ~self._is_one_off)
+            yield
+
+    def _scan(
+        self, query: BookQuery, part: range, exact: list[int], candidates: list[int], *, with_counts: bool
+    ) -> Rows:
+        shown = self._is_listed & (self._in_stock | ~self._is_one_off)
+        scores, corrected = np.zeros(len(shown), np.uint8), ""
+        if query.text:
+            scores, corrected = self._scores(query.text, exact, shown)
+        matches = scores > 0 if query.text else shown
+        filters = self._filters(query)
+        allowed = _passing(shown, filters)
+        found = matches & allowed
+        return Rows(
+            self._sorted(found, query.sort, scores, part),
+            int(np.count_nonzero(found)),
+            corrected,
+            self._counts(query, matches, filters) if with_counts else None,
+            [row for row in candidates if row < len(shown) and allowed[row] and not matches[row]],
+        )
 
     def _scores(self, text: str, exact: list[int], shown: Mask) -> tuple[NDArray[np.uint8], str]:
         exact = [row for row in exact if row < len(shown) and shown[row]]
@@ -112,9 +130,9 @@ class BookIndex:
             if values := _chosen(query, facet):
                 filters[facet] = mask_of(index.rows_with(values), len(self._prices))
         if query.min_cents is not None:
-            filters["min"] = self._prices >= query.min_cents
+            filters["price"] = self._prices >= query.min_cents
         if query.max_cents is not None:
-            filters["max"] = self._prices <= query.max_cents
+            filters["price"] = (self._prices <= query.max_cents) & filters.get("price", True)
         if query.in_stock:
             filters["stock"] = self._in_stock
         return filters
@@ -125,7 +143,8 @@ class BookIndex:
             facet: index.choices(_passing(matches, filters, but=facet), _chosen(query, facet))
             for facet, index in self._facets.items()
         }
-        return Counts(choices, int(np.count_nonzero(_passing(matches, filters) & self._in_stock)))
+        in_stock = int(np.count_nonzero(_passing(matches, filters) & self._in_stock))
+        return Counts(choices, in_stock, _price_limits(self._prices[_passing(matches, filters, but="price")]))
 
     def _sorted(self, found: Mask, sort: Sort, scores: NDArray[np.uint8], part: range) -> list[int]:
         rows = np.array(self._by_title, np.int32)
@@ -147,6 +166,7 @@ class BookIndex:
 
     def _catch_up(self) -> None:
         while self._backlog:
+            self._kept.clear()
             row, change = self._backlog.popleft()
             if row >= len(self._prices):
                 self._years, self._prices = grown(self._years, row + 1), grown(self._prices, row + 1)
@@ -222,6 +242,19 @@ def _passing(rows: Mask, filters: dict[str, Mask], but: str = "") -> Mask:
         if name != but:
             rows = rows & mask
     return rows
+
+
+def _price_limits(prices: NDArray[np.int64]) -> dict[int, int]:
+    """Rounds the quartiles up, so that the limits suit any currency. A limit that excludes no book is left out."""
+    limits = {}
+    prices = np.sort(prices)
+    for quarter in (1, 2, 3) if len(prices) else ():
+        quartile = int(prices[(len(prices) - 1) * quarter // 4])
+        scale = 10 ** max(0, len(str(quartile)) - 2)
+        limit = next(step * scale for step in _ROUND_PRICES if step * scale >= quartile)
+        if limit < prices[-1]:
+            limits[limit] = int(np.searchsorted(prices, limit, side="right"))
+    return limits
 
 
 def _sorting_key(book: CatalogueBook) -> bytes:

@@ -43,3 +43,5 @@ class Counts(msgspec.Struct, frozen=True):
     # The chosen values of each facet, and then the most common others.
     choices: Mapping[Facet, list[Choice]]
     in_stock: int
+    # Round price limits in cents, in ascending order, each with the number of books that cost at most that much.
+    up_to: Mapping[int, int]

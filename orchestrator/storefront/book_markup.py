@@ -1,16 +1,19 @@
 """Describes a book for its page, as schema.org data and as display texts.
 
-The texts match those of frontend/page/js/text.js. Each `book` argument is an entry of GET /books.
+The texts are in the current language. Each `book` argument is an entry of GET /books.
 """
 
 import re
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
+from orchestrator.model.facets import authors_of, language_code, languages_of
 from utils.catalogue.attributes import ATTRIBUTES, TEXT_FIELDS
 from utils.domain.money import CURRENCY_CODE, format_cents
 from utils.domain.settings import ShopSettings
+from utils.i18n.editions import edition_text, term_text
 from utils.i18n.money_text import display_amount
+from utils.i18n.translation import N_, _, names_locale
 
 Entry = Mapping[str, Any]
 
@@ -29,6 +32,14 @@ _CONDITIONS: Final = (
 )
 # The page lists these attributes in this order. Title, author, subjects and description have places of their own.
 _LISTED: Final = tuple(dict.fromkeys(("format", "condition", "publisher", "year", *TEXT_FIELDS, "isbn")))
+# An attribute without an entry here has its English label.
+_LABELS: Final = {
+    "format": N_("Format"),
+    "condition": N_("Condition"),
+    "publisher": N_("Publisher"),
+    "year": N_("Published"),
+    "language": N_("Language"),
+}
 
 
 def product(book: Entry, origin: str, currency: str = CURRENCY_CODE) -> dict[str, Any]:
@@ -76,17 +87,40 @@ def _money(cents: int, shop: ShopSettings) -> str:
 
 
 def _year(year: int) -> str:
-    return f"{-year} BC" if year < 0 else str(year or "")
+    return _("%(year)s BC", year=-year) if year < 0 else str(year or "")
+
+
+def language_name(text: str) -> str:
+    """Returns the text itself if it names no known language."""
+    return str(names_locale().languages.get(language_code(text), text))
+
+
+def _languages(text: str) -> str:
+    return ", ".join(map(language_name, languages_of(text)))
 
 
 def _edition(book: Entry) -> str:
-    return ", ".join(filter(None, (book["format"], book["condition"])))
+    return edition_text(book["format"], book["condition"])
+
+
+def _name(book: Entry) -> str:
+    """Returns the title and the edition, for the label of a link or a button."""
+    return f"{book['title']} ({edition})" if (edition := _edition(book)) else str(book["title"])
 
 
 def _attributes(book: Entry) -> list[tuple[str, str]]:
     """Returns the label and the text of each listed attribute that is public and known."""
-    year = "Published", _year(book["year"])
-    return [year if name == "year" else (ATTRIBUTES[name].label, book[name]) for name in _LISTED if book.get(name)]
+    texts: dict[str, Callable[[Any], str]] = {
+        "format": term_text,
+        "condition": term_text,
+        "year": _year,
+        "language": _languages,
+    }
+    return [
+        (_(_LABELS[name]) if name in _LABELS else ATTRIBUTES[name].label, texts.get(name, str)(book[name]))
+        for name in _LISTED
+        if book.get(name)
+    ]
 
 
 def _summary(book: Entry, shop: ShopSettings) -> str:
@@ -99,6 +133,9 @@ def _summary(book: Entry, shop: ShopSettings) -> str:
 FILTERS: Final[Mapping[str, Callable[..., object]]] = {
     "year": _year,
     "edition": _edition,
+    "book_name": _name,
+    "authors": authors_of,
+    "languages": _languages,
     "attributes": _attributes,
     "summary": _summary,
 }

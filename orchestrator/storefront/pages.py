@@ -1,13 +1,16 @@
-"""The home page, each book's page, the sitemap and robots.txt."""
+"""The home page and the other lists, each book's page, the sitemap and robots.txt."""
 
 from typing import Final
 
-from flask import Blueprint, Response
+from flask import Blueprint, Response, request
 
 from orchestrator.catalogue.catalogue_cache import CatalogueCache
 from orchestrator.catalogue.discovery import Discovery
+from orchestrator.catalogue.similar_books import SimilarBooks
 from orchestrator.model.problems import BookNotFound
-from orchestrator.storefront import book_markup
+from orchestrator.storefront import book_markup, delivery_terms, list_markup
+from orchestrator.storefront.book_lists import BookLists
+from orchestrator.storefront.list_address import ListAddress
 from orchestrator.storefront.site import Site
 
 # The sitemap protocol allows 50,000 URLs per file. Smaller files keep each request short.
@@ -16,11 +19,12 @@ _FOR_AN_HOUR: Final = "public, max-age=3600"
 
 
 class Pages:
-    def __init__(self, site: Site, catalogue: CatalogueCache, discovery: Discovery | None = None) -> None:
+    def __init__(self, site: Site, catalogue: CatalogueCache, discovery: Discovery) -> None:
         self._site = site
         self._catalogue = catalogue
-        self._discovery = discovery
-        site.templates.filters |= book_markup.FILTERS
+        self._lists = BookLists(catalogue, SimilarBooks(discovery))
+        site.templates.filters |= {**book_markup.FILTERS, **list_markup.FILTERS}
+        site.templates.globals |= delivery_terms.GLOBALS
 
     def blueprint(self) -> Blueprint:
         routes = self._site.blueprint("pages")
@@ -35,12 +39,19 @@ class Pages:
         return routes
 
     def get_home(self) -> Response:
-        return self._site.page("home.html")
+        shop = self._site.shop
+        shown = self._lists.at(ListAddress.parse(request.args, shop.currency))
+        return self._site.page(
+            "home.html",
+            shown=shown,
+            featured=self._catalogue.in_stock(shop.featured) if shown.address.is_home else [],
+            search_text=shown.address.query.text,
+        )
 
     def get_book(self, book_id: str) -> Response:
         book = self._catalogue.book(book_id.removesuffix("/"))
         product = book_markup.product(book, self._site.origin(), self._site.shop.currency)
-        return self._site.page("book.html", book=book, product=product)
+        return self._site.page("book.html", book=book, product=product, similar=self._lists.similar_to(book))
 
     def get_sitemap(self) -> Response:
         _, total = self._catalogue.book_ids(0, 1)

@@ -1,11 +1,9 @@
-// Holds the books that the page shows, by id, with current prices and stock. Only the first parts of the catalogue are
-// loaded. Other books are loaded when a component needs them, for example for the basket or the search results.
+// Holds the books that the page shows or the basket contains, by id, with current prices and stock.
 
 import { checkCurrency, refreshSettings } from "./settings.js";
-import { bookByOriginalTitle, booksById, listBooks } from "./shop.js";
+import { bookByOriginalTitle, booksById } from "./shop.js";
 
 const REFRESH_INTERVAL_MS = 3_000;
-const PART = 200;
 
 // Dispatches "change" when books have been loaded, and "unavailable" when a refresh has failed. Books are
 // never loaded before the settings, which say what their prices mean.
@@ -15,12 +13,6 @@ export class Books extends EventTarget {
   #needs = [];
   #unknownTitles = new Set();
   #basket;
-  // How many parts of the catalogue to load.
-  parts = 0;
-  // The books in the loaded parts of the catalogue, in catalogue order.
-  listed = [];
-  // The number of books for sale. It is undefined until a part has been loaded.
-  total;
 
   constructor(basket) {
     super();
@@ -28,10 +20,6 @@ export class Books extends EventTarget {
     this.keepFresh(() => basket.bookIds);
     basket.addEventListener("change", () => this.load(basket.bookIds));
     document.addEventListener("visibilitychange", () => this.#refreshIfVisible());
-  }
-
-  get hasMoreParts() {
-    return this.parts * PART < this.total;
   }
 
   // Returns the book. The result is null if the book is not for sale, and undefined until the shop has responded.
@@ -55,24 +43,10 @@ export class Books extends EventTarget {
   }
 
   async refresh() {
-    const { parts } = this;
-    let books;
+    const books = new Map();
     try {
-      const [loaded] = await Promise.all([
-        Promise.all(Array.from({ length: parts }, (_, part) => listBooks(part * PART, PART))),
-        this.#identifyLines(),
-        refreshSettings(),
-      ]);
-      await checkCurrency(loaded.at(-1)?.currency);
-      const listed = loaded.flatMap((part) => part.books);
-      books = new Map(listed.map((book) => [book.bookId, book]));
-      await fetchInto(books, this.#needed().filter((bookId) => !books.has(bookId)));
-      // Discard the response if the customer has asked for more parts in the meantime.
-      if (parts !== this.parts) {
-        return;
-      }
-      this.listed = listed;
-      this.total = loaded[0]?.total;
+      await Promise.all([this.#identifyLines(), refreshSettings()]);
+      await fetchInto(books, this.#needed());
     } catch {
       this.dispatchEvent(new Event("unavailable"));
       return;

@@ -1,16 +1,16 @@
-// Starts the scripts of the lists and of a book's page.
+// Starts the scripts of the lists and of a book's page. On any other page it does nothing.
 
-import { BookPage } from "./book_page.js";
+import { startBookPage } from "./book_page.js";
+import { Cards } from "./cards.js";
 import { Catalogue } from "./catalogue.js";
-import { linkToSearch, Search } from "./search.js";
+import "./covers.js";
+import { searchWhileTyping } from "./search.js";
 
 export function startBrowsing(basket, books) {
-  if (document.getElementById("catalogue")) {
-    new Catalogue(new Search(), basket, books);
-  } else {
-    linkToSearch();
-  }
-  if (document.getElementById("book")) {
-    new BookPage(basket, books);
+  const [list, book] = ["catalogue", "book"].map((id) => document.getElementById(id));
+  if (list) {
+    searchWhileTyping(new Catalogue(new Cards(list, basket, books), books));
+  } else if (book) {
+    startBookPage(new Cards(book, basket, books), basket);
   }
 }

@@ -1,55 +1,65 @@
-// Renders a book's card. The book's own page reuses some parts of the card.
+// Connects the books that the server has rendered to the basket, and keeps their prices and stock up to date.
+// Each is an element with `data-book-id`: see orchestrator/storefront/templates/book_cards.html.
 
-import { showCover } from "./covers.js";
-import { bookPath, edition, money, nameOf, year } from "./text.js";
+import { _, ngettext } from "./i18n.js";
+import { write } from "./messages.js";
+import { settingsLoaded } from "./settings.js";
+import { money } from "./text.js";
 
-// orchestrator/storefront/templates/book.html has the same threshold.
+// The template has the same threshold.
 const FEW_COPIES = 5;
 
-const template = document.getElementById("book-template");
+export class Cards {
+  #main;
 
-export class Card {
-  element = template.content.firstElementChild.cloneNode(true);
+  constructor(main, basket, books) {
+    this.#main = main;
+    main.addEventListener("click", ({ target }) => {
+      if (target.closest(".add-button")) {
+        const { bookId, title } = target.closest("[data-book-id]").dataset;
+        // The settings decide what a new basket starts with.
+        settingsLoaded.then(() => basket.add({ bookId, title }));
+      }
+    });
+    books.keepFresh(() => this.#cards.map((card) => card.dataset.bookId));
+    books.addEventListener("change", () => {
+      for (const card of this.#cards) {
+        const book = books.get(card.dataset.bookId);
+        if (book !== undefined) {
+          showOffer(card, book);
+        }
+      }
+    });
+    this.adopt();
+  }
 
-  constructor(book, basket) {
-    for (const link of this.element.querySelectorAll("a")) {
-      link.href = bookPath(book.bookId);
+  // Call this after books have been added to the page.
+  adopt() {
+    for (const card of this.#cards) {
+      card.querySelector(".add-button").disabled = card.querySelector(".stock").classList.contains("gone");
     }
-    this.element.querySelector(".add-button").addEventListener("click", () => basket.add(this.book));
-    this.show(book);
   }
 
-  show(book) {
-    this.book = book;
-    const part = (selector) => this.element.querySelector(selector);
-    showCover(part(".cover"), book);
-    write(part("h3 a"), book.title);
-    write(part(".author"), book.author);
-    write(part(".year"), [book.author && book.year && "·", year(book.year)].filter(Boolean).join(" "));
-    write(part(".edition"), edition(book));
-    write(part(".description"), book.description);
-    part(".add-button").setAttribute("aria-label", `Add ${nameOf(book)} to the basket`);
-    showOffer(this.element, book);
+  get #cards() {
+    return [...this.#main.querySelectorAll("[data-book-id]")];
   }
 }
 
-// Shows the price and the stock inside `element`. `book` is null if the book is no longer for sale.
-export function showOffer(element, book) {
-  const stock = element.querySelector(".stock");
+// `book` is null if the book is no longer for sale.
+function showOffer(card, book) {
+  const stock = card.querySelector(".stock");
   const copies = book?.stock ?? 0;
-  write(element.querySelector(".price"), book ? money(book.priceCents) : "");
-  write(stock, book ? stockText(copies) : "No longer available");
-  stock.className = `stock ${copies === 0 ? "gone" : copies <= FEW_COPIES ? "few" : ""}`;
-  element.querySelector(".add-button").disabled = copies === 0;
+  write(card.querySelector(".price"), book ? money(book.priceCents) : "");
+  write(stock, book ? stockText(copies) : _("No longer available"));
+  stock.className = `stock ${copies <= 0 ? "gone" : copies <= FEW_COPIES ? "few" : ""}`;
+  card.querySelector(".add-button").disabled = copies <= 0;
 }
 
-// Skips the update if the text is unchanged, because a screen reader would announce it again.
-export function write(element, text) {
-  if (element.textContent !== text) {
-    element.textContent = text;
+function stockText(copies) {
+  if (copies <= 0) {
+    return _("Sold out");
   }
-}
-
-function stockText(stock) {
-  return stock === 0 ? "Sold out" : stock <= FEW_COPIES ? `Only ${stock} left` : `${stock} in stock`;
+  return copies <= FEW_COPIES
+    ? ngettext("Only %(num)s left", "Only %(num)s left", copies)
+    : ngettext("%(num)s in stock", "%(num)s in stock", copies);
 }

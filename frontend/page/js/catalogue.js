@@ -1,182 +1,163 @@
-// Shows the book list, or the best matches during a search. A large catalogue is shown one part at a time.
+// Shows another list without loading a new page, so that the search field and the checkout beside the list keep their
+// state. The server renders every list: see orchestrator/storefront/templates/home.html.
 
-import { Card, write } from "./cards.js";
-import { searchable } from "./search.js";
-import { arranged, commonSubjects } from "./subjects.js";
+import { _ } from "./i18n.js";
+import { write } from "./messages.js";
+import { completeSimilar, fetchPage } from "./similar.js";
+import { write as store } from "./storage.js";
 
-const SHOWN_AT_FIRST = matchMedia("(max-width: 40rem)").matches ? 8 : 24;
-const ISBN = /^(isbn\S*\s*)?\d[\d\s-]{8,}[\dx]$/i;
+// This sessionStorage key holds the address of the tab's last list, so that a book's page can link back to it.
+export const LAST_LIST_KEY = "bookstore.list";
 
-const list = document.getElementById("book-list");
-const subjects = document.getElementById("subjects");
-const status = document.getElementById("catalogue-status");
-const showAll = document.getElementById("show-all");
+const byId = (id, page = document) => page.getElementById(id);
 
-export class Catalogue {
-  #cards = new Map();
-  #all = false;
-  #unavailable = false;
-  // The scroll position to restore once the books are shown, or undefined.
-  #scrollY;
-  #books;
-  #search;
-  #basket;
+// Dispatches "leave" when the customer asks for a list in another way than by searching.
+export class Catalogue extends EventTarget {
+  #cards;
+  #request = null;
+  // Repeats the request for a list that could not be loaded.
+  #retry = null;
+  #status = byId("catalogue-status").textContent;
+  #arePricesStale = false;
+  // The query string of the list that is shown or being loaded.
+  #query = listQuery();
 
-  constructor(search, basket, books) {
-    this.#search = search;
-    this.#basket = basket;
-    this.#books = books;
-    // The history entry has a state if the customer has come back from a book's page.
-    ({ all: this.#all = false, parts: books.parts = 1, scrollY: this.#scrollY } = history.state ?? {});
-    list.addEventListener("click", ({ target }) => {
-      if (target.closest("a")) {
-        history.replaceState({ all: this.#all, parts: books.parts, scrollY }, "");
+  constructor(cards, books) {
+    super();
+    this.#cards = cards;
+    const main = byId("catalogue");
+    main.addEventListener("click", (event) => {
+      const link = event.target.closest("a");
+      if (link?.pathname === "/" && !(event.ctrlKey || event.metaKey || event.shiftKey || event.altKey)) {
+        event.preventDefault();
+        this.open(link.href, { focusKey: link.dataset.key });
       }
     });
-    books.keepFresh(() => search.found);
-    books.addEventListener("change", () => this.#show());
-    books.addEventListener("unavailable", () => this.#showUnavailable());
-    search.addEventListener("change", () => {
-      this.#showCards();
-      books.load(search.found);
+    main.addEventListener("submit", (event) => {
+      event.preventDefault();
+      const filled = [...new FormData(event.target)].filter(([, value]) => value);
+      this.open(`/?${new URLSearchParams(filled)}`, { focusKey: document.activeElement.dataset.key });
     });
-    search.addEventListener("leave", () => list.querySelector("li:not([hidden]) .add-button:enabled")?.focus());
-    showAll.addEventListener("click", async () => {
-      // Remember how many books are visible, to move the focus to the first new one.
-      const shown = list.querySelectorAll("li:not([hidden])").length;
-      if (this.#all) {
-        books.parts += 1;
-        await books.refresh();
+    main.addEventListener("change", ({ target }) => target.id === "sort" && target.form.requestSubmit());
+    addEventListener("popstate", ({ state }) => {
+      // A link to a part of the page, such as the checkout, also adds a history entry.
+      if (listQuery() !== this.#query) {
+        this.#load({}, () => scrollTo(0, state?.scrollY ?? 0));
       }
-      this.#all = true;
-      this.#filter();
-      list.querySelectorAll("li:not([hidden]) .add-button")[shown]?.focus();
     });
+    books.addEventListener("unavailable", () => {
+      this.#arePricesStale = true;
+      this.#showStatus();
+    });
+    books.addEventListener("change", () => {
+      this.#arePricesStale = false;
+      this.#showStatus();
+      if (!this.#request) {
+        this.#retry?.();
+      }
+    });
+    // "pageshow" also fires when the browser restores this page from its back-forward cache.
+    addEventListener("pageshow", rememberList);
+    this.#complete();
   }
 
-  // A search is complete only when the books that it found have been loaded too.
-  get #isSearching() {
-    const { state, found } = this.#search;
-    return state === "searching" || found.some((bookId) => this.#books.get(bookId) === undefined);
-  }
-
-  #show() {
-    this.#unavailable = false;
-    this.#search.isWhole = !this.#books.hasMoreParts;
-    if (!subjects.children.length) {
-      subjects.append(...commonSubjects(this.#books.listed).map((subject) => this.#subject(subject)));
+  // Shows the list at this address. A search leaves the search field and the focus alone.
+  open(address, { replace = false, isSearch = false, focusKey } = {}) {
+    const url = new URL(address, location);
+    if (!replace && url.search !== location.search) {
+      history.replaceState({ ...history.state, scrollY }, "");
+      history.pushState(null, "", url);
+    } else {
+      history.replaceState(null, "", url);
     }
-    this.#showCards();
+    this.#load({ isSearch }, () => {
+      scrollTo(0, 0);
+      if (!isSearch) {
+        const control = [...document.querySelectorAll("[data-key]")].find(({ dataset }) => dataset.key === focusKey);
+        // A control in the folded filters cannot take the focus.
+        byId("catalogue-heading").focus({ preventScroll: true });
+        control?.focus({ preventScroll: true });
+      }
+    });
   }
 
-  #showUnavailable() {
-    this.#unavailable = true;
-    this.#showStatus(
-      this.#cards.size
-        ? "The shop is temporarily unavailable: prices and stock may be out of date."
-        : "The shop is temporarily unavailable. Retrying…",
-    );
+  // Abandons the list that is being loaded.
+  cancel() {
+    this.#request?.abort();
+    this.#request = this.#retry = null;
+    byId("results").removeAttribute("aria-busy");
   }
 
-  #showCards() {
-    if (this.#books.total === undefined) {
+  // Loads the list of the page's current address.
+  async #load({ isSearch }, onShown) {
+    const hasFailed = Boolean(this.#retry);
+    this.cancel();
+    if (!isSearch) {
+      this.dispatchEvent(new Event("leave"));
+    }
+    const request = (this.#request = new AbortController());
+    this.#query = listQuery();
+    this.#retry = hasFailed ? () => this.#load({ isSearch }, onShown) : null;
+    byId("results").setAttribute("aria-busy", "true");
+    const page = await fetchPage(`/?${this.#query}`, request.signal).catch(() => null);
+    if (request.signal.aborted) {
       return;
     }
-    const found = this.#search.found.map((bookId) => this.#books.get(bookId)).filter(Boolean);
-    const books = new Map([...this.#books.listed, ...found].map((book) => [book.bookId, book]));
-    for (const [bookId, card] of this.#cards) {
-      if (!books.has(bookId)) {
-        card.element.remove();
-        this.#cards.delete(bookId);
-      } else if (card.book !== books.get(bookId)) {
-        card.show(books.get(bookId));
-      }
+    this.cancel();
+    if (!page?.getElementById("results")) {
+      this.#retry = () => this.#load({ isSearch }, onShown);
+      this.#showStatus();
+      return;
     }
-    const isNew = (book) => !this.#cards.has(book.bookId);
-    for (const book of [...arranged(this.#books.listed.filter(isNew)), ...found]) {
-      if (isNew(book)) {
-        this.#cards.set(book.bookId, new Card(book, this.#basket));
-      }
+    if (!isSearch) {
+      byId("search").value = byId("search", page).value;
     }
-    this.#filter();
-    if (this.#scrollY !== undefined && !this.#isSearching) {
-      scrollTo(0, this.#scrollY);
-      this.#scrollY = undefined;
-      history.replaceState({ ...history.state, scrollY: undefined }, "");
+    this.#show(page);
+    onShown();
+  }
+
+  #show(page) {
+    document.title = page.title;
+    write(byId("catalogue-heading"), byId("catalogue-heading", page).textContent);
+    // The status element stays, because a screen reader announces only changes to an existing live region.
+    this.#showStatus(page);
+    for (const part of page.querySelectorAll("#catalogue [data-part]")) {
+      byId(part.id).replaceWith(part);
+    }
+    this.#cards.adopt();
+    this.#complete();
+  }
+
+  async #complete() {
+    rememberList();
+    const page = await completeSimilar(byId("results").dataset.path, this.#cards);
+    if (page) {
+      this.#showStatus(page);
     }
   }
 
-  // Returns a toggle button that starts or clears a search for the subject.
-  #subject(subject) {
-    const button = document.createElement("button");
-    button.type = "button";
-    button.textContent = subject;
-    button.setAttribute("aria-pressed", "false");
-    button.addEventListener("click", () => this.#search.set(this.#search.text === subject ? "" : subject));
-    return button;
-  }
-
-  #filter() {
-    const { text, found } = this.#search;
-    for (const button of subjects.children) {
-      button.setAttribute("aria-pressed", String(button.textContent === text));
+  #showStatus(page) {
+    if (page) {
+      this.#status = byId("catalogue-status", page).textContent;
     }
-    const wanted = searchable(text).split(/\s+/).filter(Boolean);
-    const named = [...this.#cards.values()].filter(({ book }) => hasWords(book, wanted));
-    const about = found.map((bookId) => this.#cards.get(bookId)).filter((card) => card && !named.includes(card));
-    const shown = [...named, ...about];
-    const rest = [...this.#cards.values()].filter((card) => !shown.includes(card));
-    const focused = document.activeElement;
-    [...shown, ...rest].forEach((card, place) => {
-      card.element.hidden = place >= (this.#all ? shown.length : Math.min(shown.length, SHOWN_AT_FIRST));
-      if (list.children[place] !== card.element) {
-        list.insertBefore(card.element, list.children[place] ?? null);
-      }
-    });
-    // Moving an element in the DOM drops its focus, so restore it.
-    if (list.contains(focused)) {
-      focused.focus();
+    let warning = "";
+    if (this.#retry) {
+      warning = _("The shop is temporarily unavailable. Retrying…");
+    } else if (this.#arePricesStale) {
+      warning = _("The shop is temporarily unavailable: prices and stock may be out of date.");
     }
-    // Search results are already complete. Without a search, there may be more pages to load.
-    const hasMore = !wanted.length && this.#books.hasMoreParts;
-    showAll.hidden = (this.#all || shown.length <= SHOWN_AT_FIRST) && !hasMore;
-    showAll.textContent = hasMore ? `Show more of ${this.#books.total.toLocaleString("en")} books` : `Show all ${shown.length} books`;
-    if (!this.#unavailable) {
-      this.#showStatus(wanted.length ? foundText(this.#search, this.#isSearching, named.length, about.length) : titlesText(Math.max(this.#books.total, shown.length)));
-    }
-  }
-
-  #showStatus(text) {
-    write(status, text);
-    status.classList.toggle("warning", this.#unavailable);
+    write(byId("catalogue-status"), warning || this.#status);
+    byId("catalogue-status").classList.toggle("warning", Boolean(warning));
   }
 }
 
-// The customer may still be typing, so the start of a word is enough, but "war" must not find "software". Other scripts
-// may have no spaces between words.
-function hasWords({ title, author, subjects }, wanted) {
-  const words = wanted.length ? ` ${searchable([title, author, ...subjects].join(" "))}` : "";
-  return wanted.every((word) => words.includes(/^[a-z\d]/.test(word) ? ` ${word}` : word));
+function rememberList() {
+  store(LAST_LIST_KEY, new URL(byId("results").dataset.path, location).search, "sessionStorage");
 }
 
-function titlesText(count) {
-  return count === 0 ? "There are no books at the moment." : `${count.toLocaleString("en")} titles`;
-}
-
-// Semantic search returns the nearest books even if they are barely related. The status text therefore says which
-// matches are exact.
-function foundText({ text, state }, isSearching, named, about) {
-  if (isSearching && !named) {
-    return "Searching…";
-  }
-  if (about && ISBN.test(text)) {
-    return `${about} found`;
-  }
-  const byWords = state === "full-text";
-  if (about) {
-    const alone = byWords ? `These books mention “${text}”, or a similar word.` : `No exact match for “${text}”. Closest first.`;
-    return named ? `${named} found, then ${byWords ? "those that mention it" : "the closest"}` : alone;
-  }
-  const words = state === "unavailable" ? " (Only titles, authors and subjects were searched.)" : "";
-  return (named ? `${named} found` : `No results for “${text}”.`) + words;
+// The parameter `order` belongs to the checkout.
+function listQuery() {
+  const query = new URLSearchParams(location.search);
+  query.delete("order");
+  return String(query);
 }
