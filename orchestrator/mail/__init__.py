@@ -51,7 +51,7 @@ def start_mailer(
     """Sends mail in the background until the result is closed. Raises ConfigError if `smtp_url` is invalid.
 
     `settings` must not block. It returns None while the settings are unknown, and no mail is sent meanwhile. `key` is
-    ORDER_ID_KEY. Without it, the queue could guess the password from the hash of `smtp_url`, and no invoice is linked.
+    ORDER_ID_KEY. Without it, the queue could guess the password from the hash of `smtp_url`, and no order is linked.
     """
     account = hmac.new(key.encode(), f"mail account\0{smtp_url}".encode(), "sha256").hexdigest()[:32]
     outbox = Outbox(OutboxServiceStub(runtime.open(ClusterChannel, queue_addresses)), account)  # type: ignore[arg-type]

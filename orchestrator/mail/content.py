@@ -6,19 +6,20 @@ Each kind has one template, which is rendered twice: with the macros of text.jin
 import functools
 import re
 import textwrap
-from datetime import UTC, datetime
+from datetime import UTC
 from typing import Any
 from zoneinfo import ZoneInfo
 
 import jinja2
-from babel import Locale
-from babel.dates import format_date
+from markupsafe import Markup
 
 from orchestrator.mail.moment import Moment, items_at, moment_of
 from orchestrator.order_links import OrderLinks
+from utils.domain.bill_terms import payee_of
 from utils.domain.delivery import Delivery, is_tracking_url
 from utils.domain.ledger import entries_of
 from utils.domain.mail import MailState
+from utils.domain.mailbox import mailbox
 from utils.domain.money import format_cents
 from utils.domain.order import Confidential
 from utils.domain.order_number import order_number
@@ -26,15 +27,21 @@ from utils.domain.order_record import OrderRecord
 from utils.domain.outbox import (
     is_true as is_true,  # noqa: PLC0414 - it was released under this module's name
     refund_of,
+    withdrawal_of,
 )
 from utils.domain.settings import ShopSettings
+from utils.domain.withdrawal import Statement
+from utils.i18n import translation
 from utils.i18n.addresses import address_lines
+from utils.i18n.delivery_names import delivery_label
+from utils.i18n.display import display_date, display_rate, display_time
 from utils.i18n.money_text import display_amount
 from utils.invoices.document import title_of
+from utils.invoices.logo import Logo
 
 
 class Content(Confidential, frozen=True):
-    # ASCII, without any text from customers or settings.
+    # It has no text from customers or settings.
     subject: str
     text: str
     html: str
@@ -48,21 +55,31 @@ def render(
     back_office_url: str = "",
     *,
     links: OrderLinks | None = None,
+    statement: Statement | None = None,
 ) -> Content:
+    """A customer's message is in the shop's language, and the owner's is English. `statement` is the withdrawal's."""
     order, mail = record.order, record.mails[number]
     assert order is not None, "only an approved order has mail"
-    zone, locale = ZoneInfo(settings.time_zone) if settings.time_zone else UTC, Locale.parse(settings.locale, sep="-")
+    zone, locale = ZoneInfo(settings.time_zone) if settings.time_zone else UTC, settings.locale
     earlier = (it for it in record.mails[:number] if not it.kind.is_for_owner)
     original = next((it for it in record.mails[:number] if it.resent_as == number), None)
     number_text = order_number(record.position)
     then = moment_of(record, mail)
-    values = {
+    # Otherwise the message goes to an address that somebody has typed into the withdrawal form.
+    is_own_address = delivery is not None and bool(mailbox(delivery.customer.contact))
+    site = settings.url if is_own_address else ""
+    values: dict[str, object] = {
         "record": record,
         "order": order,
         "bill": record.bill,
         "then": then,
         "missing_cents": Moment(record, entries_of(record)).missing_cents,
-        "document_link": _document_link(record, then.document, settings.url, links),
+        "is_own_address": is_own_address,
+        "order_link": site and links and site + links.page_path(record.order_id),
+        "withdrawal": withdrawal_of(record, mail),
+        "statement": statement,
+        "payee": payee_of(order, settings),
+        "logo": Logo.of(settings, f"cid:{logo_id(settings)}"),
         "method": order.instrument.method,
         "refund": refund_of(record, mail),
         "delivery": delivery,
@@ -73,15 +90,23 @@ def render(
         # The earlier messages may have gone to an address that the owner has corrected since.
         "has_terms": original is not None or not any(it.state is MailState.SENT for it in earlier),
         "is_repeat": original is not None and original.state is MailState.SENT,
-        "money": lambda cents: display_amount(cents, order.currency, settings.locale),
+        "money": lambda cents: display_amount(cents, order.currency, locale),
         "plain_amount": lambda cents: format_cents(cents, order.currency),
-        "date": lambda at_ms: format_date(datetime.fromtimestamp(at_ms / 1_000, zone).date(), "long", locale),
+        "date": lambda at_ms: display_date(at_ms, zone, locale),
+        "date_time": lambda at_ms: display_time(at_ms, zone, locale),
     }
     text: Any
-    text, html = (
-        _environment(form).get_template(f"{mail.kind}.jinja").make_module(values) for form in ("text", "html")
-    )
+    with translation.use_locale(translation.ENGLISH if mail.kind.is_for_owner else locale):
+        values["document_link"] = _document_link(record, then.document, site, links)
+        text, html = (
+            _environment(form).get_template(f"{mail.kind}.jinja").make_module(values) for form in ("text", "html")
+        )
     return Content(text.subject, re.sub(r"\n{3,}", "\n\n", str(text)).strip() + "\n", str(html))
+
+
+def logo_id(settings: ShopSettings) -> str:
+    """Returns the Content-ID of the attached logo, without its angle brackets."""
+    return f"logo-{settings.brand_version}@bookstore.invalid"
 
 
 def _document_link(record: OrderRecord, number: int, shop_url: str, links: OrderLinks | None) -> tuple[str, str] | None:
@@ -93,7 +118,8 @@ def _document_link(record: OrderRecord, number: int, shop_url: str, links: Order
 
 def _one_line(text: str) -> str:
     """Removes line breaks, with which a name could imitate the shop's own text, and control and bidi characters."""
-    return re.sub(r"[\x00-\x20\x7f-\x9f\u2028-\u202e\u2066-\u2069]+", " ", text).strip()
+    line = re.sub(r"[\x00-\x20\x7f-\x9f\u2028-\u202e\u2066-\u2069]+", " ", text).strip()
+    return Markup(line) if isinstance(text, Markup) else line  # noqa: S704 - it is already escaped
 
 
 @functools.cache
@@ -105,9 +131,14 @@ def _environment(form: str) -> jinja2.Environment:
         trim_blocks=True,
         lstrip_blocks=True,
     )
+    translation.install(environment)
     wrap = functools.partial(textwrap.fill, width=76, break_long_words=False, break_on_hyphens=False)
-    environment.filters |= {"one_line": _one_line, "wrap": wrap}
+    environment.filters |= {"one_line": _one_line, "wrap": wrap, "rate": display_rate, "delivery_label": delivery_label}
     environment.tests["tracking_url"] = is_tracking_url
-    environment.globals |= {"address_lines": address_lines, "items_at": items_at}
+    environment.globals |= {
+        "address_lines": address_lines,
+        "items_at": items_at,
+        "language": translation.current_language,
+    }
     environment.globals["ui"] = environment.get_template(f"{form}.jinja").module
     return environment

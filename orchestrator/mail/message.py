@@ -12,16 +12,17 @@ from email.message import EmailMessage
 from email.utils import format_datetime
 from typing import Final
 
-from orchestrator.mail.content import render
+from orchestrator.mail.content import Content, logo_id, render
 from orchestrator.mail.smtp_url import SmtpServer
 from orchestrator.order_links import OrderLinks
 from utils.domain.delivery import Delivery
-from utils.domain.mail import MailKind
+from utils.domain.mail import Mail, MailKind
 from utils.domain.mailbox import mailbox
 from utils.domain.order import Confidential
 from utils.domain.order_record import OrderRecord
-from utils.domain.outbox import is_current
+from utils.domain.outbox import is_current, withdrawal_of
 from utils.domain.settings import ShopSettings
+from utils.domain.withdrawal import Statement, statement_owner
 from utils.storage.sealing import Sealer
 
 # Only a local mail server accepts this sender.
@@ -63,24 +64,20 @@ def compose(
     mail = record.mails[number]
     if not is_current(record, number):
         raise SkippedError("the order has changed since")
-    delivery = None
-    # A warning about money has no personal data, and must reach the owner even after that data is erased.
-    if mail.kind is not MailKind.ATTENTION:
-        if not record.delivery:
-            raise SkippedError("the customer's data is erased")
-        delivery = Delivery.decoded(sealer.open(record.delivery, record.order_id))
-    owner, customer = mailbox(settings.email), delivery and mailbox(delivery.customer.contact)
+    delivery, statement = _personal_data(record, mail, sealer)
+    owner = mailbox(settings.email)
+    customer = (delivery and mailbox(delivery.customer.contact)) or (statement and mailbox(statement.email))
     recipient, reply_to = (owner, customer) if mail.kind.is_for_owner else (customer, owner)
     if not recipient:
         raise SkippedError(
             "the settings have no email" if mail.kind.is_for_owner else "the contact is no email address"
         )
     sender = sender_of(settings, server)
-    content = render(record, number, delivery, settings, back_office_url, links=links)
+    content = render(record, number, delivery, settings, back_office_url, links=links, statement=statement)
     headers = {
         "From": f"{_phrase(settings.name)} <{sender}>",
         "To": recipient,
-        "Subject": content.subject,
+        "Subject": content.subject if content.subject.isascii() else _encoded("Subject", content.subject),
         "Date": format_datetime(datetime.now(UTC)),
         "Message-ID": message_id(record.order_id, number),
         # These ask for no out-of-office reply (RFC 3834, and Exchange).
@@ -93,13 +90,42 @@ def compose(
     message = EmailMessage(_POLICY)
     for name, value in headers.items():
         message.set_raw(name, value)
+    _set_body(message, content, settings)
+    return Message(sender, recipient, message.as_bytes())
+
+
+def _personal_data(record: OrderRecord, mail: Mail, sealer: Sealer) -> tuple[Delivery | None, Statement | None]:
+    # A warning about money has no personal data, and must reach the owner even after that data is erased.
+    if mail.kind is MailKind.ATTENTION:
+        return None, None
+    # A withdrawal can arrive after an erasure, so its messages need only its statement.
+    withdrawal = withdrawal_of(record, mail)
+    if not (withdrawal.statement if withdrawal else record.delivery):
+        raise SkippedError("the customer's data is erased")
+    delivery = Delivery.decoded(sealer.open(record.delivery, record.order_id)) if record.delivery else None
+    if withdrawal is None:
+        return delivery, None
+    return delivery, Statement.decoded(sealer.open(withdrawal.statement, statement_owner(record.order_id)))
+
+
+def _set_body(message: EmailMessage, content: Content, settings: ShopSettings) -> None:
     message.set_content(content.text, cte="quoted-printable")
     message.add_alternative(content.html, subtype="html", cte="quoted-printable")
-    return Message(sender, recipient, message.as_bytes())
+    if settings.logo:
+        # The logo travels with the message, because mail programs block remote images.
+        _text, html = message.iter_parts()
+        assert isinstance(html, EmailMessage)
+        cid = f"<{logo_id(settings)}>"
+        html.add_related(settings.logo, "image", "png", cid=cid, disposition="inline", filename="logo.png")
+        html.set_param("type", "text/html")
 
 
 def _phrase(name: str) -> str:
     name = " ".join(name.split())
     if re.fullmatch(r"[A-Za-z0-9 .,'&()!:-]*", name):
         return f'"{name}"'
-    return Header(name, "utf-8", header_name="From").encode()
+    return _encoded("From", name)
+
+
+def _encoded(header: str, text: str) -> str:
+    return Header(text, "utf-8", header_name=header).encode()

@@ -1,6 +1,10 @@
-"""What an invoice or credit note says. No copy is stored, so it may use only facts that never change."""
+"""What an invoice or credit note says. No copy is stored, so it may use only facts that never change.
+
+Its messages have the context "invoice", so that a new translation of another page changes no issued document.
+"""
 
 from collections.abc import Mapping, Sequence
+from contextlib import AbstractContextManager
 
 import msgspec
 from msgspec.structs import replace
@@ -12,6 +16,7 @@ from utils.domain.order import Confidential, QueuedOrder, Seller
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.i18n.addresses import address_lines
+from utils.i18n.translation import ENGLISH, pgettext, use_locale
 from utils.storage.sealing import CannotOpenError
 
 
@@ -47,12 +52,25 @@ class Document(Confidential, frozen=True):
     is_test: bool
 
     @property
+    def language(self) -> str:
+        return self.seller.language or ENGLISH
+
+    @property
     def title(self) -> str:
-        return title_of(self.entry)
+        with use_language_of(self.seller):
+            return title_of(self.entry)
+
+
+def use_language_of(seller: Seller) -> AbstractContextManager[None]:
+    """An order without a stored language has English documents, even if its locale has a catalogue by now."""
+    return use_locale(seller.locale if seller.language else ENGLISH)
 
 
 def title_of(entry: Entry) -> str:
-    return f"{'Credit note' if entry.is_credit else 'Invoice'} {entry.document}"
+    """Returns the title in the current language, which may not be the document's own."""
+    if entry.is_credit:
+        return pgettext("invoice", "Credit note %(number)s", number=entry.document)
+    return pgettext("invoice", "Invoice %(number)s", number=entry.document)
 
 
 def document_of(record: OrderRecord, number: int, delivery: Delivery | None) -> Document:
@@ -65,22 +83,24 @@ def document_of(record: OrderRecord, number: int, delivery: Delivery | None) -> 
         raise NoDocumentError
     assert order is not None, "an order with entries has its content"
     assert order.terms is not None, "only an order with a bill gets document numbers"
-    has_customer = order.terms.tender is None
+    seller, has_customer = order.terms.seller or Seller(), order.terms.tender is None
     customer: list[str] = []
-    if has_customer and not record.is_erased:
-        if delivery is None:
-            raise CannotOpenError
-        customer = address_lines(delivery.customer.name, delivery.billing_address or delivery.address)
+    with use_language_of(seller):
+        lines = _lines(record, order, entries[:number])
+        if has_customer and not record.is_erased:
+            if delivery is None:
+                raise CannotOpenError
+            customer = address_lines(delivery.customer.name, delivery.billing_address or delivery.address)
     return Document(
         entry=entries[number - 1],
-        lines=_lines(record, order, entries[:number]),
+        lines=lines,
         corrects=_corrected(entries[:number]),
         order_number=order_number(record.position),
         ordered_at_ms=order.accepted_at_ms,
         currency=order.currency,
         tax_percent=order.tax_percent,
         shop_name=order.terms.shop_name,
-        seller=order.terms.seller or Seller(),
+        seller=seller,
         customer=tuple(customer),
         is_erased=has_customer and record.is_erased,
         is_test=is_simulated(record),
@@ -98,18 +118,23 @@ def _lines(record: OrderRecord, order: QueuedOrder, entries: Sequence[Entry]) ->
     entry = entries[-1]
     if entry.reverses:
         return _negated(_lines(record, order, entries[: entry.reverses]))
-    charges = [Line(line.label, line.cents) for line in order.amounts.lines if line.kind != "books" and line.cents]
+    charges = [
+        Line(pgettext("invoice", "Delivery") if line.kind == "delivery" else line.label, line.cents)
+        for line in order.amounts.lines
+        if line.kind != "books" and line.cents
+    ]
     if entry.kind is EntryKind.SALE:
         return (*_books(order, {item.title: item.quantity for item in order.items}), *charges)
     lines = _books(order, _refunded_copies(record, entries))
     # The owner can refund any amount for the copies, and a write-off lowers what there is to refund.
     rest_cents = -entry.amount_cents - sum(line.cents for line in lines)
     if not lines:
-        lines = [Line("Refund", rest_cents)]
+        lines = [Line(pgettext("invoice", "Refund"), rest_cents)]
     elif rest_cents == sum(line.cents for line in charges):
         lines += charges
     elif rest_cents:
-        lines.append(Line("Further refund" if rest_cents > 0 else "Not refunded", rest_cents))
+        label = pgettext("invoice", "Further refund") if rest_cents > 0 else pgettext("invoice", "Not refunded")
+        lines.append(Line(label, rest_cents))
     return _negated(lines)
 
 

@@ -1,17 +1,18 @@
 """Renders invoices and credit notes as printable HTML."""
 
 from collections.abc import Iterable
-from datetime import UTC, datetime
+from datetime import UTC
 from typing import Final
 from zoneinfo import ZoneInfo
 
 import jinja2
-from babel import Locale
-from babel.dates import format_date
 from markupsafe import Markup
 
+from utils.i18n import translation
+from utils.i18n.display import display_date, display_rate
 from utils.i18n.money_text import display_amount
-from utils.invoices.document import Document
+from utils.invoices.document import Document, use_language_of
+from utils.invoices.logo import Logo
 
 _TEMPLATES: Final = jinja2.Environment(
     loader=jinja2.PackageLoader("utils.invoices"),
@@ -21,30 +22,41 @@ _TEMPLATES: Final = jinja2.Environment(
     lstrip_blocks=True,
     auto_reload=False,
 )
+translation.install(_TEMPLATES)
 
 
-def render_documents(documents: Iterable[Document]) -> Markup:
+def render_documents(documents: Iterable[Document], logo: Logo | None = None) -> Markup:
     """Returns HTML for a page that has the `stylesheet`. Each document is printed on a sheet of its own."""
-    return Markup("\n".join(map(_render, documents)))  # noqa: S704 - the template has escaped every value
+    sheets = Markup("\n".join(_render(it, logo) for it in documents))  # noqa: S704 - the template has escaped every value
+    return logo.definition + sheets if logo and sheets else sheets
 
 
-def render_page(title: str, documents: Iterable[Document], stylesheet_url: str = "") -> str:
-    """Without `stylesheet_url` the page is self-contained, for saving as a file."""
-    template = _TEMPLATES.get_template("page.html")
-    return template.render(title=title, documents=render_documents(documents), stylesheet_url=stylesheet_url)
+def render_page(
+    title: str,
+    documents: Iterable[Document],
+    stylesheet_url: str = "",
+    *,
+    logo: Logo | None = None,
+    language: str = translation.ENGLISH,
+) -> str:
+    """Without `stylesheet_url` the page is self-contained, for saving as a file. `language` is that of the title."""
+    return _TEMPLATES.get_template("page.html").render(
+        title=title, language=language, documents=render_documents(documents, logo), stylesheet_url=stylesheet_url
+    )
 
 
 def stylesheet() -> str:
     return _TEMPLATES.get_template("document.css").render()
 
 
-def _render(document: Document) -> str:
+def _render(document: Document, logo: Logo | None) -> str:
     seller = document.seller
     zone, locale = ZoneInfo(seller.time_zone) if seller.time_zone else UTC, seller.locale or "en"
-
-    def day(at_ms: int) -> str:
-        return format_date(datetime.fromtimestamp(at_ms / 1_000, zone).date(), "long", Locale.parse(locale, sep="-"))
-
-    return _TEMPLATES.get_template("document.html").render(
-        document=document, day=day, money=lambda cents: display_amount(cents, document.currency, locale)
-    )
+    with use_language_of(seller):
+        return _TEMPLATES.get_template("document.html").render(
+            document=document,
+            logo=logo,
+            rate=display_rate(document.tax_percent),
+            day=lambda at_ms: display_date(at_ms, zone, locale),
+            money=lambda cents: display_amount(cents, document.currency, locale),
+        )

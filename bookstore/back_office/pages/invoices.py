@@ -2,7 +2,7 @@
 
 import io
 
-from flask import Blueprint, render_template, request, send_file
+from flask import Blueprint, abort, render_template, request, send_file, url_for
 from werkzeug import Response
 
 from bookstore.back_office import forms
@@ -11,7 +11,8 @@ from bookstore.back_office.pages.accounts import parse_day
 from bookstore.shop.errors import ShopError
 from bookstore.shop.sales import invoices, orders, reports
 from utils.invoices import rendering
-from utils.invoices.document import Document
+from utils.invoices.document import Document, title_of
+from utils.invoices.logo import Logo
 
 blueprint = Blueprint("invoices", __name__)
 
@@ -20,7 +21,8 @@ blueprint = Blueprint("invoices", __name__)
 def show(order_id: str, number: int) -> str:
     """`order_id` can also be the order's number. `number` is the entry's."""
     document = invoices.get_document(shop(), orders.resolve_order_id(shop(), order_id), number)
-    return render_template("invoices/show.html", document=document, sheets=rendering.render_documents([document]))
+    sheets = rendering.render_documents([document], _served_logo())
+    return render_template("invoices/show.html", title=title_of(document.entry), document=document, sheets=sheets)
 
 
 @blueprint.get("/accounts/invoices")
@@ -36,15 +38,25 @@ def index() -> Response | str:
             shop(), first, last, settings().time_zone, simulated=bool(typed["simulated"])
         )
         if documents and "download" in request.args:
-            page = rendering.render_page(f"Invoices and credit notes, {first} to {last}", documents)
+            title = f"Invoices and credit notes, {first} to {last}"
+            page = rendering.render_page(title, documents, logo=Logo.of(settings()))
             name = f"{'test-' if typed['simulated'] else ''}invoices-{first}-{last}.html"
             return send_file(io.BytesIO(page.encode()), as_attachment=True, download_name=name)
     except ShopError as error:
         forms.show_error(error)
-    sheets = rendering.render_documents(documents)
+    sheets = rendering.render_documents(documents, _served_logo())
     return render_template("invoices/index.html", entered=typed, documents=documents, sheets=sheets)
 
 
 @blueprint.get("/invoices.css")
 def stylesheet() -> Response:
     return Response(rendering.stylesheet(), mimetype="text/css")
+
+
+@blueprint.get("/letterhead.png")
+def logo() -> Response:
+    return Response(display_settings().logo or abort(404), mimetype="image/png")
+
+
+def _served_logo() -> Logo | None:
+    return Logo.of(display_settings(), url_for("invoices.logo"))

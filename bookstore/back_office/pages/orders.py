@@ -256,7 +256,8 @@ def print_slips() -> ResponseReturnValue:
         # The address names the orders, so that a reload cannot offer to ship one that was never printed.
         ids = [record.order_id for record in waiting[:SLIPS_MAX]]
         return redirect(url_for(".print_slips", order=ids, more=len(waiting) > SLIPS_MAX or None), 303)
-    printout = parcels.printout(shop(), [load(each).record for each in chosen], display_settings())
+    records = [load(each).record for each in chosen]
+    printout = parcels.printout(shop(), records, display_settings(), logo_url=url_for("invoices.logo"))
     return render_template(
         "orders/slips.html",
         printout=printout,

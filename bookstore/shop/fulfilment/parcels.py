@@ -24,6 +24,7 @@ from utils.domain.order_record import OrderRecord
 from utils.domain.order_status import status_of
 from utils.domain.settings import ShopSettings
 from utils.i18n.money_text import display_amount
+from utils.i18n.translation import _, use_locale
 
 HELD: Final = "held by a notice"
 WITHDRAWN: Final = "held by a withdrawal"
@@ -48,8 +49,14 @@ class Printout(msgspec.Struct, frozen=True):
 
 
 def printout(
-    shop: Shop, records: Iterable[OrderRecord], settings: ShopSettings | None = None, packing_list: str = ""
+    shop: Shop,
+    records: Iterable[OrderRecord],
+    settings: ShopSettings | None = None,
+    packing_list: str = "",
+    *,
+    logo_url: str = "",
 ) -> Printout:
+    """Without `logo_url`, the sheets embed the logo."""
     customers, printed, parcels, without_slip = shop.require_customers(), {}, [], []
     locale = (settings or ShopSettings()).locale
     unfillable = unfillable_orders(shop, records := list(records))
@@ -65,7 +72,7 @@ def printout(
             parcels.append(_parcel(record, delivery, locale))
     books, warning = _read_books(shop, {item.title for parcel in parcels for item in parcel.order.items})
     parcels = _by_urgency(parcels)
-    sheets = render_sheets(packing_list, parcels, settings, books)
+    sheets = render_sheets(packing_list, parcels, settings, books, logo_url)
     return Printout(sheets, [printed[parcel.order.order_id] for parcel in parcels], without_slip, warning)
 
 
@@ -143,7 +150,10 @@ def _parcel(record: OrderRecord, delivery: Delivery, locale: str) -> Parcel:
     if (bill := record.bill) is not None and (bill.is_paid or bill.received_cents) and not is_gift(delivery):
         refunds_cents = bill.received_cents - bill.refundable_cents
         paid = display_amount(bill.received_cents, record.currency, locale)
-        paid += f", less refunds of {display_amount(refunds_cents, record.currency, locale)}" if refunds_cents else ""
+        if refunds_cents:
+            refunds = display_amount(refunds_cents, record.currency, locale)
+            with use_locale(locale):
+                paid = _("%(paid)s, less refunds of %(refunds)s", paid=paid, refunds=refunds)
     due = display_amount(due_cents(record), record.currency, locale) if due_cents(record) else ""
     return Parcel(replace(record.order, items=record.items_left), delivery, order_number(record.position), paid, due)
 
@@ -151,7 +161,7 @@ def _parcel(record: OrderRecord, delivery: Delivery, locale: str) -> Parcel:
 def _by_urgency(parcels: list[Parcel]) -> list[Parcel]:
     """Groups the parcels by delivery option. The most expensive option is taken to be the fastest, and comes first."""
     charges: dict[str, int] = {}
-    for order, delivery, *_ in parcels:
+    for order, delivery, *_rest in parcels:
         charges[delivery.shipping_method] = max(order.shipping_cents, charges.get(delivery.shipping_method, 0))
 
     def rank(parcel: Parcel) -> tuple[bool, int, str]:

@@ -1,27 +1,29 @@
-"""Renders the pick list and the packing slips as one HTML page."""
+"""Renders the pick list, which is English, and the packing slips in the shop's language, as one HTML page."""
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from datetime import UTC, datetime
 from typing import Final, NamedTuple
 from zoneinfo import ZoneInfo
 
 import jinja2
-from babel import Locale
-from babel.dates import format_date
 from markupsafe import Markup
 from msgspec.structs import replace
 
-from bookstore.shop.customers import address_lines
 from utils.catalogue.details import BookDetails
 from utils.domain import spelling
 from utils.domain.delivery import Delivery
 from utils.domain.order import PricedItem, QueuedOrder
 from utils.domain.settings import ShopSettings
+from utils.i18n import translation
+from utils.i18n.addresses import address_lines
+from utils.i18n.delivery_names import delivery_label
+from utils.i18n.display import display_date
+from utils.invoices.logo import Logo
 
 _TEMPLATES: Final = jinja2.Environment(
     loader=jinja2.PackageLoader("bookstore.shop.fulfilment"), autoescape=True, undefined=jinja2.StrictUndefined
 )
+translation.install(_TEMPLATES)
 _NUMBER: Final = re.compile(r"([0-9]+)")
 
 
@@ -49,32 +51,35 @@ def render_slips(
 
 
 def render_sheets(
-    packing_list: str, parcels: Sequence[Parcel], settings: ShopSettings | None, books: Mapping[str, BookDetails]
+    packing_list: str,
+    parcels: Sequence[Parcel],
+    settings: ShopSettings | None,
+    books: Mapping[str, BookDetails],
+    logo_url: str = "",
 ) -> Markup:
-    """Returns the HTML for an element of the class "sheets". `books` supplies authors and ISBNs, by book key."""
+    """Returns the HTML for an element of the class "sheets". `books` supplies authors and ISBNs, by book key.
 
-    def byline(item: PricedItem) -> str:
-        book = books.get(item.title, BookDetails())
-        return " · ".join(filter(None, (book.author, book.isbn and f"ISBN {book.isbn}")))
-
-    def day(at_ms: int) -> str:
-        local = datetime.fromtimestamp(at_ms / 1_000, UTC).astimezone(zone)
-        return format_date(local.date(), "long", locale)
-
+    Without `logo_url`, the logo is embedded.
+    """
     settings = settings or ShopSettings()
-    zone, locale = ZoneInfo(settings.time_zone) if settings.time_zone else None, Locale.parse(settings.locale, sep="-")
+    zone = ZoneInfo(settings.time_zone) if settings.time_zone else None
     has_sender = (settings.name, settings.address) != (ShopSettings().name, "")
-    html = _TEMPLATES.get_template("packing_sheets.html").render(
-        name=packing_list,
-        pick_list=pick_list(parcel.order for parcel in parcels),
-        parcels=parcels,
-        sender=settings if has_sender else None,
-        address_lines=address_lines,
-        byline=byline,
-        day=day,
-        is_gift=is_gift,
-    )
-    return Markup(html)  # noqa: S704 - the template has escaped every value
+    shared = {"parcels": parcels, "books": books, "is_gift": is_gift}
+    with translation.use_locale(translation.ENGLISH):
+        html = _TEMPLATES.get_template("pick_list.html").render(
+            shared, name=packing_list, items=pick_list(parcel.order for parcel in parcels)
+        )
+    with translation.use_locale(settings.locale):
+        html += _TEMPLATES.get_template("packing_sheets.html").render(
+            shared,
+            language=translation.current_language(),
+            logo=Logo.of(settings, logo_url),
+            sender=settings if has_sender else None,
+            address_lines=address_lines,
+            delivery_label=delivery_label,
+            day=lambda at_ms: display_date(at_ms, zone, settings.locale),
+        )
+    return Markup(html)  # noqa: S704 - the templates have escaped every value
 
 
 def as_page(packing_list: str, sheets: Markup) -> str:

@@ -10,13 +10,14 @@ from tests.unit.bookstore.local_queue import ADA
 from tests.unit.bookstore.test_books import HOBBIT, add
 from tests.unit.bookstore.test_settings_import import store
 from utils.domain.settings import ShopSettings
+from utils.i18n.translation import _, use_locale
 
 
 @pytest.mark.parametrize("gift", [{"gift_wrapping": True}, {"gift_message": "Enjoy!"}, {"recipient": "Grace"}, {}])
 def test_only_the_slip_of_a_gift_hides_what_is_meant_for_the_buyer(office: LocalOffice, gift: dict[str, Any]) -> None:
     number = office.queue.paid_order(delivery=replace(ADA, comment="The cheapest will do.", **gift))
     sheets = office.get("/office/orders/slips").html.partition('class="sheets"')[2]
-    _, pick_list, slip = sheets.split("<section>")
+    _start, pick_list, slip = sheets.split("<section>")
     private = ("The cheapest will do.", office.queue.record(number).order_id, ADA.customer.contact, "27.90")
     assert [text in slip for text in private] == [not gift] * len(private)
     assert (f"order {number}</b>The cheapest will do." in pick_list) == bool(gift)
@@ -26,7 +27,8 @@ def test_slips_orders_and_the_counter_follow_the_locale(office: LocalOffice) -> 
     store(office.shop, ShopSettings(locale="de", time_zone="Asia/Tokyo"))
     number = office.queue.paid_order()
     slips = office.get("/office/orders/slips").text
-    assert f"Your order {number} of 18. März 2030" in slips
+    with use_locale("de"):
+        assert _("Your order %(number)s of %(date)s", number=number, date="18. März 2030") in slips
     assert "27,90 £" in slips
     assert "18.03.2030, 02:46" in office.get("/office/orders").text
     add(office.shop, isbn=HOBBIT)

@@ -79,7 +79,8 @@ def mail_about(
 ) -> ReceivedMail:
     """Adds a message to the outbox, and returns it as its recipient would get it."""
     refund_id = record.bill.refunds[-1].refund_id if kind is MailKind.REFUNDED and record.bill else ""
-    record = replace(record, mails=(*record.mails, Mail(kind, refund_id=refund_id)))
+    withdrawal = len(record.withdrawals) if kind is MailKind.WITHDRAWAL else 0
+    record = replace(record, mails=(*record.mails, Mail(kind, refund_id=refund_id, withdrawal=withdrawal)))
     return mail_at(record, len(record.mails) - 1, shop, smtp_url, back_office_url)
 
 

@@ -17,8 +17,9 @@ from utils.domain.bill import RefundState
 from utils.domain.bookings import Booking, Payment, Reversal, Settlement
 from utils.domain.delivery import Delivery
 from utils.domain.mail import MailKind
-from utils.domain.order import PaymentMethod, Seller, Tender
+from utils.domain.order import Payee, PaymentMethod, Seller, Tender
 from utils.domain.order_record import OrderRecord, Ready, Sent
+from utils.domain.withdrawal import Statement, Withdrawal, statement_owner
 
 ID = words.order_id(1)
 IN_FULL = Payment("all", 3_590)
@@ -46,6 +47,15 @@ class Order:
             elif change in ("shipped", "collected"):
                 sent = Sent("Olga", "list", self.now_ms, is_collected=change == "collected")
                 command = commands.MarkSent(ID, sent, words.BOUNDS)
+            elif change == "link":
+                command = commands.SendLink(ID, self.now_ms)
+            elif change == "erased":
+                command = commands.EraseWithTexts(ID, words.BOUNDS)
+            elif change == "dealt with":
+                command = commands.CloseWithdrawals(ID, 1, self.now_ms, "Olga", words.BOUNDS)
+            elif isinstance(change, Statement):
+                sealed = SEALER.seal(change.encoded(), statement_owner(ID))
+                command = commands.AddWithdrawal(ID, Withdrawal(self.now_ms, True, str(self.now_ms), sealed))
             elif isinstance(change, Booking):
                 command = commands.AddBooking(ID, change, at_ms=self.now_ms, operator="Olga")
             else:
@@ -103,6 +113,13 @@ def test_a_customer_who_paid_too_little_is_told_once_what_is_missing() -> None:
     expect(mail, "total is £35.90, and we have received £35.75, so £0.15 is missing", "transfer £0.15 by 8 July")
     with pytest.raises(SkippedError):
         order.mail(MailKind.INSTRUCTIONS, 0)
+
+
+def test_instructions_have_the_current_account_or_else_the_orders_own() -> None:
+    order = Order(payee=Payee("Moor & Daughter", account="12-34-56\n7654321"))
+    expect(order.mail(MailKind.INSTRUCTIONS), "Moor Books Ltd IBAN GB82", never=("Daughter", "7654321"))
+    mail = order.mail(MailKind.INSTRUCTIONS, prepayment=None)
+    expect(mail, "Account holder Moor & Daughter Account 12-34-56, 7654321 Amount", never=("ask us", "IBAN"))
 
 
 def test_a_reversed_payment_withdraws_the_receipt_and_asks_for_the_money() -> None:

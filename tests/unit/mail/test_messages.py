@@ -5,8 +5,9 @@ import pytest
 from msgspec.structs import replace
 
 from orchestrator.mail.message import SkippedError
+from tests.support.logos import logo
 from tests.support.mail_server import ReceivedMail
-from tests.unit.mail.examples import DAY_MS, DELIVERY, ORDER_ID, ORDERED_AT_MS, SHOP, mail_about, record_of
+from tests.unit.mail.examples import DAY_MS, DELIVERY, LINKS, ORDER_ID, ORDERED_AT_MS, SHOP, mail_about, record_of
 from utils.domain import bill_events as events
 from utils.domain.amounts import AmountLine, Amounts
 from utils.domain.bill import RefundState
@@ -63,9 +64,10 @@ def test_a_receipt_states_the_order_and_the_shops_terms() -> None:
         "Moor Books 2 Fell Road Kendal LA9 4AA 01947 000000 shop@moor.example",
         never=("Shelf 9", "simulated"),
     )
-    link = f"https://moor.example/?order={ORDER_ID}"
-    assert link in mail.text.splitlines()
-    assert f'href="{link}"' in mail.html
+    link = f"https://moor.example{LINKS.page_path(ORDER_ID)}"
+    for address in (link, "https://moor.example/withdraw"):
+        assert address in mail.text.splitlines()
+        assert f'href="{address}"' in mail.html
 
 
 def test_amounts_are_in_the_orders_currency_after_the_shop_has_changed_its_own() -> None:
@@ -253,6 +255,25 @@ def test_a_customers_text_stays_text(kind: MailKind) -> None:
     assert not any("eve" in value or "Zo" in value for value in mail.message.values())
     expect(mail, '=?utf-8?q?Zo=C3=AB?= "Zoë", <b>{{ 7 * 7 }}</b> Bcc eve@example.org . IBAN XX00')
     assert "<b>" not in mail.html
+
+
+def test_titles_and_settings_in_a_translated_sentence_are_escaped_once() -> None:
+    text, record = "<i>Q&A's</i> 100%", record_of(CARD, delivery=replace(DELIVERY, shipping_method="<i>P&P</i>"))
+    items = (replace(record.items[0], label=text), replace(record.items[1], label=text))
+    mail = mail_about(replace(record, order=replace(record.order, items=items)), MailKind.RECEIPT)
+    expect(mail, f"2 × {text} (£12.50 each) £25.00 1 × {text} £8.00 Delivery (<i>P&P</i>)")
+    assert "<i>" not in mail.html
+
+
+@pytest.mark.parametrize(("size", "shown"), [((600, 100), (240, 40)), ((100, 400), (20, 80)), ((50, 30), (50, 30))])
+def test_the_logo_is_attached_inline(size: tuple[int, int], shown: tuple[int, int]) -> None:
+    mail = mail_about(record_of(CARD), MailKind.RECEIPT, replace(SHOP, logo=logo(*size)))
+    _whole, _text, related, _html, image = mail.message.walk()
+    assert (related.get_content_type(), related.get_param("type")) == ("multipart/related", "text/html")
+    assert (image.get_content(), image.get_content_disposition()) == (logo(*size), "inline")
+    images = re.findall(r'<img src="cid:([^"]*)" alt="" width="(\d+)" height="(\d+)"', mail.html)
+    assert images == [(image["Content-ID"].strip("<>"), *map(str, shown))]
+    assert "<img" not in mail_about(record_of(CARD), MailKind.RECEIPT).html
 
 
 @pytest.mark.parametrize("name", ["Moor, Fell & Co.", 'The "Moor" <Books>', "森の本屋", "=?utf-8?q?x?="])

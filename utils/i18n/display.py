@@ -1,0 +1,30 @@
+"""Dates, times and tax rates, as customers read them."""
+
+from datetime import UTC, datetime, tzinfo
+
+from babel import Locale
+from babel.dates import format_date, format_datetime
+from babel.numbers import get_decimal_symbol
+
+from utils.i18n.translation import names_locale
+
+
+def display_date(at_ms: int, zone: tzinfo | None, locale: str) -> str:
+    """Returns "1 July 2026". Without a zone, it is this machine's date. `locale` is a language tag."""
+    return format_date(_local(at_ms, zone).date(), "long", Locale.parse(locale, sep="-"))
+
+
+def display_time(at_ms: int, zone: tzinfo, locale: str) -> str:
+    """Returns "1 July 2026, 00:30:00 (UTC+01:00)". An offset is exact, while several zones share an abbreviation."""
+    local, language = _local(at_ms, zone), Locale.parse(locale, sep="-")
+    time, offset = format_datetime(local, language.time_formats["medium"], locale=language), f"{local:%z}"
+    return f"{display_date(at_ms, zone, locale)}, {time} (UTC{offset[:3]}:{offset[3:5]})"
+
+
+def display_rate(percent: str) -> str:
+    """Writes a number such as "5.5" with the decimal sign of the current language."""
+    return percent.replace(".", get_decimal_symbol(names_locale()))
+
+
+def _local(at_ms: int, zone: tzinfo | None) -> datetime:
+    return datetime.fromtimestamp(at_ms / 1_000, UTC).astimezone(zone)
