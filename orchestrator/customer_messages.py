@@ -47,6 +47,13 @@ _REASONS: Final = {
     "iban_invalid": N_("This is not a valid IBAN. Please check it."),
     "withdrawn": N_("We did not receive this order. Please order again."),
 }
+# A list of mistakes must tell the two addresses apart.
+_SHIPPING_REASONS: Final = {
+    "street_missing": N_("Enter the street and house number of the delivery address."),
+    "city_missing": N_("Enter the city of the delivery address."),
+    "zip_missing": N_("Enter the postal code of the delivery address."),
+    "country_missing": N_("Tell us the country to deliver to."),
+}
 # These apply if the original message names the book.
 _REASONS_WITH_TITLE: Final = {
     "book_unknown": N_("We do not sell a book called “%(title)s”."),
@@ -77,6 +84,8 @@ def advice(reason: Reason) -> str:
         return _field_advice(reason.field)
     if reason.code in _REASONS_WITH_TITLE and (title := _QUOTED_TITLE.search(reason.message)):
         return _(_REASONS_WITH_TITLE[reason.code], title=title[1])
+    if reason.code in _SHIPPING_REASONS and reason.field.startswith("/shippingAddress/"):
+        return _(_SHIPPING_REASONS[reason.code])
     if reason.code in _REASONS:
         return _(_REASONS[reason.code])
     return _("We cannot accept this order. Please check it, or contact the shop.")

@@ -28,9 +28,7 @@ const METHODS = {
 export class CheckoutForm extends EventTarget {
   constructor() {
     super();
-    if (settings.live) {
-      $("checkout-form").classList.add("live");
-    } else {
+    if (!settings.live) {
       addDemoFields();
     }
     withSettings(() => this.#showOffers());

@@ -103,6 +103,7 @@ def test_both_addresses_survive_a_reload_and_the_delivery_time_follows_the_desti
         press(page)
         expect(hook(page, "alert-success")).to_be_visible()
     [order] = shop.posted
+    assert shop.checked == [order.body]
     assert order.body["billingAddress"] == BILLING | {"country": "Deutschland"}
     assert order.body["shippingAddress"] == SHIPPING | {"country": "AT"}
 

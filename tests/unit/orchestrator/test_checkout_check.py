@@ -80,9 +80,11 @@ def test_malformed_fields_are_reported_once_each_and_beside_the_other_mistakes()
 
 def test_messages_say_what_to_do_and_quote_nothing_that_was_typed() -> None:
     request = CORRECT | {"billingAddress": BERLIN | {"street": "", "zip": "<b>1"}, "paymentMethod": "<i>"}
+    request["shippingAddress"] = BERLIN | {"street": ""}
     assert [reason["message"] for reason in LiveShop().post(PATH, **request).get_json()["reasons"]] == [
         "Enter the street and house number.",
         "Enter a valid postal code for this country, for example 26133.",
+        "Enter the street and house number of the delivery address.",
         "Choose one of the payment methods.",
     ]
 
