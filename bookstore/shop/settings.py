@@ -17,9 +17,10 @@ from babel import Locale
 from msgspec.structs import replace
 
 from bookstore.shop import storage
-from bookstore.shop.books import catalogue_cache, featured
+from bookstore.shop.books import catalogue_cache
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
+from bookstore.shop.settings_file import featured
 from bookstore.shop.settings_file.problems import problem
 from bookstore.shop.settings_file.reading import read_file
 from bookstore.shop.settings_file.writing import Difference, differences, export_settings

@@ -12,19 +12,18 @@ import hashlib
 from collections.abc import Sequence
 
 import msgspec
-from flask import Blueprint, Response, abort, g, render_template, request, url_for
+from flask import Blueprint, g, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from bookstore.back_office import forms
 from bookstore.back_office.context import display_settings, shop
 from bookstore.back_office.pages import settings_words as words
 from bookstore.shop import settings, storage
-from bookstore.shop.books import featured
 from bookstore.shop.books.cover_images import FILE_BYTES_MAX
 from bookstore.shop.checks.settings_checklist import checklist
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError
 from bookstore.shop.settings import SettingsPreview
-from bookstore.shop.settings_file import form
+from bookstore.shop.settings_file import featured, form
 from bookstore.shop.settings_file.logo import encode_logo, to_data_url
 from bookstore.shop.settings_file.reading import InvalidSettingsError
 from utils.domain.settings import ShopSettings
@@ -60,11 +59,6 @@ def edit(section: str) -> str:
     if "featured" in fields:
         fields["featured"] = "\n".join(featured.names_of(shop(), current.featured))
     return _render(section, fields)
-
-
-@blueprint.get("/logo.png")
-def logo() -> Response:
-    return Response(display_settings().logo or abort(404), mimetype="image/png")
 
 
 @blueprint.post(_SECTION)

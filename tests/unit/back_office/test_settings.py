@@ -1,6 +1,7 @@
 """The settings pages and the setup guide."""
 
 import io
+import re
 from typing import Any
 from unittest import mock
 
@@ -43,10 +44,10 @@ def test_a_logo_is_uploaded_shown_and_removed(office: LocalOffice) -> None:
     page = save(office, "storefront", {"logo_file": (file_of(WORDMARK), "logo.png")})
     assert "Saved Storefront: Logo." in page.text
     assert read_settings(office.shop).logo_size == (600, 150)
-    assert office.client.get("/office/settings/logo.png").data == read_settings(office.shop).logo
-    office.submit(page, "Save", remove_logo="on")
+    (shown,) = re.findall(r'class="shop-logo" src="(.*?)"', page.html)
+    assert office.client.get(shown).data == read_settings(office.shop).logo
+    assert "Your current logo" not in office.submit(page, "Save", remove_logo="on").html
     assert read_settings(office.shop) == ShopSettings()
-    assert office.get("/office/settings/logo.png").status == 404
 
 
 def test_a_refused_logo_keeps_the_old_one_and_what_was_typed(office: LocalOffice) -> None:
