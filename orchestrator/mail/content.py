@@ -34,7 +34,7 @@ from utils.domain.withdrawal import Statement
 from utils.i18n import translation
 from utils.i18n.addresses import address_lines
 from utils.i18n.delivery_names import delivery_label
-from utils.i18n.display import display_date, display_rate, display_time
+from utils.i18n.display import display_date, display_rate, display_time, display_title
 from utils.i18n.money_text import display_amount
 from utils.invoices.document import title_of
 from utils.invoices.logo import Logo
@@ -133,7 +133,13 @@ def _environment(form: str) -> jinja2.Environment:
     )
     translation.install(environment)
     wrap = functools.partial(textwrap.fill, width=76, break_long_words=False, break_on_hyphens=False)
-    environment.filters |= {"one_line": _one_line, "wrap": wrap, "rate": display_rate, "delivery_label": delivery_label}
+    environment.filters |= {
+        "one_line": _one_line,
+        "wrap": wrap,
+        "rate": display_rate,
+        "display_title": display_title,
+        "delivery_label": delivery_label,
+    }
     environment.tests["tracking_url"] = is_tracking_url
     environment.globals |= {
         "address_lines": address_lines,

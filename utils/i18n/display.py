@@ -1,11 +1,14 @@
-"""Dates, times and tax rates, as customers read them."""
+"""Dates, times, tax rates and ordered books, as customers read them."""
 
+import re
 from datetime import UTC, datetime, tzinfo
 
 from babel import Locale
 from babel.dates import format_date, format_datetime
 from babel.numbers import get_decimal_symbol
 
+from utils.domain.order import OrderItem, PricedItem
+from utils.i18n.editions import term_text
 from utils.i18n.translation import names_locale
 
 
@@ -24,6 +27,16 @@ def display_time(at_ms: int, zone: tzinfo, locale: str) -> str:
 def display_rate(percent: str) -> str:
     """Writes a number such as "5.5" with the decimal sign of the current language."""
     return percent.replace(".", get_decimal_symbol(names_locale()))
+
+
+def display_title(item: OrderItem | PricedItem) -> str:
+    """Returns "Emma (Paperback, Used - Good)", with the format and the condition in the current language.
+
+    An order stores them only as the end of the item's label.
+    """
+    if edition := re.fullmatch(r"(.*) \(([^()]*)\)", item.label):
+        return f"{edition[1]} ({', '.join(map(term_text, edition[2].split(', ')))})"
+    return item.display_title
 
 
 def _local(at_ms: int, zone: tzinfo | None) -> datetime:

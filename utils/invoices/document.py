@@ -16,6 +16,7 @@ from utils.domain.order import Confidential, QueuedOrder, Seller
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.i18n.addresses import address_lines
+from utils.i18n.display import display_title
 from utils.i18n.translation import ENGLISH, pgettext, use_locale
 from utils.storage.sealing import CannotOpenError
 
@@ -152,7 +153,7 @@ def _refunded_copies(record: OrderRecord, entries: Sequence[Entry]) -> Mapping[s
 
 def _books(order: QueuedOrder, copies: Mapping[str, int]) -> list[Line]:
     return [
-        Line(item.display_title, count * item.unit_price_cents, count, item.unit_price_cents)
+        Line(display_title(item), count * item.unit_price_cents, count, item.unit_price_cents)
         for item in order.items
         if (count := copies.get(item.title, 0))
     ]

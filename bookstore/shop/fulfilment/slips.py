@@ -17,13 +17,14 @@ from utils.domain.settings import ShopSettings
 from utils.i18n import translation
 from utils.i18n.addresses import address_lines
 from utils.i18n.delivery_names import delivery_label
-from utils.i18n.display import display_date
+from utils.i18n.display import display_date, display_title
 from utils.invoices.logo import Logo
 
 _TEMPLATES: Final = jinja2.Environment(
     loader=jinja2.PackageLoader("bookstore.shop.fulfilment"), autoescape=True, undefined=jinja2.StrictUndefined
 )
 translation.install(_TEMPLATES)
+_TEMPLATES.filters["display_title"] = display_title
 _NUMBER: Final = re.compile(r"([0-9]+)")
 
 

@@ -16,10 +16,11 @@ from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.back_office.test_invoices import PERIOD, SELLER, TERMS, erase, issued, reverse, sale, sheets, show
 from tests.unit.bookstore.local_queue import ADA
 from utils.domain import bill_events as events
-from utils.domain.order import Tender
+from utils.domain.order import PricedItem, Tender
 from utils.domain.settings import ShopSettings
 
 GERMAN = replace(TERMS, seller=replace(SELLER, locale="de-DE", language="de"))
+USED_COPY = (PricedItem("emma", 1, 2_500, "Emma (Paperback, Used - Good)"),)
 # What the examples' shop, books and customer are called, and the German name of their country.
 DATA = "Moor Books Fell Road GB GBP Emma Jane Austen George Orwell Ada Main St Austin TX Vereinigte Staaten INV CN TEST"
 
@@ -48,7 +49,7 @@ def test_no_document_has_an_untranslated_word(office: LocalOffice) -> None:
     for amount_cents in (600, 1_200):
         orders.append(sale(office, terms=GERMAN))
         queue.happens(orders[-1], events.Refund(copies={"Emma": 1}, amount_cents=amount_cents))
-    orders.append(sale(office, terms=GERMAN))
+    orders.append(sale(office, terms=GERMAN, items=USED_COPY))
     queue.output("ship", orders[-1])
     erase(office, orders[-1])
     documents = [sheets(page)[0] for order in orders for page in issued(office, order).values()]
@@ -76,7 +77,7 @@ def test_a_slip_has_no_untranslated_word_and_the_pick_list_stays_english(office:
     queue.output(
         "refund", queue.paid_order(delivery=replace(ADA, comment="Emma")), "--reason", "Lost.", "--book", "1984"
     )
-    queue.paid_order(delivery=replace(ADA, gift_wrapping=True, gift_message="Ada"))
+    queue.paid_order(delivery=replace(ADA, gift_wrapping=True, gift_message="Ada"), items=USED_COPY)
     queue.order("onCollection", delivery=replace(ADA, collect=True))
     pick_list, _, slips = office.get("/office/orders/slips").html.partition('<div lang="de">')
     assert re.search("3 parcels to pack Copies .*Title", text_of(pick_list))

@@ -24,7 +24,7 @@ from utils.domain.settings import Prepayment, Texts
 COLLECTION = replace(DELIVERY, collect=True, shipping_method="")
 # What the examples' shop, books and customer are called, and the German names of months and countries.
 DATA = (
-    "Moor Books Ltd Fell Road Kendal Emma paperback Persuasion Ann Bob Reader Elm Street Austin TX High York "
+    "Moor Books Ltd Fell Road Kendal Emma Persuasion Ann Bob Reader Elm Street Austin TX High York "
     "WEST Juli August Vereinigte Staaten Vereinigtes UTC INV CN TEST"
 )
 
