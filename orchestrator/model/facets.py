@@ -1,4 +1,4 @@
-"""The attributes by which customers filter books. Booksellers type them freely, so spellings of one value share a key."""
+"""The attributes by which customers filter books. They are free text, so spellings of one value share a key."""
 
 import functools
 import re

@@ -1,5 +1,6 @@
 """Describes a list's heading, filters and pages for its template, in the current language."""
 
+import functools
 from collections.abc import Callable, Mapping
 from typing import Final
 
@@ -108,7 +109,13 @@ def _page_numbers(page: ListPage) -> list[int]:
 
 
 def _number(count: int, shop: ShopSettings) -> str:
-    return format_decimal(count, locale=Locale.parse(shop.locale, sep="-")) if count >= 1_000 else str(count)  # noqa: PLR2004
+    return format_decimal(count, locale=_locale(shop.locale))
+
+
+@functools.lru_cache(maxsize=1)
+def _locale(tag: str) -> Locale:
+    """A page has over a hundred counts, and parsing is slow."""
+    return Locale.parse(tag, sep="-")
 
 
 FILTERS: Final[Mapping[str, Callable[..., object]]] = {

@@ -3,45 +3,46 @@
 frontend/page/js/editions.js does the same in the browser. A test compares the two.
 """
 
+from collections.abc import Callable, Mapping
+from typing import Final
+
 from utils.domain import spelling
-from utils.i18n.translation import pgettext
+from utils.i18n.translation import ENGLISH, current_language, pgettext
+
+# Each key is the term's `spelling.key`.
+_TERMS: Final[Mapping[str, Callable[[], str]]] = {
+    "paperback": lambda: pgettext("book format", "Paperback"),
+    "softcover": lambda: pgettext("book format", "Softcover"),
+    "massmarketpaperback": lambda: pgettext("book format", "Mass market paperback"),
+    "hardcover": lambda: pgettext("book format", "Hardcover"),
+    "hardback": lambda: pgettext("book format", "Hardback"),
+    "boardbook": lambda: pgettext("book format", "Board book"),
+    "audiobook": lambda: pgettext("book format", "Audiobook"),
+    "ebook": lambda: pgettext("book format", "E-book"),
+    "new": lambda: pgettext("book condition", "New"),
+    "likenew": lambda: pgettext("book condition", "Like new"),
+    "asnew": lambda: pgettext("book condition", "As new"),
+    "fine": lambda: pgettext("book condition", "Fine"),
+    "nearfine": lambda: pgettext("book condition", "Near fine"),
+    "verygood": lambda: pgettext("book condition", "Very good"),
+    "good": lambda: pgettext("book condition", "Good"),
+    "acceptable": lambda: pgettext("book condition", "Acceptable"),
+    "fair": lambda: pgettext("book condition", "Fair"),
+    "poor": lambda: pgettext("book condition", "Poor"),
+    "used": lambda: pgettext("book condition", "Used"),
+    "usedlikenew": lambda: pgettext("book condition", "Used - Like New"),
+    "usedverygood": lambda: pgettext("book condition", "Used - Very Good"),
+    "usedgood": lambda: pgettext("book condition", "Used - Good"),
+    "usedacceptable": lambda: pgettext("book condition", "Used - Acceptable"),
+}
 
 
 def term_text(text: str) -> str:
-    """Returns a format or a condition in the current language."""
-    key = spelling.key(text)
-    return next((own for term, own in terms().items() if own != term and spelling.key(term) == key), text)
+    """Returns a format or a condition in the current language. In English, it keeps the bookseller's spelling."""
+    translate = _TERMS.get(spelling.key(text))
+    return translate() if translate and current_language() != ENGLISH else text
 
 
 def edition_text(book_format: str, condition: str) -> str:
     """Returns what distinguishes two items with the same title, such as "Paperback, Used - Good". It may be empty."""
     return ", ".join(map(term_text, filter(None, (book_format, condition))))
-
-
-def terms() -> dict[str, str]:
-    """Returns each English term with its translation."""
-    return {
-        "Paperback": pgettext("book format", "Paperback"),
-        "Softcover": pgettext("book format", "Softcover"),
-        "Mass market paperback": pgettext("book format", "Mass market paperback"),
-        "Hardcover": pgettext("book format", "Hardcover"),
-        "Hardback": pgettext("book format", "Hardback"),
-        "Board book": pgettext("book format", "Board book"),
-        "Audiobook": pgettext("book format", "Audiobook"),
-        "E-book": pgettext("book format", "E-book"),
-        "New": pgettext("book condition", "New"),
-        "Like new": pgettext("book condition", "Like new"),
-        "As new": pgettext("book condition", "As new"),
-        "Fine": pgettext("book condition", "Fine"),
-        "Near fine": pgettext("book condition", "Near fine"),
-        "Very good": pgettext("book condition", "Very good"),
-        "Good": pgettext("book condition", "Good"),
-        "Acceptable": pgettext("book condition", "Acceptable"),
-        "Fair": pgettext("book condition", "Fair"),
-        "Poor": pgettext("book condition", "Poor"),
-        "Used": pgettext("book condition", "Used"),
-        "Used - Like New": pgettext("book condition", "Used - Like New"),
-        "Used - Very Good": pgettext("book condition", "Used - Very Good"),
-        "Used - Good": pgettext("book condition", "Used - Good"),
-        "Used - Acceptable": pgettext("book condition", "Used - Acceptable"),
-    }

@@ -121,8 +121,12 @@ export class Catalogue extends EventTarget {
     write(byId("catalogue-heading"), byId("catalogue-heading", page).textContent);
     // The status element stays, because a screen reader announces only changes to an existing live region.
     this.#showStatus(page);
+    const focused = document.activeElement;
     for (const part of page.querySelectorAll("#catalogue [data-part]")) {
       byId(part.id).replaceWith(part);
+    }
+    if (!focused.isConnected) {
+      byId("catalogue-heading").focus({ preventScroll: true });
     }
     this.#cards.adopt();
     this.#complete();

@@ -1,36 +1,34 @@
 // Translates the usual English names of a book's format and condition, as utils/i18n/editions.py does.
 
-import { pgettext } from "./i18n.js";
+import { language, pgettext } from "./i18n.js";
 
-const TERMS = [
-  ["Paperback", pgettext("book format", "Paperback")],
-  ["Softcover", pgettext("book format", "Softcover")],
-  ["Mass market paperback", pgettext("book format", "Mass market paperback")],
-  ["Hardcover", pgettext("book format", "Hardcover")],
-  ["Hardback", pgettext("book format", "Hardback")],
-  ["Board book", pgettext("book format", "Board book")],
-  ["Audiobook", pgettext("book format", "Audiobook")],
-  ["E-book", pgettext("book format", "E-book")],
-  ["New", pgettext("book condition", "New")],
-  ["Like new", pgettext("book condition", "Like new")],
-  ["As new", pgettext("book condition", "As new")],
-  ["Fine", pgettext("book condition", "Fine")],
-  ["Near fine", pgettext("book condition", "Near fine")],
-  ["Very good", pgettext("book condition", "Very good")],
-  ["Good", pgettext("book condition", "Good")],
-  ["Acceptable", pgettext("book condition", "Acceptable")],
-  ["Fair", pgettext("book condition", "Fair")],
-  ["Poor", pgettext("book condition", "Poor")],
-  ["Used", pgettext("book condition", "Used")],
-  ["Used - Like New", pgettext("book condition", "Used - Like New")],
-  ["Used - Very Good", pgettext("book condition", "Used - Very Good")],
-  ["Used - Good", pgettext("book condition", "Used - Good")],
-  ["Used - Acceptable", pgettext("book condition", "Used - Acceptable")],
-];
+const TERMS = new Map([
+  ["paperback", pgettext("book format", "Paperback")],
+  ["softcover", pgettext("book format", "Softcover")],
+  ["massmarketpaperback", pgettext("book format", "Mass market paperback")],
+  ["hardcover", pgettext("book format", "Hardcover")],
+  ["hardback", pgettext("book format", "Hardback")],
+  ["boardbook", pgettext("book format", "Board book")],
+  ["audiobook", pgettext("book format", "Audiobook")],
+  ["ebook", pgettext("book format", "E-book")],
+  ["new", pgettext("book condition", "New")],
+  ["likenew", pgettext("book condition", "Like new")],
+  ["asnew", pgettext("book condition", "As new")],
+  ["fine", pgettext("book condition", "Fine")],
+  ["nearfine", pgettext("book condition", "Near fine")],
+  ["verygood", pgettext("book condition", "Very good")],
+  ["good", pgettext("book condition", "Good")],
+  ["acceptable", pgettext("book condition", "Acceptable")],
+  ["fair", pgettext("book condition", "Fair")],
+  ["poor", pgettext("book condition", "Poor")],
+  ["used", pgettext("book condition", "Used")],
+  ["usedlikenew", pgettext("book condition", "Used - Like New")],
+  ["usedverygood", pgettext("book condition", "Used - Very Good")],
+  ["usedgood", pgettext("book condition", "Used - Good")],
+  ["usedacceptable", pgettext("book condition", "Used - Acceptable")],
+]);
 
-const keyOf = (text) => text.toLowerCase().replace(/[^\p{L}\p{N}]/gu, "");
-
-// Any other text stays as the bookseller wrote it.
+// Any other text stays as the bookseller wrote it, and so does every text in English.
 export function termText(text) {
-  return TERMS.find(([term, translated]) => translated !== term && keyOf(term) === keyOf(text))?.[1] ?? text;
+  return (language !== "en" && TERMS.get(text.toLowerCase().replace(/[^\p{L}\p{N}]/gu, ""))) || text;
 }

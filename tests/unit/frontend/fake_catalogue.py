@@ -5,12 +5,17 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from flask import Flask
+from flask.testing import FlaskClient
+
 from orchestrator.catalogue.catalogue_cache import CatalogueCache
 from orchestrator.catalogue.catalogue_follower import Loaded
 from orchestrator.catalogue.discovery import Discovery
 from orchestrator.clients.suggestions import FoundBooks, RecommendedBooks
 from orchestrator.model.catalogue import Catalogue
 from orchestrator.model.problems import ComponentUnavailable
+from orchestrator.storefront.pages import Pages
+from orchestrator.storefront.site import Site
 from utils.catalogue import CatalogueBook, load_catalogue
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.keys import price_key, stock_key
@@ -43,6 +48,13 @@ class FakeCatalogue:
     def __post_init__(self) -> None:
         self.cache: CatalogueCache = _Cache(self)
         self.discovery: Discovery = _Discovery(self)
+
+    def pages_client(self, shop_url: str = "") -> FlaskClient:
+        """Returns a client of the lists and the book pages. The home page is at /home."""
+        app = Flask(__name__)
+        site = Site(lambda: self.settings, shop_url)
+        app.register_blueprint(Pages(site, self.cache, self.discovery).blueprint())
+        return app.test_client()
 
 
 class _Cache(CatalogueCache):

@@ -2,7 +2,6 @@
 
 import io
 import json
-import re
 
 import msgspec
 import pytest
@@ -11,7 +10,8 @@ from PIL import Image
 from playwright.sync_api import Browser, Locator, Page, expect
 
 from tests.support.chromium import hook, needs_chromium, new_page, press
-from tests.unit.frontend.fake_orchestrator import BOOKS, ORDER_ID, FakeOrchestrator
+from tests.unit.frontend.fake_catalogue import BOOKS
+from tests.unit.frontend.fake_orchestrator import ORDER_ID, FakeOrchestrator
 from tests.unit.frontend.visit import opened
 from utils.catalogue import CatalogueBook
 
@@ -131,6 +131,7 @@ def test_a_book_is_ordered_from_its_own_page(page: Page, url: str, shop: FakeOrc
 def test_a_book_s_page_leads_back_to_the_search_and_to_a_new_one(page: Page) -> None:
     search, titles = page.get_by_role("searchbox"), page.locator("#book-list .book:visible h3")
     search.fill("cyberpunk")
+    expect(titles).to_have_text(["Neuromancer"])
     for go_back in (page.go_back, page.get_by_role("link", name="Results for “cyberpunk”").click):
         page.get_by_role("link", name="Neuromancer").click()
         expect(page.get_by_role("heading", level=1)).to_have_text("Neuromancer")
@@ -145,12 +146,15 @@ def test_a_book_s_page_leads_back_to_the_search_and_to_a_new_one(page: Page) -> 
 
 
 def test_the_back_button_returns_to_the_same_place_in_the_list(page: Page) -> None:
-    page.get_by_role("button", name=re.compile("Show all")).click()
+    page.get_by_role("link", name="Next page").click()
+    expect(page.get_by_role("link", name="Page 2")).to_have_attribute("aria-current", "page")
     last = page.locator("#book-list h3 a").last
     last.click()
     expect(page.locator("#book")).to_be_visible()
     page.go_back()
     expect(last).to_be_in_viewport()
+    page.go_back()
+    expect(page.get_by_role("link", name="Next page")).to_be_in_viewport()
 
 
 def test_long_values_fit_a_phone_and_are_shown_without_scripts(
@@ -163,5 +167,9 @@ def test_long_values_fit_a_phone_and_are_shown_without_scripts(
     expect(page.get_by_role("heading", level=1)).to_have_text(long)
     expect(page.locator(".buy")).to_contain_text("€24.00")
     expect(page.get_by_role("img", name=f"Cover of {long}")).to_have_js_property("naturalWidth", 60)
+    assert page.evaluate("document.documentElement.scrollWidth") <= 320
+    page.get_by_role("link", name=long, exact=True).click()
+    page.locator("#filters > summary").click()
+    expect(page.locator(".book")).to_have_count(2)
     assert page.evaluate("document.documentElement.scrollWidth") <= 320
     page.context.close()

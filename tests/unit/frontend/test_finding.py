@@ -1,17 +1,16 @@
-"""Tests search-as-you-type and basket recommendations, including stale responses and an unavailable service."""
+"""Tests the lists' scripts and basket recommendations, including stale responses and an unavailable service."""
 
 import re
 import threading
 
-import msgspec
 import pytest
+from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Locator, Page, expect
 
-from tests.support.chromium import needs_chromium
-from tests.support.waiting import eventually
+from tests.support.chromium import hook, needs_chromium
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
+from tests.unit.frontend.test_live_shop import SETTINGS
 from tests.unit.frontend.visit import opened
-from utils.catalogue import load_catalogue
 
 pytestmark = [pytest.mark.slow, needs_chromium]
 
@@ -32,42 +31,6 @@ def recommended(page: Page) -> Locator:
     return page.locator("#recommended")
 
 
-def test_semantic_matches_follow_exact_matches(page: Page, shop: FakeOrchestrator) -> None:
-    shop.found["dune"] = ["Foundation", "Dune", "Neuromancer"]
-    search(page).fill("dune")
-    expect(shown(page)).to_have_text(["Dune", "Foundation", "Neuromancer"])
-    expect(status(page)).to_have_text("1 found, then the closest")
-    shop.found["galactic history"] = ["Foundation"]
-    search(page).fill("galactic history")
-    expect(shown(page)).to_have_text(["Foundation"])
-    expect(status(page)).to_have_text("No exact match for “galactic history”. Closest first.")
-    search(page).fill("")
-    expect(shown(page).first).to_have_text("Harry Potter")
-    expect(status(page)).to_have_text("40 titles")
-
-
-def test_a_word_is_not_found_inside_another_word(page: Page, shop: FakeOrchestrator) -> None:
-    search(page).fill("manc")
-    expect(status(page)).to_have_text("No results for “manc”.")
-    search(page).fill("neuromanc")
-    expect(shown(page)).to_have_text(["Neuromancer"])
-
-
-def test_full_text_matches_are_labelled(page: Page, shop: FakeOrchestrator) -> None:
-    shop.found["mountain"] = ["The Hobbit"]
-    shop.ranking = "full-text"
-    search(page).fill("mountain")
-    expect(status(page)).to_have_text("These books mention “mountain”, or a similar word.")
-
-
-def test_a_book_is_found_by_its_isbn(page: Page, shop: FakeOrchestrator) -> None:
-    shop.found["978-0-547-92822-7"] = ["The Hobbit"]
-    shop.ranking = "full-text"
-    search(page).fill("978-0-547-92822-7")
-    expect(shown(page)).to_have_text(["The Hobbit"])
-    expect(status(page)).to_have_text("1 found")
-
-
 def type_without_a_pause(page: Page, text: str) -> None:
     """Types with a script in the page, because a busy machine can cause pauses between Playwright's keystrokes."""
     search(page).evaluate(
@@ -81,71 +44,101 @@ def type_without_a_pause(page: Page, text: str) -> None:
     )
 
 
-def test_search_is_debounced_and_stale_responses_are_ignored(page: Page, shop: FakeOrchestrator) -> None:
-    shop.found |= {"spice": ["Dune"], "spices and ships": ["Neuromancer"]}
-    shop.held["spice"] = threading.Event()
-    type_without_a_pause(page, "spice")
-    expect(status(page)).to_have_text("Searching…")
-    eventually(lambda: "spice" in shop.searches, "the search reaches the shop")
-    type_without_a_pause(page, "s and ships")
-    expect(shown(page)).to_have_text(["Neuromancer"])
-    shop.held["spice"].set()
-    shop.found["ships"] = ["Foundation"]
-    search(page).fill("ships")
-    expect(shown(page)).to_have_text(["Foundation"])
-    assert shop.searches == ["spice", "spices and ships", "ships"]
+def test_typing_searches_once_and_keeps_the_focus_and_the_checkout_form(page: Page, shop: FakeOrchestrator) -> None:
+    shop.found["dune"] = ["Foundation"]
+    page.evaluate("window.isSamePage = true")
+    search(page).focus()
+    type_without_a_pause(page, "dune")
+    expect(shown(page)).to_have_text(["Dune", "Foundation"])
+    expect(status(page)).to_have_text("1 found")
+    with page.expect_response("**/?q=dune"):
+        search(page).press("Enter")
+    expect(page.locator("#results")).not_to_have_attribute("aria-busy", "true")
+    expect(search(page)).to_be_focused()
+    assert shop.searches == ["dune"]
+    search(page).press("ArrowDown")
+    expect(page.get_by_role("link", name="Dune")).to_be_focused()
+    page.get_by_role("button", name="Add Foundation to the basket").click()
+    expect(page.locator(".line-title")).to_have_text(["Book A", "Book B", "Foundation"])
+    expect(hook(page, "terms-accepted")).to_be_checked()
+    assert page.evaluate("window.isSamePage")
 
 
-def test_an_outdated_query_is_cancelled(page: Page, shop: FakeOrchestrator) -> None:
-    shop.held["spice"] = threading.Event()
-    with page.expect_event("requestfailed", lambda request: "q=spice&" in request.url) as cancelled:
-        with page.expect_request("**/books/search?q=spice&**"):
-            search(page).fill("spice")
-        search(page).fill("")
-    assert cancelled.value.failure == "net::ERR_ABORTED"
-    shop.held["spice"].set()
+def test_an_outdated_search_is_cancelled_and_a_failed_one_is_repeated(page: Page) -> None:
+    page.route("**/?q=dune", lambda _: None)
+    page.route("**/?q=eyre", lambda route: route.fulfill(status=503))
+    with page.expect_request("**/?q=dune"):
+        search(page).fill("dune")
+    with page.expect_event("requestfailed", lambda request: request.url.endswith("q=dune")):
+        search(page).fill("eyre")
+    expect(status(page)).to_have_text("The shop is temporarily unavailable. Retrying…")
+    expect(shown(page)).to_have_count(24)
+    page.unroute("**/?q=eyre")
+    expect(shown(page)).to_have_text(["Jane Eyre"])
+    expect(status(page)).to_have_text("1 found")
 
 
-def test_search_falls_back_to_the_local_filter_and_says_so(page: Page, shop: FakeOrchestrator) -> None:
-    shop.guide_unavailable = True
-    search(page).fill("cyberpunk")
-    expect(shown(page)).to_have_text(["Neuromancer"])
-    expect(status(page)).to_have_text("1 found (Only titles, authors and subjects were searched.)")
-    search(page).fill("galactic history")
-    expect(status(page)).to_have_text(
-        "No results for “galactic history”. (Only titles, authors and subjects were searched.)"
-    )
-
-
-def test_keyboard_leads_from_the_search_to_the_books_and_stays_there(page: Page, shop: FakeOrchestrator) -> None:
+def test_slow_similar_books_arrive_later_and_leave_the_focus_alone(page: Page, shop: FakeOrchestrator) -> None:
     shop.found["dune"] = ["Foundation"]
     shop.held["dune"] = threading.Event()
     search(page).fill("dune")
     expect(shown(page)).to_have_text(["Dune"])
-    search(page).press("ArrowDown")
     add = page.get_by_role("button", name="Add Dune to the basket")
-    expect(add).to_be_focused()
+    add.focus()
     shop.held["dune"].set()
     expect(shown(page)).to_have_text(["Dune", "Foundation"])
+    expect(page.get_by_role("button", name="Add Foundation to the basket")).to_be_enabled()
     expect(add).to_be_focused()
-    expect(status(page)).to_have_attribute("role", "status")
 
 
-def test_searches_have_addresses_and_the_back_button_undoes_each_one(page: Page, url: str) -> None:
-    type_without_a_pause(page, "jane eyre")
-    expect(page).to_have_url(f"{url}?q=jane+eyre")
-    subject = page.locator("#subjects").get_by_role("button", name="science fiction")
+def test_every_view_has_an_address_and_the_back_button_undoes_each_step(page: Page, url: str) -> None:
+    search(page).fill("science")
+    expect(page).to_have_title("Results for “science” – Bookstore")
+    page.locator("#filters > summary").click()
+    page.get_by_label("Highest price").fill("13")
+    page.get_by_label("Highest price").press("Enter")
+    expect(page.locator("#active-filters .chip")).to_have_text(["Up to €13.00"])
+    expect(page.locator("#catalogue-heading")).to_be_focused()
+    page.get_by_label("Sort by").focus()
+    page.get_by_label("Sort by").select_option("price-desc")
+    expect(shown(page).first).to_have_text("Dune")
+    expect(page.locator("#results")).to_have_attribute("data-path", "/?q=science&max=13.00&sort=price-desc")
+    expect(page).to_have_url(f"{url}?q=science&max=13.00&sort=price-desc")
+    expect(page.get_by_label("Sort by")).to_be_focused()
+    page.go_back()
+    expect(page.get_by_label("Sort by")).to_have_value("relevance")
+    page.go_back()
+    page.go_back()
+    expect(status(page)).to_have_text("40 titles")
+    expect(search(page)).to_have_value("")
+    page.go_forward()
+    expect(search(page)).to_have_value("science")
+
+
+def test_a_phone_without_scripts_searches_filters_and_sorts(browser: Browser, url: str) -> None:
+    page = opened(browser, url, viewport={"width": 390, "height": 844}, java_script_enabled=False)
+    search(page).fill("classic")
+    search(page).press("Enter")
+    expect(page).to_have_url(f"{url}?q=classic")
+    expect(page.locator("#filter-author")).to_be_hidden()
+    page.locator("#filters > summary").click()
+    page.locator("#filter-stock").get_by_role("link").click()
+    expect(page).to_have_url(f"{url}?q=classic&stock=1")
+    page.get_by_label("Sort by").select_option("title")
+    page.get_by_role("button", name="Sort").click()
+    expect(page).to_have_url(f"{url}?q=classic&stock=1&sort=title")
+    page.context.close()
+
+
+def test_a_wide_list_has_its_filters_beside_it(browser: Browser, url: str, shop: FakeOrchestrator) -> None:
+    shop.settings = SETTINGS
+    page = opened(browser, url, viewport={"width": 1280, "height": 800})
+    subject = page.locator("#filter-subject").get_by_role("link", name="Science fiction")
     subject.click()
-    expect(page).to_have_url(f"{url}?q=science+fiction")
-    page.reload()
-    expect(subject).to_have_attribute("aria-pressed", "true")
-    expect(page).to_have_title("science fiction – Bookstore")
-    page.go_back()
-    expect(search(page)).to_have_value("jane eyre")
-    expect(shown(page)).to_have_text(["Jane Eyre"])
-    page.go_back()
-    expect(page).to_have_url(url)
-    expect(shown(page)).to_have_count(24)
+    expect(subject).to_have_attribute("aria-current", "true")
+    expect(subject).to_be_focused()
+    assert Axe().run(page).response["violations"] == []
+    page.context.close()
 
 
 def test_recommendations_follow_the_basket_and_exclude_its_books(page: Page, shop: FakeOrchestrator) -> None:
@@ -185,26 +178,3 @@ def test_a_rejected_order_leaves_the_recommendations_for_its_basket(page: Page, 
     page.get_by_role("button", name="Remove Book A").click()
     expect(recommended(page)).to_contain_text("Dune")
     expect(page.locator("#recommendations")).to_be_hidden()
-
-
-def test_a_large_shop_is_shown_in_parts_and_searched_as_a_whole(
-    browser: Browser, shop: FakeOrchestrator, url: str
-) -> None:
-    first, *_, last = load_catalogue()
-    own = [msgspec.structs.replace(first, title=f"Volume {number}", book_id=f"v-{number}") for number in range(450)]
-    shop.catalogue = [*own, last]
-    shop.found["the last one"] = [last.title]
-    page = opened(browser, url)
-    cards = page.locator("#book-list li")
-    expect(status(page)).to_have_text("451 titles")
-    expect(cards).to_have_count(200)
-    more = page.get_by_role("button", name="Show more of 451 books")
-    more.click()
-    expect(page.locator("#book-list li:visible")).to_have_count(200)
-    more.click()
-    expect(page.locator("#book-list li:visible")).to_have_count(400)
-    page.get_by_role("searchbox").fill("the last one")
-    expect(page.locator("#book-list li:visible h3")).to_have_text([last.title])
-    page.get_by_role("button", name=f"Add {last.title} to the basket").click()
-    expect(page.locator(".line", has_text=last.title)).to_contain_text("€")
-    page.context.close()

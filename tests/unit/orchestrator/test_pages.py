@@ -8,14 +8,13 @@ from typing import Any
 import msgspec
 import pytest
 from defusedxml import ElementTree
-from flask import Flask
 from flask.testing import FlaskClient
 
+from orchestrator.catalogue.catalogue_cache import CatalogueCache
 from orchestrator.config import OrchestratorConfig
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.storefront import pages
-from orchestrator.storefront.site import Site
-from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
+from tests.unit.frontend.fake_catalogue import FakeCatalogue
 from utils.catalogue import CatalogueBook
 from utils.config import ConfigError, from_environment
 from utils.domain.settings import Pause, ShopSettings
@@ -29,9 +28,7 @@ FULL = CatalogueBook(
 
 
 def client(*books: CatalogueBook, shop_url: str = "", settings: ShopSettings = NO_SETTINGS) -> FlaskClient:
-    app = Flask(__name__)
-    app.register_blueprint(pages.Pages(Site(lambda: settings, shop_url), FakeOrchestrator(catalogue=books)).blueprint())
-    return app.test_client()
+    return FakeCatalogue(books, settings=settings).pages_client(shop_url)
 
 
 def open_graph(page: str) -> dict[str, str]:
@@ -89,7 +86,7 @@ def test_the_bookseller_s_text_stays_text() -> None:
     text = "</script><marquee a='\"'>{{ 7 * 7 }} & <!--"
     fields = ("title", "author", "description", "format", "condition", "publisher", "language")
     book = msgspec.structs.replace(FULL, subjects=(text,), **dict.fromkeys(fields, text))
-    page = client(book, msgspec.structs.replace(book, book_id="own-2")).get("/book/own-1").text
+    page = client(book, msgspec.structs.replace(book, book_id="own-2", key="2")).get("/book/own-1").text
     assert "<marquee" not in page
     assert "'\"'" not in page
     assert json_ld(page)["name"] == open_graph(page)["og:title"] == text
@@ -107,7 +104,7 @@ def test_a_crawler_is_asked_to_return_while_the_catalogue_loads(monkeypatch: pyt
     def loading(*_: object) -> None:
         raise ComponentUnavailable("Prices have not been loaded yet.")
 
-    monkeypatch.setattr(FakeOrchestrator, "book", loading)
+    monkeypatch.setattr(CatalogueCache, "book", loading)
     response = client(FULL).get("/book/own-1")
     assert (response.status_code, response.headers["Retry-After"]) == (503, "2")
     assert "<h1>The shop is temporarily unavailable</h1>" in response.text
@@ -115,7 +112,9 @@ def test_a_crawler_is_asked_to_return_while_the_catalogue_loads(monkeypatch: pyt
 
 def test_the_sitemap_lists_every_book_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pages, "SITEMAP_PART", 2)
-    shop = client(*(msgspec.structs.replace(BARE, book_id=name) for name in "abc"), shop_url="https://shop.example/")
+    shop = client(
+        *(msgspec.structs.replace(BARE, book_id=name, key=name) for name in "abc"), shop_url="https://shop.example/"
+    )
     assert "Sitemap: https://shop.example/sitemap.xml\n" in shop.get("/robots.txt").text
     parts = [addresses(shop.get(part).text) for part in addresses(shop.get("/sitemap.xml").text)]
     assert parts == [

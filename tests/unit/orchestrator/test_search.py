@@ -151,6 +151,19 @@ def test_a_price_range_includes_its_ends(shop: Shop) -> None:
     assert shop.titles(max_cents=300) == ["apples"]
 
 
+def test_price_limits_are_round_and_ignore_the_chosen_range(shop: Shop) -> None:
+    assert shop.search(min_cents=1000).counts.up_to == {300: 1, 1000: 3}
+    assert shop.search("moss").counts.up_to == shop.search("nothing").counts.up_to == {}
+
+
+def test_a_list_is_scanned_again_only_after_a_change_that_affects_lists(shop: Shop) -> None:
+    counts = shop.search().counts
+    shop.database.stocks["Moss"] = Stock(1, 2, 0)
+    assert shop.search().counts is counts
+    shop.database.stocks["Moss"] = Stock(0, 3, 0)
+    assert (counts.in_stock, shop.search().counts.in_stock) == (3, 2)
+
+
 @pytest.mark.parametrize(
     ("sort", "titles"),
     [
