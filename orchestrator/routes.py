@@ -40,6 +40,8 @@ _WAIT = re.compile(r"wait=([0-9]{1,9})")
 _CLOCK_FORMATS: Final = ("json", "shiviz")
 # Just after a start, a response about an order waits this long for the settings, which decide what it may show.
 _SETTINGS_WAIT_S: Final = 1.0
+# An idempotency key such as "order-1" can be guessed, so it must not reveal an address without the request's body.
+_SECRET_KEY_LENGTH: Final = 32
 
 # Returns the readiness of each cluster and service that an order needs.
 Probe = Callable[[], dict[str, Component]]
@@ -145,7 +147,7 @@ class Routes:
             raise problems.KeyInvalid("Idempotency-Key is required: send the key of the checkout to look up.")
         record = self.checkout.outcome(key)
         g.order_id = record.order_id
-        return self._order(record, **self._page_link(record))
+        return self._order(record, **(self._page_link(record) if len(key) >= _SECRET_KEY_LENGTH else {}))
 
     def get_order(self, order_id: str) -> Response:
         return self._order(self.checkout.order(order_id, wait_s=_wait_s()))

@@ -691,8 +691,8 @@ components:
       in: header
       description: |
         Identifies this order, with 1 to 255 printable ASCII characters. Send the same key when you retry. All clients
-        share one key space, and the key is enough to get the order's `orderPath`, so choose a random key, such as a
-        UUID, and keep it secret.
+        share one key space, so choose a random key, such as a UUID. Keep it secret, because a key of 32 or more
+        characters is enough to get the order's `orderPath`.
       schema: {type: string, minLength: 1, maxLength: 255, pattern: "^[!-~]+$"}
       example: 8e03978e-40d5-43dd-bc93-6894a57f9324
     OrderId:

@@ -235,16 +235,23 @@ def test_a_stripe_order_has_its_link_until_it_is_paid_and_a_confirmation_code_on
 
 @pytest.mark.parametrize("path", ["/checkout", "/v2/checkout"])
 def test_only_the_key_gets_the_path_of_the_order_s_page_and_no_log_has_it(shop: LiveShop, path: str) -> None:
+    key = {"Idempotency-Key": "8e03978e40d543ddbc936894a57f9324"}
     with capture_logs() as logs:
-        placed = shop.order(path=path, headers=KEY).get_json()
-        outcome = shop.post("/v2/checkout/outcome", headers=KEY).get_json()
+        placed = shop.order(path=path, headers=key).get_json()
+        outcome = shop.post("/v2/checkout/outcome", headers=key).get_json()
     order_id = placed["orderId"]
     assert placed["orderPath"] == outcome["orderPath"] == LINKS.page_path(order_id)
-    never_placed = shop.post("/v2/checkout/outcome", headers={"Idempotency-Key": "other"}).get_json()
+    never_placed = shop.post("/v2/checkout/outcome", headers={"Idempotency-Key": "0" * 32}).get_json()
     assert "orderPath" not in never_placed
     assert order_id in repr(logs)
     secret = placed["orderPath"].rpartition("/")[2]
     assert secret not in repr((logs, shop.state(order_id), shop.cancel(order_id).get_json()))
+
+
+def test_a_key_that_can_be_guessed_does_not_reveal_the_order_s_page(shop: LiveShop) -> None:
+    key = {"Idempotency-Key": "order-1"}
+    assert "orderPath" in shop.order(headers=key).get_json()
+    assert "orderPath" not in shop.post("/v2/checkout/outcome", headers=key).get_json()
 
 
 def test_a_collection_shows_what_is_missing_and_is_ready_and_then_collected(shop: LiveShop) -> None:
