@@ -28,12 +28,13 @@ from orchestrator.routes import Routes
 from orchestrator.storefront.basket import BasketPage
 from orchestrator.storefront.brand import Brand
 from orchestrator.storefront.covers import Covers
+from orchestrator.storefront.customer_area import customer_area
 from orchestrator.storefront.info import Info
-from orchestrator.storefront.invoices import Invoices
 from orchestrator.storefront.pages import Pages
 from orchestrator.storefront.site import Site
 from orchestrator.verification import Verification
 from orchestrator.web.origins import Origins
+from orchestrator.web.visitors import Visitors
 from utils.catalogue import sample_books
 from utils.clocks.history import DATABASE, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.cluster.topology import split_addresses
@@ -108,16 +109,20 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         finder=finder,
         checkout_probe=prober.checkout,
         billing=billing,
+        links=OrderLinks(config.order_id_key),
     )
     covers = Covers(suggestions.image, catalogue.book)
     site = Site(catalogue.listed_settings, config.shop_url)
-    invoices = Invoices(queue, OrderLinks(config.order_id_key), sealer)
+    # If both servers listen on one address of this machine, the web server also connects from that address.
+    visitors = Visitors((config.web_server, config.bind_host), config.trusted_proxies)
     blueprints = (
         covers.blueprint(),
         Pages(site, catalogue, discovery).blueprint(),
         BasketPage(site).blueprint(),
         Brand(site).blueprint(),
         Info(site).blueprint(),
-        invoices.blueprint(site),
+        *customer_area(
+            site, queue, sealer, config.order_id_key, visitors, sends_email=checkout.sends_email, shutdown=shutdown
+        ),
     )
     return create_app(routes, *blueprints, cors_origins=config.cors_origins, shop_url=catalogue.shop_url), stack

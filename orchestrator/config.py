@@ -45,6 +45,8 @@ class OrchestratorConfig:
     back_office_url: str = variable("BACK_OFFICE_URL", default="")
     # The addresses or networks of the reverse proxies whose X-Forwarded-For header names the client.
     trusted_proxies: tuple[str, ...] = variable("TRUSTED_PROXIES", default=())
+    # The host name of the storefront's web servers, whose X-Forwarded-For header names the visitor of a form.
+    web_server: str = variable("WEB_SERVER", default="localhost")
     # The maximum number of requests in flight. Each one uses a thread.
     http_threads: int = variable("HTTP_THREADS", default=256, minimum=4, maximum=1024)
     # The maximum number of requests in flight from one client IP address.

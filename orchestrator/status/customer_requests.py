@@ -9,18 +9,19 @@ from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.identity import Identities
 from orchestrator.model.problems import ComponentUnavailable, OrderNotFound
 from orchestrator.status.order_lookup import CALL_TIMEOUT_S, TRANSIENT
+from utils.domain.delivery import Delivery
 from utils.domain.order_number import position_of
 from utils.domain.order_record import OrderRecord
 from utils.domain.withdrawal import Statement, Withdrawal, statement_owner
 from utils.observe.logging import get_logger
 from utils.rpc.errors import NotFound, Unimplemented
-from utils.storage.sealing import Sealer
+from utils.storage.sealing import CannotOpenError, Sealer
 
 log = get_logger()
 
 
 class CustomerRequests:
-    """Every method is idempotent, and raises ComponentUnavailable if its outcome is unknown."""
+    """Every call to the queue is idempotent, and raises ComponentUnavailable if its outcome is unknown."""
 
     def __init__(self, queue: BlockingOrderQueue, identities: Identities, sealer: Sealer) -> None:
         self._queue, self._identities, self._sealer = queue, identities, sealer
@@ -30,6 +31,20 @@ class CustomerRequests:
         if (position := position_of(number)) is not None:
             with suppress(OrderNotFound), _problems():
                 return self._queue.find_order(position, timeout_s=CALL_TIMEOUT_S)
+        return None
+
+    def delivery_of(self, record: OrderRecord) -> Delivery | None:
+        """Returns the customer's data, or None if the record has none, or no key decrypts it."""
+        try:
+            return Delivery.decoded(self._sealer.open(record.delivery, record.order_id)) if record.delivery else None
+        except CannotOpenError:
+            log.warning("no key in DELIVERY_KEY or ORDER_ID_KEY decrypts an order's address", order_id=record.order_id)
+            return None
+
+    def statement_of(self, order_id: str, withdrawal: Withdrawal) -> Statement | None:
+        """Returns None if the statement is erased, or no key decrypts it."""
+        with suppress(CannotOpenError):
+            return Statement.decoded(self._sealer.open(withdrawal.statement, statement_owner(order_id)))
         return None
 
     def send_link(self, order_id: str) -> None:

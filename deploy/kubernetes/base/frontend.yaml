@@ -1,4 +1,13 @@
 # The storefront's web server can have any number of replicas.
+apiVersion: v1
+kind: Service
+metadata: {name: frontend}
+spec:
+  # The name resolves to every pod, so the orchestrator knows whose X-Forwarded-For header to believe.
+  clusterIP: None
+  selector: {app: frontend}
+  ports: [{name: page, port: 80, targetPort: page}]
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: frontend}

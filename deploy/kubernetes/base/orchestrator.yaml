@@ -27,6 +27,7 @@ spec:
             - {name: TLS_DIR, value: /run/tls}
             - {name: ORDER_ID_KEY_FILE, value: /run/secrets/order_id_key}
             - {name: SMTP_URL_FILE, value: /run/secrets/smtp_url}
+            - {name: WEB_SERVER, value: frontend}
             # Behind a load balancer, all clients may share a few source addresses.
             - {name: HTTP_THREADS_PER_ADDRESS, value: "256"}
           # Liveness only requires a response. Readiness means that this orchestrator can accept an order.

@@ -20,7 +20,7 @@ LINKS = OrderLinks("a secret of some length")
 
 def paid_order(sealer: Sealer = SEALER) -> tuple[LiveShop, str]:
     shop = LiveShop()
-    shop.app.register_blueprint(Invoices(shop.queue, LINKS, sealer).blueprint(Site()))
+    shop.app.register_blueprint(Invoices(Site(), shop.queue, LINKS, sealer).blueprint())
     order = shop.order("prepayment").get_json()
     shop.queue.change_bill(order["orderId"], Received(order["amountCents"]))
     shop.queue.calls.clear()

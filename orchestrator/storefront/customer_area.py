@@ -1,0 +1,50 @@
+"""Puts together the pages on which customers follow their orders."""
+
+import time
+from collections.abc import Callable
+from typing import Final
+
+from flask import Blueprint, request
+
+from orchestrator.clients.order_queue import BlockingOrderQueue
+from orchestrator.deadline import ShutdownDeadline
+from orchestrator.identity import Identities
+from orchestrator.order_links import OrderLinks
+from orchestrator.status.anonymous_requests import AnonymousRequests
+from orchestrator.status.customer_requests import CustomerRequests
+from orchestrator.status.order_lookup import CheckoutLimits, OrderLookup
+from orchestrator.storefront.invoices import Invoices
+from orchestrator.storefront.order_forms import OrderForms
+from orchestrator.storefront.order_pages import OrderPages
+from orchestrator.storefront.site import Site
+from orchestrator.web.visitors import Visitors
+from utils.storage.sealing import Sealer
+
+# The web server gives up after 10 s, and these pages have only the eight threads of their lane.
+_LIMITS: Final = CheckoutLimits(wait_s=3.0, waiting_max=4)
+
+
+def customer_area(
+    site: Site,
+    queue: BlockingOrderQueue,
+    sealer: Sealer,
+    key: str,
+    visitors: Visitors,
+    *,
+    sends_email: bool,
+    shutdown: ShutdownDeadline | None = None,
+    sleep: Callable[[float], object] = time.sleep,
+) -> tuple[Blueprint, ...]:
+    """`key` is ORDER_ID_KEY."""
+    identities, links = Identities(key), OrderLinks(key)
+
+    def visitor() -> str:
+        address = visitors.address(request.remote_addr or "", request.headers.get("X-Forwarded-For", ""))
+        return identities.client_hash(address)
+
+    requests = CustomerRequests(queue, identities, sealer)
+    lookup = OrderLookup(identities=identities, queue=queue, limits=_LIMITS, shutdown=shutdown)
+    pages = OrderPages(site, lookup, requests, links)
+    anonymous = AnonymousRequests(requests, sleep)
+    forms = OrderForms(site, pages, requests, anonymous, visitor=visitor, sends_email=sends_email)
+    return pages.blueprint(), forms.blueprint(), Invoices(site, queue, links, sealer).blueprint()

@@ -1,0 +1,149 @@
+"""The forms with which a customer asks for an order's link, and withdraws from an order.
+
+A withdrawal has the steps that Article 11a of the EU's Consumer Rights Directive requires: the statement, its
+confirmation, and the acknowledgement. The steps carry the statement in their forms, so the server keeps no state.
+"""
+
+import time
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from flask import Blueprint, Response, request
+
+from orchestrator.model.problems import ComponentUnavailable
+from orchestrator.status.anonymous_requests import AnonymousRequests
+from orchestrator.status.customer_requests import CustomerRequests
+from orchestrator.storefront.order_pages import OrderPages, OwnOrder, see_other
+from orchestrator.storefront.site import Site
+from orchestrator.storefront.typed_form import TypedForm
+from orchestrator.web.rate_limit import RateLimit
+from utils.domain.mailbox import mailbox
+from utils.domain.order_record import OrderState
+from utils.domain.withdrawal import COMMENT_LENGTH_MAX, NAME_LENGTH_MAX
+
+BURST: Final = 10
+INTERVAL_S: Final = 60
+_STATUSES: Final = {"": 200, "too_many": 409, "limited": 429, "unavailable": 503}
+_BOTH: Final = ("GET", "POST")
+
+
+class OrderForms:
+    """`visitor` returns the key by which the current request is rate-limited."""
+
+    def __init__(
+        self,
+        site: Site,
+        pages: OrderPages,
+        requests: CustomerRequests,
+        anonymous: AnonymousRequests,
+        *,
+        visitor: Callable[[], str],
+        sends_email: bool,
+    ) -> None:
+        self._site, self._pages, self._requests, self._anonymous = site, pages, requests, anonymous
+        self._visitor, self._sends_email = visitor, sends_email
+        # The limits are separate, so that searching for an order never stops a customer from withdrawing.
+        self._lookups, self._withdrawals = RateLimit(BURST, INTERVAL_S), RateLimit(BURST, INTERVAL_S)
+
+    def blueprint(self) -> Blueprint:
+        routes = self._pages.blueprint_for("order_forms")
+        routes.route("/order", methods=_BOTH)(self.find_order)
+        routes.route("/withdraw", methods=_BOTH)(self.withdraw)
+        routes.route("/order/<order_id>/<secret>/withdraw", methods=_BOTH)(self.withdraw_with_link)
+        # Nothing is below these paths, but the web server forwards them, and a customer must not get a JSON error.
+        routes.route("/withdraw/<path:order_id>", methods=_BOTH)(self._pages.not_found)
+        return routes
+
+    def find_order(self) -> Response:
+        form = TypedForm.read(request.form)
+        page = partial(self._page, "order_find.html", form)
+        if request.method != "POST" or not self._sends_email:
+            return page()
+        if errors := form.lookup_errors():
+            return page(errors=errors)
+        if not self._lookups.allows(self._visitor()):
+            return page(problem="limited")
+        try:
+            self._anonymous.send_link(form.number, form.email)
+        except ComponentUnavailable:
+            return page(problem="unavailable")
+        return self._page("order_link_sent.html", form)
+
+    def withdraw(self) -> Response:
+        form = TypedForm.read(request.form)
+        if earlier_step := self._before_confirmation(form, None):
+            return earlier_step
+        if not self._withdrawals.allows(self._visitor()):
+            return self._review(form, None, "limited")
+        # The time that the queue has recorded for a repeat would reveal that the order exists.
+        at_ms = time.time_ns() // 1_000_000
+        try:
+            self._anonymous.withdraw(form.number, form.statement)
+        except ComponentUnavailable:
+            return self._review(form, None, "unavailable")
+        return self._page("withdraw_result.html", form, own=None, at_ms=at_ms)
+
+    def withdraw_with_link(self, order_id: str, secret: str) -> Response:
+        form = TypedForm.read(request.form)
+        try:
+            own = self._pages.open(order_id, secret)
+        except ComponentUnavailable:
+            if request.method != "POST":
+                raise
+            return self._page("withdraw.html", form, own=None, own_email="", problem="unavailable")
+        if own.record.state is not OrderState.APPROVED:
+            return see_other(own.path)
+        if request.method != "POST" and own.delivery:
+            form = TypedForm(name=own.delivery.customer.name)
+        form = form.with_order(own.number, _email_of(own))
+        if earlier_step := self._before_confirmation(form, own):
+            return earlier_step
+        try:
+            record, withdrawal = self._requests.withdraw(order_id, form.statement, is_verified=True)
+        except ComponentUnavailable:
+            return self._review(form, own, "unavailable")
+        if withdrawal is None:
+            return self._review(form, own, "too_many")
+        changed = OwnOrder(record, own.delivery, own.path)
+        return self._page("withdraw_result.html", form, own=changed, at_ms=withdrawal.at_ms)
+
+    def _before_confirmation(self, form: TypedForm, own: OwnOrder | None) -> Response | None:
+        """Returns the page of an earlier step, or None if the customer has confirmed a valid statement."""
+        step = request.form.get("step") if request.method == "POST" else "edit"
+        errors = {} if step == "edit" else form.withdrawal_errors()
+        if step == "edit" or errors:
+            return self._page("withdraw.html", form, errors=errors, own=own, own_email=_email_of(own))
+        return None if step == "confirm" else self._review(form, own)
+
+    def _review(self, form: TypedForm, own: OwnOrder | None, problem: str = "") -> Response:
+        return self._page("withdraw_review.html", form, own=own, problem=problem)
+
+    def _page(
+        self,
+        template: str,
+        form: TypedForm,
+        *,
+        errors: dict[str, str] | None = None,
+        problem: str = "",
+        **values: object,
+    ) -> Response:
+        response = self._site.page(
+            template,
+            400 if errors else _STATUSES[problem],
+            form=form,
+            errors=errors or {},
+            problem=problem,
+            sends_email=self._sends_email,
+            lengths_max={"name": NAME_LENGTH_MAX, "comment": COMMENT_LENGTH_MAX},
+            **values,
+        )
+        if problem == "limited":
+            response.headers["Retry-After"] = str(INTERVAL_S)
+        return response
+
+
+def _email_of(own: OwnOrder | None) -> str:
+    """Returns the address to which the order's email goes, or "" if it has none."""
+    contact = own.delivery.customer.contact if own and own.delivery else ""
+    return contact if mailbox(contact) else ""

@@ -1,0 +1,147 @@
+"""An order's own page, and the customer's cancellation. The link's secret is the only proof of identity."""
+
+import time
+from dataclasses import dataclass
+from datetime import UTC, tzinfo
+from zoneinfo import ZoneInfo
+
+from flask import Blueprint, Response, g
+
+from orchestrator.customer_messages import advice
+from orchestrator.mail.moment import Moment
+from orchestrator.model.problems import ComponentUnavailable, NotCancellable, OrderNotFound
+from orchestrator.order_links import OrderLinks
+from orchestrator.status.customer_requests import CustomerRequests
+from orchestrator.status.order_lookup import OrderLookup
+from orchestrator.storefront.private import private_blueprint
+from orchestrator.storefront.site import Site
+from utils.domain.bill_terms import payee_of
+from utils.domain.delivery import Delivery, is_tracking_url
+from utils.domain.entries import EntryKind, standing
+from utils.domain.ledger import entries_of
+from utils.domain.order_number import order_number
+from utils.domain.order_record import OrderRecord, OrderState
+from utils.domain.settings import ShopSettings
+from utils.i18n.addresses import address_lines
+from utils.i18n.delivery_names import delivery_label
+from utils.i18n.display import display_date, display_rate, display_time, display_title
+from utils.i18n.money_text import display_amount
+from utils.i18n.translation import _
+from utils.invoices.document import title_of
+
+
+@dataclass(frozen=True, repr=False)
+class OwnOrder:
+    record: OrderRecord
+    # None once it is erased, and for an order that was rejected.
+    delivery: Delivery | None
+    path: str
+
+    @property
+    def number(self) -> str:
+        return order_number(self.record.position)
+
+
+class OrderPages:
+    """`lookup` must wait for less time than the web server does."""
+
+    def __init__(self, site: Site, lookup: OrderLookup, requests: CustomerRequests, links: OrderLinks) -> None:
+        self._site, self._lookup, self._requests, self._links = site, lookup, requests, links
+        site.templates.globals["address_lines"] = address_lines
+        site.templates.filters |= {
+            "amount": display_amount,
+            "delivery_label": delivery_label,
+            "ordered_title": display_title,
+            "rate": display_rate,
+            "date": lambda at_ms, shop: display_date(at_ms, _zone(shop), shop.locale),
+            "date_time": lambda at_ms, shop: display_time(at_ms, _zone(shop), shop.locale),
+        }
+        site.templates.tests["tracking_url"] = is_tracking_url
+
+    def blueprint(self) -> Blueprint:
+        routes = self.blueprint_for("orders")
+        routes.get("/order/<order_id>/<secret>")(self.get_order)
+        routes.get("/order/<order_id>/<secret>/cancel")(self.get_cancellation)
+        routes.post("/order/<order_id>/<secret>/cancel")(self.cancel)
+        # A link that was cut short gets the same page as a wrong one.
+        routes.route("/order/<path:order_id>", methods=("GET", "POST"))(self.not_found)
+        return routes
+
+    def blueprint_for(self, name: str) -> Blueprint:
+        """Returns a blueprint whose views can use `open`."""
+        routes = private_blueprint(self._site, name)
+        routes.register_error_handler(OrderNotFound, lambda _error: self.not_found())
+        return routes
+
+    def open(self, order_id: str, secret: str) -> OwnOrder:
+        """Raises OrderNotFound, ComponentUnavailable."""
+        if not self._links.opens_page(order_id, secret):
+            raise OrderNotFound("The link is wrong.")
+        g.order_id = order_id
+        record = self._lookup.order(order_id, wait_s=0, with_delivery=True)
+        return OwnOrder(record, self._requests.delivery_of(record), self._links.page_path(order_id))
+
+    def get_order(self, order_id: str, secret: str) -> Response:
+        own = self.open(order_id, secret)
+        record, entries = own.record, entries_of(own.record)
+        return self._site.page(
+            "order.html",
+            own=own,
+            now=Moment(record, entries),
+            refunds=[entry for entry in standing(entries).values() if entry.kind is EntryKind.REFUND],
+            is_late=record.bill is not None and record.bill.due_at_ms < time.time() * 1_000,
+            payee=record.order and payee_of(record.order, self._site.shop),
+            reasons=list(dict.fromkeys(map(advice, record.reasons))),
+            documents=[
+                (title_of(entry), entry.at_ms, self._links.document_path(order_id, number))
+                for number, entry in enumerate(entries, 1)
+                if entry.document
+            ],
+            # Anybody could have written an unverified withdrawal.
+            withdrawals=[
+                (one, self._requests.statement_of(order_id, one)) for one in record.withdrawals if one.is_verified
+            ],
+        )
+
+    def get_cancellation(self, order_id: str, secret: str) -> Response:
+        return self._cancellation(self.open(order_id, secret))
+
+    def cancel(self, order_id: str, secret: str) -> Response:
+        own = self.open(order_id, secret)
+        if not own.record.can_be_cancelled:
+            return self._cancellation(own)
+        try:
+            record = self._lookup.cancel(order_id, any_method=True)
+        except NotCancellable:
+            return self._not_cancellable(own)
+        except ComponentUnavailable:
+            return self._site.page("order_cancel.html", 503, own=own, problem="unavailable")
+        # A payment on Stripe's page can win the race.
+        return see_other(own.path) if _is_over(record) else self._not_cancellable(own)
+
+    def not_found(self, order_id: str = "") -> Response:
+        """The argument is unused, but its name keeps the path out of traces."""
+        text = _("There is no order at this address. Please check that you have the whole link from our email.")
+        return self._site.page("order_problem.html", 404, heading=_("We cannot find this order"), text=text)
+
+    def _cancellation(self, own: OwnOrder) -> Response:
+        if own.record.can_be_cancelled:
+            return self._site.page("order_cancel.html", own=own, problem="")
+        if _is_over(own.record) or own.record.state is not OrderState.APPROVED:
+            return see_other(own.path)
+        return self._not_cancellable(own)
+
+    def _not_cancellable(self, own: OwnOrder) -> Response:
+        return self._site.page("order_cancel.html", 409, own=own, problem="refused")
+
+
+def see_other(path: str) -> Response:
+    return Response(status=303, headers={"Location": path})
+
+
+def _is_over(record: OrderRecord) -> bool:
+    return record.bill is not None and record.bill.closing is not None
+
+
+def _zone(shop: ShopSettings) -> tzinfo:
+    return ZoneInfo(shop.time_zone) if shop.time_zone else UTC

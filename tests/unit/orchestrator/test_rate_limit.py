@@ -1,0 +1,35 @@
+"""Who counts as one visitor of the storefront's forms, and how often they may send one."""
+
+import socket
+from unittest import mock
+
+from orchestrator.web.rate_limit import RateLimit
+from orchestrator.web.visitors import Visitors
+
+
+def test_a_bucket_refills_also_while_requests_are_refused() -> None:
+    times = [0, 0, 0, 59, 60, 61, 1000, 1000, 1000]
+    limit = RateLimit(2, 60, clock=iter(times).__next__)
+    assert [at for at in times if limit.allows("a")] == [0, 0, 60, 1000, 1000]
+
+
+def test_only_the_quietest_visitor_is_evicted() -> None:
+    limit = RateLimit(1, 60, keys_max=2, clock=lambda: 0)
+    assert [limit.allows(key) for key in "abacab"] == [True, True, False, True, False, True]
+
+
+def test_only_the_web_server_and_trusted_proxies_name_the_visitor() -> None:
+    visitors = Visitors(["127.0.0.1"], ["10.1.0.0/24"])
+    assert visitors.address("127.0.0.1", "198.51.100.9, 192.0.2.1, 10.1.0.5") == "192.0.2.1"
+    assert visitors.address("10.2.0.1", "192.0.2.1") == "10.2.0.1"
+    assert visitors.address("127.0.0.1", "nonsense") == "127.0.0.1"
+
+
+def test_a_web_server_is_followed_to_its_new_address_and_kept_while_dns_fails() -> None:
+    visitors = Visitors(["frontend"])
+    found = [[(0, 0, 0, "", ("10.0.0.2", 0))], socket.gaierror("down"), [(0, 0, 0, "", ("10.0.0.3", 0))]]
+    seen = []
+    with mock.patch("socket.getaddrinfo", side_effect=found), mock.patch("orchestrator.web.visitors.time") as clock:
+        for clock.monotonic.return_value in (0, 1, 10, 20):
+            seen.append(visitors.address("10.0.0.2", "192.0.2.1"))
+    assert seen == ["192.0.2.1"] * 3 + ["10.0.0.2"]
