@@ -23,7 +23,7 @@ _PATHS: Final = (
 )
 _FORM_PATHS: Final = ("/order", "/order/{rest:path}", "/withdraw", "/withdraw/{rest:path}")
 FORM_BYTES_MAX: Final = 16 * 1024
-_REQUEST_HEADERS: Final = (b"content-type", b"host", b"x-forwarded-proto")
+_REQUEST_HEADERS: Final = (b"content-type", b"host", b"x-forwarded-for", b"x-forwarded-proto")
 _RESPONSE_HEADERS: Final = ("Content-Type", "Cache-Control", "Location", "Retry-After", "X-Robots-Tag")
 _TIMEOUT: Final = httpx.Timeout(10, connect=2)
 
@@ -50,6 +50,7 @@ class Proxy:
             if len(body := body + piece) > FORM_BYTES_MAX:
                 return PlainTextResponse(f"A form may have at most {FORM_BYTES_MAX} bytes.", 413)
         headers = [(name, value) for name, value in request.headers.raw if name in _REQUEST_HEADERS]
+        # The orchestrator reads these addresses from the last, and believes only those that a trusted proxy added.
         if request.client:
             headers.append((b"x-forwarded-for", request.client.host.encode()))
         # Forward the raw path. httpx would otherwise resolve "..", which would expose every route of the orchestrator.
