@@ -5,11 +5,14 @@ from typing import Any
 
 import httpx
 import pytest
+from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, Route, expect
 
 from tests.support.chromium import hook, needs_chromium, new_page
+from tests.support.logos import logo
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
 from tests.unit.frontend.visit import opened
+from utils.domain.settings import Pause, ShopSettings, Stripe, Texts
 
 pytestmark = [pytest.mark.slow, needs_chromium]
 
@@ -31,7 +34,7 @@ def test_total_never_covers_the_field_that_has_the_focus(
             fields += 1
             field, total = page.evaluate(places)
             assert field["bottom"] <= total["top"]
-    assert fields == 13
+    assert fields == 14
     page.context.close()
 
 
@@ -94,11 +97,43 @@ def test_nothing_moves_while_the_page_itself_arrives(browser: Browser, url: str,
 @pytest.mark.parametrize("width", [320, 768, 1366])
 def test_nothing_is_cut_off_on_any_screen(browser: Browser, url: str, width: int, scheme: Any) -> None:
     page = opened(browser, url, viewport={"width": width, "height": 800}, color_scheme=scheme)
-    page.get_by_role("button", name=re.compile("Show all")).click()
+    page.locator("#subjects").get_by_role("link", name="Programming").click()
+    expect(page.locator("#active-filters")).to_be_visible()
     for title in ("Designing Data-Intensive Applications", "Structure and Interpretation of Computer Programs"):
         page.get_by_role("button", name=f"Add {title} to the basket").click()
     assert page.evaluate("document.documentElement.scrollWidth") <= width
     assert contrast_of_texts(page) >= 4.5
+    page.context.close()
+
+
+@pytest.mark.parametrize(
+    ("width", "scheme", "logo_size", "accent"),
+    [
+        (320, "light", (600, 30), "#ffd400"),
+        (390, "dark", (80, 240), "#000080"),
+        (1280, "light", (500, 200), "#ffffff"),
+        (1280, "dark", None, "#777777"),
+    ],
+)
+def test_a_shop_s_own_face_fits_and_is_accessible(
+    browser: Browser, url: str, shop: FakeOrchestrator, *, width: int, scheme: Any, logo_size: Any, accent: str
+) -> None:
+    shop.settings = ShopSettings(
+        name="Universitätsbuchhandlung und Antiquariat am Schlossplatz GmbH & Co. KG",
+        email="bestellungen@universitaetsbuchhandlung-am-schlossplatz.example",
+        opening_hours="Di–Fr 9–18 Uhr",
+        texts=Texts(terms="Bedingungen.", about="Donaudampfschifffahrts" * 4),
+        stripe=Stripe(),
+        pause=Pause(active=True),
+        logo=logo(*logo_size) if logo_size else b"",
+        accent=accent,
+    )
+    page = new_page(browser, viewport={"width": width, "height": 800}, color_scheme=scheme)
+    page.goto(f"{url}info/about")
+    expect(page.get_by_role("banner").get_by_role("link", name=shop.settings.name)).to_be_in_viewport(ratio=1)
+    expect(page.get_by_role("link", name="Withdraw from contract here").first).to_be_in_viewport(ratio=1)
+    assert page.evaluate("document.documentElement.scrollWidth") <= width
+    assert [violation["id"] for violation in Axe().run(page).response["violations"]] == []
     page.context.close()
 
 
@@ -122,10 +157,11 @@ def test_larger_text_is_larger_everywhere_and_fits(browser: Browser, url: str) -
 def test_buttons_are_visible_in_forced_colours_mode(page: Page) -> None:
     page.emulate_media(forced_colors="active")
     expect(hook(page, "submit-button")).to_have_css("border-style", "solid")
-    subjects = page.locator("#subjects button")
-    subjects.first.click()
-    ground = "(button) => getComputedStyle(button).backgroundColor"
-    assert subjects.first.evaluate(ground) != subjects.last.evaluate(ground)
+    page.locator("#subjects a").first.click()
+    expect(page.locator("#active-filters .chip")).to_have_css("border-style", "solid")
+    mark = "(option) => getComputedStyle(option, '::before').content"
+    assert "✓" in page.locator(".option[aria-current]").evaluate(mark)
+    assert "✓" not in page.locator(".option:not([aria-current])").first.evaluate(mark)
 
 
 def test_number_of_copies_can_be_read(page: Page) -> None:
