@@ -1,13 +1,17 @@
-"""The page on which a customer checks out."""
+"""The page on which a live shop's customer checks out."""
 
-from flask import Blueprint, Response
+from urllib.parse import urlencode
 
+from flask import Blueprint, Response, request
+
+from orchestrator.storefront import delivery_terms
 from orchestrator.storefront.site import Site
 
 
 class BasketPage:
     def __init__(self, site: Site) -> None:
         self._site = site
+        site.templates.globals |= delivery_terms.GLOBALS
 
     def blueprint(self) -> Blueprint:
         routes = self._site.blueprint("basket")
@@ -15,4 +19,9 @@ class BasketPage:
         return routes
 
     def get_basket(self) -> Response:
-        return self._site.page("basket.html")
+        if self._site.shop.is_live:
+            return self._site.page("basket.html")
+        # The demonstration has its checkout beside the books.
+        order_id = request.args.get("order")
+        location = f"/?{urlencode({'order': order_id})}" if order_id else "/#checkout"
+        return Response(status=302, headers={"Location": location})

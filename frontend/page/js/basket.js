@@ -15,6 +15,7 @@ const FIRST_VISIT = [
   { bookId: "book-b", title: "Book B", quantity: 2 },
 ];
 
+// Dispatches "change", and "add" with the book as its detail.
 export class Basket extends EventTarget {
   constructor() {
     super();
@@ -70,6 +71,7 @@ export class Basket extends EventTarget {
 
   add(book) {
     this.set(book, this.quantityOf(book) + 1);
+    this.dispatchEvent(new CustomEvent("add", { detail: book }));
   }
 
   // Sets the id of the line that has this title and no id. If another line already has the id, the two are merged.

@@ -1,10 +1,17 @@
 // Shows the basket's lines.
 
 import { keyOf, QUANTITY_MAX } from "./basket.js";
-import { write } from "./cards.js";
+import { showCover } from "./covers.js";
+import { _, ngettext } from "./i18n.js";
+import { write } from "./messages.js";
 import { bookPath, edition, money, nameOf } from "./text.js";
 
-const LABELS = { ".quantity": "Copies of", ".less": "One copy fewer of", ".more-copies": "One more copy of", ".remove": "Remove" };
+const LABELS = {
+  ".quantity": (title) => _("Copies of %(title)s", { title }),
+  ".less": (title) => _("One copy fewer of %(title)s", { title }),
+  ".more-copies": (title) => _("One more copy of %(title)s", { title }),
+  ".remove": (title) => _("Remove %(title)s", { title }),
+};
 
 const list = document.getElementById("basket");
 const template = document.getElementById("line-template");
@@ -40,7 +47,6 @@ export class BasketView {
       }
     }
     document.getElementById("basket-empty").hidden = this.#basket.lines.length > 0;
-    document.getElementById("basket-count").textContent = this.#basket.copies;
   }
 
   #row(line) {
@@ -74,9 +80,13 @@ export class BasketView {
     } else {
       title.removeAttribute("href");
     }
+    const cover = row.querySelector(".small-cover");
+    if (cover && book) {
+      showCover(cover, book);
+    }
     write(row.querySelector(".edition"), edition(book ?? line));
     for (const [selector, label] of Object.entries(LABELS)) {
-      row.querySelector(selector).setAttribute("aria-label", `${label} ${nameOf(book ?? line)}`);
+      row.querySelector(selector).setAttribute("aria-label", label(nameOf(book ?? line)));
     }
     const input = row.querySelector(".quantity");
     if (document.activeElement !== input) {
@@ -85,9 +95,9 @@ export class BasketView {
     row.querySelector(".less").disabled = quantity <= 1;
     row.querySelector(".more-copies").disabled = quantity >= QUANTITY_MAX;
     row.querySelector(".line-price").textContent = book ? money(book.priceCents * quantity) : "";
-    const problem = book ? book.stock < quantity && shortage(book.stock) : book === null && "No longer available";
+    const problem = book ? book.stock < quantity && shortage(book.stock) : book === null && _("No longer available");
     const note = row.querySelector(".line-note");
-    note.textContent = problem || (book ? `${money(book.priceCents)} each` : "");
+    note.textContent = problem || (book ? _("%(price)s each", { price: money(book.priceCents) }) : "");
     note.classList.toggle("warning", Boolean(problem));
     // form_errors.js uses this JSON pointer to show a server error at the right field.
     input.dataset.pointer = `/items/${position}`;
@@ -95,5 +105,5 @@ export class BasketView {
 }
 
 function shortage(stock) {
-  return stock === 0 ? "Sold out" : `Only ${stock} left`;
+  return stock === 0 ? _("Sold out") : ngettext("Only %(num)s left", "Only %(num)s left", stock);
 }

@@ -1,14 +1,15 @@
 // Describes an order that has a bill. "Order Approved" means only that its books are reserved: the bill tells the rest.
 
+import { _ } from "./i18n.js";
 import { element, NOT_CHARGED, orderLine } from "./messages.js";
 import { settings } from "./settings.js";
-import { money, when } from "./text.js";
+import { money, when, whereToCollect } from "./text.js";
 
 const CAUSES = {
-  expired: ["The time to pay has run out", "We received no payment in time, so your order is cancelled."],
-  cancelled: ["Order cancelled", "The shop has cancelled your order."],
-  withdrawn: ["Order cancelled", "You cancelled this order."],
-  notOpened: ["We could not take your payment", "We could not open the payment page, so your order is cancelled. This was our fault, and we are sorry."],
+  expired: [_("The time to pay has run out"), _("We received no payment in time, so your order is cancelled.")],
+  cancelled: [_("Order cancelled"), _("The shop has cancelled your order.")],
+  withdrawn: [_("Order cancelled"), _("You cancelled this order.")],
+  notOpened: [_("We could not take your payment"), _("We could not open the payment page, so your order is cancelled. This was our fault, and we are sorry.")],
 };
 
 const paragraph = (...parts) => element("p", "", ...parts);
@@ -23,77 +24,84 @@ export function billParts(order, state) {
 
 function describe(order, state, amount) {
   const { bill } = state;
-  const refunded = bill.refundedCents > 0 && `We have refunded ${amount(bill.refundedCents)}.`;
-  const received = `You paid ${amount(bill.paidCents)}.`;
-  const cancelled = bill.cause && "Your order is cancelled.";
+  const refunded = bill.refundedCents > 0 && _("We have refunded %(amount)s.", { amount: amount(bill.refundedCents) });
+  const received = _("You paid %(amount)s.", { amount: amount(bill.paidCents) });
+  const cancelled = bill.cause && _("Your order is cancelled.");
   if (bill.disputed) {
-    return ["Your payment is disputed", cancelled, received, refunded, `Your bank decides what happens to the money. ${contactUs()}`];
+    return [_("Your payment is disputed"), cancelled, received, refunded, `${_("Your bank decides what happens to the money.")} ${contactUs()}`];
   }
   switch (bill.state) {
     case "due":
       return due(order, state, amount);
     case "paid":
       return [
-        "Thank you! Your order is paid",
-        `${amount(bill.paidCents)} paid${state.taxCents && bill.paidCents === bill.amountCents ? `, including ${amount(state.taxCents)} tax` : ""}.`,
+        _("Thank you! Your order is paid"),
+        state.taxCents && bill.paidCents === bill.amountCents
+          ? _("%(amount)s paid, including %(tax)s tax.", { amount: amount(bill.paidCents), tax: amount(state.taxCents) })
+          : _("%(amount)s paid.", { amount: amount(bill.paidCents) }),
         refunded,
         progress(order, state),
-        whereToCollect(order, state),
-        settings.sendsEmail && !progress(order, state) && !refunded && "If you gave an email address, we send your receipt there.",
+        awaitsCollection(order, state) && whereToCollect(),
+        settings.sendsEmail && !progress(order, state) && !refunded && _("If you gave an email address, we send your receipt there."),
       ];
     case "closing":
-      return ["We are cancelling your order", "Please do not pay for it. This page shows the outcome as soon as we have it."];
+      return [_("We are cancelling your order"), _("Please do not pay for it. This page shows the outcome as soon as we have it.")];
     case "lapsed":
-      return [...(CAUSES[bill.cause] ?? ["Order cancelled"]), NOT_CHARGED];
+      return [...(CAUSES[bill.cause] ?? [_("Order cancelled")]), NOT_CHARGED];
     case "refunding":
-      return ["Your refund is in progress", cancelled, received, refunded, "A refund can take several days to reach you.", progress(order, state)];
+      return [_("Your refund is in progress"), cancelled, received, refunded, _("A refund can take several days to reach you."), progress(order, state)];
     case "refunded":
-      return ["Order refunded", cancelled, refunded];
-    case "refundOwed":
-      return ["We owe you a refund", cancelled, received, refunded, `We still have to return money to you. ${contactUs()}`, progress(order, state)];
+      return [_("Order refunded"), cancelled, refunded];
+    case "refundOwed": {
+      const owed = _("We still have to return %(amount)s to you.", { amount: amount(bill.owedCents) });
+      return [_("We owe you a refund"), cancelled, received, refunded, `${owed} ${contactUs()}`, progress(order, state)];
+    }
     default:
-      return ["Your order", contactUs()];
+      return [_("Your order"), contactUs()];
   }
 }
 
 function due(order, state, amount) {
   const { bill } = state;
   const [total, deadline] = [amount(bill.amountCents), when(bill.dueAt)];
-  const received = `We have received ${amount(bill.paidCents)}, but the total is ${total}.`;
+  const received = _("We have received %(amount)s, but the total is %(total)s.", { amount: amount(bill.paidCents), total });
   // After the shop has reversed a payment, books that are packed or gone can be unpaid again.
   const isReopened = state.sentAt || state.collectedAt || (state.readyAt && bill.method === "prepayment");
   if (bill.missingCents && bill.method !== "stripe" && (bill.paidCents > 0 || isReopened)) {
     const missing = amount(bill.missingCents);
-    const how = bill.method === "prepayment" ? account(bill, [["Amount", missing]]) : "Please pay it in the shop.";
-    return [`${missing} is still to pay`, received, how, progress(order, state)];
+    const how = bill.method === "prepayment" ? account(bill, [[_("Amount"), missing]]) : _("Please pay it in the shop.");
+    return [_("%(amount)s is still to pay", { amount: missing }), received, how, progress(order, state)];
   }
   if (bill.paidCents > 0) {
-    return ["Your payment does not match the total", `${received} ${contactUs()}`, bill.method === "prepayment" && account(bill), progress(order, state)];
+    return [_("Your payment does not match the total"), `${received} ${contactUs()}`, bill.method === "prepayment" && account(bill), progress(order, state)];
   }
-  const mailed = settings.sendsEmail && "If you gave an email address, we also send these details there.";
+  const mailed = settings.sendsEmail && _("If you gave an email address, we also send these details there.");
   if (bill.method === "prepayment") {
-    const next = `Your books are reserved. We ${order.isCollected ? "get them ready" : "process your order"} when the money arrives.`;
-    return ["Please transfer the money", next, account(bill, [["Amount", total]], [["Pay by", deadline]]), mailed];
+    const next = order.isCollected
+      ? _("Your books are reserved. We get them ready when the money arrives.")
+      : _("Your books are reserved. We process your order when the money arrives.");
+    return [_("Please transfer the money"), next, account(bill, [[_("Amount"), total]], [[_("Pay by"), deadline]]), mailed];
   }
   if (bill.method === "onCollection") {
     const where = [settings.name, settings.address].filter(Boolean).join("\n");
-    const heading = state.readyAt ? "Your books are ready for collection" : "Your books are reserved";
-    return [heading, "You pay when you collect them.", facts([["To pay", total], ["Where", where], ["Collect by", deadline]]), mailed];
+    const heading = state.readyAt ? _("Your books are ready for collection") : _("Your books are reserved");
+    return [heading, _("You pay when you collect them."), facts([[_("To pay"), total], [_("Where"), where], [_("Collect by"), deadline]]), mailed];
   }
   if (!bill.url) {
-    return ["Your order is awaiting payment", `Your books are reserved, and ${total} is due. We are opening the payment page…`];
+    return [_("Your order is awaiting payment"), _("Your books are reserved, and %(total)s is due. We are opening the payment page…", { total })];
   }
   return [
-    "Your order is awaiting payment",
-    `Your books are reserved. Please pay ${total} by ${deadline}.`,
-    element("p", "hint", "If you have just paid, this page confirms it in a moment."),
+    _("Your order is awaiting payment"),
+    _("Your books are reserved. Please pay %(total)s by %(deadline)s.", { total, deadline }),
+    element("p", "hint", _("If you have just paid, this page confirms it in a moment.")),
   ];
 }
 
 function account({ accountHolder, iban, bic, account: details, reference }, before = [], after = []) {
   const grouped = iban?.replace(/\s/g, "").replace(/.{4}(?=.)/g, "$& ");
-  const rows = [["Account holder", accountHolder], ["IBAN", grouped], ["BIC", bic], ["Account", details], ["Reference", reference]];
-  return facts([...before, ...rows, ...after]);
+  const rows = [[_("Account holder"), accountHolder], [_("IBAN"), grouped], [_("BIC"), bic], [_("Account"), details], [_("Reference"), reference]];
+  const list = facts([...before, ...rows, ...after]);
+  return iban || details ? list : element("div", "", list, paragraph(`${_("We cannot show our bank details here.")} ${contactUs()}`));
 }
 
 function facts(rows) {
@@ -104,23 +112,28 @@ function facts(rows) {
 // Says whether the order is ready, collected or sent. Returns "" before that.
 export function progress(order, { bill, readyAt, collectedAt, sentAt }) {
   if (collectedAt) {
-    return `Collected on ${when(collectedAt)}.`;
+    return _("Collected on %(time)s.", { time: when(collectedAt) });
   }
   if (readyAt) {
-    return `Ready for collection since ${when(readyAt)}.`;
+    return _("Ready for collection since %(time)s.", { time: when(readyAt) });
+  }
+  if (!sentAt) {
+    return "";
   }
   // Earlier versions marked a collection as sent.
   const isCollection = bill?.method === "onCollection" || order.isCollected;
-  return sentAt ? `${isCollection ? "Packed on" : "Sent on"} ${when(sentAt)}.` : "";
+  return isCollection ? _("Packed on %(time)s.", { time: when(sentAt) }) : _("Sent on %(time)s.", { time: when(sentAt) });
 }
 
 // Until the order is ready, only the browser that ordered knows its delivery option.
-function whereToCollect(order, { bill, readyAt, collectedAt, sentAt }) {
-  const isWaiting = readyAt || (order.isCollected && bill.method !== "onCollection" && !collectedAt && !sentAt);
-  return isWaiting && settings.address && `Collect your books at ${settings.address.split("\n").join(", ")}.`;
+function awaitsCollection(order, { bill, readyAt, collectedAt, sentAt }) {
+  return readyAt || (order.isCollected && bill.method !== "onCollection" && !collectedAt && !sentAt);
 }
 
 function contactUs() {
-  const ways = [settings.email, settings.phone].filter(Boolean).join(" or ");
-  return `Please contact us${ways && ` at ${ways}`}.`;
+  const { email, phone } = settings;
+  if (email && phone) {
+    return _("Please contact us at %(email)s or %(phone)s.", { email, phone });
+  }
+  return email || phone ? _("Please contact us at %(contact)s.", { contact: email || phone }) : _("Please contact us.");
 }

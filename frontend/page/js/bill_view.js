@@ -1,7 +1,8 @@
 // Shows an order's bill and keeps it up to date. Only the server's response says that a bill is paid.
 
 import { billParts } from "./bill_text.js";
-import { button, element, link } from "./messages.js";
+import { _ } from "./i18n.js";
+import { button, element, link, orderPageLinks } from "./messages.js";
 import { pause, stateOf } from "./order.js";
 import { cancelOrder } from "./shop.js";
 
@@ -52,7 +53,7 @@ export class BillView {
     try {
       this.#update(await cancelOrder(this.#order.orderId));
     } catch {
-      this.#note = "We could not confirm the cancellation. Please try again.";
+      this.#note = _("We could not confirm the cancellation. Please try again.");
     }
     this.#version += 1;
     this.#isCancelling = false;
@@ -81,11 +82,11 @@ export class BillView {
   #update(state) {
     if (state.bill.state !== this.#state?.bill.state) {
       const isTooLate = this.#wantsCancelled && state.bill.state === "paid";
-      this.#note = isTooLate ? "Your payment had already arrived, so the order stands and was not changed." : "";
+      this.#note = isTooLate ? _("Your payment had already arrived, so the order stands and was not changed.") : "";
     }
     this.#state = state;
     if (this.#onState(state)) {
-      this.#note = "Its books are back in your basket.";
+      this.#note = _("Its books are back in your basket.");
     }
     this.#show();
   }
@@ -98,12 +99,13 @@ export class BillView {
     if (shown !== this.#shown) {
       this.#shown = shown;
       const hadFocus = this.#box.contains(document.activeElement);
-      const note = this.#isCancelling ? "Cancelling…" : this.#note;
+      const note = this.#isCancelling ? _("Cancelling…") : this.#note;
       this.#box.dataset.bill = bill.state;
       this.#box.replaceChildren(
         ...billParts(this.#order, this.#state),
         ...(note ? [element("p", "note", note)] : []),
         element("div", "actions", ...(this.#isCancelling ? [] : this.#actions(bill, url))),
+        ...(this.#order.path ? [] : [element("p", "hint", link(_("Request the link to your order’s page"), "/order"))]),
       );
       if (hadFocus) {
         this.#box.focus();
@@ -116,12 +118,13 @@ export class BillView {
   }
 
   #actions(bill, url) {
+    const view = orderPageLinks(this.#order);
     if (bill.state === "due" && bill.method === "stripe" && !bill.paidCents) {
-      const change = button(this.#order.key ? "Change my order" : "Cancel my order", () => this.cancel());
-      return url ? [link("Pay now", url, "pay-button"), change] : [change];
+      const change = button(this.#order.key ? _("Change my order") : _("Cancel my order"), () => this.cancel());
+      return url ? [link(_("Pay now"), url, "pay-button"), change, ...view] : [change, ...view];
     }
-    // The customer's own open bill stays on the page, because it has the only copy of the payment details.
-    return this.#order.key && ["due", "closing"].includes(bill.state) ? [] : [this.#dismiss];
+    // The customer's own open bill stays on the page, because it may be the only way to the payment details.
+    return this.#order.key && ["due", "closing"].includes(bill.state) ? view : [...view, this.#dismiss];
   }
 }
 

@@ -2,7 +2,8 @@
 
 import { describeDevice } from "./device.js";
 import { clearErrors, clearErrorsOnInput, showError } from "./form_errors.js";
-import { $, approvedParts, button, element, NOT_CHARGED, orderLine, reasonItem, WAITING } from "./messages.js";
+import { _ } from "./i18n.js";
+import { $, approvedParts, button, element, link, NOT_CHARGED, orderLine, WAITING } from "./messages.js";
 import { follow, removeOrder, keepShown, keptOrders, shownOrder, stateOf, submit } from "./order.js";
 import { isDefaultShop, refreshSettings, settings } from "./settings.js";
 import { ShopError } from "./shop.js";
@@ -12,7 +13,7 @@ import { money } from "./text.js";
 const AT_REST_AFTER_MS = 2_000;
 
 // Consumer law in the EU and the UK requires the button to say that the order obliges the customer to pay.
-const orderLabel = () => (settings.live ? "Order with obligation to pay" : "Place order");
+const orderLabel = () => (settings.live ? _("Order with obligation to pay") : _("Place order"));
 
 export class Checkout {
   #basket;
@@ -59,17 +60,15 @@ export class Checkout {
   // new total that the customer confirmed, and may differ from the displayed total. `replaced` is the unpaid order that
   // the customer wants to cancel in favour of this one.
   async #press({ again = false, agreedCents = null, replaced = null } = {}) {
-    clearErrors();
     if (this.#inFlight) {
       return;
     }
+    clearErrors();
     if (!this.#basket.lines.length) {
-      showError({ message: "Your basket is empty.", field: "/items" });
-    } else if (!$("terms").checked) {
-      showError({ message: "Accept the terms and conditions to order.", field: "/termsAndConditionsAccepted" });
+      showError({ message: _("Your basket is empty."), field: "/items" });
+    } else if (!settings.live && !$("terms").checked) {
+      showError({ message: _("Accept the terms and conditions to order."), field: "/termsAndConditionsAccepted" });
       $("terms").focus();
-    } else if (this.#totals.totalCents === undefined && !isDefaultShop()) {
-      showProblem("We cannot show your total yet", "Nothing was ordered.", this.#totals.obstacles);
     } else {
       await this.#order(agreedCents ?? this.#totals.totalCents, again, replaced);
     }
@@ -80,6 +79,9 @@ export class Checkout {
       // Read the form before any await, because the customer agreed to the values that were shown at the click.
       const body = this.#body(shownTotalCents);
       const details = { lines: this.#basket.lines, isCollected: this.#form.isCollected, method: body.paymentMethod };
+      if (!(await this.#check(body))) {
+        return;
+      }
       const pending = await this.#settleEarlier();
       if (pending === "bought") {
         return;
@@ -90,8 +92,8 @@ export class Checkout {
         return;
       }
       if (pending && !again) {
-        const yes = button("Order them again", () => this.#press({ again: true }));
-        showProblem("You have already ordered these books", "That order is still being processed.", [], pending.orderId, yes);
+        const yes = button(_("Order them again"), () => this.#press({ again: true }));
+        showProblem(_("You have already ordered these books"), _("That order is still being processed."), [], pending.orderId, yes);
         return;
       }
       if (replaced && !(await this.#cancel(replaced))) {
@@ -99,17 +101,18 @@ export class Checkout {
       }
       const unpaid = unpaidOrders().find(({ items }) => items.some((item) => this.#basket.contains(item)));
       if (unpaid) {
-        const sentence = "It has some of these books. Pay for that order first, or replace it with this one.";
-        showProblem("You already have an unpaid order", sentence, [], null, this.#replaceButton(unpaid));
+        const sentence = _("It has some of these books. Pay for that order first, or replace it with this one.");
+        showProblem(_("You already have an unpaid order"), sentence, [], null, this.#replaceButton(unpaid));
         return;
       }
       // Another tab may have changed the basket in the meantime.
       if (JSON.stringify(body.items) !== JSON.stringify(this.#basket.items)) {
-        showProblem("Your basket has changed", `Nothing was ordered. Please review it and press “${orderLabel()}” again.`);
+        showProblem(_("Your basket has changed"), _("Nothing was ordered. Please review it and press “%(button)s” again.", { button: orderLabel() }));
         return;
       }
       try {
         const order = await submit(body, details);
+        this.#earlierOrders.dismissLapsed();
         await this.#follow(order);
       } catch (error) {
         // The shop may have refused the order because its settings have changed.
@@ -122,15 +125,31 @@ export class Checkout {
           throw error;
         }
         const total = money(error.totalCents);
-        const yes = button(settings.live ? `Order and pay ${total}` : `Order for ${total}`, () => this.#press({ again, agreedCents: error.totalCents }));
-        const sentence = `Your total has changed from ${money(shownTotalCents)} to ${total}. Nothing was ordered.`;
-        showProblem("The price has gone up", sentence, [], null, yes);
+        const label = settings.live ? _("Order and pay %(total)s", { total }) : _("Order for %(total)s", { total });
+        const yes = button(label, () => this.#press({ again, agreedCents: error.totalCents }));
+        const sentence = _("Your total has changed from %(before)s to %(total)s. Nothing was ordered.", { before: money(shownTotalCents), total });
+        showProblem(_("The price has gone up"), sentence, [], null, yes);
       }
     });
   }
 
+  // Shows all mistakes together, and resolves with true if there are none. Call it before any await, so that it judges
+  // the total that was shown at the click. The demonstration leaves its fields to the verification services.
+  async #check(body) {
+    const hasTotal = this.#totals.totalCents !== undefined || isDefaultShop();
+    const obstacles = hasTotal ? [] : this.#totals.obstacles;
+    const mistakes = settings.live ? await this.#form.check(body) : [];
+    const others = obstacles.filter(({ field }) => !mistakes.some((mistake) => mistake.field === field));
+    if (mistakes.length) {
+      showProblem(_("Please check your details"), _("Nothing was ordered."), [...mistakes, ...others]);
+    } else if (!hasTotal) {
+      showProblem(_("We cannot show your total yet"), _("Nothing was ordered."), obstacles);
+    }
+    return hasTotal && !mistakes.length;
+  }
+
   #replaceButton(unpaid) {
-    return button("Replace my unpaid order, with obligation to pay", () => this.#press({ replaced: unpaid }));
+    return button(_("Replace my unpaid order, with obligation to pay"), () => this.#press({ replaced: unpaid }));
   }
 
   // Cancels an unpaid order, so that its copies are free for the new one. Resolves with true if its bill has lapsed.
@@ -147,8 +166,8 @@ export class Checkout {
     if (billState === "lapsed") {
       this.#earlierOrders.dismiss(order);
     } else {
-      const heading = billState === "paid" ? "Your earlier order is already paid" : "Your earlier order is not cancelled yet";
-      showProblem(heading, "Nothing new was ordered. Please check that order and your basket, and try again.");
+      const heading = billState === "paid" ? _("Your earlier order is already paid") : _("Your earlier order is not cancelled yet");
+      showProblem(heading, _("Nothing new was ordered. Please check that order and your basket, and try again."));
     }
     return billState === "lapsed";
   }
@@ -204,7 +223,7 @@ export class Checkout {
     const showWaiting = (waiting) => {
       if (box.dataset.waiting !== waiting) {
         box.dataset.waiting = waiting;
-        const heading = element("strong", "", order.orderId ? "Order submitted!" : "Your last order");
+        const heading = element("strong", "", order.orderId ? _("Order submitted!") : _("Your last order"));
         box.replaceChildren(heading, ...(order.orderId ? [orderLine(order.orderId)] : []), element("p", "", WAITING[waiting]));
       }
     };
@@ -258,7 +277,7 @@ export class Checkout {
     // Remove the order's books from the basket before deleting the stored order. Otherwise another tab could order the
     // same books again.
     if (state.status === "Order Approved") {
-      box.replaceChildren(...approvedParts(state));
+      box.replaceChildren(...approvedParts(order, state));
       this.#onComplete(order, state);
       removeOrder(order);
       if (isPressed) {
@@ -269,7 +288,7 @@ export class Checkout {
       removeOrder(order);
       keepShown(null);
       $("progress").replaceChildren();
-      showProblem("Order Rejected", NOT_CHARGED, state.reasons, state.orderId);
+      showProblem(_("Order Rejected"), NOT_CHARGED, state.reasons, state.orderId);
     }
   }
 
@@ -291,36 +310,36 @@ function unpaidOrders() {
 
 // Returns the arguments of showProblem for an order that was not accepted.
 function explain(error) {
-  const again = `Press “${orderLabel()}” again: it will not be placed twice.`;
+  const again = _("Press “%(button)s” again: it will not be placed twice.", { button: orderLabel() });
   if (error.code === "order_rejected") {
-    return ["Order Rejected", NOT_CHARGED, error.reasons.length ? error.reasons : [{ message: error.message, field: "" }]];
+    return [_("Order Rejected"), NOT_CHARGED, error.reasons.length ? error.reasons : [{ message: error.message, field: "" }]];
   }
   if (["withdrawn", "idempotency_key_reused"].includes(error.code)) {
-    return ["We did not receive your order", `Nothing was ordered. Please press “${orderLabel()}” again.`];
+    return [_("We did not receive your order"), _("Nothing was ordered. Please press “%(button)s” again.", { button: orderLabel() })];
   }
   if (error.code === "orders_paused") {
-    return ["Nothing was ordered", error.message];
+    return [_("Nothing was ordered"), error.message];
   }
   if (error.isFinal) {
-    return ["We could not process your order", error.reasons.length ? "Please correct it and try again." : error.message, error.reasons];
+    return [_("We could not process your order"), error.reasons.length ? _("Please correct it and try again.") : error.message, error.reasons];
   }
   if (error.code === "unreachable") {
-    return ["We cannot reach the shop", `Your order may or may not have been received. ${again}`];
+    return [_("We cannot reach the shop"), `${_("Your order may or may not have been received.")} ${again}`];
   }
   if (error.code === "order_unconfirmed") {
-    return ["Your order is not confirmed yet", `We do not know whether it was accepted. ${again}`, [], error.orderId];
+    return [_("Your order is not confirmed yet"), `${_("We do not know whether it was accepted.")} ${again}`, [], error.orderId];
   }
   if (error.code === "too_many_unpaid") {
-    return ["We cannot reserve these books", "Nothing was ordered.", error.reasons.length ? error.reasons : [{ message: error.message, field: "/items" }]];
+    return [_("We cannot reserve these books"), _("Nothing was ordered."), error.reasons.length ? error.reasons : [{ message: error.message, field: "/items" }]];
   }
   if ([409, 429].includes(error.status) || error.reasons?.length) {
-    return ["We could not take your order", error.reasons.length ? "Nothing was ordered." : error.message, error.reasons];
+    return [_("We could not take your order"), error.reasons.length ? _("Nothing was ordered.") : error.message, error.reasons];
   }
   if (error.status === 503) {
-    return ["The shop is temporarily unavailable", "Nothing was ordered. Please try again in a moment."];
+    return [_("The shop is temporarily unavailable"), _("Nothing was ordered. Please try again in a moment.")];
   }
   if (error.status) {
-    return ["Something went wrong on our side", again];
+    return [_("Something went wrong on our side"), again];
   }
   throw error;
 }
@@ -329,7 +348,7 @@ function showBusy(busy) {
   const button = $("submit-button");
   button.disabled = busy;
   button.classList.toggle("loading", busy);
-  $("submit-label").textContent = busy ? "Placing your order…" : orderLabel();
+  $("submit-label").textContent = busy ? _("Placing your order…") : orderLabel();
   button.querySelector(".spinner")?.remove();
   if (busy) {
     button.prepend(element("span", "spinner loading"));
@@ -355,4 +374,18 @@ function showProblem(heading, sentence, reasons = [], orderId = null, action = n
   box.append(element("p", "", sentence), ...(action ? [action] : []));
   $("problem").replaceChildren(box);
   $("problem").focus();
+}
+
+// Shows a reason at its field, and returns a list item that links to the field.
+function reasonItem(reason) {
+  const field = showError(reason);
+  if (!field) {
+    return element("li", "", reason.message);
+  }
+  const toField = link(reason.message, `#${field.id}`);
+  toField.addEventListener("click", (event) => {
+    event.preventDefault();
+    field.focus();
+  });
+  return element("li", "", toField);
 }

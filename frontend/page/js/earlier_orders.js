@@ -2,18 +2,19 @@
 
 import { progress } from "./bill_text.js";
 import { BillView } from "./bill_view.js";
+import { _, ngettext } from "./i18n.js";
 import { approvedParts, button, element, NOT_CHARGED, orderLine, WAITING } from "./messages.js";
-import { follow, removeOrder, keepAsCompleted, keptOrders } from "./order.js";
-import { copies, when } from "./text.js";
+import { follow, removeOrder, keepAsCompleted, keptOrders, linkedOrderId } from "./order.js";
+import { settings } from "./settings.js";
+import { when } from "./text.js";
 
-// Matches any id, so that a truncated link shows "order not found".
-const LINK = /^#order=(.+)$/;
 // The causes of a lapse after which the customer probably still wants the books.
 const STILL_WANTED = ["withdrawn", "expired", "notOpened"];
 
 const section = document.getElementById("earlier-orders");
-// On a small screen the checkout is below the catalogue. Move earlier orders to the top, so that they are seen first.
-if (matchMedia("(max-width: 64rem)").matches) {
+// On a small screen the demonstration's checkout is below the catalogue. Move earlier orders to the top, so that they
+// are seen first.
+if (section.closest("aside") && matchMedia("(max-width: 64rem)").matches) {
   document.querySelector("main").before(section);
 }
 
@@ -34,12 +35,14 @@ export class EarlierOrders {
     }
   }
 
-  // Shows the order in the URL's fragment, or in its query, where Stripe and the shop's emails put it. The link reveals
-  // the order's outcome, but nothing about the customer.
+  // Shows the order in the URL. The link reveals the order's outcome, but nothing about the customer.
   showLinked() {
     const orderId = linkedOrderId();
     if (orderId) {
       this.#followOnce(keptOrders().find((order) => order.orderId === orderId && order.billState) ?? { orderId });
+      if (settings.live) {
+        section.prepend(this.#box({ orderId }));
+      }
     }
   }
 
@@ -54,7 +57,7 @@ export class EarlierOrders {
     if (this.#bills.has(box)) {
       return;
     }
-    const line = element("p", "", "Checking…");
+    const line = element("p", "", _("Checking…"));
     box.replaceChildren(...heading(order), line);
     const state = await follow(order, (waiting) => {
       if (line.textContent !== WAITING[waiting]) {
@@ -113,6 +116,11 @@ export class EarlierOrders {
     this.#box(order).focus();
   }
 
+  // A new order makes the cancelled ones obsolete. The customer has seen them, or they would not be stored as lapsed.
+  dismissLapsed() {
+    keptOrders().filter(({ billState }) => billState === "lapsed").forEach((order) => this.dismiss(order));
+  }
+
   dismiss(order) {
     removeOrder(order);
     document.getElementById(boxId(order))?.remove();
@@ -126,11 +134,11 @@ export class EarlierOrders {
   }
 
   #dismissButton(order) {
-    const noted = button("OK", () => {
+    const noted = button(_("OK"), () => {
       this.dismiss(order);
       document.getElementById("checkout").focus();
     });
-    noted.setAttribute("aria-label", "OK, dismiss this order");
+    noted.setAttribute("aria-label", _("OK, dismiss this order"));
     return noted;
   }
 
@@ -138,7 +146,8 @@ export class EarlierOrders {
     const box = document.getElementById(boxId(order)) ?? element("div", "earlier-order");
     if (!box.isConnected) {
       box.id = boxId(order);
-      section.append(box);
+      // /basket starts with the orders, and the newest one matters most.
+      section[settings.live ? "prepend" : "append"](box);
     }
     section.hidden = false;
     return box;
@@ -149,14 +158,10 @@ function boxId(order) {
   return `earlier-${order.orderId ?? order.key}`;
 }
 
-function linkedOrderId() {
-  return location.hash.match(LINK)?.[1] ?? new URLSearchParams(location.search).get("order");
-}
-
 function heading({ orderId, items, placedAt }) {
   const count = items?.reduce((sum, item) => sum + item.quantity, 0);
   return [
-    ...(items ? [element("p", "hint", `Your order of ${copies(count)}, ${when(placedAt)}`)] : []),
+    ...(items ? [element("p", "hint", ngettext("Your order of %(num)s book, %(time)s", "Your order of %(num)s books, %(time)s", count, { time: when(placedAt) }))] : []),
     ...(orderId ? [orderLine(orderId)] : []),
   ];
 }
@@ -164,16 +169,16 @@ function heading({ orderId, items, placedAt }) {
 function outcomeParts(order, state) {
   if (!state) {
     return order.key
-      ? [element("strong", "", "We did not receive this order"), element("p", "", `Nothing was ordered. ${NOT_CHARGED}`)]
-      : [element("strong", "", "Order not found"), element("p", "", "Please check the link.")];
+      ? [element("strong", "", _("We did not receive this order")), element("p", "", `${_("Nothing was ordered.")} ${NOT_CHARGED}`)]
+      : [element("strong", "", _("Order not found")), element("p", "", _("Please check the link."))];
   }
   if (state.status === "Order Approved") {
     const handover = progress(order, state);
-    return [...approvedParts(state), ...(handover ? [element("p", "", handover)] : [])];
+    return [...approvedParts(order, state), ...(handover ? [element("p", "", handover)] : [])];
   }
   // Verification's rejection reasons may quote customer data, so a shared link hides them. An order with an amount
   // passed verification, so its reasons are safe to show.
   const reasons = order.key || state.amountCents !== undefined ? state.reasons : [];
   const list = element("ul", "", ...reasons.map(({ message }) => element("li", "", message)));
-  return [element("strong", "", "Order Rejected"), orderLine(state.orderId), list, element("p", "", NOT_CHARGED)];
+  return [element("strong", "", _("Order Rejected")), orderLine(state.orderId), list, element("p", "", NOT_CHARGED)];
 }

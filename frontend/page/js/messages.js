@@ -1,16 +1,18 @@
 // The status messages that a customer sees about an order, and the DOM helpers that the whole page shares.
 
-import { showError } from "./form_errors.js";
+import { _ } from "./i18n.js";
 import { settings } from "./settings.js";
 import { money } from "./text.js";
 
 export const WAITING = {
-  processing: "Processing...",
-  slow: "Processing... This is taking longer than usual. Your order is safe: you may wait here, come back later, or open the link above in another browser.",
-  unavailable: "Processing... The shop is temporarily unavailable. Your order is safe, and we will keep checking.",
-  unknown: "The shop is temporarily unavailable. We will keep checking whether your order was received.",
+  processing: _("Processing..."),
+  slow: _("Processing... This is taking longer than usual. Your order is safe: you may wait here, come back later, or open the link above in another browser."),
+  unavailable: _("Processing... The shop is temporarily unavailable. Your order is safe, and we will keep checking."),
+  unknown: _("The shop is temporarily unavailable. We will keep checking whether your order was received."),
 };
-export const NOT_CHARGED = "You have not been charged.";
+export const NOT_CHARGED = _("You have not been charged.");
+// Stands for an element in a translated text.
+const SLOT = "\0";
 
 export const $ = (id) => document.getElementById(id);
 
@@ -20,6 +22,14 @@ export function element(name, className = "", ...children) {
   created.className = className;
   created.append(...children);
   return created;
+}
+
+// `target` may be null, because not every page has every element. An unchanged text is not written, because a screen
+// reader would announce it again.
+export function write(target, text) {
+  if (target && target.textContent !== text) {
+    target.textContent = text;
+  }
 }
 
 export function button(text, onClick) {
@@ -36,39 +46,36 @@ export function link(content, href, className = "") {
 // Returns a link that shows the order in any browser. The id is in the URL fragment, which is never sent to a server.
 export function orderLine(orderId, name = orderId) {
   const own = link(element("code", "", name), `#order=${orderId}`);
-  own.title = "Keep this link: it shows your order in any browser.";
-  return element("p", "", "Order ", own);
+  own.title = _("Keep this link: it shows your order in any browser.");
+  return paragraphAround(_("Order %(number)s", { number: SLOT }), own);
+}
+
+// Returns a paragraph with `node` in the place of SLOT.
+function paragraphAround(text, node) {
+  const [before, after] = text.split(SLOT);
+  return element("p", "", before, node, after);
+}
+
+// Only the browser that placed an order knows the path of its page.
+export function orderPageLinks({ path }) {
+  return path ? [link(_("View your order"), path, "quiet-button")] : [];
 }
 
 // Describes an approved order that has no bill, because its payment was simulated.
-export function approvedParts(state) {
+export function approvedParts(order, state) {
   if (settings.live) {
-    const sentence = `It was placed before the shop opened, and will not be sent. ${NOT_CHARGED}`;
-    return [element("strong", "", "This order is not valid"), orderLine(state.orderId), element("p", "", sentence)];
+    const sentence = `${_("It was placed before the shop opened, and will not be sent.")} ${NOT_CHARGED}`;
+    return [element("strong", "", _("This order is not valid")), orderLine(state.orderId), element("p", "", sentence)];
   }
-  const parts = [element("strong", "", "Order completed successfully!"), orderLine(state.orderId)];
+  const parts = [element("strong", "", _("Order completed successfully!")), orderLine(state.orderId)];
   if (state.orderNumber) {
-    parts.push(element("p", "", "Order number ", element("code", "", state.orderNumber)));
+    parts.push(paragraphAround(_("Order number %(number)s", { number: SLOT }), element("code", "", state.orderNumber)));
   }
   if (state.confirmationCode) {
-    parts.push(element("p", "", "Confirmation code ", element("code", "", state.confirmationCode)));
+    parts.push(paragraphAround(_("Confirmation code %(code)s", { code: SLOT }), element("code", "", state.confirmationCode)));
   }
   if (state.amountCents !== undefined) {
-    parts.push(element("p", "", `${money(state.amountCents, state.currency, state.currencyDecimals)} paid. Thank you!`));
+    parts.push(element("p", "", _("%(amount)s paid. Thank you!", { amount: money(state.amountCents, state.currency, state.currencyDecimals) })));
   }
-  return parts;
-}
-
-// Shows a reason at its field, and returns a list item that links to the field.
-export function reasonItem(reason) {
-  const field = showError(reason);
-  if (!field) {
-    return element("li", "", reason.message);
-  }
-  const toField = link(reason.message, `#${field.id}`);
-  toField.addEventListener("click", (event) => {
-    event.preventDefault();
-    field.focus();
-  });
-  return element("li", "", toField);
+  return [...parts, ...orderPageLinks(order)];
 }

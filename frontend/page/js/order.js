@@ -1,8 +1,8 @@
 // Stores this browser's orders until the customer has seen their outcomes.
 //
 // An order is stored with its idempotency key before it is sent. If the response is lost, the page looks the order up
-// by that key. Only its books and whether they are collected are stored, never customer or card data. Each order has its
-// own storage entry, so that tabs do not overwrite each other's orders.
+// by that key. No customer or card data is stored, but the secret `path` of the order's page is, until the customer
+// dismisses the order. Each order has its own storage entry, so that tabs do not overwrite each other's orders.
 
 import { getOutcome, getOrder, placeOrder, ShopError } from "./shop.js";
 import { keysBeginningWith, read, remove, write } from "./storage.js";
@@ -14,6 +14,13 @@ const WAIT_S = 10;
 // The delay between polls. The server normally holds each poll for up to WAIT_S, but fails fast when it is down.
 const PAUSE_MS = 500;
 const SLOW_AFTER_MS = 30_000;
+// Matches any id, so that a truncated link shows "order not found".
+const LINK = /^#order=(.+)$/;
+
+// Returns the id in the URL's fragment, or in its query, where Stripe and the shop's emails put it. It may be null.
+export function linkedOrderId() {
+  return location.hash.match(LINK)?.[1] ?? new URLSearchParams(location.search).get("order");
+}
 
 // Returns the stored orders, oldest first. An order has no `orderId` until the server has responded.
 export function keptOrders() {
@@ -25,6 +32,10 @@ export function keptOrders() {
 
 function keep(order) {
   write(PREFIX + order.key, order);
+}
+
+function keepAsAccepted(order, { orderId, orderPath }) {
+  keep(Object.assign(order, { orderId, path: orderPath }));
 }
 
 // Marks the order as completed (the stored field is `ended`), unless another tab has already dismissed it. `billState`
@@ -56,8 +67,7 @@ export async function submit(body, details) {
   keep(order);
   keepShown(order);
   try {
-    order.orderId = await placeOrder(body, order.key);
-    keep(order);
+    keepAsAccepted(order, await placeOrder(body, order.key));
     return order;
   } catch (error) {
     if (error.isFinal) {
@@ -83,8 +93,7 @@ export async function stateOf(order, waitS = 0) {
     }
     const state = await getOutcome(order.key);
     if (!state.reasons.some(({ code }) => code === "withdrawn")) {
-      order.orderId = state.orderId;
-      keep(order);
+      keepAsAccepted(order, state);
       return state;
     }
   } catch (error) {

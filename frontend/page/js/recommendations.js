@@ -1,6 +1,7 @@
 // Shows recommendations for the basket and, after a checkout, the suggestions in the order's response.
 
 import { showCover } from "./covers.js";
+import { _ } from "./i18n.js";
 import { $, button, element, link } from "./messages.js";
 import { recommendBooks } from "./shop.js";
 import { bookPath, edition, nameOf } from "./text.js";
@@ -67,8 +68,8 @@ export class Recommendations {
   }
 
   #item(book) {
-    const add = button("Add", () => this.#basket.add(book));
-    add.setAttribute("aria-label", `Add ${nameOf(book)} to the basket`);
+    const add = button(_("Add"), () => this.#basket.add(book));
+    add.setAttribute("aria-label", _("Add %(title)s to the basket", { title: nameOf(book) }));
     const cover = element("div", "small-cover");
     showCover(cover, book);
     const about = [book.author, edition(book)].filter(Boolean).join(" · ");

@@ -3,7 +3,6 @@
 const TIMEOUT_MS = 15_000;
 // The timeout of a probe for the orchestrator's address. A firewall may silently drop the request.
 const CONTACT_MS = 5_000;
-const QUERY_LENGTH_MAX = 200;
 // One request may contain at most this many book ids.
 const IDS_MAX = 100;
 
@@ -41,12 +40,6 @@ export function getQuote(body, signal) {
   return request("/quote", { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body), signal });
 }
 
-// Resolves with `count` books starting at `offset`, with the total number of books, and with the currency.
-export async function listBooks(offset, count) {
-  const { books, total = books.length, currency } = await request(`/books?${new URLSearchParams({ offset, limit: count })}`);
-  return { books, total, currency };
-}
-
 // Resolves with the books that have these ids and are for sale, and with the currency of their prices.
 export async function booksById(bookIds) {
   const parts = [];
@@ -68,11 +61,6 @@ export async function bookByOriginalTitle(originalTitle) {
   }
 }
 
-// Resolves with the matching books, best first, and the ranking that was used: "semantic" or "full-text".
-export function searchBooks(text, limit, signal) {
-  return request(`/books/search?${new URLSearchParams({ q: text.slice(0, QUERY_LENGTH_MAX), limit })}`, { signal });
-}
-
 // Resolves with recommendations for the books with these ids, best first.
 export function recommendBooks(bookIds, limit, signal) {
   const query = idQuery(bookIds);
@@ -80,14 +68,13 @@ export function recommendBooks(bookIds, limit, signal) {
   return request(`/books/recommendations?${query}`, { signal });
 }
 
-// Resolves with the id of the accepted order.
-export async function placeOrder(body, key) {
-  const accepted = await request("/v2/checkout", {
+// Resolves with the accepted order's `orderId` and `orderPath`.
+export function placeOrder(body, key) {
+  return request("/v2/checkout", {
     method: "POST",
     headers: { "Content-Type": "application/json", "Idempotency-Key": key },
     body: JSON.stringify(body),
   });
-  return accepted.orderId;
 }
 
 // Resolves with the state of the order that was sent with this key. An order that has not arrived yet is withdrawn.

@@ -1,8 +1,10 @@
 // Formats and parses text, without touching the DOM.
 
+import { termText } from "./editions.js";
+import { _, language, ngettext, pgettext } from "./i18n.js";
 import { isDefaultShop, settings } from "./settings.js";
 
-const COUNTRIES = new Intl.DisplayNames("en", { type: "region" });
+const COUNTRIES = new Intl.DisplayNames(language, { type: "region" });
 // Creating a format is slow, and a list of books has hundreds of prices.
 const moneyFormats = new Map();
 
@@ -20,11 +22,26 @@ export function money(cents, currency = settings.currency, decimals = settings.c
 export function when(time) {
   const zone = settings.timeZone ? { timeZone: settings.timeZone, timeZoneName: "short" } : {};
   const parts = { day: "numeric", month: "short", year: "numeric", hour: "numeric", minute: "2-digit" };
-  return new Date(time).toLocaleString(isDefaultShop() ? "en-IE" : settings.locale, { ...parts, ...zone });
+  return new Date(time).toLocaleString(isDefaultShop() && language === "en" ? "en-IE" : settings.locale, { ...parts, ...zone });
 }
 
 export function countryName(code) {
   return COUNTRIES.of(code);
+}
+
+// Translates the names of the default delivery options, as utils/i18n/delivery_names.py does.
+export function deliveryLabel(name) {
+  const defaults = new Map([
+    ["Standard", pgettext("delivery option", "Standard")],
+    ["Express", pgettext("delivery option", "Express")],
+    ["Next-Day", pgettext("delivery option", "Next-Day")],
+  ]);
+  return defaults.get(name) ?? name;
+}
+
+// Returns "" if the shop has no address.
+export function whereToCollect() {
+  return settings.address && _("Collect your books at %(address)s.", { address: settings.address.split("\n").join(", ") });
 }
 
 export function bookPath(bookId) {
@@ -33,7 +50,7 @@ export function bookPath(bookId) {
 
 // Returns what distinguishes two items with the same title, such as "Paperback, Used - Good". It may be empty.
 export function edition({ format, condition }) {
-  return [format, condition].filter(Boolean).join(", ");
+  return [format, condition].filter(Boolean).map(termText).join(", ");
 }
 
 // Returns the title and the edition, for the label of a button or a field.
@@ -41,13 +58,8 @@ export function nameOf(book) {
   return edition(book) ? `${book.title} (${edition(book)})` : book.title;
 }
 
-// Returns "" for year 0, which means unknown.
-export function year(value) {
-  return value < 0 ? `${-value} BC` : value ? String(value) : "";
-}
-
 export function copies(count) {
-  return count === 1 ? "1 book" : `${count} books`;
+  return ngettext("%(num)s book", "%(num)s books", count);
 }
 
 // Returns the month two years from now as a card expiry date (MM/YY).

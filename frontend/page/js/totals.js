@@ -1,12 +1,13 @@
 // Shows the delivery prices and the totals, which the server computes (POST /quote).
 
-import { write } from "./cards.js";
+import { freeDeliveryText, showInBar } from "./basket_summary.js";
 import { radios } from "./choices.js";
 import { summarise } from "./folds.js";
-import { $, element } from "./messages.js";
+import { _, pgettext } from "./i18n.js";
+import { $, element, write } from "./messages.js";
 import { checkCurrency, isDefaultShop, settings } from "./settings.js";
 import { getQuote } from "./shop.js";
-import { copies, countryName, money } from "./text.js";
+import { countryName, deliveryLabel, money, whereToCollect } from "./text.js";
 
 // Dispatches "change" when the displayed total may have changed.
 export class Totals extends EventTarget {
@@ -47,14 +48,14 @@ export class Totals extends EventTarget {
   get obstacles() {
     if (this.#quote) {
       const field = this.#form.countryPointer;
-      const unserved = { message: "This delivery option is not available for your country.", field: "/shippingMethod" };
-      return [this.#form.hasCountry ? unserved : { message: "Tell us the country to deliver to.", field }];
+      const unserved = { message: _("This delivery option is not available for your country."), field: "/shippingMethod" };
+      return [this.#form.hasCountry ? unserved : { message: _("Tell us the country to deliver to."), field }];
     }
     if (this.#error?.isFinal) {
       return [{ message: this.#error.message, field: "" }];
     }
     const gone = this.#basket.lines.findIndex((line) => this.#books.ofLine(line) === null);
-    return gone < 0 ? [] : [{ message: "This book is no longer available.", field: `/items/${gone}` }];
+    return gone < 0 ? [] : [{ message: _("This book is no longer available."), field: `/items/${gone}` }];
   }
 
   get #option() {
@@ -100,12 +101,13 @@ export class Totals extends EventTarget {
 
   #show() {
     const amount = (cents) => (cents === undefined ? "–" : money(cents));
-    const fee = (cents) => (cents === 0 ? "free" : amount(cents));
+    const fee = (cents) => (cents === 0 ? pgettext("price", "free") : amount(cents));
     for (const radio of radios("shipping-method")) {
       const offered = this.#quote?.options.find((option) => option.name === radio.value);
-      const missing = this.#quote && this.#form.country ? "not available" : "";
+      const missing = this.#quote && this.#form.country ? _("not available") : "";
       write(radio.parentElement.querySelector(".price"), offered ? fee(offered.shippingCents) : missing);
     }
+    this.#form.showDeliveryTimes(this.#quote?.options);
     const { adjustments = [], shippingCents, totalCents, taxCents, taxPercent } = this.#option ?? {};
     write($("total-books"), amount(this.#quote?.itemsCents));
     this.#adjustmentRows.forEach((row) => row.remove());
@@ -113,23 +115,43 @@ export class Totals extends EventTarget {
     $("total-books").parentElement.after(...this.#adjustmentRows);
     write($("total-shipping"), fee(shippingCents));
     write($("total"), amount(totalCents));
-    const tax = taxCents ? `Includes ${money(taxCents)} tax (${Number(taxPercent).toLocaleString(settings.locale)}%).` : "Prices include tax.";
-    write($("total-note"), isDefaultShop() ? "" : this.#error ? "The total is not available at the moment." : tax);
+    const percent = Number(taxPercent).toLocaleString(settings.locale);
+    const tax = taxCents ? _("Includes %(amount)s tax (%(percent)s%%).", { amount: money(taxCents), percent }) : _("Prices include tax.");
+    write($("total-note"), isDefaultShop() ? "" : this.#error ? _("The total is not available at the moment.") : tax);
     write($("delivery-hint"), this.#hint());
-    write($("bar-summary"), copies(this.#basket.copies) + (totalCents === undefined ? "" : ` · ${money(totalCents)}`));
+    write($("basket-subtotal"), amount(this.#quote?.itemsCents));
+    write($("basket-delivery"), fee(shippingCents));
+    write($("basket-delivery-option"), [deliveryLabel(this.#form.shippingMethod), this.#option?.time].filter(Boolean).join(" · "));
+    this.#showFreeDelivery();
+    showInBar(this.#basket, totalCents);
     summarise();
     this.dispatchEvent(new Event("change"));
   }
 
+  #showFreeDelivery() {
+    // Keep the previous distance until the new one arrives, so that the form below does not jump.
+    if (this.isLoading) {
+      return;
+    }
+    const { freeFromCents, shippingCents } = this.#option ?? {};
+    const itemsCents = this.#quote?.itemsCents;
+    const box = $("free-delivery");
+    box.hidden = !freeFromCents || (!shippingCents && itemsCents < freeFromCents);
+    if (!box.hidden) {
+      write(box.querySelector("p"), freeDeliveryText(freeFromCents - itemsCents));
+      box.querySelector("progress").value = itemsCents / freeFromCents;
+    }
+  }
+
   #hint() {
     if (this.#form.isCollected) {
-      return settings.address && `Collect your books at ${settings.address.split("\n").join(", ")}.`;
+      return whereToCollect();
     }
     if (this.#form.hasCountry || settings.delivery.every((option) => !option.countries.length)) {
       return "";
     }
     const home = this.#option && settings.homeCountry;
-    return home ? `Prices are for delivery to ${countryName(home)}. Other countries may differ.` : "Prices depend on the country in your address.";
+    return home ? _("Prices are for delivery to %(country)s. Other countries may differ.", { country: countryName(home) }) : _("Prices depend on the country in your address.");
   }
 }
 

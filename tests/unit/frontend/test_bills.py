@@ -1,102 +1,33 @@
 """How the storefront shows and changes an order that has a bill."""
 
 import re
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from msgspec.structs import replace
 from playwright.sync_api import Browser, Page, expect
 
-from tests.page.visit import defects_of
-from tests.support.chromium import hook, needs_chromium, press
-from tests.unit.frontend.fake_orchestrator import ORDER_ID, PENDING, FakeOrchestrator, refusal
-from tests.unit.frontend.visit import opened
-from utils.domain.settings import DeliveryOption, OnCollection, Pause, Prepayment, ShopSettings, Stripe, Tax, Texts
+from tests.support.chromium import hook, needs_chromium, new_page, press
+from tests.unit.frontend.fake_orchestrator import ORDER_ID, ORDER_PATH, FakeOrchestrator, refusal
+from tests.unit.frontend.live_shop import (
+    DUE,
+    PAID,
+    PAY_URL,
+    WITHDRAWN,
+    add,
+    billed,
+    checkout_page,  # noqa: F401
+    live,  # noqa: F401
+    order_and_come_back,
+)
 
 pytestmark = [pytest.mark.slow, needs_chromium]
-
-SETTINGS = ShopSettings(
-    name="Quill <b>& Ink</b>",
-    email="orders@quill.example",
-    address="4 Mill Lane\nLudlow SY8 1AA\nUnited Kingdom",
-    currency="GBP",
-    locale="en-GB",
-    time_zone="Europe/London",
-    texts=Texts(terms="We ship <i>quickly</i>.\n\nEnglish law applies.", returns="Within 14 days."),
-    tax=Tax("0", {"DE": "7"}),
-    delivery=(
-        DeliveryOption("Post", ("GB",), 290, 50),
-        DeliveryOption("Post", ("DE", "FR"), 750, 200),
-        DeliveryOption("Courier", ("GB",), 900),
-        DeliveryOption("Collection", collect=True),
-    ),
-    stripe=Stripe(),
-    prepayment=Prepayment("Quill Ltd", "GB82WEST12345698765432"),
-    on_collection=OnCollection(),
-)
-PAUSED = replace(SETTINGS, pause=Pause(active=True, message="Back on <b>Monday</b>."))
-PAY_URL = "https://pay.example/session"
-DEMONSTRATION = re.compile(r"Bookstore|Lovelace|4111|IBAN|cc-number|demo|simulat|€", re.IGNORECASE)
-
-
-def billed(state: str, method: str = "stripe", **bill: object) -> dict[str, Any]:
-    amounts = {"amountCents": 1490, "paidCents": 0, "refundedCents": 0}
-    return {
-        **PENDING,
-        "status": "Order Approved",
-        "orderNumber": "001-041",
-        "currency": "GBP",
-        "currencyDecimals": 2,
-        "bill": {"state": state, "method": method, "dueAt": "2027-07-01T11:30:00+00:00", **amounts, **bill},
-    }
-
-
-DUE = billed("due", url=PAY_URL)
-PAID = billed("paid", paidCents=1490)
-WITHDRAWN = billed("lapsed", cause="withdrawn")
-
-
-@pytest.fixture(autouse=True)
-def live(shop: FakeOrchestrator) -> None:
-    shop.settings = SETTINGS
-    shop.order_states = [DUE]
-    shop.may_complete.set()
-
-
-@pytest.fixture
-def page(browser: Browser, url: str) -> Iterator[Page]:
-    """The storefront with one book in the basket, and the form filled in."""
-    page = opened(browser, url)
-    defects = defects_of(page)
-    page.context.route(PAY_URL, lambda route: route.fulfill(body="The payment page"))
-    add(page)
-    for label, value in {"Name": "Mary Webb", "Email or phone": "mary@example.org", "Street": "1 High St"}.items():
-        page.get_by_label(label, exact=True).fill(value)
-    page.get_by_label("Country").select_option(label="United Kingdom")
-    hook(page, "terms-accepted").check()
-    yield page
-    page.context.close()
-    assert defects == []
-
-
-def add(page: Page, title: str = "Book A") -> None:
-    page.get_by_role("searchbox").fill(title)
-    page.get_by_role("button", name=f"Add {title} to the basket").click()
-
-
-def order_and_come_back(page: Page) -> None:
-    press(page)
-    page.wait_for_url(PAY_URL)
-    page.go_back()
-    expect(page.get_by_role("link", name="Pay now")).to_have_attribute("href", PAY_URL)
 
 
 def test_back_button_and_other_tabs_lead_to_one_bill_until_it_is_paid(
     page: Page, url: str, shop: FakeOrchestrator
 ) -> None:
     other = page.context.new_page()
-    other.goto(url)
+    other.goto(f"{url}basket")
     expect(other.locator("#basket-count")).to_have_text("1")
     order_and_come_back(page)
     expect(other.get_by_role("link", name="Pay now")).to_have_attribute("href", PAY_URL)
@@ -110,6 +41,34 @@ def test_back_button_and_other_tabs_lead_to_one_bill_until_it_is_paid(
     page.reload()
     expect(hook(page, "bill")).to_contain_text("001-041")
     expect(page.get_by_label("Name", exact=True)).to_have_value("")
+    expect(page.get_by_role("link", name="View your order")).to_have_attribute("href", ORDER_PATH)
+
+
+def test_order_whose_response_was_lost_has_its_page_too(page: Page, shop: FakeOrchestrator) -> None:
+    shop.hang_up, shop.order_states = 1, [billed("due", "prepayment")]
+    press(page)
+    expect(page.get_by_role("link", name="View your order")).to_have_attribute("href", ORDER_PATH)
+
+
+def test_other_pages_lead_to_an_open_order_until_its_outcome_was_seen(
+    page: Page, url: str, shop: FakeOrchestrator
+) -> None:
+    notice = page.locator("#order-notice")
+    shop.may_complete.clear()
+    press(page)
+    expect(hook(page, "alert-success")).to_contain_text(ORDER_ID)
+    page.goto(f"{url}info/terms")
+    expect(notice).to_contain_text("Your order is being processed.")
+    shop.may_complete.set()
+    expect(notice).to_contain_text("You have an order that is awaiting payment.")
+    expect(page.locator("#basket-count")).to_have_text("0")
+    shop.order_states = [PAID]
+    page.goto(url)
+    expect(notice).to_contain_text("The status of your order has changed.")
+    notice.get_by_role("link", name="Go to your order").click()
+    expect(hook(page, "bill")).to_contain_text("£14.90 paid.")
+    page.goto(url)
+    expect(notice).to_have_attribute("hidden", "")
 
 
 @pytest.mark.parametrize(
@@ -131,11 +90,30 @@ def test_changing_an_order_restores_the_basket_only_if_its_bill_lapsed(
     expect(page.get_by_label("Country")).to_have_value("GB")
 
 
-def test_own_unpaid_order_can_be_replaced_by_a_new_basket(page: Page, shop: FakeOrchestrator) -> None:
+def test_changed_order_leaves_no_cancellation_above_the_new_payment(
+    page: Page, url: str, shop: FakeOrchestrator
+) -> None:
     shop.cancelled = WITHDRAWN
     order_and_come_back(page)
-    add(page)
-    add(page, "Book B")
+    page.get_by_role("button", name="Change my order").click()
+    expect(hook(page, "bill")).to_contain_text("Order cancelled")
+    second = {"orderId": ORDER_ID[::-1]}
+    state = DUE | second
+    page.route(f"**/v2/orders/{second['orderId']}", lambda route: route.fulfill(json=state))
+    shop.checkout_responses = [(200, second)]
+    hook(page, "terms-accepted").check()
+    press(page)
+    page.wait_for_url(PAY_URL)
+    state |= {"bill": PAID["bill"]}
+    page.goto(f"{url}?order={second['orderId']}")
+    expect(page.locator(".earlier-order").first).to_contain_text("Thank you! Your order is paid")
+    expect(page.locator(".earlier-order")).to_have_count(1)
+
+
+def test_own_unpaid_order_can_be_replaced_by_a_new_basket(page: Page, url: str, shop: FakeOrchestrator) -> None:
+    shop.cancelled = WITHDRAWN
+    order_and_come_back(page)
+    add(page, url, "book-a", "book-b")
     hook(page, "terms-accepted").check()
     press(page)
     expect(hook(page, "alert-error")).to_contain_text("You already have an unpaid order")
@@ -167,24 +145,27 @@ def test_every_bill_state_has_true_words_on_any_device(browser: Browser, url: st
         (billed("due", url="javascript:alert(1)"), "awaiting payment"),
         (billed("due", "prepayment", **account), "Amount£14.90Account holderQuill LtdIBANGB82 WEST 1234 5698 7654 32"),
         (billed("due", "prepayment", paidCents=1000), "We have received £10.00, but the total is £14.90."),
+        (billed("due", "prepayment"), "We cannot show our bank details here. Please contact us at orders@"),
         (billed("closing", cause="cancelled"), "We are cancelling your order"),
         (billed("lapsed", cause="expired"), "We received no payment in time"),
         (billed("lapsed", cause="notOpened"), "This was our fault"),
         (billed("paid", paidCents=1490, refundedCents=500), "£14.90 paid.We have refunded £5.00."),
         (billed("refunding", paidCents=1490), "Your refund is in progress"),
         (billed("refunded", paidCents=1490, refundedCents=1490), "We have refunded £14.90."),
-        (billed("refundOwed", paidCents=1490), "We owe you a refund"),
+        (billed("refundOwed", paidCents=1490, owedCents=500), re.compile("We owe you a refund.*return £5.00 to you")),
         (billed("refunding", paidCents=1490, disputed=True), "You paid £14.90.Your bank decides what happens"),
         ({**PAID, "currency": "IQD", "currencyDecimals": 3}, "IQD 1.490 paid."),
     ]
-    page = opened(browser, url)
+    page = new_page(browser)
     bill = hook(page, "bill")
+    page.goto(f"{url}#order={ORDER_ID}")
+    expect(bill.get_by_role("link", name="Request the link")).to_have_attribute("href", "/order")
     for state, text in cases:
+        bill.evaluate("(box) => { box.remove(); history.replaceState(null, '', '/basket'); }")
         shop.order_states = [state]
         page.evaluate(f"location.hash = 'order={ORDER_ID}'")
         expect(bill).to_contain_text(text)
-        expect(bill.get_by_role("link")).to_have_text(["001-041"])
+        expect(bill.get_by_role("link")).to_have_text(["001-041", "Request the link to your order’s page"])
         if state["bill"]["state"] == "due":
             expect(bill).not_to_contain_text(re.compile(r"(?<!just )paid|bought|completed"))
-        bill.evaluate("(box) => { box.remove(); history.replaceState(null, '', '/'); }")
     page.context.close()

@@ -1,120 +1,122 @@
 """Tests the storefront of a shop with settings and real payment methods, against a fake orchestrator."""
 
 import re
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from axe_playwright_python.sync_playwright import Axe
 from msgspec.structs import replace
 from playwright.sync_api import Browser, Page, Route, expect
 
-from tests.page.visit import defects_of
+from tests.page.visit import defects_of, violations
 from tests.support.chromium import hook, needs_chromium, new_page, press
-from tests.unit.frontend.fake_orchestrator import PENDING, FakeOrchestrator, refusal
-from tests.unit.frontend.visit import opened
+from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
+from tests.unit.frontend.fake_orchestrator import FakeOrchestrator, refusal
+from tests.unit.frontend.live_shop import (
+    DUE,
+    PAUSED,
+    PAY_URL,
+    SETTINGS,
+    WITHDRAWN,
+    add,
+    billed,
+    checkout_page,  # noqa: F401
+    live,  # noqa: F401
+    order_and_come_back,
+)
 from utils.domain.order import PaymentMethod
-from utils.domain.settings import DeliveryOption, OnCollection, Pause, Prepayment, ShopSettings, Stripe, Tax, Texts
 
 pytestmark = [pytest.mark.slow, needs_chromium]
 
-SETTINGS = ShopSettings(
-    name="Quill <b>& Ink</b>",
-    email="orders@quill.example",
-    address="4 Mill Lane\nLudlow SY8 1AA\nUnited Kingdom",
-    currency="GBP",
-    locale="en-GB",
-    time_zone="Europe/London",
-    texts=Texts(terms="We ship <i>quickly</i>.\n\nEnglish law applies.", returns="Within 14 days."),
-    tax=Tax("0", {"DE": "7"}),
-    delivery=(
-        DeliveryOption("Post", ("GB",), 290, 50),
-        DeliveryOption("Post", ("DE", "FR"), 750, 200),
-        DeliveryOption("Courier", ("GB",), 900),
-        DeliveryOption("Collection", collect=True),
-    ),
-    stripe=Stripe(),
-    prepayment=Prepayment("Quill Ltd", "GB82WEST12345698765432"),
-    on_collection=OnCollection(),
-)
-PAUSED = replace(SETTINGS, pause=Pause(active=True, message="Back on <b>Monday</b>."))
-PAY_URL = "https://pay.example/session"
 DEMONSTRATION = re.compile(r"Bookstore|Lovelace|4111|IBAN|cc-number|demo|simulat|€", re.IGNORECASE)
-
-
-def billed(state: str, method: str = "stripe", **bill: object) -> dict[str, Any]:
-    amounts = {"amountCents": 1490, "paidCents": 0, "refundedCents": 0}
-    return {
-        **PENDING,
-        "status": "Order Approved",
-        "orderNumber": "001-041",
-        "currency": "GBP",
-        "currencyDecimals": 2,
-        "bill": {"state": state, "method": method, "dueAt": "2027-07-01T11:30:00+00:00", **amounts, **bill},
-    }
-
-
-DUE = billed("due", url=PAY_URL)
-PAID = billed("paid", paidCents=1490)
-WITHDRAWN = billed("lapsed", cause="withdrawn")
-
-
-@pytest.fixture(autouse=True)
-def live(shop: FakeOrchestrator) -> None:
-    shop.settings = SETTINGS
-    shop.order_states = [DUE]
-    shop.may_complete.set()
-
-
-@pytest.fixture
-def page(browser: Browser, url: str) -> Iterator[Page]:
-    """The storefront with one book in the basket, and the form filled in."""
-    page = opened(browser, url)
-    defects = defects_of(page)
-    page.context.route(PAY_URL, lambda route: route.fulfill(body="The payment page"))
-    add(page)
-    for label, value in {"Name": "Mary Webb", "Email or phone": "mary@example.org", "Street": "1 High St"}.items():
-        page.get_by_label(label, exact=True).fill(value)
-    page.get_by_label("Country").select_option(label="United Kingdom")
-    hook(page, "terms-accepted").check()
-    yield page
-    page.context.close()
-    assert defects == []
-
-
-def add(page: Page, title: str = "Book A") -> None:
-    page.get_by_role("searchbox").fill(title)
-    page.get_by_role("button", name=f"Add {title} to the basket").click()
-
-
-def order_and_come_back(page: Page) -> None:
-    press(page)
-    page.wait_for_url(PAY_URL)
-    page.go_back()
-    expect(page.get_by_role("link", name="Pay now")).to_have_attribute("href", PAY_URL)
 
 
 def test_live_shop_shows_its_own_details_and_never_the_demonstration(browser: Browser, url: str) -> None:
     page = new_page(browser)
     page.route("**/shop", lambda route: route.abort())
-    page.goto(url)
-    expect(page.locator("#catalogue-status")).to_contain_text("temporarily unavailable")
-    expect(page.locator(".book")).to_have_count(0)
+    page.goto(f"{url}basket")
+    expect(page.locator("main")).to_contain_text("temporarily unavailable")
     expect(hook(page, "submit-button")).to_be_hidden()
     assert not DEMONSTRATION.search(page.content())
     page.unroute("**/shop")
-    page.goto(f"{url}book/book-a")
-    page.get_by_role("button", name="Add to basket").click()
+    add(page, url, "book-a")
     expect(page.locator("#total")).to_have_text("£14.90")
     expect(hook(page, "submit-button")).to_have_text("Order with obligation to pay")
     expect(page.locator(".brand")).to_have_text(SETTINGS.name)
     expect(page.locator("footer")).to_contain_text("Ludlow SY8 1AA")
     assert not DEMONSTRATION.search(page.content())
-    assert {field.input_value() for field in page.locator(".fold :is(input:not([type]), select)").all()} == {""}
-    assert Axe().run(page).response["violations"] == []
-    page.locator(".pay").get_by_role("button", name="Terms and conditions").click()
-    expect(page.get_by_role("dialog").locator("p")).to_have_text(["We ship <i>quickly</i>.", "English law applies."])
+    assert {field.input_value() for field in page.locator("#folds :is(input:not([type]), select)").all()} == {""}
+    page.locator(".pay").get_by_role("link", name="Terms and conditions").click()
+    expect(page.locator("main p")).to_have_text(["We ship <i>quickly</i>.", "English law applies."])
     page.context.close()
+
+
+@pytest.mark.parametrize(("width", "scheme"), [(390, "dark"), (1280, "light")])
+def test_book_is_added_without_a_checkout_and_an_empty_form_shows_all_mistakes(
+    browser: Browser, url: str, shop: FakeOrchestrator, width: int, scheme: Any
+) -> None:
+    page = new_page(browser, viewport={"width": width, "height": 800}, color_scheme=scheme)
+    defects, requested = defects_of(page), []
+    page.on("request", lambda request: requested.append(request.url))
+    page.goto(f"{url}book/book-a")
+    page.locator(".buy .add-button").click()
+    expect(page.locator("#added")).to_have_text("“Book A” was added to your basket.")
+    expect(page.locator("#bar-summary")).to_have_text("1 book · £12.00")
+    expect(page.locator("#delivery-terms")).to_contain_text("Add £18.00 more for free delivery.")
+    assert [address for address in requested if re.search(r"/js/.*(checkout|form|bill)", address)] == []
+    assert violations(page) == []
+
+    page.locator("a[href='/basket']:visible").first.click()
+    press(page)
+    expect(page.locator("#problem")).to_be_focused()
+    marked = page.locator("[aria-invalid]").evaluate_all("(fields) => fields.map((field) => field.id)")
+    assert {"name", "contact", "street", "city", "country", "terms"} <= set(marked)
+    expect(page.locator("#problem").get_by_role("link")).to_have_count(len(marked))
+    assert shop.posted == []
+    assert violations(page) == []
+    assert page.evaluate("document.documentElement.scrollWidth") <= width
+    page.context.close()
+    assert defects == []
+
+
+def test_basket_shows_the_cost_and_time_of_delivery_and_the_distance_to_free_delivery(page: Page) -> None:
+    sums, distance = page.locator(".basket-sums"), page.locator("#free-delivery")
+    expect(sums.locator("dd")).to_have_text(["£12.00", "£2.90"])
+    expect(sums).to_contain_text("Post · 2–4 <i>days</i>")
+    expect(distance).to_have_text("Add £18.00 more for free delivery.")
+    page.get_by_label("Copies of Book A").fill("3")
+    page.get_by_label("Copies of Book A").blur()
+    expect(sums.locator("dd")).to_have_text(["£36.00", "free"])
+    expect(distance).to_have_text("Your basket qualifies for free delivery.")
+    page.get_by_label("Country").select_option("DE")
+    expect(sums.locator("dd")).to_have_text(["£36.00", "£11.50"])
+    expect(distance).to_be_hidden()
+
+
+def test_clicks_and_edits_during_the_check_do_not_change_the_order(page: Page, shop: FakeOrchestrator) -> None:
+    held: list[Route] = []
+    page.route("**/v2/checkout/check", lambda route: held.append(route), times=1)  # noqa: PLW0108 - Playwright needs a function
+    with page.expect_request("**/v2/checkout/check"):
+        hook(page, "submit-button").dblclick()
+    page.get_by_label("Name", exact=True).fill("Someone Else")
+    page.evaluate("document.getElementById('checkout-form').requestSubmit()")
+    held[0].continue_()
+    page.wait_for_url(PAY_URL)
+    assert [posted.body["user"]["name"] for posted in shop.posted] == ["Mary Webb"]
+
+
+def test_basket_mistakes_and_bill_are_translated(page: Page, shop: FakeOrchestrator) -> None:
+    data = "Book Post Courier Collection days Quill Ltd WEST Vereinigtes Deutschland Frankreich Juli"
+    shop.order_states = [billed("due", "prepayment", accountHolder="Quill Ltd", iban="GB82WEST12345698765432")]
+    with pseudo_locale() as locale:
+        shop.settings = replace(SETTINGS, locale=locale)
+        page.reload()
+        press(page)
+        expect(hook(page, "alert-error")).to_contain_text(pseudo("Please check your details"))
+        assert untranslated(page.locator("main").inner_text(), data) == []
+        hook(page, "terms-accepted").check()
+        press(page)
+        expect(hook(page, "bill")).to_contain_text(pseudo("Please transfer the money"))
+        assert untranslated(page.locator("main").inner_text(), data, "GMT") == []
 
 
 def test_open_page_follows_a_change_of_currency(page: Page, shop: FakeOrchestrator) -> None:
@@ -159,7 +161,9 @@ def test_gift_is_priced_for_its_destination_and_a_late_quote_is_ignored(page: Pa
     page.get_by_label("Ship to a different address").check()
     expect(page.locator("#country")).to_have_value("United Kingdom")
     page.locator("#country").fill("Canada")
-    page.get_by_label("Recipient’s name").fill("Jan Roth")
+    page.locator("#zip").fill("K1A 0B1")
+    for part, value in {"name": "Jan Roth", "street": "Ring 1", "zip": "50667", "city": "Köln"}.items():
+        page.locator(f"#ship-{part}").fill(value)
     country = page.locator("#ship-country")
     expect(country.locator("option")).to_have_text(["Choose…", "United Kingdom", "France", "Germany"])
     expect(page.locator("#total")).to_have_text("£14.90")
@@ -219,9 +223,11 @@ def test_a_pause_replaces_the_checkout_and_keeps_the_basket(page: Page, shop: Fa
     expect(page.locator(".line-title")).to_have_text("Book A")
 
 
-def test_an_unpaid_order_is_not_given_up_for_one_that_a_pause_would_refuse(page: Page, shop: FakeOrchestrator) -> None:
+def test_an_unpaid_order_is_not_given_up_for_one_that_a_pause_would_refuse(
+    page: Page, url: str, shop: FakeOrchestrator
+) -> None:
     order_and_come_back(page)
-    add(page)
+    add(page, url, "book-a")
     hook(page, "terms-accepted").check()
     press(page)
     shop.settings, shop.cancelled = PAUSED, WITHDRAWN

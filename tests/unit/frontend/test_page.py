@@ -8,8 +8,9 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from tests.support.chromium import hook, needs_chromium, new_page, press
-from tests.unit.frontend.fake_orchestrator import APPROVED, BOOKS, ORDER_ID, FakeOrchestrator, refusal, rejected
+from tests.unit.frontend.fake_orchestrator import APPROVED, ORDER_ID, ORDER_PATH, FakeOrchestrator, refusal, rejected
 from tests.unit.frontend.visit import opened
+from utils.domain.settings import ShopSettings, Texts
 
 pytestmark = [pytest.mark.slow, needs_chromium]
 
@@ -45,6 +46,7 @@ def test_defaults_and_one_click_make_an_approved_order(page: Page, shop: FakeOrc
     expect(success).to_contain_text("Order completed successfully!")
     expect(success).to_contain_text("PAY-7K2Q-9XMD")
     expect(success).to_contain_text("€42.00")
+    expect(success.get_by_role("link", name="View your order")).to_have_attribute("href", ORDER_PATH)
     expect(button).to_be_enabled()
     expect(button).not_to_have_class(re.compile(r"\bloading\b"))
     suggested = hook(page, "suggested-books")
@@ -311,31 +313,6 @@ def test_stock_is_live_and_low_stock_is_shown(page: Page, shop: FakeOrchestrator
     expect(book.get_by_role("button", name="Add Book B to the basket")).to_be_disabled()
 
 
-def test_search_finds_titles_authors_and_subjects(page: Page) -> None:
-    shown = page.locator(".book:visible h3")
-    search = page.get_by_role("searchbox")
-    search.fill("bronte eyre")
-    expect(shown).to_have_text(["Jane Eyre"])
-    search.fill("cyberpunk")
-    expect(shown).to_have_text(["Neuromancer"])
-    expect(page.locator("#catalogue-status")).to_have_text("1 found")
-    plain = "import('/js/search.js').then(({ searchable }) => searchable('Stanisław Lem, Straße'))"
-    assert page.evaluate(plain) == "stanislaw lem strasse"
-    for typed, title in {
-        "hitchhiker’s guide": "The Hitchhiker's Guide to the Galaxy",
-        "J.R.R. Tolkien": "The Hobbit",
-    }.items():
-        search.fill(typed)
-        expect(shown).to_have_text([title])
-    search.fill("no such book")
-    expect(shown).to_have_count(0)
-    expect(page.locator("#catalogue-status")).to_have_text("No results for “no such book”.")
-    search.fill("")
-    expect(shown).to_have_count(24)
-    page.get_by_role("button", name=re.compile("Show all")).click()
-    expect(shown).to_have_count(len(BOOKS))
-
-
 def test_back_button_brings_the_form_back_as_it_was(page: Page, url: str) -> None:
     page.get_by_label("Name", exact=True).fill("Grace Hopper")
     page.get_by_label("Bank transfer").check()
@@ -358,6 +335,15 @@ def test_basket_outlives_the_page(page: Page) -> None:
     page.reload()
     expect(page.get_by_label("Copies of Book B")).to_have_value("7")
     expect(page.get_by_label("Copies of Book A")).to_have_count(0)
+
+
+def test_page_without_a_checkout_links_to_the_basket(page: Page, url: str, shop: FakeOrchestrator) -> None:
+    shop.settings = ShopSettings(texts=Texts(terms="Be kind."))
+    page.goto(f"{url}info/terms")
+    page.keyboard.press("Tab")
+    expect(page.get_by_role("link", name="Skip to content")).to_be_focused()
+    page.get_by_role("link", name="Basket 3").click()
+    expect(page.get_by_label("Copies of Book B")).to_have_value("2")
 
 
 def test_keyboard_alone_is_enough(browser: Browser, url: str, shop: FakeOrchestrator) -> None:

@@ -1,0 +1,24 @@
+"""Groups the delivery options for templates/delivery_terms.html."""
+
+from collections.abc import Callable, Mapping
+from typing import Final
+
+from orchestrator.responses import home_country
+from utils.domain.charges import options_serving
+from utils.domain.settings import DeliveryOption, ShopSettings
+from utils.i18n.countries import translated_country_name
+from utils.i18n.delivery_names import delivery_label
+
+
+def _delivery_groups(shop: ShopSettings) -> tuple[str, list[DeliveryOption], list[DeliveryOption]]:
+    """Returns the shop's own country (or ""), the options that serve it, and all other options."""
+    country = home_country(shop) or ""
+    at_home = options_serving(shop.delivery, country)
+    return country, at_home, [option for option in shop.delivery if option not in at_home]
+
+
+GLOBALS: Final[Mapping[str, Callable[..., object]]] = {
+    "delivery_groups": _delivery_groups,
+    "delivery_label": delivery_label,
+    "country_name": translated_country_name,
+}
