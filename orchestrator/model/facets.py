@@ -72,7 +72,7 @@ def is_one_off(condition: str) -> bool:
 
 def authors_of(text: str) -> list[str]:
     """Splits a list of names. "Herbert, Frank" and "Arkady and Boris Strugatsky" are not split."""
-    authors = []
+    authors: list[str] = []
     for part in filter(None, map(str.strip, text.split(";"))):
         names = [name.strip() for name in _BETWEEN_AUTHORS.split(part)]
         is_list = all(" " in name and not name.endswith(".") for name in names[1:]) and " " in names[0]

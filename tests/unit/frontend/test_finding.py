@@ -7,7 +7,7 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Locator, Page, expect
 
-from tests.support.chromium import hook, needs_chromium
+from tests.support.chromium import hook, needs_chromium, new_page
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
 from tests.unit.frontend.test_live_shop import SETTINGS
 from tests.unit.frontend.visit import opened
@@ -116,7 +116,8 @@ def test_every_view_has_an_address_and_the_back_button_undoes_each_step(page: Pa
 
 
 def test_a_phone_without_scripts_searches_filters_and_sorts(browser: Browser, url: str) -> None:
-    page = opened(browser, url, viewport={"width": 390, "height": 844}, java_script_enabled=False)
+    page = new_page(browser, viewport={"width": 390, "height": 844}, java_script_enabled=False)
+    page.goto(url)
     search(page).fill("classic")
     search(page).press("Enter")
     expect(page).to_have_url(f"{url}?q=classic")
