@@ -1,6 +1,6 @@
 // Describes an order that has a bill. "Order Approved" means only that its books are reserved: the bill tells the rest.
 
-import { _ } from "./i18n.js";
+import { _, pgettext } from "./i18n.js";
 import { element, NOT_CHARGED, orderLine } from "./messages.js";
 import { settings } from "./settings.js";
 import { money, when, whereToCollect } from "./text.js";
@@ -99,7 +99,7 @@ function due(order, state, amount) {
 
 function account({ accountHolder, iban, bic, account: details, reference }, before = [], after = []) {
   const grouped = iban?.replace(/\s/g, "").replace(/.{4}(?=.)/g, "$& ");
-  const rows = [[_("Account holder"), accountHolder], [_("IBAN"), grouped], [_("BIC"), bic], [_("Account"), details], [_("Reference"), reference]];
+  const rows = [[_("Account holder"), accountHolder], [_("IBAN"), grouped], [_("BIC"), bic], [pgettext("bank transfer", "Account"), details], [pgettext("bank transfer", "Reference"), reference]];
   const list = facts([...before, ...rows, ...after]);
   return iban || details ? list : element("div", "", list, paragraph(`${_("We cannot show our bank details here.")} ${contactUs()}`));
 }

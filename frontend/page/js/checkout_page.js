@@ -40,7 +40,10 @@ const checkout = new Checkout(basket, form, totals, earlierOrders, (order, state
 
 // The shop has responded, so a failed recommendation request is worth retrying.
 books.addEventListener("change", () => recommendations.refresh());
-recommendations.refresh();
+// The books may have arrived before this script.
+if (basket.lines.some((line) => books.ofLine(line))) {
+  recommendations.refresh();
+}
 basketView.show();
 checkout.resume();
 earlierOrders.showLinked();
