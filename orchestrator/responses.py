@@ -11,6 +11,7 @@ from orchestrator.customer_messages import pause_notice, problem_message, transl
 from orchestrator.model.problems import BookAmbiguous, Problem, TotalRaised
 from utils.domain.amounts import Amounts
 from utils.domain.bill import Bill, BillState
+from utils.domain.bill_terms import payee_of
 from utils.domain.money import decimals
 from utils.domain.order import Book, PaymentMethod, QueuedOrder, Reason
 from utils.domain.order_number import order_number
@@ -130,7 +131,7 @@ def _bill_response(bill: Bill, order: QueuedOrder, reference: str, settings: Sho
     if bill.state is BillState.DUE and bill.collecting:
         if bill.url:
             body["url"] = bill.url
-        if method is PaymentMethod.PREPAYMENT and settings and (bank := settings.prepayment):
+        if bank := payee_of(order, settings):
             body |= {"accountHolder": bank.account_holder, "iban": bank.iban, "bic": bank.bic, "account": bank.account}
     return body
 

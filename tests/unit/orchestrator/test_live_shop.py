@@ -299,6 +299,8 @@ def test_a_due_prepayment_says_where_to_send_the_money(shop: LiveShop) -> None:
     assert (bill["accountHolder"], bill["iban"]) == ("Quay Books", "GB82WEST12345698765432")
     assert (bill["reference"], bill["amountCents"]) == (order["orderNumber"], 1890)
     assert not shop.provider.amounts
+    shop.import_settings(replace(SETTINGS, prepayment=None))
+    assert shop.state(order["orderId"])["bill"]["iban"] == "GB82WEST12345698765432"
     shop.queue.change_bill(order["orderId"], bill_events.Cancel())
     closed = shop.state(order["orderId"])["bill"]
     assert (closed["state"], closed["cause"], "iban" in closed) == ("lapsed", "cancelled", False)
