@@ -155,9 +155,9 @@ class Customer:
     def _add(self) -> str:
         title = self._random.choice(TITLES)
         tab = self._tab()
-        card = tab.locator(".book", has=tab.get_by_role("heading", name=title, exact=True))
-        # Dispatch the click directly, because the book may be hidden until "Show all" is pressed.
-        card.locator(".add-button").dispatch_event("click")
+        tab.locator("#book-list .book", has=tab.get_by_role("heading", name=title, exact=True)).get_by_role(
+            "button"
+        ).click()
         self._added[title] += 1
         return title
 

@@ -225,6 +225,7 @@ def buy(
     """Orders on the storefront, and returns the order number."""
     page = open_shop(browser, system, locale="en-GB")
     page.locator("#book-list .book", has_text=title).get_by_role("button").click(click_count=copies)
+    page.get_by_role("link", name=f"Basket {copies}").click()
     address = {"Street": f"1 High Street {MARKUP}", "Postal code": "SY1 1SP", "City": "Shrewsbury"}
     for label, value in {"Name": name, "Email or phone": contact, **address}.items():
         page.get_by_label(label, exact=True).fill(value)

@@ -44,9 +44,7 @@ SETTINGS = {
     "welcome": f"Neue und gebrauchte Bücher, von uns gelesen und ausgewählt. {MARKUP}",
     "opening_hours": f"Dienstag bis Samstag, 10 bis 18 Uhr {MARKUP}",
     "featured": ["Effi Briest", "Der Process"],
-    "texts": dict.fromkeys(
-        ("about", "legal_notice", "terms", "returns", "privacy"), f"Unser Text. {MARKUP}"
-    ),
+    "texts": dict.fromkeys(("about", "legal_notice", "terms", "returns", "privacy"), f"Unser Text. {MARKUP}"),
     "tax": {"percent": "7"},
     "delivery": [
         {"name": f"Post {MARKUP}", "countries": ["DE"], "price": "2.90", "free_from": "30", "time": "2–3 Werktage"}

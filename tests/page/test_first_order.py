@@ -50,7 +50,12 @@ POUNDS = Case(
 )
 YEN = Case(
     variant=1,
-    address={"Street": "2-1 Marunouchi", "Postal code": "100-0005", "City": "Chiyoda", "State or county": "Tokyo"},
+    address={
+        "Street": "2-1 Marunouchi",
+        "Postal code": "100-0005",
+        "City": "Chiyoda",
+        "State or county (optional)": "Tokyo",
+    },
     price="¥1,250",
     total="¥3,000",
     tax_note="Includes ¥273 tax (10%).",
@@ -104,6 +109,7 @@ def test_guide_leads_to_a_paid_packed_and_partly_refunded_order(
     emma = page.locator("#book-list .book", has_text="Emma")
     expect(emma.locator(".price")).to_have_text(case.price)
     emma.get_by_role("button").click(click_count=2)
+    page.get_by_role("link", name="Basket 2").click()
     for label, value in {"Name": "Mary Webb", "Email or phone": CUSTOMER, **case.address}.items():
         page.get_by_label(label, exact=True).fill(value)
     page.get_by_label("Country").select_option(index=1)
@@ -132,6 +138,7 @@ def test_guide_leads_to_a_paid_packed_and_partly_refunded_order(
     page.reload()
     expect(bill).to_contain_text(f"We have refunded {case.price}.")
     expect(bill).to_contain_text("Sent on")
+    page.get_by_role("link", name="Continue shopping").click()
     expect(emma.locator(".stock")).to_have_text("Only 4 left")
     assert [(entry.currency, entry.payments, entry.refunds) for entry in stripe.ledger().values()] == [case.ledger]
     for subject, title, total in (

@@ -23,9 +23,8 @@ def initial_state(page: Page) -> None:
     """Leaves the page in its initial state."""
 
 
-def whole_catalogue(page: Page) -> None:
-    page.get_by_role("button", name=re.compile("Show all")).click()
-    for part in page.locator("summary").all():
+def everything_unfolded(page: Page) -> None:
+    for part in page.locator("#filters > summary, .fold > summary").all():
         part.click()
     page.get_by_label("Bank transfer").check()
 
@@ -71,7 +70,7 @@ def unknown_book(page: Page) -> None:
 
 
 STATES = (
-    initial_state, whole_catalogue, empty_basket, search_without_match, approved, rejected, book_page, unknown_book,
+    initial_state, everything_unfolded, empty_basket, search_without_match, approved, rejected, book_page, unknown_book,
 )  # fmt: skip
 
 
