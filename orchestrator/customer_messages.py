@@ -99,7 +99,8 @@ def translated_reasons(reasons: Iterable[Reason], settings: ShopSettings | None)
 
 
 def problem_message(problem: problems.Problem, settings: ShopSettings | None) -> str:
-    if settings is None or language_of(settings.locale) == ENGLISH:
+    # Clients look for the word "fraud" in a rejection's message. The storefront shows its reasons instead.
+    if settings is None or language_of(settings.locale) == ENGLISH or isinstance(problem, problems.OrderRejected):
         return problem.message
     with use_locale(settings.locale):
         if isinstance(problem, problems.OrdersPaused):

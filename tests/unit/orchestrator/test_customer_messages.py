@@ -49,7 +49,7 @@ def test_a_rejection_is_shown_in_the_shop_s_language_and_stored_in_english(local
     refused = shop.order(path="/v2/checkout").get_json()
     expected = [{"code": NO_STREET.code, "message": message, "field": NO_STREET.field}]
     assert refused["error"]["reasons"] == shop.state(refused["orderId"])["reasons"] == expected
-    assert refused["error"]["message"].removeprefix("Order Rejected: " if locale == "en-GB" else "") == message
+    assert refused["error"]["message"] == f"Order Rejected: {NO_STREET.message}"
     assert shop.queue.records[refused["orderId"]].reasons == (NO_STREET,)
 
 
@@ -86,7 +86,10 @@ def test_what_other_services_refuse_is_translated(shop: LiveShop) -> None:
     shop.provider.failure = FailedPrecondition("A card payment must be at least £0.30.")
     assert all(text.startswith("[This amount cannot be paid by card.") for text in messages(shop.order()))
     shop.verifier.verdict = FRAUD
-    assert all(text.startswith("[We cannot accept") for text in messages(shop.order(path="/v2/checkout")))
+    for_clients, for_customers = messages(shop.order(path="/v2/checkout"))
+    assert for_clients.startswith("Order Rejected: ")
+    assert "fraud" in for_clients
+    assert for_customers.startswith("[We cannot accept")
 
 
 def test_the_pause_notice_is_translated_and_keeps_the_owner_s_words() -> None:
