@@ -8,9 +8,6 @@ import { follow, removeOrder, keepAsCompleted, keptOrders, linkedOrderId } from 
 import { settings } from "./settings.js";
 import { when } from "./text.js";
 
-// The causes of a lapse after which the customer probably still wants the books.
-const STILL_WANTED = ["withdrawn", "expired", "notOpened"];
-
 const section = document.getElementById("earlier-orders");
 // On a small screen the demonstration's checkout is below the catalogue. Move earlier orders to the top, so that they
 // are seen first.
@@ -104,7 +101,7 @@ export class EarlierOrders {
         billState = current.bill.state;
         this.#onComplete(order, current);
         keepAsCompleted(order, billState);
-        return billState === "lapsed" && STILL_WANTED.includes(current.bill.cause) && this.#basket.putBack(orderId, order.lines);
+        return billState === "lapsed" && isStillWanted(current.bill) && this.#basket.putBack(orderId, order.lines);
       };
       this.#bills.set(box, new BillView(box, order, state, onState, this.#dismissButton(order)));
     }
@@ -152,6 +149,12 @@ export class EarlierOrders {
     section.hidden = false;
     return box;
   }
+}
+
+// Whether the books of a lapsed order belong in the basket. "Change my order" exists only for a card payment, so any
+// other order that the customer has cancelled is not wanted.
+function isStillWanted({ cause, method }) {
+  return ["expired", "notOpened"].includes(cause) || (cause === "withdrawn" && method === "stripe");
 }
 
 function boxId(order) {

@@ -90,6 +90,17 @@ def test_changing_an_order_restores_the_basket_only_if_its_bill_lapsed(
     expect(page.get_by_label("Country")).to_have_value("GB")
 
 
+def test_a_transfer_that_the_customer_cancelled_does_not_refill_the_basket(page: Page, shop: FakeOrchestrator) -> None:
+    shop.order_states = [billed("due", "prepayment")]
+    page.get_by_label("Bank transfer in advance").check()
+    press(page)
+    expect(hook(page, "bill")).to_have_attribute("data-bill", "due")
+    shop.order_states = [billed("lapsed", "prepayment", cause="withdrawn")]
+    page.reload()
+    expect(hook(page, "bill")).to_have_attribute("data-bill", "lapsed")
+    expect(page.locator("#basket-count")).to_have_text("0")
+
+
 def test_changed_order_leaves_no_cancellation_above_the_new_payment(
     page: Page, url: str, shop: FakeOrchestrator
 ) -> None:
