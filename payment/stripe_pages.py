@@ -32,7 +32,10 @@ async def open_page(api: StripeApi, billed: BilledOrder) -> Session:
         "shop": terms.shop_name,
         "currency": order.currency,
     }
-    name, units = f"{terms.shop_name}, order {billed.number}", payable_units(billed.bill.amount_cents, order.currency)
+    units = payable_units(billed.bill.amount_cents, order.currency)
+    # Stripe writes its page in the browser's language, but does not translate this name.
+    is_english = not (terms.seller and terms.seller.language)
+    name = f"{terms.shop_name}, {'order ' if is_english else ''}{billed.number}"
     parameters = _parameters(name, units, order.currency, terms.return_url, metadata)
     parameters["client_reference_id"] = order.order_id
     return await _create(api, parameters, (terms.due_at_ms - order.accepted_at_ms) // 1_000)

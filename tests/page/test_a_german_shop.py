@@ -211,6 +211,7 @@ def buy(device: Device, email: str) -> str:
     device.look("checkout")
     press(page)
     expect(page.locator("#amount")).to_have_text("12.40 EUR")
+    expect(page.locator("body")).to_contain_text(re.compile(f"{SETTINGS['name']}, [0-9]"))
     page.get_by_role("button", name="Pay", exact=True).click()
     bill = hook(page, "bill")
     expect(bill).to_have_attribute("data-bill", "paid")
