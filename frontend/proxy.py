@@ -44,6 +44,12 @@ class Proxy:
     async def close(self) -> None:
         await self._http.aclose()
 
+    async def not_found(self, request: Request, _error: Exception) -> Response:
+        """A person gets the shop's own page. A request for a missing file does not reach the orchestrator."""
+        if "text/html" not in request.headers.get("Accept", ""):
+            return PlainTextResponse("Not Found", 404)
+        return await self._forward(Request({**request.scope, "raw_path": b"/info/"}, request.receive))
+
     async def _forward(self, request: Request) -> Response:
         body = b""
         async for piece in request.stream():

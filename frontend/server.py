@@ -36,7 +36,8 @@ def page_app(orchestrator_port: int, proxy: Proxy) -> Starlette:
         Mount("/", StaticFiles(directory=PAGE, follow_symlink=True)),
     ]
     headers = Middleware(PageHeaders, connect_to=lambda host: talks_to(host, orchestrator_port), form_action="'self'")
-    return Starlette(routes=routes, middleware=[headers, Middleware(GZipMiddleware, compresslevel=5)])
+    middleware = [headers, Middleware(GZipMiddleware, compresslevel=5)]
+    return Starlette(routes=routes, middleware=middleware, exception_handlers={404: proxy.not_found})
 
 
 def talks_to(host: str, orchestrator_port: int) -> str:

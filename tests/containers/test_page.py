@@ -4,12 +4,14 @@ import json
 import socket
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from urllib.parse import urlencode
 
 import httpx
 import pytest
 from playwright.sync_api import Browser, expect
 
 from frontend.server import PAGE, talks_to
+from orchestrator.storefront.order_forms import BURST
 from tests.containers.compose import Compose, docker
 from tests.page.visit import defects_of, expect_approved, expect_rejected, open_shop, order
 from tests.support.chromium import SCREENSHOTS, hook, launched_chromium, needs_chromium
@@ -65,7 +67,21 @@ def test_nginx_forwards_book_pages_covers_and_the_sitemap(compose: Compose) -> N
         assert f"<loc>{compose.page_url}/book/dune</loc>" in http.get("/sitemap-1.xml").text
         assert f"Sitemap: {compose.page_url}/sitemap.xml" in http.get("/robots.txt").text
         cover = http.get("/covers/generated/dune.png")
+        mistyped = http.get("/impressum", headers={"Accept": "text/html"})
+    assert (mistyped.status_code, "The shop has no page at this address." in mistyped.text) == (404, True)
     assert (cover.headers["Content-Type"], cover.headers["Cache-Control"]) == ("image/png", "public, max-age=3600")
+
+
+def test_a_form_is_limited_for_each_visitor_and_keeps_what_was_typed(compose: Compose) -> None:
+    form = {"name": "Ada Byron", "number": "001-041", "email": "ada@example.org", "step": "confirm"}
+    responses = [
+        httpx.post(f"{compose.page_url}/withdraw", data=form, timeout=30, trust_env=False) for _ in range(BURST + 1)
+    ]
+    assert [response.status_code for response in responses] == [200] * BURST + [429]
+    assert "Ada Byron" in responses[-1].text
+    # The orchestrator's container serves as a second visitor, with another address.
+    post = f"import urllib.request as r; print(r.urlopen('http://frontend/withdraw', b'{urlencode(form)}').status)"
+    assert compose("exec", "-T", "orchestrator", "python", "-c", post).strip() == "200"
 
 
 def test_nginx_starts_without_the_orchestrator_and_finds_it_later(compose: Compose) -> None:
@@ -77,6 +93,7 @@ def test_nginx_starts_without_the_orchestrator_and_finds_it_later(compose: Compo
         docker("restart", compose.inspect()["frontend"]["Id"])
         eventually(lambda: _is_open(compose), "nginx serves the files")
         assert status_of_a_book() == 503
+        assert httpx.post(f"{compose.page_url}/withdraw", timeout=30, trust_env=False).status_code == 503
     finally:
         compose("start", "orchestrator")
     eventually(lambda: status_of_a_book() == 200, "nginx reaches the orchestrator", 180)
