@@ -76,7 +76,7 @@ def withdrawal(request: customer_pb2.AddWithdrawalRequest, at_ms: int) -> Withdr
     _require(re.fullmatch("[0-9a-f]{32}", request.key) is not None, "key must be 32 lower-case hexadecimal digits")
     is_bounded = 0 < len(request.statement) <= _STATEMENT_BYTES_MAX
     _require(is_bounded, f"statement must be from 1 to {_STATEMENT_BYTES_MAX} bytes")
-    return Withdrawal(at_ms, request.is_verified, request.key, request.statement)
+    return Withdrawal(at_ms, request.is_verified, request.key, request.statement, notify=request.notify)
 
 
 def fingerprint(value: bytes) -> bytes:

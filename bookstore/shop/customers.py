@@ -8,6 +8,7 @@ from utils.domain.order_record import OrderRecord
 from utils.domain.withdrawal import Statement, Withdrawal, statement_owner
 from utils.i18n import addresses
 from utils.storage.sealing import CannotOpenError, Sealer
+from utils.verification.phones import has_phone
 
 
 class CustomerData:
@@ -58,7 +59,7 @@ class CustomerData:
             return True
         # The same phone number has a different hash if it is written differently, so also compare the decrypted number.
         delivery = None if "@" in contact else self.delivery(record)
-        return delivery is not None and customer_matching.has_phone(delivery, contact)
+        return delivery is not None and has_phone(delivery, contact)
 
     def mentions(self, record: OrderRecord, text: str) -> bool:
         """Like `was_placed_by`, but `text` can also be a name or a postcode. Different people can match one text."""

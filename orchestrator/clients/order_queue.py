@@ -122,11 +122,11 @@ class BlockingOrderQueue:
         self._runtime.run(self._customers.SendLink(customer_pb2.SendLinkRequest(order_id=order_id), timeout=timeout_s))
 
     def add_withdrawal(
-        self, order_id: str, key: str, statement: bytes, *, is_verified: bool, timeout_s: float
+        self, order_id: str, key: str, statement: bytes, *, is_verified: bool, notify: bool, timeout_s: float
     ) -> tuple[OrderRecord, Withdrawal | None]:
         """`statement` must already be encrypted. The withdrawal is None if the order has too many."""
         request = customer_pb2.AddWithdrawalRequest(
-            order_id=order_id, is_verified=is_verified, key=key, statement=statement
+            order_id=order_id, is_verified=is_verified, key=key, statement=statement, notify=notify
         )
         response = self._runtime.run(self._customers.AddWithdrawal(request, timeout=timeout_s))
         record = order_record_from_proto(response.record)

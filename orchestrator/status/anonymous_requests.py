@@ -1,6 +1,6 @@
-"""The requests of a visitor who has only an order number and an email address. Anybody can guess a number.
+"""The requests of a visitor who has only an order number and its contact. Anybody can guess a number.
 
-No result, error or duration may reveal whether the order exists, or whether the address is its own.
+No result, error or duration may reveal whether the order exists, or whether the contact is its own.
 """
 
 import time
@@ -14,6 +14,7 @@ from utils.domain.mailbox import mailbox
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.withdrawal import Statement
+from utils.verification.phones import has_phone
 
 # A request takes a multiple of this time, which is far longer than a write to the queue's log.
 STEP_S: Final = 0.5
@@ -31,20 +32,21 @@ class AnonymousRequests:
             if (record := self._requests.find(number)) and self._is_contact(record, email):
                 self._requests.send_link(record.order_id)
 
-    def withdraw(self, number: str, statement: Statement) -> None:
-        """Records the withdrawal if the order exists, as unverified if the address is not the order's.
+    def withdraw(self, number: str, statement: Statement, phone: str = "") -> None:
+        """Records the withdrawal if the order exists, as unverified unless the address or `phone` is the order's.
 
         Raises ComponentUnavailable, also if only the write fails: a customer must never rely on a lost withdrawal.
         """
         with self._uniform():
             if record := self._requests.find(number):
-                is_verified = self._is_contact(record, statement.email)
+                is_verified = self._is_contact(record, statement.email, phone)
                 self._requests.withdraw(record.order_id, statement, is_verified=is_verified)
 
-    def _is_contact(self, record: OrderRecord, email: str) -> bool:
-        delivery = self._requests.delivery_of(record)
-        own = mailbox(delivery.customer.contact) if delivery else None
-        return own is not None and own.lower() == (mailbox(email) or "").lower()
+    def _is_contact(self, record: OrderRecord, email: str, phone: str = "") -> bool:
+        if (delivery := self._requests.delivery_of(record)) is None:
+            return False
+        own = mailbox(delivery.customer.contact)
+        return own.lower() == (mailbox(email) or "").lower() if own else has_phone(delivery, phone)
 
     @contextmanager
     def _uniform(self) -> Iterator[None]:

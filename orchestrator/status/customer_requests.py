@@ -23,8 +23,11 @@ log = get_logger()
 class CustomerRequests:
     """Every call to the queue is idempotent, and raises ComponentUnavailable if its outcome is unknown."""
 
-    def __init__(self, queue: BlockingOrderQueue, identities: Identities, sealer: Sealer) -> None:
+    def __init__(
+        self, queue: BlockingOrderQueue, identities: Identities, sealer: Sealer, *, sends_email: bool = False
+    ) -> None:
         self._queue, self._identities, self._sealer = queue, identities, sealer
+        self._sends_email = sends_email
 
     def find(self, number: str) -> OrderRecord | None:
         """Returns the approved order with this number, as people type it. The record has the encrypted data."""
@@ -59,7 +62,9 @@ class CustomerRequests:
         key = self._identities.fingerprint({order_id: msgspec.structs.astuple(statement)}).hex()[:32]
         sealed = self._sealer.seal(statement.encoded(), statement_owner(order_id))
         with _problems():
-            return self._queue.add_withdrawal(order_id, key, sealed, is_verified=is_verified, timeout_s=CALL_TIMEOUT_S)
+            return self._queue.add_withdrawal(
+                order_id, key, sealed, is_verified=is_verified, notify=self._sends_email, timeout_s=CALL_TIMEOUT_S
+            )
 
 
 @contextmanager

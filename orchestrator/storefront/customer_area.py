@@ -42,7 +42,7 @@ def customer_area(
         address = visitors.address(request.remote_addr or "", request.headers.get("X-Forwarded-For", ""))
         return identities.client_hash(address)
 
-    requests = CustomerRequests(queue, identities, sealer)
+    requests = CustomerRequests(queue, identities, sealer, sends_email=sends_email)
     lookup = OrderLookup(identities=identities, queue=queue, limits=_LIMITS, shutdown=shutdown)
     pages = OrderPages(site, lookup, requests, links)
     anonymous = AnonymousRequests(requests, sleep)

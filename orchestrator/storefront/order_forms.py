@@ -20,6 +20,7 @@ from orchestrator.storefront.typed_form import TypedForm
 from orchestrator.web.rate_limit import RateLimit
 from utils.domain.mailbox import mailbox
 from utils.domain.order_record import OrderState
+from utils.domain.outbox import acknowledgement_of
 from utils.domain.withdrawal import COMMENT_LENGTH_MAX, NAME_LENGTH_MAX
 
 BURST: Final = 10
@@ -57,8 +58,10 @@ class OrderForms:
 
     def find_order(self) -> Response:
         form = TypedForm.read(request.form)
-        page = partial(self._page, "order_find.html", form)
-        if request.method != "POST" or not self._sends_email:
+        # A link never starts with the request's host, which anybody can choose.
+        sends_link = self._sends_email and bool(self._site.shop.url)
+        page = partial(self._page, "order_find.html", form, sends_link=sends_link)
+        if request.method != "POST" or not sends_link:
             return page()
         if errors := form.lookup_errors():
             return page(errors=errors)
@@ -79,7 +82,7 @@ class OrderForms:
         # The time that the queue has recorded for a repeat would reveal that the order exists.
         at_ms = time.time_ns() // 1_000_000
         try:
-            self._anonymous.withdraw(form.number, form.statement)
+            self._anonymous.withdraw(form.number, form.statement, form.phone)
         except ComponentUnavailable:
             return self._review(form, None, "unavailable")
         return self._page("withdraw_result.html", form, own=None, at_ms=at_ms)
@@ -106,7 +109,8 @@ class OrderForms:
         if withdrawal is None:
             return self._review(form, own, "too_many")
         changed = OwnOrder(record, own.delivery, own.path)
-        return self._page("withdraw_result.html", form, own=changed, at_ms=withdrawal.at_ms)
+        mail = acknowledgement_of(record, withdrawal)
+        return self._page("withdraw_result.html", form, own=changed, at_ms=withdrawal.at_ms, acknowledgement=mail)
 
     def _before_confirmation(self, form: TypedForm, own: OwnOrder | None) -> Response | None:
         """Returns the page of an earlier step, or None if the customer has confirmed a valid statement."""

@@ -12,6 +12,7 @@ from utils.domain.order import Confidential
 from utils.domain.order_number import order_number, position_of
 from utils.domain.withdrawal import COMMENT_LENGTH_MAX, NAME_LENGTH_MAX, Statement
 from utils.i18n.translation import _
+from utils.verification.rules import is_contact
 
 # Longer text is refused before any pattern sees it.
 _CODE_LENGTH_MAX: Final = 500
@@ -29,15 +30,18 @@ class TypedForm(Confidential, frozen=True):
     number: str = ""
     email: str = ""
     comment: str = ""
+    # It verifies a withdrawal from an order that has no email address, and is not stored.
+    phone: str = ""
 
     @classmethod
     def read(cls, fields: Mapping[str, str]) -> "TypedForm":
-        name, number, email, comment = (fields.get(field, "") for field in cls.__struct_fields__)
+        name, number, email, comment, phone = (fields.get(field, "") for field in cls.__struct_fields__)
         return cls(
             " ".join(_text(name).split()),
             _number(number) or _text(number),
             _email(email) or _text(email),
             _text(comment),
+            _phone(phone) or _text(phone),
         )
 
     @property
@@ -46,7 +50,7 @@ class TypedForm(Confidential, frozen=True):
 
     def with_order(self, number: str, email: str) -> "TypedForm":
         """Replaces what the customer cannot change. `email` is empty if the order has no address."""
-        return msgspec.structs.replace(self, number=number, email=email or self.email)
+        return msgspec.structs.replace(self, number=number, email=email or self.email, phone="")
 
     def lookup_errors(self) -> dict[str, str]:
         """Returns a message for each wrong field. None depends on the shop's orders."""
@@ -68,6 +72,8 @@ class TypedForm(Confidential, frozen=True):
         elif len(self.name) > NAME_LENGTH_MAX:
             errors["name"] = _("Shorten your name to %(most)s characters.", most=NAME_LENGTH_MAX)
         errors |= self.lookup_errors()
+        if self.phone and not _phone(self.phone):
+            errors["phone"] = _("Check the phone number, or leave this field empty.")
         if len(self.comment) > COMMENT_LENGTH_MAX:
             errors["comment"] = _("Shorten your comment to %(most)s characters.", most=COMMENT_LENGTH_MAX)
         return errors
@@ -82,6 +88,11 @@ def _number(typed: str) -> str | None:
     found = _NUMBER.fullmatch(spelling.code(typed)) if len(typed) <= _CODE_LENGTH_MAX else None
     position = position_of(re.sub("[^0-9]", "", found[1])) if found else None
     return order_number(position) if position else None
+
+
+def _phone(typed: str) -> str | None:
+    text = " ".join(spelling.code(_text(typed)).split()) if len(typed) <= _CODE_LENGTH_MAX else ""
+    return text if "@" not in text and is_contact(text) else None
 
 
 def _email(typed: str) -> str | None:

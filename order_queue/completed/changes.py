@@ -5,7 +5,7 @@
 - An order for collection is marked as ready first, even if it is paid only when it is collected.
 - The address can be corrected until the order is shipped. The contact can be corrected later, too.
 - A message that no longer waits can be sent again once. So can its copy.
-- A verified withdrawal cancels an unpaid order, and holds any other. customer_changes.py has its limits.
+- A verified withdrawal cancels an unpaid order with a notice, and holds any other. customer_changes.py has its limits.
 - Personal data can be erased once the shop no longer needs it.
 """
 
@@ -19,7 +19,7 @@ from order_queue.completed.customer_changes import with_link, with_withdrawal, w
 from utils.clocks.history import ORDER_QUEUE, append_event
 from utils.clocks.vector_clock import VectorClock
 from utils.domain import bill_events, bookings
-from utils.domain.bill import REVIEW, Closing
+from utils.domain.bill import REVIEW, WITHDRAWAL
 from utils.domain.ledger import entries_of
 from utils.domain.mail import MailKind, MailState
 from utils.domain.order_record import OrderRecord, OrderState, Ready, Refund, Sent
@@ -32,6 +32,7 @@ _ENTRIES_MAX: Final = 250
 _UNPACK: Final = bill_events.Noticed(
     "unpack", "The customer cancelled this packed order. Put its books back on the shelf."
 )
+_WITHDRAWN_UNPAID: Final = "The customer has withdrawn from this unpaid order, so it is cancelled."
 
 
 def changed(record: OrderRecord, command: commands.Change, index: int) -> OrderRecord | None:  # noqa: C901 - one case each
@@ -86,9 +87,13 @@ def with_event(record: OrderRecord, event: bill_events.BillEvent, at_ms: int, in
     if isinstance(event, bill_events.CustomerCancel) and record.ready:
         # The copies go back on sale, and only the owner can take them out of the parcel.
         bill = bill_events.apply(record.order, bill, _UNPACK, at_ms)
+    if bill.is_paid and record.has_withdrawal_notice:
+        # The payment has won the race. The order is not cancelled after all, and the withdrawal itself holds it.
+        keys = tuple(notice.key for notice in bill.notices if notice.is_about_withdrawal)
+        bill = bill_events.apply(record.order, bill, bill_events.Release(keys), at_ms)
     after = replace(record, bill=bill, revised_index=index)
     # A cancellation or a whole refund ends the fraud review. A withdrawn order can still be paid, so it stays held.
-    is_cancelled = bill.closing is not None and not (bill.closing is Closing.WITHDRAWN and bill.collecting)
+    is_cancelled = bill.closing is not None and not bill.can_be_revived
     if after.is_held_for_review and (is_cancelled or (bill.is_paid and not after.is_sold)):
         return with_event(after, bill_events.Release((REVIEW,)), at_ms, index)
     return after
@@ -123,9 +128,15 @@ def without_texts(record: OrderRecord) -> OrderRecord:
 
 def _withdrawn(record: OrderRecord, withdrawal: Withdrawal, index: int) -> OrderRecord | None:
     after = with_withdrawal(record, withdrawal, index)
-    if after is None or after is record or not (withdrawal.is_verified and after.can_be_cancelled):
+    if after is None or after is record or not withdrawal.is_verified:
         return after
-    return with_event(after, bill_events.CustomerCancel(), withdrawal.at_ms, index)
+    if after.can_be_cancelled:
+        after = with_event(after, bill_events.CustomerCancel(), withdrawal.at_ms, index)
+    if after is None or after.bill is None or not after.bill.closing:
+        return after
+    # A cancelled order has no open withdrawal, so only a notice brings it to the owner's attention.
+    notice = bill_events.Noticed(f"{WITHDRAWAL}{len(after.withdrawals)}", _WITHDRAWN_UNPAID)
+    return with_event(after, notice, withdrawal.at_ms, index)
 
 
 def _booked(record: OrderRecord, command: commands.AddBooking, index: int) -> OrderRecord | None:

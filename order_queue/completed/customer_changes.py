@@ -18,8 +18,11 @@ REPEAT_MS: Final = 3_600_000
 
 
 def with_link(record: OrderRecord, at_ms: int, index: int) -> OrderRecord:
-    """Queues an email with the order's link. Returns `record` itself if none may be sent now."""
-    if record.state is not OrderState.APPROVED or not (record.order and record.order.notify and record.delivery):
+    """Queues an email with the order's link. Returns `record` itself if none may be sent now.
+
+    Only a shop with a mail server asks for this, so it does not matter whether the order was placed without one.
+    """
+    if record.state is not OrderState.APPROVED or not (record.order and record.delivery) or record.order.from_lab:
         return record
     links = [mail for mail in record.mails if mail.kind is MailKind.LINK]
     if len(links) >= LINKS_MAX or any(

@@ -16,21 +16,28 @@ _MAILS_MAX: Final = 500
 
 def with_mails(before: OrderRecord, after: OrderRecord) -> OrderRecord:
     """Returns `after` with the messages about its change added to the outbox."""
-    if after.order is None or not after.order.notify or after.state is not OrderState.APPROVED:
+    if after.order is None or after.state is not OrderState.APPROVED:
         return after
-    mails = after.mails
+    mails = (*after.mails, *_about_withdrawal(before, after))
+    if not after.order.notify:
+        return replace(after, mails=mails)
     if before.is_sent and _shipment(before) != _shipment(after):
         unsent = Mail(MailKind.SHIPPED)
         mails = tuple(replace(mail, state=MailState.SKIPPED) if mail == unsent else mail for mail in mails)
     return replace(after, mails=(*mails, *_caused(before, after))[:_MAILS_MAX])
 
 
+def _about_withdrawal(before: OrderRecord, after: OrderRecord) -> Iterator[Mail]:
+    assert after.order is not None
+    for new in after.withdrawals[len(before.withdrawals) :]:
+        if new.is_verified and (after.order.notify or new.notify) and not after.order.from_lab:
+            for kind in (MailKind.WITHDRAWAL, MailKind.NEW_WITHDRAWAL):
+                yield Mail(kind, withdrawal=len(after.withdrawals))
+
+
 def _caused(before: OrderRecord, after: OrderRecord) -> Iterator[Mail]:
     assert after.order is not None
     is_new = before.state is OrderState.PENDING
-    if len(after.withdrawals) > len(before.withdrawals) and after.withdrawals[-1].is_verified:
-        for kind in (MailKind.WITHDRAWAL, MailKind.NEW_WITHDRAWAL):
-            yield Mail(kind, withdrawal=len(after.withdrawals))
     if after.bill is not None:
         is_hosted = after.order.instrument.method.is_hosted
         yield from _about_bill(before.bill or Bill(), after.bill, is_new=is_new, is_hosted=is_hosted)
@@ -85,7 +92,7 @@ def _about_bill(before: Bill, after: Bill, *, is_new: bool, is_hosted: bool) -> 
         if refund.state in RETURNED and (refund.amount_cents or refund.refund_id not in earlier):
             yield Mail(MailKind.REFUNDED, refund_id=refund.refund_id)
     is_unexpectedly_owed = (is_hosted or is_withdrawn) and any(refund.state is RefundState.OWED for refund in changed)
-    # The message about the new order mentions a fraud review.
-    added = after.notices[len(before.notices) :]
+    # The message about the new order mentions a fraud review, and a withdrawal has a message of its own.
+    added = [notice for notice in after.notices[len(before.notices) :] if not notice.is_about_withdrawal]
     if is_unexpectedly_owed or any(notice.key != REVIEW and not notice.released for notice in added):
         yield Mail(MailKind.ATTENTION)

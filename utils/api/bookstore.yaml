@@ -1222,7 +1222,7 @@ components:
           type: string
           format: date-time
         readyAt:
-          description: When the shop packed the order for collection. Present only while the books wait for the customer.
+          description: When the shop packed the order for collection. Present only while the customer can collect the books.
           type: string
           format: date-time
         collectedAt:

@@ -79,6 +79,8 @@ class BillRefund(msgspec.Struct, frozen=True, omit_defaults=True):
 
 # The key of the notice with which the bill of an order with `review_reasons` starts.
 REVIEW: Final = "review"
+# The start of the key of a notice about a withdrawal from an unpaid order.
+WITHDRAWAL: Final = "withdrawal "
 
 
 class Notice(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -87,6 +89,10 @@ class Notice(msgspec.Struct, frozen=True, omit_defaults=True):
     key: str
     text: str
     released: bool = False
+
+    @property
+    def is_about_withdrawal(self) -> bool:
+        return self.key.startswith(WITHDRAWAL)
 
 
 class DisputeState(enum.StrEnum):
@@ -147,6 +153,11 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
         if self.closing:
             return BillState.LAPSED
         return BillState.PAID if self.is_paid else BillState.DUE
+
+    @property
+    def can_be_revived(self) -> bool:
+        """Whether the customer has cancelled, but the payment page is still open. A payment makes the order stand."""
+        return self.closing is Closing.WITHDRAWN and self.collecting
 
     @property
     def price_cents(self) -> int:

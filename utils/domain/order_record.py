@@ -195,6 +195,11 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
         return self.ready is not None and not self.is_sent and (self.is_sold or is_due)
 
     @property
+    def can_be_collected(self) -> bool:
+        """Whether the customer is invited to collect the books. They stay packed while a withdrawal holds them."""
+        return self.is_ready and not self.is_withdrawn
+
+    @property
     def is_collected(self) -> bool:
         return self.sent is not None and self.is_sent and self.sent.is_collected
 
@@ -218,6 +223,11 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     def is_withdrawn(self) -> bool:
         """Whether a verified withdrawal is open. The order then cannot be packed, shipped or collected."""
         return any(one.is_verified for one in self.open_withdrawals)
+
+    @property
+    def has_withdrawal_notice(self) -> bool:
+        """Whether the owner has yet to dismiss the notice about a withdrawal from this unpaid, cancelled order."""
+        return self.bill is not None and any(notice.is_about_withdrawal for notice in self.bill.open_notices)
 
     @property
     def can_be_cancelled(self) -> bool:

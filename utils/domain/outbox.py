@@ -16,7 +16,7 @@ def is_true(record: OrderRecord, mail: Mail) -> bool:
             # A reversal can show that the money never arrived.
             return bill is None or (bill.is_paid and not bill.uncollected_cents)
         case MailKind.READY:
-            return record.is_ready
+            return record.can_be_collected
         case MailKind.SHIPPED:
             return record.is_sent and not record.is_collected and bool(record.items_left)
         case MailKind.REFUNDED if bill is not None:
@@ -45,6 +45,14 @@ def refund_of(record: OrderRecord, mail: Mail) -> BillRefund | None:
 
 def withdrawal_of(record: OrderRecord, mail: Mail) -> Withdrawal | None:
     return record.withdrawals[mail.withdrawal - 1] if mail.withdrawal else None
+
+
+def acknowledgement_of(record: OrderRecord, withdrawal: Withdrawal) -> Mail | None:
+    """Returns the latest acknowledgement that is waiting or was sent, or None if the customer gets none."""
+    own = (
+        it for it in record.mails[::-1] if it.kind is MailKind.WITHDRAWAL and withdrawal_of(record, it) == withdrawal
+    )
+    return next((it for it in own if it.state in (MailState.WAITING, MailState.SENT)), None)
 
 
 def undelivered(record: OrderRecord) -> list[Mail]:

@@ -41,6 +41,8 @@ class Withdrawal(msgspec.Struct, frozen=True, omit_defaults=True):
     # When the owner marked it as dealt with, and who did. A cancellation or a whole refund needs no such mark.
     closed_at_ms: int = 0
     closed_by: str = ""
+    # True if the shop had a mail server when it arrived. It then causes email even if the order was placed without one.
+    notify: bool = False
 
 
 def statement_owner(order_id: str) -> str:

@@ -105,11 +105,13 @@ class AddWithdrawalRequest(_message.Message):
     IS_VERIFIED_FIELD_NUMBER: _builtins.int
     KEY_FIELD_NUMBER: _builtins.int
     STATEMENT_FIELD_NUMBER: _builtins.int
+    NOTIFY_FIELD_NUMBER: _builtins.int
     order_id: _builtins.str
     is_verified: _builtins.bool
     """See Withdrawal in utils/domain/withdrawal.py. The key has 32 hexadecimal digits."""
     key: _builtins.str
     statement: _builtins.bytes
+    notify: _builtins.bool
     def __init__(
         self,
         *,
@@ -117,10 +119,11 @@ class AddWithdrawalRequest(_message.Message):
         is_verified: _builtins.bool = ...,
         key: _builtins.str = ...,
         statement: _builtins.bytes = ...,
+        notify: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["is_verified", b"is_verified", "key", b"key", "order_id", b"order_id", "statement", b"statement"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["is_verified", b"is_verified", "key", b"key", "notify", b"notify", "order_id", b"order_id", "statement", b"statement"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

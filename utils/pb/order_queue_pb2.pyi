@@ -199,6 +199,7 @@ class Withdrawal(_message.Message):
     STATEMENT_FIELD_NUMBER: _builtins.int
     CLOSED_AT_MS_FIELD_NUMBER: _builtins.int
     CLOSED_BY_FIELD_NUMBER: _builtins.int
+    NOTIFY_FIELD_NUMBER: _builtins.int
     at_ms: _builtins.int
     is_verified: _builtins.bool
     key: _builtins.str
@@ -206,6 +207,7 @@ class Withdrawal(_message.Message):
     """Encrypted. It is included wherever OrderRecord.delivery is."""
     closed_at_ms: _builtins.int
     closed_by: _builtins.str
+    notify: _builtins.bool
     def __init__(
         self,
         *,
@@ -215,10 +217,11 @@ class Withdrawal(_message.Message):
         statement: _builtins.bytes = ...,
         closed_at_ms: _builtins.int = ...,
         closed_by: _builtins.str = ...,
+        notify: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["at_ms", b"at_ms", "closed_at_ms", b"closed_at_ms", "closed_by", b"closed_by", "is_verified", b"is_verified", "key", b"key", "statement", b"statement"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["at_ms", b"at_ms", "closed_at_ms", b"closed_at_ms", "closed_by", b"closed_by", "is_verified", b"is_verified", "key", b"key", "notify", b"notify", "statement", b"statement"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -27,7 +27,7 @@ from utils.domain.order import ORDER_ID, Tender
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_status import needs_attention, status_of
-from utils.domain.outbox import undelivered
+from utils.domain.outbox import acknowledgement_of, undelivered
 from utils.i18n import addresses
 from utils.invoices.document import title_of
 from utils.storage.sealing import CannotOpenError, Sealer
@@ -236,6 +236,7 @@ def show(order_id: str) -> str:
         tenders=[(tender, accounts.method_label(tender)) for tender in Tender],
         note=shop().require_customers().note(record),
         note_version=notes.note_version(record),
+        acknowledgement_of=acknowledgement_of,
         statements=[(one, shop().require_customers().statement(record, one)) for one in record.withdrawals],
         events=order_timeline.timeline(record),
         changes=office().store.activity(PAGE_SIZE, link=order.url),

@@ -113,7 +113,10 @@ def _alerts(*pages: orders.OrderPage | None) -> list[tuple[OrderRecord, list[str
     """Returns each order once, with its problems. In test mode, an order that is marked for review has none."""
     records = {record.order_id: record for page in pages if page for record in page.orders}
     # The page shows only the first few, so the withdrawal with the nearest deadline leads.
-    by_urgency = sorted(records.values(), key=lambda record: withdrawals.refund_by_ms(record) or math.inf)
+    by_urgency = sorted(
+        records.values(),
+        key=lambda record: (withdrawals.refund_by_ms(record) or math.inf, not record.has_withdrawal_notice),
+    )
     return [(record, order_facts.problems(record, with_commands=False)) for record in by_urgency]
 
 

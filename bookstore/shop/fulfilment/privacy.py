@@ -5,7 +5,6 @@ from pathlib import Path
 from typing import Final
 
 from bookstore.shop.connection import TIMEOUT_S, Shop
-from bookstore.shop.customer_matching import phone_of
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.fulfilment.packing import delete_slips
@@ -14,6 +13,7 @@ from utils.domain import spelling
 from utils.domain.bill import BillState, DisputeState
 from utils.domain.order_record import OrderRecord
 from utils.pb.fulfilment_pb2 import ErasePersonalDataRequest
+from utils.verification.phones import phone_of
 
 # Why each kind of open bill needs the customer's data, and what closes it.
 _OPEN_BILLS: Final = {

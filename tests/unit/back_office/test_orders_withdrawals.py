@@ -36,6 +36,20 @@ def test_a_withdrawal_leads_today_and_holds_the_order_until_it_is_dealt_with(off
     assert ("Only <b>Emma</b>." in page.text, "Mark as shipped" in page.text) == (True, True)
 
 
+def test_a_withdrawal_from_an_unpaid_order_is_on_today_until_it_is_dismissed(office: LocalOffice) -> None:
+    number = withdraw(office, office.queue.order(notify=False))
+    assert f"Withdrawal {number} The customer has withdrawn from this unpaid order" in office.get("/office/").text
+    page = opened(office, number)
+    assert "Only <b>Emma</b>." in page.text
+    assert "acknowledge it yourself" in page.text
+    office.submit(page, "Dismiss")
+    assert "has withdrawn" not in office.get("/office/").text
+
+
+def test_the_owner_need_not_acknowledge_what_the_shop_does(office: LocalOffice) -> None:
+    assert "acknowledge it yourself" not in opened(office, withdraw(office, office.queue.paid_order(notify=True))).text
+
+
 def test_a_stale_page_does_not_close_a_later_withdrawal(office: LocalOffice) -> None:
     page = opened(office, number := withdraw(office, office.queue.paid_order(), is_verified=False))
     withdraw(office, number)

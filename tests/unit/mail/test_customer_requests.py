@@ -6,7 +6,8 @@ from msgspec.structs import replace
 from orchestrator.mail.message import SkippedError
 from tests.unit.mail.examples import DELIVERY, LINKS
 from tests.unit.mail.test_history import ID, IN_FULL, Order
-from tests.unit.mail.test_messages import expect
+from tests.unit.mail.test_messages import COLLECTION, expect
+from utils.domain.bill_events import Opened
 from utils.domain.mail import MailKind
 from utils.domain.order import Customer
 from utils.domain.withdrawal import Statement
@@ -54,6 +55,17 @@ def test_both_sides_read_what_happens_next(changes: tuple[object, ...], for_cust
     mail = order.mail(MailKind.NEW_WITHDRAWAL)
     assert (mail.recipients, mail.message["Reply-To"]) == (("shop@moor.example",), "ann@example.org")
     expect(mail, for_owner, "(UTC+01:00) Name A. Reader", STATEMENT.comment)
+
+
+def test_nobody_reads_that_the_order_is_cancelled_while_its_payment_page_is_open() -> None:
+    order = Order("stripe").then(Opened("cs_1", "https://pay.example"), STATEMENT)
+    expect(order.mail(MailKind.WITHDRAWAL), "we put the order on hold instead", never=("is cancelled", "will return"))
+    expect(order.mail(MailKind.NEW_WITHDRAWAL), "is being cancelled")
+
+
+def test_a_withdrawal_stops_a_waiting_invitation_to_collect() -> None:
+    with pytest.raises(SkippedError):
+        Order(delivery=COLLECTION).then(IN_FULL, "ready", STATEMENT).mail(MailKind.READY)
 
 
 def test_each_withdrawal_has_its_own_acknowledgement() -> None:

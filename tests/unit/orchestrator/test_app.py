@@ -66,7 +66,7 @@ class Shop:
         self.guide = FakeGuide()
         self.provider = FakeProvider()
         identities = Identities("a secret of some length")
-        checkout = Checkout(
+        self.checkout = checkout = Checkout(
             identities=identities,
             books=self.finder,
             verifier=self.verifier,

@@ -13,19 +13,20 @@ from werkzeug.test import TestResponse
 from orchestrator.status.anonymous_requests import STEP_S
 from orchestrator.storefront.order_forms import BURST
 from orchestrator.storefront.typed_form import TypedForm
-from order_queue.commands import EraseWithTexts
-from order_queue.completed.customer_changes import WITHDRAWALS_MAX
+from order_queue.commands import EraseWithTexts, FinishMail
+from order_queue.completed.customer_changes import OPEN_UNVERIFIED_MAX, WITHDRAWALS_MAX
 from order_queue.fulfilment.customer_servicer import CustomerServicer
 from tests.support.order_queue import NO_BOUNDS
 from tests.support.pseudo_locale import pseudo_locale, untranslated
 from tests.unit.orchestrator.customer_area import JULY_MS, Customer, main_of, text_of
 from tests.unit.orchestrator.fakes import fail_first
 from tests.unit.orchestrator.test_live_shop import SETTINGS
-from utils.domain.mail import MailKind
+from utils.domain.mail import MailKind, MailState
 from utils.domain.order_number import order_number
 from utils.rpc.errors import DeadlineExceeded, Unavailable
 
 ADA, EVE, UNKNOWN = "ada@example.com", "eve@example.com", order_number(777)
+PHONE = "+44 20 7946 0123"
 FORMS = ["/order", "/withdraw"]
 DOWN = Unavailable("no leader")
 
@@ -138,10 +139,12 @@ def test_a_shop_without_email_promises_none() -> None:
 
 
 def test_all_mistakes_are_marked_together_and_nothing_typed_is_lost(customer: Customer) -> None:
-    response = send(customer, "/withdraw", name=" ", number='1"2', email="ada@example", comment="</textarea>" * 50)
+    response = send(
+        customer, "/withdraw", name=" ", number='1"2', email="ada@example", phone="12", comment="</textarea>" * 50
+    )
     main = main_of(response)
     marked = re.findall(r'name="(\w+)"[^>]*order-\1-error" aria-invalid="true"', main)
-    assert (response.status_code, marked) == (400, ["name", "number", "email", "comment"])
+    assert (response.status_code, marked) == (400, ["name", "number", "email", "phone", "comment"])
     assert ('value="1&#34;2"' in main, main.count("&lt;/textarea&gt;"), customer.record.withdrawals) == (True, 50, ())
     assert main_of(send(customer, "/order", number="", email="")).count('aria-invalid="true"') == 2
 
@@ -166,6 +169,58 @@ def test_a_withdrawal_with_another_address_is_unverified_and_not_on_the_orders_p
     before = customer.reads()
     send(customer, "/withdraw", email=EVE)
     assert ([one.is_verified for one in customer.record.withdrawals], customer.reads()) == ([False], before)
+
+
+@pytest.mark.parametrize(
+    ("stored", "typed"),
+    [(PHONE, PHONE), (PHONE, "(020) 7946–0123"), (PHONE, "0044 2079460123"), ("020 7946 0123", "+44 (0)20 7946 0123")],
+)
+def test_the_orders_phone_number_verifies_a_withdrawal_despite_strangers(stored: str, typed: str) -> None:
+    customer = Customer().orders(user={"name": "Ada", "contact": stored}).pays()
+    for turn in range(OPEN_UNVERIFIED_MAX):
+        send(customer, "/withdraw", comment=str(turn))
+    review = send(customer, "/withdraw", step="review", phone=typed)
+    customer.client.post("/withdraw", data={**hidden_fields(review), "step": "confirm"})
+    assert (customer.record.is_withdrawn, f"Email address {ADA}" in customer.reads()) == (True, True)
+    assert MailKind.WITHDRAWAL in [mail.kind for mail in customer.record.mails]
+
+
+def test_another_phone_number_verifies_nothing_and_gets_the_same_response() -> None:
+    customer = Customer().orders(user={"name": "Ada", "contact": PHONE}).pays()
+    guesses = [(customer.number, "+44 20 7947 0123"), (customer.number, "7946 0123"), (UNKNOWN, PHONE)]
+    responses = set()
+    with mock.patch("time.time_ns", return_value=JULY_MS * 10**6):
+        for number, phone in (*guesses, (customer.number, PHONE)):
+            assert not customer.record.is_withdrawn
+            response = send(customer, "/withdraw", number=number, phone=phone)
+            responses.add((response.status_code, response.text.replace(number, "").replace(phone, "")))
+    assert [status for status, _ in responses] == [200]
+
+
+def test_a_shop_without_a_url_promises_no_link() -> None:
+    customer = Customer(replace(SETTINGS, url="")).orders()
+    for response in (customer.client.get("/order"), send(customer, "/order")):
+        assert ("We cannot send you the link" in response.text, "<form" in main_of(response)) == (True, False)
+    assert links_sent(customer) == 0
+
+
+@pytest.mark.parametrize("sends_email", [False, True])
+def test_an_order_from_a_time_without_email_gets_what_it_asks_for_once_email_is_on(sends_email: bool) -> None:
+    customer = Customer(sends_email=sends_email)
+    with mock.patch.object(customer.shop.checkout, "sends_email", False):
+        customer.orders().pays()
+    for path in FORMS:
+        send(customer, path)
+    assert [mail.kind for mail in customer.record.mails] == ["link", "withdrawal", "newWithdrawal"] * sends_email
+
+
+def test_a_repeat_is_promised_no_second_confirmation(customer: Customer) -> None:
+    path = f"{customer.path}/withdraw"
+    assert "We are sending a confirmation" in send(customer, path).text
+    customer.queue.commit(FinishMail(customer.order_id, len(customer.record.mails) - 2, MailState.SENT))
+    text = send(customer, path).text
+    assert ("You get no second confirmation" in text, "We are sending" in text) == (True, False)
+    assert "you may get no second confirmation" in send(customer, "/withdraw").text
 
 
 def test_the_orders_link_fills_in_the_form_and_verifies_it() -> None:
@@ -197,14 +252,16 @@ def test_an_outage_loses_no_text(customer: Customer, has_link: bool, call: str) 
     customer.queue.calls.clear()
     customer.queue.before = fail_first(1, call, DOWN)
     response = send(customer, path, comment="Only Emma")
-    assert (response.status_code, "We have not received your withdrawal" in response.text) == (503, True)
+    assert (response.status_code, "We could not confirm your withdrawal" in response.text) == (503, True)
     assert [part in response.text for part in ("Only Emma", "Ada L.", "unavailable.js")] == [True, True, False]
     assert send(customer, path, comment="Only Emma").status_code == 200
 
 
-def test_a_withdrawal_that_is_not_written_is_never_acknowledged(customer: Customer) -> None:
+def test_a_withdrawal_that_times_out_is_neither_acknowledged_nor_denied(customer: Customer) -> None:
     with mock.patch.object(customer.queue, "add_withdrawal", side_effect=DeadlineExceeded("slow")):
-        assert "We have not received your withdrawal" in send(customer, "/withdraw").text
+        text = text_of(send(customer, "/withdraw"))
+    assert re.search("We could not confirm your withdrawal .* send them again", text)
+    assert "received" not in text
 
 
 def test_everything_is_translated() -> None:
@@ -213,7 +270,11 @@ def test_everything_is_translated() -> None:
         responses = [
             send(customer, path, **changes)
             for path in (*FORMS, f"{customer.path}/withdraw")
-            for changes in ({"name": "", "number": "1", "email": "@"}, {"step": "review"}, {})
+            for changes in (
+                {"name": "", "number": "1", "email": "@", "phone": "1"},
+                {"step": "review", "phone": PHONE},
+                {},
+            )
         ]
         text = " ".join((*map(text_of, responses), customer.reads()))
     data = "Ada Lovelace St London Vereinigtes Königreich Book Standard INV UTC"

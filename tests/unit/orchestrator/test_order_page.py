@@ -32,6 +32,10 @@ def missing(text: str, *expected: str) -> list[str]:
     return [part for part in expected if part not in text]
 
 
+def withdraws(customer: Customer) -> str:
+    return text_of(customer.client.post(f"{customer.path}/withdraw", data={"name": "Ada", "step": "confirm"}))
+
+
 def test_an_unpaid_order_shows_its_books_amounts_address_and_how_to_pay() -> None:
     customer = Customer(replace(SETTINGS, tax=Tax("5.5"))).orders()
     assert not missing(
@@ -246,3 +250,22 @@ def test_a_cancellation_can_be_repeated_after_an_outage() -> None:
     response = customer.client.post(f"{customer.path}/cancel")
     assert (response.status_code, missing(response.text, "do not know yet", "Yes, cancel the order")) == (503, [])
     assert customer.client.post(f"{customer.path}/cancel").status_code == 303
+
+
+# The fake closes its payment page as soon as a request waits.
+@mock.patch("orchestrator.status.order_lookup._BILL_WAIT_S", 0)
+def test_no_refund_is_promised_while_a_card_payment_can_win_the_race() -> None:
+    customer = Customer().orders("stripe")
+    question = text_of(customer.client.get(f"{customer.path}/cancel"))
+    for text in (question, customer.has(events.CustomerCancel()).reads()):
+        assert ("The order then stands" in text, "we will return it" in text) == (True, False)
+    for text in (withdraws(customer), customer.reads()):
+        assert ("we put the order on hold instead" in text, "we will return it" in text) == (True, False)
+
+
+def test_a_withdrawn_order_is_not_offered_for_collection() -> None:
+    customer = Customer().orders(shippingMethod="Collection").pays()
+    customer.queue.commit(MarkReady(customer.order_id, Ready("owner", "list", JULY_MS), NO_BOUNDS))
+    withdraws(customer)
+    assert not re.search("eady for collection|Collect your books", customer.reads())
+    assert "readyAt" not in customer.shop.state(customer.order_id)

@@ -130,6 +130,14 @@ def test_a_withdrawal_cancels_an_unpaid_order(method: PaymentMethod) -> None:
     record = queue.commit(withdraw(), withdraw(), happens(events.Restocked())).record
     assert (record.bill.state, record.open_withdrawals, len(record.withdrawals)) == (BillState.LAPSED, (), 1)
     assert queue.send_mail() == ["withdrawal", "newWithdrawal", "lapsed"]
+    assert [finding.problem for finding in findings(record)] == [Problem.NOTICE]
+
+
+@pytest.mark.parametrize("is_verified", [False, True])
+def test_only_a_verified_withdrawal_from_a_lapsed_order_gets_a_notice(is_verified: bool) -> None:
+    queue = Queue(paid_cents=0)
+    record = queue.commit(happens(events.Cancel()), withdraw(is_verified=is_verified)).record
+    assert record.has_withdrawal_notice is is_verified
 
 
 def test_a_payment_that_wins_the_race_against_a_withdrawal_leaves_the_order_held() -> None:
@@ -137,6 +145,7 @@ def test_a_payment_that_wins_the_race_against_a_withdrawal_leaves_the_order_held
     assert queue.commit(withdraw()).record.bill.state is BillState.CLOSING
     assert queue.commit(happens(events.Received(TOTAL, "cs_1"))).record.bill.is_paid
     assert isinstance(queue.commit(SHIP), commands.ChangeRefused)
+    assert [finding.problem for finding in findings(queue.record)] == [Problem.WITHDRAWN]
 
 
 def test_unverified_withdrawals_only_alert_the_owner_and_never_block_the_customer() -> None:
@@ -256,8 +265,12 @@ def test_links_have_a_pause_and_a_total() -> None:
     assert sum(len(sent_after(turn * LINK_PAUSE_MS)) for turn in range(1, 50)) == LINKS_MAX - 1
 
 
-def test_an_order_without_email_gets_no_link() -> None:
-    assert Queue(PaymentMethod.CARD).commit(commands.SendLink(ID, AT_MS)).record.mails == ()
+def test_an_order_of_the_lab_gets_no_email() -> None:
+    queue = Harness()
+    queue.put(replace(words.order(1), from_lab=True), delivery=b"sealed")
+    queue.execute(ID)
+    withdrawal = commands.AddWithdrawal(ID, replace(withdraw().withdrawal, notify=True))
+    assert queue.commit(commands.SendLink(ID, AT_MS), withdrawal).record.mails == ()
 
 
 def test_only_the_features_of_version_13_need_it() -> None:
