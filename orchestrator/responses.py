@@ -94,6 +94,8 @@ def order_response(record: OrderRecord, settings: ShopSettings | None = DEMONSTR
         body["refund"] = refund_response(record.refund)
         if not internals:
             del body["refund"]["reason"]
+    if record.is_withdrawn:
+        body["withdrawn"] = True
     return body | _handover_response(record)
 
 

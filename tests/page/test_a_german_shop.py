@@ -162,6 +162,8 @@ def test_from_a_filtered_list_to_a_withdrawal(
     second.page.goto(shop.system.page_url)
     open_the_order(shop, second, number, email)
     withdraw(shop, second, number, email)
+    first.page.reload()
+    expect(hook(first.page, "bill")).to_contain_text("Wir haben Ihren Widerruf erhalten")
     for device in (first, second):
         device.page.context.close()
     assert first.defects + second.defects == []

@@ -34,6 +34,9 @@ function describe(order, state, amount) {
     case "due":
       return due(order, state, amount);
     case "paid":
+      if (state.withdrawn) {
+        return [_("We have received your withdrawal"), received, refunded, progress(order, state)];
+      }
       return [
         _("Thank you! Your order is paid"),
         state.taxCents && bill.paidCents === bill.amountCents

@@ -268,4 +268,5 @@ def test_a_withdrawn_order_is_not_offered_for_collection() -> None:
     customer.queue.commit(MarkReady(customer.order_id, Ready("owner", "list", JULY_MS), NO_BOUNDS))
     withdraws(customer)
     assert not re.search("eady for collection|Collect your books", customer.reads())
-    assert "readyAt" not in customer.shop.state(customer.order_id)
+    state = customer.shop.state(customer.order_id)
+    assert (state["withdrawn"], "readyAt" in state) == (True, False)
