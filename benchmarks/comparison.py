@@ -1,8 +1,13 @@
 """Compares the default bookstore with durable workflow engines, and with a plain shop as the limit.
 
+python -m benchmarks.comparison [--seconds N] [--runs N]
+
 The sides take turns. Each run starts its shop anew, so no other shop takes CPU time and the runs are independent.
+The command runs only the rivals that the goals name; benchmarks/checkout.py runs all. The last line is a JSON object.
 """
 
+import argparse
+import json
 import shutil
 import statistics
 from collections.abc import Callable, Mapping, Sequence
@@ -10,15 +15,34 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from functools import partial
 from importlib.util import find_spec
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 from benchmarks.figures import CLIENTS, IDLE_S, LABELS, Figures, Meter
-from benchmarks.shops import Shop, running_flask_shop, running_ours, running_plain_shop, running_temporal_shop
+from benchmarks.shops import (
+    Shop,
+    running_flask_shop,
+    running_ours,
+    running_plain_shop,
+    running_replicated_shop,
+    running_temporal_shop,
+)
 
 OURS: Final = "ours"
 WARM_UP_S: Final = 1.5
-# The goal: at least DBOS's throughput, and at most this many times its latency.
-LATENCY_RATIO_MAX: Final = 1.5
+
+
+@dataclass(frozen=True)
+class Goal:
+    """Bounds the ratio of our figure to a rival's."""
+
+    figure: str
+    rival: str
+    bound: Literal["at least", "at most"]
+    ratio: float
+
+
+# A commit waits for a second node on our side, so latency is compared with a rival whose commits do too.
+GOALS: Final = (Goal("orders_per_s", "dbos-steps", "at least", 1), Goal("p50_ms", "dbos-replicated", "at most", 1.25))
 
 
 @dataclass(frozen=True)
@@ -51,6 +75,13 @@ SIDES: Final = {
     "dbos-steps": Side(
         partial(running_flask_shop, "benchmarks.rivals.dbos_shop:with_steps"),
         "The same, but reserve and record are ordinary at-least-once steps, made idempotent in SQL.",
+        package="dbos",
+    ),
+    "dbos-replicated": Side(
+        partial(running_replicated_shop, "benchmarks.rivals.dbos_shop:with_steps"),
+        "Ordinary steps on a PostgreSQL with two standbys. Each commit waits until one of them has flushed it"
+        " (synchronous_standby_names = 'ANY 1 (...)'). Both were in the quorum before and after each run. Nothing"
+        " promotes a standby if the primary fails.",
         package="dbos",
     ),
     "temporal": Side(
@@ -90,7 +121,7 @@ def compare(rivals: Sequence[str], runs: int, seconds: float) -> dict[str, Any]:
             if meter.errors:
                 raise RuntimeError(f"{meter.errors} requests to {name} failed")
             shown = "  ".join(f"{figure} {value:.1f}" for figure, value in found[name][-1].totals.items())
-            print(f"run {run + 1}, {name:<11} {shown}", flush=True)
+            print(f"run {run + 1}, {name:<15} {shown}", flush=True)
     medians = {name: _medians([one.totals for one in figures]) for name, figures in found.items()}
     services = {
         figure: _medians([one.by_service.get(figure, {}) for one in found[OURS]])
@@ -102,8 +133,8 @@ def compare(rivals: Sequence[str], runs: int, seconds: float) -> dict[str, Any]:
     for name in names:
         print(f"{name}: {SIDES[name].description}")
     print(_ALL_RIVALS)
-    goal = {name: _verdict(name, medians[OURS], medians[name]) for name in names if SIDES[name].package == "dbos"}
-    return {"medians": medians, "ours_by_service": services, "goal": goal}
+    goals = {goal.rival: verdict(goal, found[OURS], found[goal.rival]) for goal in GOALS if goal.rival in found}
+    return {"medians": medians, "ours_by_service": services, "goal": goals}
 
 
 def _medians(runs: Sequence[Mapping[str, float]]) -> dict[str, float]:
@@ -111,25 +142,45 @@ def _medians(runs: Sequence[Mapping[str, float]]) -> dict[str, float]:
 
 
 def _print_table(medians: Mapping[str, Mapping[str, float]], services: Mapping[str, Mapping[str, float]]) -> None:
-    print(" " * 34 + "".join(f"{name:>12}" for name in medians))
+    print(" " * 34 + "".join(f"{name:>17}" for name in medians))
     for figure, label in LABELS.items():
         if figure not in medians[OURS]:
             print(f"{label:<34}  this operating system does not count them")
             continue
-        print(f"{label:<34}" + "".join(f"{side[figure]:>12.1f}" for side in medians.values()))
+        print(f"{label:<34}" + "".join(f"{side[figure]:>17.1f}" for side in medians.values()))
     print(f"\n{'ours, by service':<34}" + "".join(f"{figure:>18}" for figure in services))
     for service in sorted(services["cpu_ms"], key=lambda name: -services["cpu_ms"][name]):
         print(f"{service:<34}" + "".join(f"{amounts[service]:>18.2f}" for amounts in services.values()))
     print()
 
 
-def _verdict(name: str, ours: Mapping[str, float], theirs: Mapping[str, float]) -> dict[str, float]:
-    """Prints and returns our ratios to a DBOS shop, and whether they meet the goal."""
-    ratios = {figure: ours[figure] / theirs[figure] for figure in ours if theirs[figure]}
-    is_met = ratios["orders_per_s"] >= 1 and ratios["p50_ms"] <= LATENCY_RATIO_MAX
+def verdict(goal: Goal, ours: Sequence[Figures], theirs: Sequence[Figures]) -> dict[str, float]:
+    """Prints and returns the median and the range of the runs' ratios, and whether the median meets the goal.
+
+    Dividing within each run cancels slow changes of the machine's speed. The range of five independent ratios is a 94 %
+    confidence interval for their median, whatever their distribution.
+    """
+    ratios = [our.totals[goal.figure] / their.totals[goal.figure] for our, their in zip(ours, theirs, strict=True)]
+    median, low, high = statistics.median(ratios), min(ratios), max(ratios)
+    is_met = median >= goal.ratio if goal.bound == "at least" else median <= goal.ratio
     print(
-        f"Ours has {ratios['orders_per_s']:.2f} times the orders/s of {name} (goal: at least 1),"
-        f" {ratios['p50_ms']:.2f} times its latency (goal: at most {LATENCY_RATIO_MAX}), and {ratios['cpu_ms']:.2f}"
-        f" times its CPU time. The goal is {'met' if is_met else 'missed'}."
+        f"{LABELS[goal.figure]}: ours / {goal.rival} = {median:.2f} (median of {len(ratios)} runs, range {low:.2f} to"
+        f" {high:.2f}). The goal of {goal.bound} {goal.ratio:g} is {'met' if is_met else 'missed'}."
     )
-    return {figure: round(ratio, 3) for figure, ratio in ratios.items()} | {"is_met": is_met}
+    return {goal.figure: round(median, 3), "low": round(low, 3), "high": round(high, 3), "is_met": is_met}
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.comparison", description=__doc__.splitlines()[0])
+    parser.add_argument("--seconds", type=float, default=10.0, help="the duration under load; one client runs for half")
+    parser.add_argument("--runs", type=int, default=5, help="how often each side is measured")
+    arguments = parser.parse_args()
+    rivals = [goal.rival for goal in GOALS]
+    for name in rivals:
+        if why := SIDES[name].why_skipped():
+            parser.error(why)
+    print(json.dumps(compare(rivals, max(1, arguments.runs), arguments.seconds)))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,5 +1,6 @@
 """Starts and pauses processes for a benchmark, and measures their CPU time and wake-ups."""
 
+import signal
 import subprocess
 import time
 from collections import defaultdict
@@ -36,7 +37,11 @@ def running_postgres(directory: Path) -> Iterator[tuple[str, subprocess.Popen[by
     [port] = free_ports((POSTGRES,)).values()
     server = postgres.prepare(directory, port)
     with running(server.command, server.environment, directory / "postgres.log") as process:
-        yield postgres.database_url(directory, port), process
+        try:
+            yield postgres.database_url(directory, port), process
+        finally:
+            # A fast shutdown. After SIGTERM alone, the server would wait for a commit whose standbys are gone.
+            process.send_signal(signal.SIGINT)
 
 
 def wait_until(is_ready: Callable[[], object], processes: Sequence[subprocess.Popen[bytes]]) -> None:

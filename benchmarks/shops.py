@@ -16,6 +16,7 @@ import psycopg
 from benchmarks.costs import service_of, settle
 from benchmarks.drive import APPROVED, COPIES, TITLES, running_bookstore
 from benchmarks.processes import running, running_postgres, wait_until
+from benchmarks.standbys import running_standbys
 from benchmarks.store import create_tables
 from bookstore.launcher import postgres
 from bookstore.launcher.system import HOST, ORCHESTRATOR, POSTGRES, QUEUE_NODES, free_ports
@@ -83,6 +84,17 @@ def running_flask_shop(factory: str) -> Iterator[Shop]:
 
 
 @contextmanager
+def running_replicated_shop(factory: str) -> Iterator[Shop]:
+    """Is `running_flask_shop` with two synchronous standbys."""
+    with (
+        _running_store() as store,
+        running_standbys(store.directory, store.url) as standbys,
+        _serving(factory, store, dict.fromkeys(standbys, "standby")) as shop,
+    ):
+        yield shop
+
+
+@contextmanager
 def running_temporal_shop() -> Iterator[Shop]:
     """Also runs Temporal's development server, which keeps its state in an SQLite file, and a worker."""
     module = "benchmarks.rivals.temporal_shop"
@@ -133,8 +145,8 @@ def _running_store() -> Iterator[_Store]:
         try:
             yield _Store(Path(directory), url, database.pid)
         except Exception as error:
-            for log in Path(directory).glob("*.log"):
-                error.add_note(f"The end of {log.name}:\n{log.read_text(errors='replace')[-2_000:]}")
+            for log in Path(directory).rglob("*.log"):
+                error.add_note(f"The end of {log.relative_to(directory)}:\n{log.read_text(errors='replace')[-2_000:]}")
             raise
 
 

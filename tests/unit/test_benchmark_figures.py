@@ -9,6 +9,7 @@ import pytest
 
 from benchmarks import figures
 from benchmarks.against import ratio_with_interval
+from benchmarks.comparison import GOALS, verdict
 from benchmarks.drive import LoadPhase
 from benchmarks.processes import Usage, growth, paused
 from benchmarks.shops import Shop
@@ -95,6 +96,17 @@ def test_a_shop_must_have_stored_and_sold_what_it_approved(
     else:
         with pytest.raises(RuntimeError, match="the shop approved"):
             meter.check(timeout_s=0)
+
+
+def test_a_goal_is_judged_by_the_median_of_the_ratios_within_each_run() -> None:
+    def runs(*values: float) -> list[figures.Figures]:
+        return [figures.Figures({"orders_per_s": value, "p50_ms": value}) for value in values]
+
+    # The ratio of the medians would be 1.
+    ours, theirs = runs(13, 20, 40), runs(10, 40, 20)
+    throughput, latency = (verdict(goal, ours, theirs) for goal in GOALS)
+    assert throughput == {"orders_per_s": 1.3, "low": 0.5, "high": 2, "is_met": True}
+    assert latency == {"p50_ms": 1.3, "low": 0.5, "high": 2, "is_met": False}
 
 
 def test_the_interval_of_a_ratio_is_that_of_a_paired_t_test() -> None:
