@@ -1,5 +1,5 @@
 # Each target installs what it needs. It requires only Python 3.11+, make and a package registry.
-.PHONY: bench-ratios bench-against bench-catalogue bench-orders bench-pages bench-growth bench-telemetry sbom audit help setup up down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-outages chaos-compose chaos-machines last-copy sim mutants planted model linearizability golden messages
+.PHONY: bench-ratios bench-rush bench-against bench-catalogue bench-orders bench-pages bench-growth bench-telemetry sbom audit help setup up down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-outages chaos-compose chaos-machines last-copy sim mutants planted model linearizability golden messages
 .DEFAULT_GOAL := help
 
 export UV_PYTHON_DOWNLOADS := never
@@ -106,6 +106,9 @@ bench: setup ## Measures how fast a bookstore takes orders and what they cost, b
 bench-ratios: setup ## Measures only orders/s against DBOS, and latency against replicated DBOS (SECONDS=n, RUNS=n)
 	@$(SYNC) --group rivals
 	@$(PYTHON) -m benchmarks.comparison $(if $(SECONDS),--seconds $(SECONDS)) $(if $(RUNS),--runs $(RUNS))
+
+bench-rush: setup ## Lets 1,000 buyers order 100 copies concurrently, and checks that exactly 100 are sold
+	@$(PYTHON) -m benchmarks.rush
 
 bench-against: setup ## Compares the speed of other commits and this checkout, each with the previous one (COMMIT="id ...", ROUNDS=n)
 	@$(PYTHON) -m benchmarks.against $(or $(COMMIT),HEAD) $(if $(ROUNDS),--rounds $(ROUNDS))

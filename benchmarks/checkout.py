@@ -4,8 +4,8 @@ python -m benchmarks.checkout [--seconds N] [--cluster-nodes N ...] [--runs N] [
 
 First runs 1, 8 and 32 clients against a plain shop (benchmarks/plain_shop.py), then against bookstores with clusters of
 1, 3 and 5 nodes. Each client waits for its order's final status. Prints throughput and latency, and the RPCs, log
-entries, fsyncs and CPU time per order. Then compares the default bookstore with its rivals (benchmarks/comparison.py).
-The last line is a JSON object. Run the benchmark on an otherwise idle machine.
+entries, fsyncs and CPU time per order. Then runs a rush (benchmarks/rush.py), and compares the default bookstore with
+its rivals (benchmarks/comparison.py). The last line is a JSON object. Run the benchmark on an otherwise idle machine.
 """
 
 import argparse
@@ -17,7 +17,7 @@ from typing import Any
 import httpx
 import psutil
 
-from benchmarks import comparison
+from benchmarks import comparison, rush
 from benchmarks.costs import costs_of, cpu_total_ms, settle, usage
 from benchmarks.drive import FINAL_STATUSES, REQUEST_TIMEOUT_S, LoadPhase, drive, running_bookstore
 from benchmarks.processes import cpu_ms
@@ -150,8 +150,11 @@ def main() -> None:
         f"The plain shop has {compared['orders_per_s']} times the throughput with {CLIENTS[-1]} clients. The bookstore"
         f" has {compared['p50_ms']} times the latency with one client, and {compared['cpu_ms']} times the CPU cost."
     )
+    rushed = rush.measure(arguments.seconds)
     sides = comparison.compare(arguments.rivals, max(1, arguments.runs), arguments.seconds)
-    print(json.dumps({"cluster_nodes": results, "plain": plain, "ratios": compared, "comparison": sides}))
+    print(
+        json.dumps({"cluster_nodes": results, "plain": plain, "ratios": compared, "rush": rushed, "comparison": sides})
+    )
 
 
 if __name__ == "__main__":

@@ -20,6 +20,7 @@ from benchmarks.standbys import running_standbys
 from benchmarks.store import create_tables
 from bookstore.launcher import postgres
 from bookstore.launcher.system import HOST, ORCHESTRATOR, POSTGRES, QUEUE_NODES, free_ports
+from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import RPC_TIMEOUT_S, database_of, runtime, with_channel
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import stock_key
@@ -45,6 +46,12 @@ class Shop:
 @contextmanager
 def running_ours() -> Iterator[Shop]:
     """Runs the bookstore of the current directory, with default settings."""
+    with running_bookstore() as system:
+        yield our_shop(system)
+
+
+def our_shop(system: RunningSystem) -> Shop:
+    """Prepares a bookstore from `running_bookstore` for measurements."""
 
     async def count_sold(database: DatabaseClient) -> int:
         entries = [await database.read(stock_key(title), timeout_s=RPC_TIMEOUT_S) for title in TITLES]
@@ -56,20 +63,19 @@ def running_ours() -> Iterator[Shop]:
         with suppress(Unimplemented):
             await stub.SumEntries(SumSalesRequest(boundaries_ms=[0, 1]), timeout=RPC_TIMEOUT_S)
 
-    with running_bookstore() as system:
-        # The owner's first report opens the ledger, and only then does each order store its entries.
-        queue_nodes = [system.address(node) for node in QUEUE_NODES]
-        runtime().run(with_channel(lambda: ClusterChannel(queue_nodes), open_ledger))
-        settle(system)
-        state = system.state
-        url = postgres.database_url(system.data_directory, state.process(POSTGRES).port)
-        services = {system.pid(process.name): service_of(process.name) for process in state.processes}
-        yield Shop(
-            state.process(ORCHESTRATOR).port,
-            {state.pid: "launcher", **services},
-            lambda: set(_column(url, "SELECT order_id FROM order_records WHERE state = %s", "approved")),
-            lambda: runtime().run(with_channel(lambda: database_of(system), count_sold)),
-        )
+    # The owner's first report opens the ledger, and only then does each order store its entries.
+    queue_nodes = [system.address(node) for node in QUEUE_NODES]
+    runtime().run(with_channel(lambda: ClusterChannel(queue_nodes), open_ledger))
+    settle(system)
+    state = system.state
+    url = postgres.database_url(system.data_directory, state.process(POSTGRES).port)
+    services = {system.pid(process.name): service_of(process.name) for process in state.processes}
+    return Shop(
+        state.process(ORCHESTRATOR).port,
+        {state.pid: "launcher", **services},
+        lambda: set(_column(url, "SELECT order_id FROM order_records WHERE state = %s", "approved")),
+        lambda: runtime().run(with_channel(lambda: database_of(system), count_sold)),
+    )
 
 
 def running_plain_shop() -> AbstractContextManager[Shop]:

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 import psutil
 import pytest
 
-from benchmarks import figures
+from benchmarks import figures, rush
 from benchmarks.against import ratio_with_interval
 from benchmarks.comparison import GOALS, verdict
-from benchmarks.drive import LoadPhase
+from benchmarks.drive import APPROVED, REJECTED, LoadPhase
 from benchmarks.processes import Usage, growth, paused
 from benchmarks.shops import Shop
 from tests.support.waiting import eventually
@@ -96,6 +96,30 @@ def test_a_shop_must_have_stored_and_sold_what_it_approved(
     else:
         with pytest.raises(RuntimeError, match="the shop approved"):
             meter.check(timeout_s=0)
+
+
+@pytest.mark.parametrize(
+    ("approved", "other", "stored", "sold", "error"),
+    [
+        ("ab", REJECTED, "ab", 2, ""),
+        ("ab", "ConnectionResetError", "ab", 2, "1 buyers got no final response"),
+        ("abc", REJECTED, "abc", 3, "approved 3"),
+        ("a", REJECTED, "a", 1, "approved 1"),
+        ("ab", REJECTED, "ab", 1, "sold 1"),
+        ("ab", REJECTED, "ac", 2, "2 orders are only"),
+        ("aa", REJECTED, "a", 2, "stored 1"),
+    ],
+)
+def test_a_rush_must_sell_every_copy_once_and_respond_to_every_buyer(
+    monkeypatch: pytest.MonkeyPatch, *, approved: str, other: str, stored: str, sold: int, error: str
+) -> None:
+    monkeypatch.setattr(rush, "COPIES", 2)
+    purchases = [*(rush.Purchase(APPROVED, order_id) for order_id in approved), rush.Purchase(other)]
+    if error:
+        with pytest.raises(RuntimeError, match=error):
+            rush.check(purchases, set(stored), sold)
+    else:
+        rush.check(purchases, set(stored), sold)
 
 
 def test_a_goal_is_judged_by_the_median_of_the_ratios_within_each_run() -> None:
