@@ -15,7 +15,7 @@ UV := $(shell command -v uv 2>/dev/null || echo $(VENV)-uv/bin/uv)
 SYNC = "$(UV)" sync --quiet --locked --python "$$(python3 -c 'import sys; print(sys.executable)')"
 
 help: ## Shows what each target does
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## (.*)/\1|\2/' | awk -F'|' '{printf "  make %-16s %s\n", $$1, $$2}'
+	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## (.*)/\1|\2/' | awk -F'|' '{printf "  make %-17s %s\n", $$1, $$2}'
 
 setup: $(VENV)/.complete ## Installs Python packages and PostgreSQL into .venv
 
@@ -61,9 +61,37 @@ INTEGRATION_TESTS := \
 test-integration: setup ## Tests services together, the page in a browser, and faults; CI runs this fixed selection
 	@$(PYTEST) -n 3 -m "not slow" $(INTEGRATION_TESTS)
 
-test-all: setup ## Runs every test that 'make test' leaves out, with containers: about an hour
+test-all: setup ## Runs every test that 'make test' leaves out, with containers: over an hour, or in the parts below
 	@echo "Testing services together, the page, faults and containers; the first images take minutes to build..."
 	@$(PYTEST) -n 3 $(addprefix --ignore=,$(FIRST_TESTS)) tests
+
+# Run the parts one after the other, because some bind the same ports. tests/unit/test_suite_parts.py checks that they
+# add up to `test-all`.
+.PHONY: test-all-services test-all-e2e test-all-browser test-all-faults test-all-model test-all-deploy test-all-compose test-all-variants
+
+test-all-services: setup ## Part of test-all: services together, stored formats, secrets, telemetry and the benchmark's rivals
+	@$(PYTEST) -n 3 tests/integration tests/formats tests/secrets tests/telemetry tests/benchmarks
+
+test-all-e2e: setup ## Part of test-all: whole bookstores, through the API and the commands
+	@$(PYTEST) -n 3 tests/e2e
+
+test-all-browser: setup ## Part of test-all: the storefront, the back office and the lab in a browser
+	@$(PYTEST) -n 3 tests/page tests/lab
+
+test-all-faults: setup ## Part of test-all: chaos, linearizability, simulation and mutation testing
+	@$(PYTEST) -n 3 tests/chaos tests/linearizability tests/machines tests/orders tests/simulation
+
+test-all-model: setup ## Part of test-all: model checking, with the long scenarios
+	@$(PYTEST) -n 3 tests/model
+
+test-all-deploy: setup ## Part of test-all: images, HTTPS, Swarm and Kubernetes
+	@$(PYTEST) -n 3 tests/deploy
+
+test-all-compose: setup ## Part of test-all: the default Compose project, with its faults
+	@$(PYTEST) -n 3 tests/containers
+
+test-all-variants: setup ## Part of test-all: Compose with the other elections, and a restored shop
+	@$(PYTEST) -n 3 tests/containers_by_bully tests/containers_by_etcd tests/containers_restored
 
 test-fast: setup ## Runs the tests that start no whole bookstore, for daily work
 	@$(PYTHON) -m pytest -n 2 -m "not system and not slow"

@@ -1,0 +1,40 @@
+"""Someone who runs `make test` and every part of `make test-all` must have run every test, and none twice."""
+
+import re
+import shlex
+import subprocess
+from collections import Counter
+from pathlib import Path
+
+ROOT = Path(__file__).parents[2]
+# These are pytest's default patterns.
+TEST_FILES = [*(ROOT / "tests").rglob("test_*.py"), *(ROOT / "tests").rglob("*_test.py")]
+
+
+def make(*arguments: str) -> str:
+    return subprocess.run(["make", *arguments], cwd=ROOT, capture_output=True, text=True, check=True).stdout
+
+
+def files_of(target: str) -> Counter[Path]:
+    """Reads the target's pytest command, because collecting the tests would import all of them."""
+    [command] = re.findall(r" -m pytest .* -n \d+ (.*)", make("--dry-run", "--old-file=setup", target))
+    files: Counter[Path] = Counter()
+    ignored: list[Path] = []
+    for argument in shlex.split(command):
+        path = ROOT / argument.removeprefix("--ignore=")
+        assert path.exists(), f"{target} must select tests by path alone, but has {argument}"
+        found = [file for file in TEST_FILES if file.is_relative_to(path)]
+        if argument.startswith("--ignore="):
+            ignored += found
+        else:
+            files.update(found)
+    return Counter({file: count for file, count in files.items() if file not in ignored})
+
+
+def test_make_test_and_make_test_all_run_every_test_file_once() -> None:
+    assert files_of("test") + files_of("test-all") == Counter(TEST_FILES)
+
+
+def test_the_parts_that_make_help_lists_run_every_file_of_test_all_once() -> None:
+    parts = re.findall(r"^ +make (test-all-\S+)", make("help"), re.MULTILINE)
+    assert sum(map(files_of, parts), Counter[Path]()) == files_of("test-all")
