@@ -24,6 +24,7 @@ SERVED = {
     "bookstore.v1.FulfilmentService": ("order_queue",),
     "bookstore.v1.ArchiveService": ("order_queue",),
     "bookstore.v1.BillService": ("order_queue",),
+    "bookstore.v1.CustomerService": ("order_queue",),
     "bookstore.v1.OutboxService": ("order_queue",),
     "bookstore.v1.ProviderService": ("payment",),
     "bookstore.v1.ParticipantService": ("db_node", "payment"),

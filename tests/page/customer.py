@@ -22,6 +22,7 @@ from playwright.sync_api import Browser, Error, Locator, Page, Route, expect
 from bookstore.launcher.system import ORCHESTRATOR
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import RPC_TIMEOUT_S, runtime
+from tests.page.visit import shown_total, wait_for_scripts
 from tests.support.chromium import TIMEOUT_MS, hook
 from tests.support.shop import captures, stock
 from tests.support.waiting import eventually
@@ -136,7 +137,7 @@ class Customer:
 
     def _wait_until_idle(self, tab: Page) -> None:
         """Waits until the page has loaded the prices and the outcome of every order."""
-        expect(tab.locator(".book").first).to_be_visible()
+        wait_for_scripts(tab)
         expect(hook(tab, "submit-button")).not_to_have_class(re.compile(r"\bloading\b"))
         waiting = _order_messages(tab).filter(has_text=re.compile("Processing|Checking|keep checking"))
         expect(waiting).to_have_count(0)
@@ -175,7 +176,7 @@ class Customer:
 
     def _press(self, tab: Page) -> None:
         hook(tab, "terms-accepted").check()
-        self._seen_cents = _cents(tab.locator("#total").inner_text())
+        self._seen_cents = _cents(shown_total(tab))
         hook(tab, "submit-button").click(no_wait_after=True)
 
     def _reload(self) -> None:

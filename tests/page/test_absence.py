@@ -79,7 +79,7 @@ def test_lost_response_is_recovered_and_the_order_link_works_in_another_browser(
     order_id = expect_approved(page)
     assert len(posted.orders) == 1
     assert in_thread(lambda: captures(system)).keys() - before == {order_id}
-    link = hook(page, "alert-success").get_by_role("link").get_attribute("href")
+    link = hook(page, "alert-success").get_by_role("link", name=order_id).get_attribute("href")
     other = new_page(browser)
     other.goto(f"{system.page_url}/{link}")
     panel = other.locator("#earlier-orders")

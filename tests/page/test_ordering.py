@@ -8,7 +8,7 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from bookstore.testing.running import RunningSystem
-from tests.page.visit import Posted, expect_approved, expect_rejected, open_shop, order, shown_stock
+from tests.page.visit import Posted, expect_approved, expect_rejected, open_shop, order, shown_stock, shown_total
 from tests.support.chromium import hook, needs_chromium
 from tests.support.shop import captures, stock
 
@@ -21,7 +21,7 @@ def test_order_is_approved_with_confirmation_and_books_to_read_next(
     page: Page, system: RunningSystem, in_thread: Callable[..., Any]
 ) -> None:
     before = shown_stock(page, "Book B")
-    total = page.locator("#total").inner_text()
+    total = shown_total(page)
     order(page)
     order_id = expect_approved(page)
     success = hook(page, "alert-success")

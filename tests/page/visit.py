@@ -18,7 +18,7 @@ class Shop(Protocol):
 
 
 def open_shop(browser: Browser, system: Shop, basket: dict[str, int] | None = None, **options: Any) -> Page:
-    """Opens the storefront in a new browser context and waits for the books to appear.
+    """Opens the storefront in a new browser context and waits until it works.
 
     `basket` maps titles to quantities. It is written to localStorage in the old format, which has no book ids.
     """
@@ -27,8 +27,20 @@ def open_shop(browser: Browser, system: Shop, basket: dict[str, int] | None = No
         lines = json.dumps([{"title": title, "quantity": quantity} for title, quantity in basket.items()])
         page.add_init_script(f"localStorage.setItem('bookstore.basket', {json.dumps(lines)})")
     page.goto(system.page_url)
-    expect(page.locator(".book").first).to_be_visible()
+    wait_for_scripts(page)
     return page
+
+
+def wait_for_scripts(page: Page) -> None:
+    """The server renders the books, so they appear before the scripts have started, and before any checkout works."""
+    expect(page.locator(".book .add-button:enabled").first).to_be_visible()
+    expect(page.locator("#submit-label:empty")).to_have_count(0)
+
+
+def shown_total(page: Page) -> str:
+    total = page.locator("#total")
+    expect(total).to_have_text(re.compile(r"\d"))
+    return total.inner_text()
 
 
 def defects_of(page: Page) -> list[str]:

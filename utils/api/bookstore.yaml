@@ -1218,7 +1218,7 @@ components:
           additionalProperties: {type: integer, minimum: 0}
         refund: {$ref: "#/components/schemas/Refund"}
         withdrawn:
-          description: Present while the shop has not dealt with the customer's withdrawal from a paid order.
+          description: Present while the shop has not dealt with the customer's withdrawal.
           const: true
         sentAt:
           description: When the shop marked the order as shipped. Absent until then, and if the customer collected it.

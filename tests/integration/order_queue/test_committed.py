@@ -29,7 +29,7 @@ from utils.rpc.errors import Unavailable
 # The columns that version 7 of the table lacks.
 NEW_COLUMNS = (
     "committed_copies", "changing_copies", "copies_index", "entries", "ready", "note", "implied_entries",
-    "is_simulated", "entry_times", "is_to_be_packed", "is_ready", "ledger_index",
+    "is_simulated", "entry_times", "is_to_be_packed", "is_ready", "ledger_index", "withdrawals",
 )  # fmt: skip
 
 
