@@ -11,7 +11,7 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from bookstore.testing.running import RunningSystem
-from tests.page.visit import expect_approved, expect_rejected, open_shop, order, violations
+from tests.page.visit import expect_approved, expect_rejected, open_shop, order, shown_total, violations
 from tests.support.chromium import needs_chromium
 
 pytestmark = [pytest.mark.system, needs_chromium]
@@ -61,6 +61,7 @@ def rejected(page: Page) -> None:
 def book_page(page: Page) -> None:
     page.locator("#book-list").get_by_role("link", name="Harry Potter", exact=True).click()
     expect(page.locator("#similar .book").first).to_be_visible()
+    shown_total(page)
 
 
 def unknown_book(page: Page) -> None:
