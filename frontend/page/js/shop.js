@@ -139,6 +139,8 @@ async function besideThePage() {
 async function responds(url, options = {}) {
   try {
     const response = await fetch(url, { ...options, signal: AbortSignal.timeout(CONTACT_MS), cache: "no-store" });
+    // A body that nobody reads would hold its connection until the timeout aborts it.
+    await response.blob();
     return response.type === "opaque" || response.headers.get("Content-Type") === "application/json";
   } catch {
     return false;
