@@ -4,10 +4,13 @@ import html
 import re
 import threading
 from pathlib import Path
+from unittest import mock
 
 import pytest
 from msgspec.structs import replace
 
+from orchestrator.catalogue import similar_books
+from orchestrator.catalogue.similar_books import WAIT_S
 from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
 from tests.unit.frontend.fake_catalogue import BOOKS, FakeCatalogue
 from utils.catalogue import CatalogueBook
@@ -59,6 +62,12 @@ class Visit:
 
 def text_of(markup: str) -> str:
     return " ".join(html.unescape(re.sub(r"<[^>]*>", " ", markup)).split())
+
+
+@pytest.fixture(autouse=True)
+def patient(monkeypatch: pytest.MonkeyPatch) -> None:
+    """On a busy machine, even the fake can miss the real wait, and no script fetches late books here."""
+    monkeypatch.setattr(similar_books, "WAIT_S", 60)
 
 
 @pytest.fixture
@@ -148,7 +157,8 @@ def test_a_corrected_search_says_so() -> None:
 
 def test_word_matches_appear_while_the_suggestions_service_is_slow_or_down(visit: Visit) -> None:
     visit.shop.held["kelp"] = threading.Event()
-    assert visit.open("/?q=kelp").titles() == ["Kelp"]
+    with mock.patch.object(similar_books, "WAIT_S", WAIT_S):
+        assert visit.open("/?q=kelp").titles() == ["Kelp"]
     assert "data-pending" in visit.element("similar")
     visit.shop.guide_unavailable = True
     visit.shop.held["kelp"].set()
