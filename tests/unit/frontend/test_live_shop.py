@@ -110,6 +110,8 @@ def test_basket_mistakes_and_bill_are_translated(page: Page, shop: FakeOrchestra
     with pseudo_locale() as locale:
         shop.settings = replace(SETTINGS, locale=locale)
         page.reload()
+        # The button is disabled while the total loads, which can begin in the middle of a click.
+        expect(page.locator("#total")).to_have_text("14,90 £")
         press(page)
         expect(hook(page, "alert-error")).to_contain_text(pseudo("Please check your details"))
         assert untranslated(page.locator("main").inner_text(), data) == []
