@@ -166,6 +166,8 @@ def test_page_works_behind_a_single_origin_proxy(browser: Browser, system: Runni
     page.goto(f"https://{PUBLIC_NAME}/")
     order(page)
     expect_approved(page)
+    # A cover may still be loading, and its handler's error would fail the next test.
+    page.unroute_all(behavior="ignoreErrors")
     page.context.close()
 
 
