@@ -56,15 +56,21 @@ def test_nothing_moves_while_books_and_prices_arrive(
     page = new_page(browser, viewport={"width": width, "height": 844})
     page.add_init_script(WATCH_MOVES)
     held: list[Route] = []
+    is_released = False
 
     def hold(route: Route) -> None:
-        held.append(route)
+        if is_released:
+            route.continue_()
+        else:
+            held.append(route)
 
     page.route(re.compile(r"/books\?"), hold)
     with page.expect_request(re.compile(r"/books\?")):
         page.goto(url)
     expect(page.locator("#total")).to_have_text("–")
-    held[0].continue_()
+    is_released = True
+    for route in held:
+        route.continue_()
     expect(page.locator("#total")).to_have_text("€42.00")
     expect(page.locator("#recommended")).to_be_visible()
     assert page.evaluate(MOVES) == []
@@ -77,16 +83,20 @@ def test_nothing_moves_while_the_page_itself_arrives(browser: Browser, url: str,
     page.goto(f"{url}healthz")
     page.evaluate(WATCH_MOVES)
     html = re.sub(r"<script.*?</script>", "", httpx.get(url, trust_env=False).text)
-    # Simulate a slow network: write the page in pieces, and let the browser draw a frame after each piece.
+    # The parser may pause at any tag. Let the browser draw a frame at each tag on the screen, and after every line.
     page.evaluate(
         """async (pieces) => {
             for (const piece of pieces) {
                 document.write(piece);
-                await new Promise(requestAnimationFrame);
+                const last = [...document.querySelectorAll("*")].at(-1);
+                const isOnScreen = last?.checkVisibility() && last.getBoundingClientRect().top < innerHeight;
+                if (isOnScreen || piece.startsWith("\\n")) {
+                    await new Promise(requestAnimationFrame);
+                }
             }
             document.close();
         }""",
-        re.split(r"(?<=>)\n", html),
+        re.split(r"(?<=>)", html),
     )
     assert page.locator(".masthead").is_visible()
     assert page.evaluate(MOVES) == []
