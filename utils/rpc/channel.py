@@ -272,12 +272,14 @@ class _Stream:
             for part in await self._outbox.take():
                 batch.MergeFrom(part)
             count("rpc.client.messages")
+            # Decide before the write. A call that begins during it may follow this batch's response, and must not wait.
+            lingers = self._linger_s and self._is_busy()
             try:
                 await self._exchange.write(batch)
             except asyncio.InvalidStateError:
                 # gRPC raises this error once the stream has closed. `_read` reports why the stream closed.
                 await asyncio.Event().wait()
-            if self._linger_s and self._is_busy():
+            if lingers:
                 await asyncio.sleep(self._linger_s)
 
     def _is_busy(self) -> bool:
