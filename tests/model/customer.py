@@ -1,10 +1,10 @@
-"""The customer's view: what a client can observe once the queue has the result of its order.
+"""The customer's view: what a client can observe once it has been told the result of its order.
 
 Reads of the order and of the stock are linearizable and change nothing. Checking them in every state therefore covers
 every moment at which a client could read.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from tests.model.invariants import Fault
 from tests.model.messages import DATABASE, PAYMENT, Standing
@@ -13,6 +13,7 @@ from utils.two_phase_commit.actions import Complete, OrderDecision
 
 FIRST_ANSWER_STANDS = "the first answer stands"
 READ_YOUR_PURCHASE = "read your purchase"
+READ_YOUR_ORDER = "read your order"
 
 
 def check_customers(
@@ -20,8 +21,10 @@ def check_customers(
     decisions: Mapping[str, OrderDecision | None],
     results: Mapping[str, Complete | None],
     standings: Mapping[str, Mapping[str, Standing]],
+    early_answers: Iterable[Complete],
 ) -> Fault | None:
-    answers = {order_id: result for order_id, result in results.items() if result is not None}
+    """`results` is what the queue has stored. `early_answers` reach the customer whether they are stored or not."""
+    answers = {answer.order_id: answer for answer in (*early_answers, *results.values()) if answer is not None}
     for order_id, answer in answers.items():
         there = {name: of[order_id] for name, of in standings.items()}
         if what := _contradiction(answer, decisions[order_id], there):
@@ -34,6 +37,9 @@ def check_customers(
     if stock > copies - len(purchases):
         what = f"{len(purchases)} of {copies} copies are confirmed as sold, but the customer reads a stock of {stock}"
         return Fault(READ_YOUR_PURCHASE, what)
+    for order_id, answer in answers.items():
+        if results[order_id] is None:
+            return Fault(READ_YOUR_ORDER, f"the customer is told {_said(answer)}, but then reads the order as pending")
     return None
 
 

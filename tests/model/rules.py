@@ -10,6 +10,7 @@ class Rule(enum.StrEnum):
     RECORDED_BEFORE_TOLD = enum.auto()
     COMPLETE_AFTER_RECORDED = enum.auto()
     COMPLETE_AFTER_ACKNOWLEDGED = enum.auto()
+    ANSWER_AFTER_STORED = enum.auto()
     LEADER_APPLIES_ITS_LOG = enum.auto()
     DECIDED_IS_NOT_TRIED_AGAIN = enum.auto()
     PROPOSAL_ENDS_WITH_ITS_TERM = enum.auto()
@@ -48,6 +49,7 @@ RULES: dict[Rule, str] = {
     Rule.RECORDED_BEFORE_TOLD: "A decision is sent only after it is committed in the executors' log.",
     Rule.COMPLETE_AFTER_RECORDED: "The queue gets the result only after the decision is committed in the log.",
     Rule.COMPLETE_AFTER_ACKNOWLEDGED: "The queue gets the result only after all participants have acknowledged.",
+    Rule.ANSWER_AFTER_STORED: "The customer is answered only after the queue has stored the result.",
     Rule.LEADER_APPLIES_ITS_LOG: "A new leader applies its whole log before it takes an order.",
     Rule.DECIDED_IS_NOT_TRIED_AGAIN: "A decided order gets no new attempt: its decision is delivered.",
     Rule.PROPOSAL_ENDS_WITH_ITS_TERM: "A proposal is committed in its leader's term or never.",

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, replace
 
 from tests.model.bully import BullyWorld
-from tests.model.customer import FIRST_ANSWER_STANDS, READ_YOUR_PURCHASE
+from tests.model.customer import FIRST_ANSWER_STANDS, READ_YOUR_ORDER, READ_YOUR_PURCHASE
 from tests.model.explorer import Explored, Explorer, Progress
 from tests.model.fenced_log import ModelFencedLog, RealFencedLog
 from tests.model.lockstep import Lockstep, lockstep_parts
@@ -60,6 +60,7 @@ VIOLATIONS: dict[Rule, Violation] = {
     Rule.RECORDED_BEFORE_TOLD: Violation(TWO_LEADERS, "atomic"),
     Rule.COMPLETE_AFTER_RECORDED: Violation(TWO_LEADERS, FIRST_ANSWER_STANDS, ignores_others=True),
     Rule.COMPLETE_AFTER_ACKNOWLEDGED: Violation(ONE_LEADER, READ_YOUR_PURCHASE),
+    Rule.ANSWER_AFTER_STORED: Violation(ONE_LEADER, READ_YOUR_ORDER),
     Rule.LEADER_APPLIES_ITS_LOG: Violation(TWO_LEADERS, "atomic"),
     Rule.DECIDED_IS_NOT_TRIED_AGAIN: Violation(TWO_LEADERS, "atomic"),
     Rule.PROPOSAL_ENDS_WITH_ITS_TERM: Violation(TWO_LEADERS, "atomic"),

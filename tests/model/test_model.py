@@ -5,7 +5,7 @@ from collections.abc import Callable
 import pytest
 from msgspec.structs import replace
 
-from tests.model.customer import FIRST_ANSWER_STANDS
+from tests.model.customer import FIRST_ANSWER_STANDS, READ_YOUR_PURCHASE
 from tests.model.explorer import Explorer
 from tests.model.rules import RULES, Rule
 from tests.model.scenario import Scenario
@@ -71,6 +71,16 @@ def test_an_answer_given_when_the_decision_is_durable_can_precede_the_capture() 
     example = Explorer(world, only="truthful result").run().counter_example
     assert example is not None
     assert "payment has not committed" in example.fault.what
+
+
+@pytest.mark.parametrize("guarantee", [FIRST_ANSWER_STANDS, READ_YOUR_PURCHASE])
+@pytest.mark.parametrize("scenario", [TWO_LEADERS, DECLINED, LAST_COPY], ids=lambda scenario: scenario.name)
+def test_an_answer_given_before_the_queue_stores_it_agrees_with_the_outcome_and_the_stock(
+    scenario: Scenario, guarantee: str
+) -> None:
+    world = world_of(scenario, without=frozenset({Rule.ANSWER_AFTER_STORED}))
+    explored = Explorer(world, only=guarantee).run()
+    assert explored.is_complete, f"\n{explored.counter_example}"
 
 
 @pytest.mark.parametrize("rule", [rule for rule in Rule if VIOLATIONS[rule].also])

@@ -39,6 +39,7 @@ from tests.model.scenario import Scenario
 from tests.model.state import Numbers, State, Step, bits_of
 from tests.model.trace import line
 from utils.two_phase_commit.actions import (
+    Complete,
     RecordAsFinished,
     TryAgain,
 )
@@ -69,7 +70,7 @@ class World:
         self._addressees: list[str | int] = []
         self._states: dict[str | int, Numbers] = {name: Numbers() for name in ("log", "queue", "leader", *PARTICIPANTS)}
         self._outcomes: dict[tuple[str | int, int, int], _Outcome] = {}
-        self._checked: dict[tuple[int, int, int, int], Fault | None] = {}
+        self._checked: dict[tuple[int, int, int, int, tuple[Complete, ...]], Fault | None] = {}
 
     # Methods that build and inspect states.
 
@@ -107,7 +108,8 @@ class World:
 
     def check(self, state: State) -> Fault | None:
         """Returns the guarantee or auxiliary invariant that this state violates, if any."""
-        key = (state.log, state.queue, state.database, state.payment)
+        early = self._early_answers(state)
+        key = (state.log, state.queue, state.database, state.payment, early)
         if key not in self._checked:
             log = self._states["log"].values[state.log]
             copies, order_ids, has_lost_disk = self.scenario.copies, self._order_ids, self.scenario.has_lost_disk
@@ -115,7 +117,7 @@ class World:
             results = dict(zip(order_ids, self._states["queue"].values[state.queue], strict=True))
             standings = {name: dict(zip(order_ids, self._standings(name, state), strict=True)) for name in PARTICIPANTS}
             # The customer's view comes first, so that no other violation can hide one of its own.
-            seen = None if has_lost_disk else check_customers(copies, decisions, results, standings)
+            seen = None if has_lost_disk else check_customers(copies, decisions, results, standings, early)
             self._checked[key] = seen or check_world(
                 copies,
                 decisions,
@@ -126,6 +128,12 @@ class World:
                 only_guarantees=self._only_guarantees,
             )
         return self._checked[key]
+
+    def _early_answers(self, state: State) -> tuple[Complete, ...]:
+        """Without ANSWER_AFTER_STORED, the customer learns a result as soon as a leader sends it to the queue."""
+        if Rule.ANSWER_AFTER_STORED not in self._without:
+            return ()
+        return tuple(sent for sent in map(self.message, bits_of(state.messages)) if isinstance(sent, Complete))
 
     def outside(self, state: State) -> tuple[Hashable, ...]:
         """Returns the externally visible part of a state: everything except the leaders and the messages."""
