@@ -79,6 +79,8 @@ async def _fetch() -> None:
 
 if __name__ == "__main__":
     try:
-        print(programs())
+        print(programs(), flush=True)
     except PostgresError as cause:
         raise SystemExit(str(cause)) from None
+    # Just after a download, rattler's threads can crash the interpreter while it shuts down.
+    os._exit(0)
