@@ -6,9 +6,10 @@ Pool threads start the calls, and the request's own thread waits for the respons
 import secrets
 import time
 from collections.abc import Mapping
-from concurrent.futures import FIRST_COMPLETED, CancelledError, Future, ThreadPoolExecutor, wait
+from concurrent.futures import CancelledError, Future, ThreadPoolExecutor
 from contextvars import copy_context
 from dataclasses import dataclass
+from queue import Empty, SimpleQueue
 from typing import Final
 
 from orchestrator.clients.verification import (
@@ -137,16 +138,19 @@ class Verification:
         collected = _Collected()
         # This deadline is only a fallback, because each RPC already has its own timeout.
         ends_at = time.monotonic() + run.timeout_s + COLLECT_S
+        completed: SimpleQueue[Future[Finding]] = SimpleQueue()
+        for call in running:
+            call.add_done_callback(completed.put)
         while running:
-            done, _ = wait(running, max(0.0, ends_at - time.monotonic()), FIRST_COMPLETED)
-            had_failed, was_verified = collected.first_failure, collected.verified
-            for call in done:
-                collected.take(running.pop(call), call)
-            if not done:
+            try:
+                call = completed.get(timeout=max(0.0, ends_at - time.monotonic()))
+            except Empty:
                 for call, service in running.items():
                     call.cancel()
                     collected.failures[service] = DeadlineExceeded(f"{service} took too long")
                 break
+            had_failed, was_verified = collected.first_failure, collected.verified
+            collected.take(running.pop(call), call)
             if collected.first_failure is not None and had_failed is None:
                 # Send Stop before cancelling, so that the other services can still return their own rejection reasons.
                 self._client.stop(run, collected.first_failure)

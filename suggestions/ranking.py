@@ -14,16 +14,21 @@ BOOKS_BY_AUTHOR_MAX: Final = 2
 _BETWEEN_AUTHORS: Final = re.compile(r", | and ")
 
 
-def arranged(candidates: Iterable[Listing], owned: Iterable[Listing], sold_out: Container[str]) -> list[Listing]:
+def arranged(
+    candidates: Iterable[Listing], owned: Iterable[Listing], sold_out: Container[str], limit: int | None = None
+) -> list[Listing]:
     """Keeps only the first in-stock edition of each work, and skips any work that has an edition in `owned`.
 
     If an author has more than BOOKS_BY_AUTHOR_MAX books, the extra books move to the end.
+    Returns at most `limit` books, and examines no more candidates than that takes.
     """
     works = {name for book in owned for name in _names_of_work(book)}
     seen: Counter[str] = Counter()
     first: list[Listing] = []
     last: list[Listing] = []
     for book in candidates:
+        if len(first) == limit:
+            break
         if book.key in sold_out:
             continue
         names = _names_of_work(book)
@@ -37,7 +42,7 @@ def arranged(candidates: Iterable[Listing], owned: Iterable[Listing], sold_out: 
         else:
             seen.update(authors)
             first.append(book)
-    return first + last
+    return (first + last)[:limit]
 
 
 def _names_of_work(book: Listing) -> list[str]:

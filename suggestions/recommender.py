@@ -165,17 +165,17 @@ class Recommender:
                 near = await cache.get(taste)
             except StoreUnavailableError:
                 break
-            books = arranged((book for book in near if book.key not in keys), owned, self._sold_out())
+            books = arranged((book for book in near if book.key not in keys), owned, self._sold_out(), limit)
             if len(books) >= limit or len(near) < count:
                 break
         if books:
-            return books[:limit], "vectors"
+            return books, "vectors"
         for count in NEAR_COUNTS:
             similar = self._listings.on_same_subjects(owned, self._sold_out(), count)
-            books = arranged(similar, owned, self._sold_out())
+            books = arranged(similar, owned, self._sold_out(), limit)
             if len(books) >= limit or len(similar) < count:
                 break
-        return books[:limit], "static"
+        return books, "static"
 
     async def _query_near(self, count: int, taste: Taste) -> tuple[Listing, ...]:
         with self._pause_after_failure():

@@ -279,40 +279,40 @@ def _row(record: OrderRecord) -> dict[str, Any]:
     row = dict.fromkeys(_COLUMNS) | asdict(record) | search.columns(record)
     if (order := record.order) is not None:
         row |= asdict(order) | {
-            "items": _json_list(order.items),
+            "items": _json(order.items),
             "payment_method": order.instrument.method.value,
             "payment_brand": order.instrument.brand,
             "payment_last_four": order.instrument.last_four,
-            "suggested_books": _json_list(order.suggested_books),
-            "clock": Jsonb(order.clock),
+            "suggested_books": _json(order.suggested_books),
+            "clock": _json(order.clock),
             "accepted_at": datetime.fromtimestamp(order.accepted_at_ms / 1_000, UTC),
-            "terms": order.terms and Jsonb(msgspec.to_builtins(order.terms)),
-            "review_reasons": _json_list(order.review_reasons) if order.review_reasons else None,
-            "adjustments": _json_list(order.adjustments) if order.adjustments else None,
+            "terms": order.terms and _json(order.terms),
+            "review_reasons": _json(order.review_reasons) if order.review_reasons else None,
+            "adjustments": _json(order.adjustments) if order.adjustments else None,
         }
     if (bill := record.bill) is not None:
-        row |= {"bill": Jsonb(msgspec.to_builtins(bill)), "bill_state": bill.state.value}
+        row |= {"bill": _json(bill), "bill_state": bill.state.value}
         row |= {name: getattr(record, name) for name in _DERIVED}
     return row | {
         "state": record.state.value,
-        "reasons": _json_list(record.reasons),
+        "reasons": _json(record.reasons),
         "story": list(record.story),
-        "mails": _json_list(record.mails) if record.mails else None,
+        "mails": _json(record.mails) if record.mails else None,
         "refund": None if record.refund is None else Jsonb(asdict(record.refund)),
         "changed_index": record.changed_index,
         "derived_index": record.changed_index,
         "copies_index": record.changed_index,
         "ledger_index": record.changed_index,
-        "entries": _json_list(record.entries) if record.entries else None,
+        "entries": _json(record.entries) if record.entries else None,
         "ready": record.ready and Jsonb(asdict(record.ready)),
         "note": record.note or None,
-        "withdrawals": _json_list(record.withdrawals) if record.withdrawals else None,
+        "withdrawals": _json(record.withdrawals) if record.withdrawals else None,
         "sent": Jsonb(asdict(record.sent)) if record.sent is not None and record.is_sent else None,
     }
 
 
-def _json_list(values: Sequence[object]) -> Jsonb:
-    return Jsonb(msgspec.to_builtins(values))
+def _json(value: object) -> Jsonb:
+    return Jsonb(value, dumps=msgspec.json.encode)
 
 
 def _record(row: dict[str, Any]) -> OrderRecord:

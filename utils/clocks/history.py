@@ -82,7 +82,8 @@ def unpack(data: bytes) -> HistoryEvent:
 
 
 def pack_clock(clock: VectorClock) -> PackedClock:
-    return _encoder.encode(_numbered(clock)) if clock != VectorClock() else b""
+    numbered = _numbered(clock)
+    return _encoder.encode(numbered) if numbered else b""
 
 
 def unpack_clock(data: PackedClock) -> VectorClock:

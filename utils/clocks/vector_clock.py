@@ -22,10 +22,12 @@ class VectorClock:
 
     def __init__(self, entries: Mapping[str, int] | None = None) -> None:
         """Raises ValueError for a negative count."""
-        entries = entries or {}
-        if any(count < 0 for count in entries.values()):
-            raise ValueError(f"a count is negative: {dict(entries)}")
-        self._entries = {process: count for process, count in entries.items() if count}
+        self._entries = dict(entries or {})
+        lowest = min(self._entries.values(), default=1)
+        if lowest < 0:
+            raise ValueError(f"a count is negative: {self._entries}")
+        if lowest == 0:
+            self._entries = {process: count for process, count in self._entries.items() if count}
 
     @property
     def entries(self) -> dict[str, int]:
@@ -41,9 +43,9 @@ class VectorClock:
 
     def merge(self, other: "VectorClock") -> "VectorClock":
         """Returns the element-wise maximum of the two clocks."""
-        if other <= self:
-            return self
-        return VectorClock({process: max(self[process], other[process]) for process in self.entries | other.entries})
+        own = self._entries
+        newer = {process: count for process, count in other.entries.items() if count > own.get(process, 0)}
+        return VectorClock(own | newer) if newer else self
 
     def happened_before(self, other: "VectorClock") -> bool:
         return self <= other and self != other

@@ -5,7 +5,8 @@ import hmac
 
 
 def keyed_hash(secret: str, purpose: str, data: bytes) -> bytes:
-    return hmac.digest(secret.encode(), purpose.encode() + b"\0" + data, hashlib.sha256)
+    # `hmac.digest` releases the GIL even for a few bytes, which costs a busy orchestrator two thread switches.
+    return hmac.new(secret.encode(), purpose.encode() + b"\0" + data, hashlib.sha256).digest()
 
 
 def customer_hash(secret: str, contact: str) -> str:

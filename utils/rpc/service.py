@@ -1,6 +1,7 @@
 """Runs the process of a gRPC service until a signal stops it."""
 
 import asyncio
+import gc
 import resource
 import signal
 import sys
@@ -18,6 +19,10 @@ from utils.rpc.transport import credentials_from, use_credentials
 from utils.storage.formats import FormatTooNewError
 
 log = get_logger()
+
+# A collection starts after this many net allocations. With Python's default, it would keep scanning the objects of
+# orders in flight, which reference counting soon frees anyway.
+_GC_THRESHOLD = 10_000
 
 
 def run_service(main: Callable[[asyncio.Event], Coroutine[Any, Any, None]]) -> None:
@@ -39,6 +44,9 @@ def run_service(main: Callable[[asyncio.Event], Coroutine[Any, Any, None]]) -> N
     # Disable core dumps, because they would contain card numbers and keys.
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     portability.allow_open_files()
+    # Imported modules never become garbage, so no collection needs to scan them.
+    gc.freeze()
+    gc.set_threshold(_GC_THRESHOLD)
     try:
         uvloop.run(run())
     except ConfigError as error:

@@ -67,3 +67,8 @@ def test_ranking_keeps_all_books_in_stock_and_respects_the_author_limit(
 
 def _counts(books: Sequence[Listing]) -> Counter[str]:
     return Counter(book.author for book in books)
+
+
+@pytest.mark.parametrize(("limit", "expected"), [(0, []), (3, [0, 1, 3]), (4, [0, 1, 3, 2]), (9, [0, 1, 3, 2, 4])])
+def test_a_limit_gives_the_beginning_of_the_whole_list(limit: int, expected: list[int]) -> None:
+    assert numbers(arranged(by("A", "A", "A", "B", "A"), (), (), limit)) == expected
