@@ -22,6 +22,7 @@ from orchestrator.status.order_lookup import (
     OrderLookup,
     Sleep,
 )
+from orchestrator.status.recent_orders import RecentOrders
 from orchestrator.verification import Verdict
 from utils.clocks.history import EventHistory
 from utils.domain.charges import charges_for
@@ -100,6 +101,7 @@ class Checkout(OrderLookup):
         self._books = books
         self._verifier = verifier
         self._sealer = sealer
+        self._recent = RecentOrders()
 
     def begin(self, idempotency_key: str | None, *, waits: bool = False, client: Client = _NO_CLIENT) -> Ticket:
         """Assigns the order id and starts the request's deadlines. Raises KeyInvalid."""
@@ -133,7 +135,7 @@ class Checkout(OrderLookup):
             return self._run(ticket, request, settings, fingerprint)
 
         def accept_once() -> OrderRecord:
-            earlier = self._earlier(ticket, may_be_stale=True)
+            earlier = self._earlier(ticket, may_be_stale=True) if self._recent.needs_lookup(ticket.order_id) else None
             if earlier is None:
                 try:
                     return self._run(ticket, request, settings, fingerprint)
@@ -194,6 +196,7 @@ class Checkout(OrderLookup):
             order = self._billing.billed(order, settings, ticket.client, country, timeout_s=timeout_s)
             limits = settings.unpaid_limits
         record = self._enqueue(order, delivery, fingerprint, verdict.history, ticket, limits=limits)
+        self._recent.record_acceptance()
         log.info("accepted", order_id=order_id, amount_cents=priced.amount_cents, clock=verdict.clock.entries)
         return _same_body(record, fingerprint)
 

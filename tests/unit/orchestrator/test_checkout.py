@@ -20,6 +20,7 @@ from orchestrator.model.problems import (
     TotalRaised,
 )
 from orchestrator.model.schemas import PricedCheckout
+from orchestrator.status.recent_orders import AVAILABLE_S, REMEMBERED_MAX, RecentOrders
 from orchestrator.verification import Verdict
 from order_queue import commands
 from tests.support.waiting import TIMEOUT_S
@@ -82,6 +83,7 @@ class Shop:
             limits=CheckoutLimits(**{"wait_s": 5.0, "accept_s": 5.0, **limits}),
             sleep=self.pauses.append,
         )
+        self.checkout._recent = RecentOrders(clock=lambda: sum(self.pauses))
 
     def use_virtual_time(self, monkeypatch: pytest.MonkeyPatch) -> None:
         """Makes the deadline clock advance only during retry delays, so that a slow machine cannot fail the test."""
@@ -282,6 +284,40 @@ def test_the_same_key_and_body_give_the_same_order_without_a_second_verification
     assert shop.order("key") == first
     assert len(shop.verifier.orders) == 1
     assert shop.queue.calls.count("enqueue") == 1
+
+
+def test_a_new_key_is_looked_up_only_if_no_order_was_accepted_recently() -> None:
+    shop = Shop()
+    shop.order("first")
+    shop.order("second")
+    assert shop.queue.calls == ["get_order", "enqueue", "enqueue"]
+    shop.pauses.append(2 * AVAILABLE_S)
+    shop.queue.before = fail_first(10**9, "get_order", UNAVAILABLE)
+    shop.checkout._limits = CheckoutLimits(accept_s=1.0)
+    with pytest.raises(ComponentUnavailable):
+        shop.order("third")
+    assert len(shop.verifier.orders) == 2
+
+
+@pytest.mark.parametrize("verdict", [PASSED, REJECTED, None], ids=["passes", "rejects", "is unavailable"])
+def test_a_retry_through_another_busy_orchestrator_gets_the_first_order(verdict: Verdict | None) -> None:
+    shop, busy = Shop(), Shop(accept_s=1.0)
+    busy.checkout._queue = shop.queue
+    first = shop.order("key")
+    busy.order("another")
+    busy.verifier.verdict = verdict
+    busy.verifier.failure = None if verdict else ComponentUnavailable("fraud detection is unavailable")
+    assert busy.order("key") == first
+    assert len(busy.verifier.orders) == 2
+    assert len(shop.queue.records) == 2
+
+
+def test_only_the_latest_keys_are_remembered() -> None:
+    recent = RecentOrders(clock=lambda: 0.0)
+    recent.record_acceptance()
+    assert not any(recent.needs_lookup(str(number)) for number in range(REMEMBERED_MAX + 1))
+    assert recent.needs_lookup("1")
+    assert not recent.needs_lookup("0")
 
 
 def test_a_retry_of_an_accepted_order_never_reports_that_nothing_was_ordered() -> None:
