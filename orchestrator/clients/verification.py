@@ -51,6 +51,8 @@ _NOTICE_TIMEOUT_S: Final = 2.0
 FORGET_AFTER_S: Final = 0.2
 # Just after a start, a run waits this long for each service's first DNS response.
 _FIRST_LOOKUP_S: Final = 0.5
+# Under load, orders leave in groups, which then share the services' notifications. A lone order is sent immediately.
+LINGER_S: Final = 0.02
 
 
 class Service(enum.StrEnum):
@@ -121,7 +123,9 @@ class VerificationClient:
         self._scheduled_flush: Future[None] | None = None
         # How many pairs of the required services' replicas have been left since a run last had both results.
         self._pairs_left = 0
-        self._services = {service: runtime.open(ReplicaChannel, each) for service, each in self._addresses.items()}
+        self._services = {
+            service: runtime.open(ReplicaChannel, each, linger_s=LINGER_S) for service, each in self._addresses.items()
+        }
 
     def begin(self, service: Service, order: PricedCheckout, run: VerificationRun) -> "Future[Finding]":
         """Starts one service's part of a run. Cancelling the future cancels the RPC.

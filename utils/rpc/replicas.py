@@ -36,18 +36,24 @@ class ReplicaChannel(StubChannel):
     """
 
     def __init__(
-        self, addresses: Sequence[str], credentials: Credentials | None = None, *, leaves_on_error: bool = False
+        self,
+        addresses: Sequence[str],
+        credentials: Credentials | None = None,
+        *,
+        leaves_on_error: bool = False,
+        linger_s: float = 0.0,
     ) -> None:
         """An entry is host:port, or dns:///name:port if every IP address of the name is a replica.
 
         With `leaves_on_error`, later calls also move on after Unavailable or a timeout. Use it if one replica can lose
-        a dependency that the others still reach.
+        a dependency that the others still reach. See `Channel` for `linger_s`.
         """
         if not addresses:
             raise ValueError("a service has at least one address")
         self._service = ",".join(addresses)
         self._credentials = credentials
         self._leaves_on_error = leaves_on_error
+        self._linger_s = linger_s
         self._fixed = [entry for entry in addresses if not entry.startswith(DNS_PREFIX)]
         # The last known replicas of each name:port.
         self._resolved: dict[str, list[str]] = {
@@ -189,7 +195,7 @@ class ReplicaChannel(StubChannel):
             task.add_done_callback(self._tasks.discard)
         for address in addresses:
             if address not in self._channels:
-                channel = self._channels[address] = Channel(address, self._credentials)
+                channel = self._channels[address] = Channel(address, self._credentials, linger_s=self._linger_s)
                 # Reservoir sampling: callers stay evenly spread when replicas are added or replaced one by one.
                 if random.randrange(len(self._channels)) == 0:
                     self._current = channel
