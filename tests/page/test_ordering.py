@@ -8,18 +8,31 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from bookstore.testing.running import RunningSystem
-from tests.page.visit import Posted, expect_approved, expect_rejected, open_shop, order, shown_stock, shown_total
+from tests.page.visit import (
+    Posted,
+    expect_approved,
+    expect_rejected,
+    open_shop,
+    order,
+    shown_stock,
+    shown_total,
+    wait_for_scripts,
+)
 from tests.support.chromium import hook, needs_chromium
 from tests.support.shop import captures, stock
 
 pytestmark = [pytest.mark.system, needs_chromium]
 
 TABS_MAX = 60
+# Lists Book A to Book E. On the home page, books that other tests add to the shared shop push them to the next page.
+SAMPLERS = "/?subject=sampler"
 
 
 def test_order_is_approved_with_confirmation_and_books_to_read_next(
     page: Page, system: RunningSystem, in_thread: Callable[..., Any]
 ) -> None:
+    page.goto(system.page_url + SAMPLERS)
+    wait_for_scripts(page)
     before = shown_stock(page, "Book B")
     total = shown_total(page)
     order(page)
@@ -45,7 +58,7 @@ def test_order_beyond_the_stock_is_rejected_and_takes_nothing(
     browser: Browser, system: RunningSystem, in_thread: Callable[..., Any]
 ) -> None:
     before = in_thread(lambda: stock(system))["Book E"]
-    page = open_shop(browser, system, {"Book E": before + 1, "Book D": 1})
+    page = open_shop(browser, system, {"Book E": before + 1, "Book D": 1}, path=SAMPLERS)
     expect(page.locator(".line", has_text="Book E")).to_contain_text(f"Only {before} left")
     order(page)
     expect_rejected(page, f"Only {before} of {before + 1} copies of “Book E” are left.")

@@ -17,7 +17,9 @@ class Shop(Protocol):
     def page_url(self) -> str: ...
 
 
-def open_shop(browser: Browser, system: Shop, basket: dict[str, int] | None = None, **options: Any) -> Page:
+def open_shop(
+    browser: Browser, system: Shop, basket: dict[str, int] | None = None, *, path: str = "", **options: Any
+) -> Page:
     """Opens the storefront in a new browser context and waits until it works.
 
     `basket` maps titles to quantities. It is written to localStorage in the old format, which has no book ids.
@@ -26,7 +28,7 @@ def open_shop(browser: Browser, system: Shop, basket: dict[str, int] | None = No
     if basket is not None:
         lines = json.dumps([{"title": title, "quantity": quantity} for title, quantity in basket.items()])
         page.add_init_script(f"localStorage.setItem('bookstore.basket', {json.dumps(lines)})")
-    page.goto(system.page_url)
+    page.goto(system.page_url + path)
     wait_for_scripts(page)
     return page
 
