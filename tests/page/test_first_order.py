@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+import httpx
 import pytest
 import tomlkit
 from playwright.sync_api import Browser, expect
@@ -19,6 +20,7 @@ from tests.page.visit import defects_of, open_shop, order
 from tests.support.chromium import TIMEOUT_MS, hook, needs_chromium
 from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer
+from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.system, needs_chromium]
 
@@ -102,6 +104,8 @@ def test_guide_leads_to_a_paid_packed_and_partly_refunded_order(
     (tmp_path / "books.csv").write_text(blocks("csv")[case.variant], encoding="utf-8")
     _start, describe, add_books, pack_and_refund = blocks("console")
     run(describe + add_books, system, tmp_path)
+    # The orchestrator follows the database once a second, and a list that it has rendered gets no new books.
+    eventually(lambda: "Emma" in httpx.get(system.page_url, trust_env=False).text, "the storefront lists the books")
 
     page = open_shop(browser, system)
     defects = defects_of(page)
