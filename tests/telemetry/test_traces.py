@@ -149,8 +149,10 @@ def test_spans_carry_the_votes_and_the_outcome_and_none_is_an_error(
     shop: Shop, http: httpx.Client, order: Any, decision: str, outcome: str
 ) -> None:
     trace_id, client_span, parent = traceparent()
-    # With a key, the orchestrator first asks the queue for an earlier order, which does not exist.
-    http.post("/checkout", json=order, headers={"traceparent": parent, "Idempotency-Key": secrets.token_hex(16)})
+    # For a key that it has seen, the orchestrator first asks the queue for an earlier order, which does not exist.
+    key = {"Idempotency-Key": secrets.token_hex(16)}
+    assert http.post("/checkout", json=order | {"shownTotalCents": 1}, headers=key).status_code == 409
+    http.post("/checkout", json=order, headers={"traceparent": parent, **key})
 
     def values(name: str) -> dict[str, Any]:
         spans = shop.receiver.spans(trace_id)
