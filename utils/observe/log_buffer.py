@@ -8,6 +8,7 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable, Sequence
+from queue import SimpleQueue
 from typing import Final, Generic, TypeVar
 
 _Line = TypeVar("_Line")
@@ -23,25 +24,41 @@ class LogBuffer(Generic[_Line]):
     def __init__(self, write: Callable[[Sequence[_Line]], None]) -> None:
         self._write = write
         self._lines: deque[_Line] = deque()
-        self._is_filled = threading.Event()
+        # Unlike an Event, this wakes the writer without a lock that `add_from_library` would have to wait for.
+        self._wake_ups: SimpleQueue[bool] = SimpleQueue()
         # The lock is reentrant, because `write` may call a library that logs.
         self._writing = threading.RLock()
         threading.Thread(target=self._run, name="log", daemon=True).start()
 
     def add(self, line: _Line) -> None:
-        self._lines.append(line)
+        self._append(line)
         if len(self._lines) >= LINES_MAX:
             self.flush()
-        elif not self._is_filled.is_set():
-            self._is_filled.set()
+
+    def add_from_library(self, line: _Line) -> None:
+        """Writes the line immediately, unless another thread is still writing after DELAY_S.
+
+        Waiting longer could deadlock. A library may log while it holds a lock, as gRPC does, and a garbage collection
+        in the writing thread may run a finalizer that needs that lock.
+        """
+        self._append(line)
+        if self._writing.acquire(timeout=DELAY_S):
+            try:
+                self.flush()
+            finally:
+                self._writing.release()
 
     def flush(self) -> None:
         with self._writing:
             if lines := [self._lines.popleft() for _ in range(len(self._lines))]:
                 self._write(lines)
 
+    def _append(self, line: _Line) -> None:
+        self._lines.append(line)
+        if self._wake_ups.empty():
+            self._wake_ups.put(True)
+
     def _run(self) -> None:
-        while self._is_filled.wait():
+        while self._wake_ups.get():
             time.sleep(DELAY_S)
-            self._is_filled.clear()
             self.flush()

@@ -99,7 +99,11 @@ def _collect(_logger: Any, level: str, fields: Any, *, is_from_library: bool = F
         metrics.record("bookstore.log.lines", 1, {"level": level})
         if str(fields["event"]).startswith("alarm"):
             metrics.record("bookstore.alarms")
-    _buffer.add(_Line(fields, level, time.time(), tracing.here(), is_from_library))
+    line = _Line(fields, level, time.time(), tracing.here(), is_from_library)
+    if is_from_library:
+        _buffer.add_from_library(line)
+        return ""
+    _buffer.add(line)
     if _is_debugging or level not in _ROUTINE_LEVELS or "order_id" not in fields:
         _buffer.flush()
     return ""

@@ -75,6 +75,32 @@ def test_a_waiting_line_is_written_although_no_other_line_follows() -> None:
             assert json.loads(process.stderr.readline())["event"] == event
 
 
+LIBRARY_THAT_LOGS_UNDER_ITS_LOCK = """
+import threading
+lock, is_held, is_writing = threading.Lock(), threading.Event(), threading.Event()
+def library():
+    with lock:
+        is_held.set()
+        is_writing.wait()
+        logging.getLogger("library").warning("two")
+class Finalizer:
+    # This runs while the line is being written, as a finalizer does in a garbage collection.
+    def __repr__(self):
+        is_writing.set()
+        with lock:
+            return "finalized"
+threading.Thread(target=library).start()
+is_held.wait()
+log.info("one", value=Finalizer())
+"""
+
+
+def test_a_library_that_logs_under_a_lock_that_the_writer_needs_causes_no_deadlock() -> None:
+    program = command(LIBRARY_THAT_LOGS_UNDER_ITS_LOCK, 0.01)
+    process = subprocess.run(program, capture_output=True, text=True, check=True, timeout=30)
+    assert [json.loads(line)["event"] for line in process.stderr.splitlines()] == ["one", "two"]
+
+
 @pytest.mark.skipif(not Path("/dev/full").exists(), reason="this platform has no /dev/full")
 def test_a_process_keeps_running_when_its_log_disk_is_full() -> None:
     statements = "[log.error('the disk is full') for _ in range(1_000)]; print('went on')"
