@@ -39,7 +39,8 @@ export function apply(frame, event) {
 
 const CHANGES = {
   state(before, { kind, node: name, ...state }) {
-    const node = { ...before, ...DEFAULTS, ...state, isRunning: true };
+    // A fault is recorded just before its signal is sent, so a node that is kept down may still record one last state.
+    const node = { ...before, ...DEFAULTS, ...state, isRunning: before.fault !== "down" };
     node.hasProbed &&= node.role === "follower" && node.term === before.term && node.timer_ms <= before.timer_ms;
     if (node.term !== before.term) node.acknowledged = before.role ? 0 : node.last_index;
     if (node.role === "candidate" && node.voted_for === name && node.elections.at(-1)?.term !== node.term) {

@@ -11,7 +11,7 @@ from tests.support.chromium import SCREENSHOTS, needs_chromium
 from tests.support.waiting import eventually
 from tests.unit.lab import scenes
 from tests.unit.lab.conftest import CLUSTERS, FakeLab
-from tests.unit.lab.page.conftest import SCREENS, go_to
+from tests.unit.lab.page.conftest import SCREENS, go_to, show_last
 from tests.unit.lab.scenes import NEW, OLD, VOTER
 from utils import portability
 from utils.cluster.topology import cluster_of
@@ -278,3 +278,12 @@ def test_other_sizes_and_engines_are_drawn_without_faults(page: Page, lab: FakeL
     }""")
     page.screenshot(path=SCREENSHOTS / "lab-other-clusters.png")
     assert overlaps == [False] * 9
+
+
+def test_a_killed_node_stays_down_until_it_restarts(page: Page, lab: FakeLab) -> None:
+    # The fault is recorded just before the signal is sent, so the node can still record a state.
+    killed = [scenes.happened(4_000, VOTER, "fault began", fault="down"), scenes.state(4_001, VOTER, "follower", 5)]
+    restarted = [scenes.happened(5_000, VOTER, "fault ended", fault="down"), scenes.state(6_000, VOTER, "follower", 5)]
+    for events, condition in ((killed, "down"), (restarted, "up")):
+        show_last(page, lab, events)
+        assert page.locator(f"#{VOTER}").get_attribute("data-condition") == condition
