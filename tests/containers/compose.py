@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import tempfile
 import time
+import weakref
 from collections.abc import Mapping
 from pathlib import Path
 from types import TracebackType
@@ -48,8 +49,10 @@ class Compose:
         # The directory with the operator's TLS files, used as TLS_DIR.
         self.operator: Path | None = None
         # Unless a test names its own BACKUP_DIR, the backups stay out of the repository.
-        self._backups = tempfile.TemporaryDirectory(prefix="bookstore-backups-")
-        self._settings = {"BACKUP_DIR": self._backups.name}
+        backups = tempfile.TemporaryDirectory(prefix="bookstore-backups-")
+        # A test that only builds images never calls `remove_everything`.
+        self._remove_backups = weakref.finalize(self, backups.cleanup)
+        self._settings = {"BACKUP_DIR": backups.name}
 
     def __enter__(self) -> Self:
         try:
@@ -133,7 +136,7 @@ class Compose:
         if volumes := docker("volume", "ls", "--quiet", *of_project).split():
             docker("volume", "rm", *volumes)
         use_credentials(CLEAR_TEXT)
-        self._backups.cleanup()
+        self._remove_backups()
         if self.operator is not None:
             del os.environ["TLS_DIR"]
             shutil.rmtree(self.operator)
