@@ -71,7 +71,7 @@ export function levelOf(event, before, after) {
   if (event.message === "Probe") return MILESTONE;
   if (event.kind === "happened") return ORDER_EVENTS.includes(event.what) ? PROTOCOL : MILESTONE;
   if (event.kind === "state") {
-    if (!before?.role) return SILENT;
+    if (!before?.role || !after.isRunning) return SILENT;
     if (before.role !== after.role || !before.isRunning || after.term > before.term + 1) return MILESTONE;
     if (before.term !== after.term || before.voted_for !== after.voted_for) return PROTOCOL;
     return stateChanges(before, after).length ? REPLICATION : SILENT;

@@ -83,6 +83,7 @@ def split_vote() -> list[Event]:
     """The database's leader dies. Its followers split the vote of term 5, and db-node2 wins term 6."""
     dead, winner, rival = CLUSTERS["db_node"]
     return [
+        happened(4_900, rival, "fault ended", fault="down"),
         state(5_000, winner, "follower"),
         state(5_000, rival, "follower", voted_for=dead, is_vote_restored=True),
         happened(5_016, dead, "fault began", fault="down"),
@@ -95,6 +96,7 @@ def split_vote() -> list[Event]:
         state(5_528, rival, "follower", 6, voted_for=winner),
         *message(5_529, rival, winner, "RequestVoteResponse", term=6, granted=True),
         state(5_531, winner, "leader", 6, voted_for=winner),
+        happened(5_900, dead, "fault ended", fault="down"),
         state(6_000, dead, "follower"),
         state(6_050, dead, "follower", 6),
     ]

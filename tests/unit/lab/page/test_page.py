@@ -287,3 +287,4 @@ def test_a_killed_node_stays_down_until_it_restarts(page: Page, lab: FakeLab) ->
     for events, condition in ((killed, "down"), (restarted, "up")):
         show_last(page, lab, events)
         assert page.locator(f"#{VOTER}").get_attribute("data-condition") == condition
+    expect(page.locator("#events").get_by_text(f"{VOTER} recovers")).to_have_count(1)
