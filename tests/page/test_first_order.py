@@ -104,7 +104,7 @@ def test_guide_leads_to_a_paid_packed_and_partly_refunded_order(
     (tmp_path / "books.csv").write_text(blocks("csv")[case.variant], encoding="utf-8")
     _start, describe, add_books, pack_and_refund = blocks("console")
     run(describe + add_books, system, tmp_path)
-    # The orchestrator follows the database once a second, and a list that it has rendered gets no new books.
+    # The orchestrator polls the database once a second. A page that is opened too early never shows the new books.
     eventually(lambda: "Emma" in httpx.get(system.page_url, trust_env=False).text, "the storefront lists the books")
 
     page = open_shop(browser, system)

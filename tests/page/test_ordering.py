@@ -24,7 +24,7 @@ from tests.support.shop import captures, stock
 pytestmark = [pytest.mark.system, needs_chromium]
 
 TABS_MAX = 60
-# Lists Book A to Book E. On the home page, books that other tests add to the shared shop push them to the next page.
+# This page always lists Book A to Book E. The home page may not, because other tests add books to the shared shop.
 SAMPLERS = "/?subject=sampler"
 
 

@@ -14,7 +14,8 @@ from typing import Final, Generic, TypeVar
 _Line = TypeVar("_Line")
 
 DELAY_S: Final = 0.25
-# At this many lines, the thread that adds a line writes the batch itself. A blocked output thus cannot fill the memory.
+# At this many lines, `add` writes the batch itself, so it blocks while the output is blocked. That bounds the memory,
+# except that each thread can still add one library line every DELAY_S.
 LINES_MAX: Final = 1_000
 
 

@@ -4,7 +4,8 @@ The lines of a traced request have the ids of its trace and span.
 
 Routine lines about one order are written in batches (log_buffer.py), with the time at which they were logged. Any other
 line is written immediately, after the lines that are waiting. SIGKILL therefore loses only the newest routine lines.
-With LOG_LEVEL=DEBUG, no line waits.
+With LOG_LEVEL=DEBUG, routine lines are written immediately too. At any level, a library's line joins the next batch if
+another thread takes too long to write.
 
 No code logs card data. As a second safeguard, fields with the names of secrets are masked.
 """
