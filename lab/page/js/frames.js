@@ -9,12 +9,13 @@ const FATAL_FAULTS = ["kill", "down", "die-at"];
 const CONDITIONS = { pause: "paused", "pause-at": "paused", cut: "partitioned", deafen: "one-way", slow: "slow", disk: "slow" };
 // The events leave out fields that have these values.
 const DEFAULTS = { leader: "", voted_for: "", commit_index: 0, last_index: 0, terms: [], match_index: {}, timeout_ms: 0, timer_ms: 0, is_vote_restored: false };
-const NEW_NODE = { ...DEFAULTS, role: "", term: 0, condition: "up", since_ms: 0, isRunning: true, fault: "", armed: "", elections: [], contents: [] };
+const NEW_NODE = { ...DEFAULTS, role: "", term: 0, condition: "up", since_ms: 0, isRunning: true, isKilled: false, fault: "", armed: "", elections: [], contents: [] };
 
 /**
  * `nodes[name]` has the fields of the process's latest state event, and:
  * - `condition`: "up", "down", "paused", "partitioned", "one-way", "slow", "disk full" or "silent", since `since_ms`;
  * - `fault` and `armed`: the kind of its active fault, and of the fault that waits at a crash point;
+ * - `isKilled`: true from a fatal fault until the fault ends or a new process starts;
  * - `elections`: its latest candidacies, as { term, votes, isWon };
  * - `acknowledged`: the highest index that it has confirmed to this term's leader;
  * - `contents`: the latest entries that it has created as a leader, as [index, term, summary];
@@ -39,8 +40,8 @@ export function apply(frame, event) {
 
 const CHANGES = {
   state(before, { kind, node: name, ...state }) {
-    // A fault is recorded just before its signal is sent, so a node that is kept down may still record one last state.
-    const node = { ...before, ...DEFAULTS, ...state, isRunning: before.fault !== "down" };
+    // A fault is recorded just before its signal is sent, so a killed node may still record one last state.
+    const node = { ...before, ...DEFAULTS, ...state, isRunning: !before.isKilled };
     node.hasProbed &&= node.role === "follower" && node.term === before.term && node.timer_ms <= before.timer_ms;
     if (node.term !== before.term) node.acknowledged = before.role ? 0 : node.last_index;
     if (node.role === "candidate" && node.voted_for === name && node.elections.at(-1)?.term !== node.term) {
@@ -65,11 +66,14 @@ const CHANGES = {
   happened(node, { what, fields = {}, at_ms, number }) {
     switch (what) {
       case "fault armed": return { ...node, armed: fields.fault };
-      case "fault began": return { ...node, armed: "", fault: fields.fault, isRunning: node.isRunning && !FATAL_FAULTS.includes(fields.fault) };
-      case "fault ended": case "fault failed": return { ...node, armed: "", fault: "" };
+      case "fault began": {
+        const isKilled = FATAL_FAULTS.includes(fields.fault);
+        return { ...node, armed: "", fault: fields.fault, isKilled, isRunning: node.isRunning && !isKilled };
+      }
+      case "fault ended": case "fault failed": return { ...node, armed: "", fault: "", isKilled: false };
       case "exited": return { ...node, isRunning: false };
       // A cluster node's last state is that of its previous life, so it stays down until it records a new one.
-      case "started": return node.role ? node : { ...node, isRunning: true };
+      case "started": return { ...node, isKilled: false, isRunning: node.isRunning || !node.role };
       case "silent": case "heard again": return { ...node, isSilent: what === "silent" };
       case "disk full": case "disk has space": return { ...node, isDiskFull: what === "disk full" };
       case "log truncated": return { ...node, truncated: { ...fields, at_ms, number } };

@@ -280,10 +280,11 @@ def test_other_sizes_and_engines_are_drawn_without_faults(page: Page, lab: FakeL
     assert overlaps == [False] * 9
 
 
-def test_a_killed_node_stays_down_until_it_restarts(page: Page, lab: FakeLab) -> None:
+@pytest.mark.parametrize(("fault", "end"), [("down", "fault ended"), ("kill", "started"), ("die-at", "started")])
+def test_a_killed_node_stays_down_until_it_restarts(page: Page, lab: FakeLab, fault: str, end: str) -> None:
     # The fault is recorded just before the signal is sent, so the node can still record a state.
-    killed = [scenes.happened(4_000, VOTER, "fault began", fault="down"), scenes.state(4_001, VOTER, "follower", 5)]
-    restarted = [scenes.happened(5_000, VOTER, "fault ended", fault="down"), scenes.state(6_000, VOTER, "follower", 5)]
+    killed = [scenes.happened(4_000, VOTER, "fault began", fault=fault), scenes.state(4_001, VOTER, "follower", 5)]
+    restarted = [scenes.happened(5_000, VOTER, end, fault=fault), scenes.state(6_000, VOTER, "follower", 5)]
     for events, condition in ((killed, "down"), (restarted, "up")):
         show_last(page, lab, events)
         assert page.locator(f"#{VOTER}").get_attribute("data-condition") == condition
