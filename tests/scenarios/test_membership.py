@@ -78,6 +78,36 @@ def test_a_successor_is_elected_immediately_when_a_leader_removes_itself_4_2_2()
     # No tick has passed, so the election did not wait for a timeout.
 
 
+def _finishes_removal(table: Table, removed: str, voters: str) -> None:
+    """Checks that a voter's election timeout is enough for the cluster to commit the removal, and then a command."""
+    table.time_out(voters[0])
+    table.deliver()
+    [leader] = [node for node in table.nodes.values() if node.leads() and not node.is_down]
+    assert leader.node_id in voters
+    assert removed not in leader.core.configuration.members
+    index = table.propose(leader.node_id)
+    table.deliver()
+    assert leader.core.commit_index == index
+
+
+def test_a_leader_that_crashes_with_the_only_copy_of_its_removal_is_elected_again_4_2_2() -> None:
+    """Node b needs node a's vote, but node a's log is longer. Only node a can win (dissertation, figure 4.6)."""
+    table = _led_by_a("a", "b")
+    _change(table, "a", Remove("a"))
+    table.crash("a")
+    table.restart("a")
+    _finishes_removal(table, "a", "b")
+
+
+def test_a_follower_with_the_only_surviving_copy_of_its_removal_is_elected_4_2_2() -> None:
+    """Nodes b and c need a third vote of four, but node d's log is longer. Node d needs only their two votes."""
+    table = _led_by_a("a", "b", "c", "d")
+    _change(table, "a", Remove("d"))
+    table.deliver(lambda message: message.recipient == "d")
+    table.crash("a")
+    _finishes_removal(table, "d", "bc")
+
+
 def test_a_removed_node_that_returns_with_a_high_term_does_not_depose_the_leader_4_2_3() -> None:
     table = _led_by_a("a", "b", "c")
     term = table["a"].core.current_term

@@ -58,13 +58,10 @@ class Campaign:
     def start(self) -> bool:
         """Starts a pre-vote if this node is a voter. A lost pre-vote does not change the term (dissertation, 9.6)."""
         state = self._state
-        if not state.is_voter:
-            return False
-        state.become(RaftRole.PRE_CANDIDATE, None, "the election timeout elapsed")
-        state.timer.restart_with_new_timeout()
-        if self._vote_for_itself():
-            return self._start_election("won the pre-vote")
-        state.send_to_voters(PreVoteRequest(state.current_term + 1, state.log.last_index, state.log.last_term))
+        if state.is_voter:
+            return self._start_pre_vote("the election timeout elapsed")
+        if state.role is not RaftRole.FOLLOWER:
+            state.become_follower(state.current_term, None, "the election timeout elapsed")
         return False
 
     # A node responds to every candidate, even if its configuration says that it is not a voter or that the candidate is
@@ -74,6 +71,8 @@ class Campaign:
         state = self._state
         granted = not state.hears_leader and grants_pre_vote(state.hard_state, request, state.log)
         state.send(sender, PreVoteResponse(request.term if granted else state.current_term, granted))
+        if self._must_finish_its_removal(request):
+            self._start_pre_vote("its uncommitted removal blocks an election")
 
     def count_pre_vote(self, sender: str, response: PreVoteResponse) -> bool:
         if self._state.role is not RaftRole.PRE_CANDIDATE or response.term != self._state.current_term + 1:
@@ -105,6 +104,27 @@ class Campaign:
             return False
         return self._start_election("the leader hands over to it", leadership_transfer=True)
 
+    def _must_finish_its_removal(self, request: PreVoteRequest) -> bool:
+        """Returns True if this removed node may be the only one that can win an election (dissertation, figure 4.6).
+
+        The candidate lacks the removal, so it may need this node's vote, and for the same reason cannot get it. The
+        dissertation lets a removed node campaign until it knows that its removal is committed. It may never learn
+        that, so here it campaigns only when it has refused a candidate.
+        """
+        state, log = self._state, self._state.log
+        is_being_removed = state.node_id not in log.configuration.members and log.configuration_index > log.commit_index
+        is_ahead = not log.is_candidate_up_to_date(request.last_log_index, request.last_log_term)
+        return is_being_removed and is_ahead and state.role is RaftRole.FOLLOWER and not state.hears_leader
+
+    def _start_pre_vote(self, why: str) -> bool:
+        state = self._state
+        state.become(RaftRole.PRE_CANDIDATE, None, why)
+        state.timer.restart_with_new_timeout()
+        if self._vote_for_itself():
+            return self._start_election("won the pre-vote")
+        state.send_to_voters(PreVoteRequest(state.current_term + 1, state.log.last_index, state.log.last_term))
+        return False
+
     def _start_election(self, why: str, *, leadership_transfer: bool = False) -> bool:
         state = self._state
         state.hard_state = HardState(current_term=state.current_term + 1, voted_for=state.node_id)
@@ -117,6 +137,7 @@ class Campaign:
         return False
 
     def _vote_for_itself(self) -> bool:
+        """A removed node's own vote does not count, because the tally counts only voters."""
         self._tally = VoteTally(self._state.voters)
         self._tally.add(self._state.node_id)
         return self._tally.is_won

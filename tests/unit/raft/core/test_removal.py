@@ -48,6 +48,22 @@ def test_a_server_starts_no_election_once_its_log_says_that_it_was_removed_4_2_2
     assert bench.tick(10 * ELECTION_TICKS) == []
 
 
+def test_a_removed_server_that_blocks_a_candidate_campaigns_once_and_without_its_own_vote_4_2_2() -> None:
+    bench = Bench(term=1, log=(configuration_entry(1, 1, "bcd"),))
+    bench.receive("b", PreVoteRequest(2, 0, 0))
+    assert [message.recipient for message in bench.sent if message.body == PreVoteRequest(2, 1, 1)] == ["b", "c", "d"]
+    assert bench.receive("b", PreVoteResponse(2, granted=True)) == []
+    assert bench.tick(10 * ELECTION_TICKS) == []
+    assert (bench.role(), bench.core.current_term) == (RaftRole.FOLLOWER, 1)
+
+
+def test_a_removed_server_does_not_campaign_once_its_removal_is_committed_4_2_2() -> None:
+    bench = Bench(term=1, log=(configuration_entry(1, 1, "bcd"),))
+    bench.receive("b", AppendEntriesRequest(term=1, prev_log_index=1, prev_log_term=1, entries=(), leader_commit=1))
+    bench.tick(2 * ELECTION_TICKS)
+    assert bench.response_to("c", PreVoteRequest(2, 0, 0), PreVoteResponse) == PreVoteResponse(1, granted=False)
+
+
 def test_an_unknown_candidate_gets_a_vote_4_2_2() -> None:
     """The unknown candidate may have joined in a configuration that this node has not received yet.
 
