@@ -11,7 +11,7 @@ from tests.integration.raft.traffic import TIMEOUT_S, addresses, others_than, tr
 from tests.support.journal import Journal
 from tests.support.raft_cluster import RaftCluster, raft_cluster
 from utils.raft.core.configuration import Remove
-from utils.raft.errors import NotLeaderError
+from utils.raft.errors import NotLeaderError, OutcomeUnknownError
 
 
 async def move(cluster: RaftCluster[Journal], *node_ids: str) -> dict[str, str]:
@@ -61,3 +61,18 @@ async def test_concurrent_membership_changes_are_serialized(tmp_path: Path) -> N
         assert addresses(leader).keys() == set(node_ids) - {first, second}
         with pytest.raises(NotLeaderError):
             await others_than(cluster, leader)[0].node.change_membership(Remove(first), timeout_s=TIMEOUT_S)
+
+
+async def test_a_removed_node_that_must_finish_its_removal_can_reach_the_voters(tmp_path: Path) -> None:
+    """The scenarios test the rule. This test shows that real streams carry the campaign of a non-member."""
+    async with raft_cluster(tmp_path, Journal, node_ids=("node_1", "node_2")) as cluster:
+        removed = await cluster.leader()
+        [other] = others_than(cluster, removed)
+        cluster.partition([removed], [other])
+        with pytest.raises(OutcomeUnknownError):
+            await removed.node.change_membership(Remove(removed.config.node_id), timeout_s=TIMEOUT_S)
+        await cluster.stop(removed)
+        await cluster.start(removed.config.node_id)
+        cluster.heal()
+        assert await cluster.leader() is other
+        assert addresses(other) == {other.config.node_id: other.address}
