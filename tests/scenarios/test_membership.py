@@ -82,8 +82,9 @@ def _finishes_removal(table: Table, removed: str, voters: str) -> None:
     """Checks that a voter's election timeout is enough for the cluster to commit the removal, and then a command."""
     table.time_out(voters[0])
     table.deliver()
-    [leader] = [node for node in table.nodes.values() if node.leads() and not node.is_down]
-    assert leader.node_id in voters
+    leaders = [node_id for node_id, node in table.nodes.items() if node.leads() and not node.is_down]
+    assert leaders in [[voter] for voter in voters]
+    leader = table[leaders[0]]
     assert removed not in leader.core.configuration.members
     index = table.propose(leader.node_id)
     table.deliver()
