@@ -56,7 +56,10 @@ class Campaign:
         self._tally = VoteTally(state.voters)
 
     def start(self) -> bool:
-        """Starts a pre-vote if this node is a voter. A lost pre-vote does not change the term (dissertation, 9.6)."""
+        """Handles an election timeout: a voter starts a pre-vote, and a removed node ends its campaign.
+
+        A lost pre-vote does not change the term (dissertation, section 9.6).
+        """
         state = self._state
         if state.is_voter:
             return self._start_pre_vote("the election timeout elapsed")
@@ -107,9 +110,9 @@ class Campaign:
     def _must_finish_its_removal(self, request: PreVoteRequest) -> bool:
         """Returns True if this removed node may be the only one that can win an election (dissertation, figure 4.6).
 
-        The candidate lacks the removal, so it may need this node's vote, and for the same reason cannot get it. The
-        dissertation lets a removed node campaign until it knows that its removal is committed. It may never learn
-        that, so here it campaigns only when it has refused a candidate.
+        A candidate that lacks the removal still counts this node as a voter. But this node must refuse its vote,
+        because the candidate's log is behind. The dissertation lets a removed node campaign until it knows that its
+        removal is committed. Here the node may never learn that, so it campaigns only after such a refusal.
         """
         state, log = self._state, self._state.log
         is_being_removed = state.node_id not in log.configuration.members and log.configuration_index > log.commit_index

@@ -64,6 +64,26 @@ def test_a_removed_server_does_not_campaign_once_its_removal_is_committed_4_2_2(
     assert bench.response_to("c", PreVoteRequest(2, 0, 0), PreVoteResponse) == PreVoteResponse(1, granted=False)
 
 
+def test_a_removed_server_does_not_campaign_against_an_up_to_date_candidate_4_2_2() -> None:
+    bench = Bench(term=1, log=(configuration_entry(1, 1, "bcd"),))
+    assert bench.response_to("b", PreVoteRequest(2, 1, 1), PreVoteResponse) == PreVoteResponse(2, granted=True)
+
+
+def test_a_removed_server_does_not_campaign_while_it_hears_a_leader_4_2_2() -> None:
+    bench = Bench(term=1, log=(configuration_entry(1, 1, "bcd"),))
+    bench.receive("b", AppendEntriesRequest(term=1, prev_log_index=1, prev_log_term=1, entries=(), leader_commit=0))
+    assert bench.response_to("c", PreVoteRequest(2, 0, 0), PreVoteResponse) == PreVoteResponse(1, granted=False)
+
+
+def test_a_removed_server_keeps_its_pre_votes_when_it_refuses_another_candidate_4_2_2() -> None:
+    bench = Bench(term=1, log=(configuration_entry(1, 1, "bcd"),))
+    bench.receive("b", PreVoteRequest(2, 0, 0))
+    bench.receive("b", PreVoteResponse(2, granted=True))
+    bench.receive("c", PreVoteRequest(2, 0, 0))
+    bench.receive("c", PreVoteResponse(2, granted=True))
+    assert (bench.role(), bench.core.current_term) == (RaftRole.CANDIDATE, 2)
+
+
 def test_an_unknown_candidate_gets_a_vote_4_2_2() -> None:
     """The unknown candidate may have joined in a configuration that this node has not received yet.
 
