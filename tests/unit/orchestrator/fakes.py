@@ -1,6 +1,7 @@
 """In-memory fakes of the services that the orchestrator calls."""
 
 import asyncio
+import dataclasses
 import threading
 import time
 from collections.abc import Callable, Collection, Coroutine, Iterator, Sequence
@@ -18,6 +19,7 @@ from orchestrator.model.catalogue import Entry
 from orchestrator.model.history import OrderHistory
 from orchestrator.model.problems import OrderNotFound
 from orchestrator.model.schemas import PricedCheckout, RequestedItem
+from orchestrator.verification import Verdict
 from order_queue import commands
 from tests.support.order_queue import MemoryQueue
 from tests.support.waiting import TIMEOUT_S
@@ -42,6 +44,7 @@ CARD_NUMBER = "4111111111111111"
 CVV = "cvv-737"
 BOOK = Book("book-c", "Book C", "C. Author")
 INSTRUMENT = PaymentInstrument(PaymentMethod.CARD, "visa", "1111")
+PASSED = Verdict((), 7, VectorClock({"orchestrator": 1}), INSTRUMENT, (BOOK,))
 
 
 def body(**changes: Any) -> dict[str, Any]:
@@ -132,6 +135,26 @@ class FakeServices(VerificationClient):
 
     def forget(self, run: VerificationRun, final_clock: VectorClock, services: Collection[Service]) -> None:
         self.forget_calls.append((final_clock, set(services)))
+
+
+class FakeVerifier:
+    """Returns the same verdict for every order."""
+
+    def __init__(self, verdict: Verdict = PASSED) -> None:
+        self.verdict = verdict
+        self.orders: list[PricedCheckout] = []
+        self.failure: Exception | None = None
+        # Called while an order is being verified.
+        self.meanwhile: Callable[[], object] = lambda: None
+
+    def verify(self, order: PricedCheckout, *, timeout_s: float) -> Verdict:
+        self.orders.append(order)
+        self.meanwhile()
+        if self.failure is not None:
+            raise self.failure
+        if order.request.payment_method.is_simulated:
+            return self.verdict
+        return dataclasses.replace(self.verdict, instrument=PaymentInstrument(order.request.payment_method, "", ""))
 
 
 class FakeHistories(HistoryClient):

@@ -1,6 +1,6 @@
-import dataclasses
+"""Tests how the orchestrator accepts an order and waits for its result, without HTTP."""
+
 import threading
-from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 from typing import Any
@@ -19,7 +19,6 @@ from orchestrator.model.problems import (
     RequestInvalid,
     TotalRaised,
 )
-from orchestrator.model.schemas import PricedCheckout
 from orchestrator.status.recent_orders import AVAILABLE_S, REMEMBERED_MAX, RecentOrders
 from orchestrator.verification import Verdict
 from order_queue import commands
@@ -29,42 +28,23 @@ from tests.unit.orchestrator.fakes import (
     CARD_NUMBER,
     CVV,
     INSTRUMENT,
+    PASSED,
     SEALER,
     FakePrices,
     FakeQueue,
+    FakeVerifier,
     body,
     fail_first,
 )
 from tests.unit.order_queue import words
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.delivery import Delivery
-from utils.domain.order import OrderItem, PaymentInstrument, PricedItem, Reason
+from utils.domain.order import OrderItem, PricedItem, Reason
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.rpc.errors import DeadlineExceeded, InvalidArgument, ResourceExhausted, Unavailable
 
-PASSED = Verdict((), 7, VectorClock({"orchestrator": 1}), INSTRUMENT, (BOOK,))
 REJECTED = Verdict((Reason("card_expired", "The card has expired."),), 9, VectorClock(), None, ())
 UNAVAILABLE = Unavailable("gone")
-
-
-class FakeVerifier:
-    """Returns the same verdict for every order."""
-
-    def __init__(self, verdict: Verdict = PASSED) -> None:
-        self.verdict = verdict
-        self.orders: list[PricedCheckout] = []
-        self.failure: Exception | None = None
-        # Called while an order is being verified.
-        self.meanwhile: Callable[[], object] = lambda: None
-
-    def verify(self, order: PricedCheckout, *, timeout_s: float) -> Verdict:
-        self.orders.append(order)
-        self.meanwhile()
-        if self.failure is not None:
-            raise self.failure
-        if order.request.payment_method.is_simulated:
-            return self.verdict
-        return dataclasses.replace(self.verdict, instrument=PaymentInstrument(order.request.payment_method, "", ""))
 
 
 class Shop:

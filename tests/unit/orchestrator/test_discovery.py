@@ -9,7 +9,7 @@ from orchestrator.catalogue.discovery import Discovery
 from orchestrator.clients.database import Stock
 from orchestrator.model.problems import ComponentUnavailable
 from tests.unit.orchestrator.fakes import FakeGuide
-from tests.unit.orchestrator.test_app import UNAVAILABLE, Shop
+from tests.unit.orchestrator.shop import UNAVAILABLE, Shop
 from utils.domain.order import Book
 from utils.rpc.errors import DeadlineExceeded, InvalidArgument, ResourceExhausted, ServiceError
 

@@ -9,7 +9,7 @@ from orchestrator.model.history import Claim, OrderHistory
 from tests.support.shiviz import parse
 from tests.unit.orchestrator.api import check_response
 from tests.unit.orchestrator.fakes import INSTRUMENT
-from tests.unit.orchestrator.test_app import Shop
+from tests.unit.orchestrator.shop import Shop
 from utils.clocks.history import HistoryEvent
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import PricedItem, QueuedOrder, Reason

@@ -18,7 +18,7 @@ from orchestrator.web.origins import accept_host_aliases
 from order_queue.commands import MarkReady, MarkSent, RequestRefund
 from tests.support.order_queue import NO_BOUNDS
 from tests.unit.orchestrator.fakes import body, fail_first
-from tests.unit.orchestrator.test_app import FRAUD, LINKS, PAGE, Shop
+from tests.unit.orchestrator.shop import FRAUD, LINKS, PAGE, Shop
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.watch import Changes
 from utils.domain import bill_events
