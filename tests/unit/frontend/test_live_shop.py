@@ -66,6 +66,8 @@ def test_book_is_added_without_a_checkout_and_an_empty_form_shows_all_mistakes(
     assert violations(page) == []
 
     page.locator("a[href='/basket']:visible").first.click()
+    # Until the total arrives, the button can move or become disabled in the middle of a click.
+    expect(page.locator("#total")).to_have_text("£14.90")
     press(page)
     expect(page.locator("#problem")).to_be_focused()
     marked = page.locator("[aria-invalid]").evaluate_all("(fields) => fields.map((field) => field.id)")
