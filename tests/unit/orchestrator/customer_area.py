@@ -14,7 +14,7 @@ from orchestrator.web.visitors import Visitors
 from order_queue.commands import MarkSent
 from tests.support.order_queue import NO_BOUNDS
 from tests.unit.orchestrator.fakes import SEALER
-from tests.unit.orchestrator.test_live_shop import SETTINGS, LiveShop
+from tests.unit.orchestrator.shop import SETTINGS, LiveShop
 from utils.domain.bill import RefundState
 from utils.domain.bill_events import BillEvent, Received, RefundReported
 from utils.domain.order_number import order_number

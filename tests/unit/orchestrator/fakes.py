@@ -34,7 +34,7 @@ from utils.domain.order import Book, PaymentInstrument, PaymentMethod, QueuedOrd
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.domain.settings import ShopSettings
 from utils.pb.customer_pb2_grpc import CustomerServiceStub
-from utils.rpc.errors import DeadlineExceeded, NotFound, ServiceError
+from utils.rpc.errors import DeadlineExceeded, NotFound, ServiceError, Unavailable
 from utils.settings import stored
 from utils.storage.sealing import Sealer
 
@@ -45,6 +45,7 @@ CVV = "cvv-737"
 BOOK = Book("book-c", "Book C", "C. Author")
 INSTRUMENT = PaymentInstrument(PaymentMethod.CARD, "visa", "1111")
 PASSED = Verdict((), 7, VectorClock({"orchestrator": 1}), INSTRUMENT, (BOOK,))
+UNAVAILABLE = Unavailable("gone")
 
 
 def body(**changes: Any) -> dict[str, Any]:

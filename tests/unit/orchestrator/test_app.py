@@ -10,11 +10,8 @@ from orchestrator.model.readiness import Component
 from order_queue.commands import MarkSent
 from tests.support.order_queue import NO_BOUNDS
 from tests.unit.orchestrator.api import FILE, check_response
-from tests.unit.orchestrator.fakes import (
-    body,
-    fail_first,
-)
-from tests.unit.orchestrator.shop import FRAUD, LINKS, PAGE, UNAVAILABLE, Shop
+from tests.unit.orchestrator.fakes import UNAVAILABLE, body, fail_first
+from tests.unit.orchestrator.shop import FRAUD, LINKS, PAGE, Shop
 from utils.catalogue.details import own_book_id
 from utils.domain.order import Reason
 from utils.domain.order_record import Sent

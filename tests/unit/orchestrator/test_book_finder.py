@@ -12,14 +12,11 @@ from orchestrator.model.problems import BookAmbiguous, BookNotFound, ComponentUn
 from orchestrator.model.schemas import RequestedItem
 from orchestrator.pricing import PricedItems, price_items
 from tests.support.waiting import TIMEOUT_S, eventually
-from tests.unit.orchestrator.fakes import FakeDatabase
+from tests.unit.orchestrator.fakes import UNAVAILABLE, FakeDatabase
 from utils.catalogue import CatalogueBook, load_catalogue
 from utils.catalogue.details import own_book_id
 from utils.db_client.watch import Changes
 from utils.domain.order import QUANTITY_MAX, OrderItem, PricedItem
-from utils.rpc.errors import Unavailable
-
-UNAVAILABLE = Unavailable("gone")
 
 
 class Shop:

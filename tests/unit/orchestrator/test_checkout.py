@@ -30,6 +30,7 @@ from tests.unit.orchestrator.fakes import (
     INSTRUMENT,
     PASSED,
     SEALER,
+    UNAVAILABLE,
     FakePrices,
     FakeQueue,
     FakeVerifier,
@@ -41,10 +42,9 @@ from utils.clocks.vector_clock import VectorClock
 from utils.domain.delivery import Delivery
 from utils.domain.order import OrderItem, PricedItem, Reason
 from utils.domain.order_record import OrderRecord, OrderState
-from utils.rpc.errors import DeadlineExceeded, InvalidArgument, ResourceExhausted, Unavailable
+from utils.rpc.errors import DeadlineExceeded, InvalidArgument, ResourceExhausted
 
 REJECTED = Verdict((Reason("card_expired", "The card has expired."),), 9, VectorClock(), None, ())
-UNAVAILABLE = Unavailable("gone")
 
 
 class Shop:

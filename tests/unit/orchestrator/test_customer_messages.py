@@ -10,8 +10,7 @@ from msgspec.structs import replace
 from orchestrator.customer_messages import advice
 from orchestrator.verification import Verdict
 from tests.unit.orchestrator.fakes import fail_first
-from tests.unit.orchestrator.shop import FRAUD
-from tests.unit.orchestrator.test_live_shop import PAUSED, SETTINGS, LiveShop
+from tests.unit.orchestrator.shop import FRAUD, PAUSED, SETTINGS, LiveShop
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import Reason
 from utils.i18n import translation

@@ -8,8 +8,8 @@ from orchestrator.catalogue import discovery as module
 from orchestrator.catalogue.discovery import Discovery
 from orchestrator.clients.database import Stock
 from orchestrator.model.problems import ComponentUnavailable
-from tests.unit.orchestrator.fakes import FakeGuide
-from tests.unit.orchestrator.shop import UNAVAILABLE, Shop
+from tests.unit.orchestrator.fakes import UNAVAILABLE, FakeGuide
+from tests.unit.orchestrator.shop import Shop
 from utils.domain.order import Book
 from utils.rpc.errors import DeadlineExceeded, InvalidArgument, ResourceExhausted, ServiceError
 

@@ -9,7 +9,7 @@ from orchestrator.order_links import OrderLinks
 from orchestrator.storefront.invoices import Invoices
 from orchestrator.storefront.site import Site
 from tests.unit.orchestrator.fakes import SEALER, body, fail_first
-from tests.unit.orchestrator.test_live_shop import LiveShop
+from tests.unit.orchestrator.shop import LiveShop
 from utils.domain.bill_events import Received
 from utils.observe import tracing
 from utils.rpc.errors import Unavailable

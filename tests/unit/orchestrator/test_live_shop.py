@@ -2,11 +2,9 @@
 
 from collections.abc import Iterator
 from datetime import datetime
-from typing import Any
 from unittest import mock
 
 import pytest
-from flask import Response
 from msgspec.structs import replace
 from structlog.testing import capture_logs
 
@@ -17,89 +15,33 @@ from orchestrator.responses import order_response
 from orchestrator.web.origins import accept_host_aliases
 from order_queue.commands import MarkReady, MarkSent, RequestRefund
 from tests.support.order_queue import NO_BOUNDS
-from tests.unit.orchestrator.fakes import body, fail_first
-from tests.unit.orchestrator.shop import FRAUD, LINKS, PAGE, Shop
+from tests.unit.orchestrator.fakes import fail_first
+from tests.unit.orchestrator.shop import (
+    FRAUD,
+    LINKS,
+    ORDER,
+    PAGE,
+    PAUSED,
+    PAY_URL,
+    SETTINGS,
+    URL,
+    LiveShop,
+    error,
+)
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.watch import Changes
 from utils.domain import bill_events
-from utils.domain.order import BillTerms, UnpaidLimits
+from utils.domain.order import UnpaidLimits
 from utils.domain.order_record import OrderRecord, Ready, Sent
-from utils.domain.settings import DeliveryOption, OnCollection, Pause, Prepayment, ShopSettings, Stripe, Tax, Texts
+from utils.domain.settings import ShopSettings, Tax
 from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, ResourceExhausted, ServiceError, Unavailable
 
-URL = "https://quay-books.example"
-PAY_URL = "https://checkout.stripe.example/pay"
-SETTINGS = ShopSettings(
-    name="Quay Books",
-    address="2 Pier Road\nWhitby\nUnited Kingdom",
-    url=URL,
-    currency="GBP",
-    texts=Texts(terms="We ship within two days."),
-    tax=Tax("0", {"DE": "7"}),
-    delivery=(
-        DeliveryOption("Standard", ("DE",), 750, 200),
-        DeliveryOption("Standard", ("GB",), 290, 50, 4000),
-        DeliveryOption("Collection", collect=True),
-    ),
-    stripe=Stripe(minutes=40),
-    prepayment=Prepayment("Quay Books", "GB82WEST12345698765432", days=7),
-    on_collection=OnCollection(days=14),
-    unpaid_limits=UnpaidLimits(5, 10, 20),
-)
-PAUSED = replace(SETTINGS, pause=Pause(active=True, message="Back on <b>Monday</b>."))
-ORDER = "/v2/orders/{orderId}"
 KEY = {"Idempotency-Key": "first"}
-
-
-class LiveShop(Shop):
-    """Stripe opens or closes its page as soon as a request waits for that."""
-
-    def __init__(self, settings: ShopSettings | None = SETTINGS, **limits: Any) -> None:
-        super().__init__(**limits)
-        self.approve = self.queue.on_wait
-        self.queue.on_wait = self._next_step
-        if settings:
-            self.import_settings(settings)
-
-    def _next_step(self, record: OrderRecord) -> None:
-        if record.bill is None:
-            self.approve(record)
-        elif record.bill.closing:
-            self.queue.change_bill(record.order_id, bill_events.Expired("cs_1"))
-            self.queue.change_bill(record.order_id, bill_events.Restocked())
-        else:
-            self.queue.change_bill(record.order_id, bill_events.Opened("cs_1", PAY_URL, record.bill.due_at_ms))
-
-    def import_settings(self, settings: ShopSettings) -> None:
-        self.database.store_settings(settings)
-        self.follower.refresh()
-
-    def order(self, method: str = "stripe", path: str = "/checkout", **changes: Any) -> Response:
-        return self.post(path, **{"paymentMethod": method, "shippingMethod": ""} | changes)
-
-    def state(self, order_id: str) -> Any:
-        return self.get(f"/v2/orders/{order_id}", ORDER).get_json()
-
-    def cancel(self, order_id: str) -> Response:
-        return self.checked("post", f"{ORDER}/cancel", self.client.post(f"/v2/orders/{order_id}/cancel"))
-
-    def quote(self, **request: Any) -> Response:
-        return self.checked("post", "/quote", self.client.post("/quote", json={"items": body()["items"], **request}))
-
-    def terms(self, response: Response) -> BillTerms:
-        order = self.queue.records[response.get_json()["orderId"]].order
-        assert order is not None
-        assert order.terms is not None
-        return order.terms
 
 
 @pytest.fixture
 def shop() -> LiveShop:
     return LiveShop()
-
-
-def error(response: Response) -> tuple[int, str]:
-    return response.status_code, response.get_json()["error"]["code"]
 
 
 @pytest.mark.parametrize("path", ["/shop", "/v2/shop"])

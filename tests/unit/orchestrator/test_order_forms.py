@@ -20,7 +20,7 @@ from tests.support.order_queue import NO_BOUNDS
 from tests.support.pseudo_locale import pseudo_locale, untranslated
 from tests.unit.orchestrator.customer_area import JULY_MS, Customer, main_of, text_of
 from tests.unit.orchestrator.fakes import fail_first
-from tests.unit.orchestrator.test_live_shop import SETTINGS
+from tests.unit.orchestrator.shop import SETTINGS
 from utils.domain.mail import MailKind, MailState
 from utils.domain.order_number import order_number
 from utils.rpc.errors import DeadlineExceeded, Unavailable

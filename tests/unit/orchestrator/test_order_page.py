@@ -14,8 +14,7 @@ from tests.support.order_queue import NO_BOUNDS
 from tests.support.pseudo_locale import pseudo_locale, untranslated
 from tests.unit.orchestrator.customer_area import JULY_MS, LINKS, Customer, main_of, text_of
 from tests.unit.orchestrator.fakes import body, fail_first
-from tests.unit.orchestrator.shop import FRAUD
-from tests.unit.orchestrator.test_live_shop import PAY_URL, SETTINGS
+from tests.unit.orchestrator.shop import FRAUD, PAY_URL, SETTINGS
 from utils.domain import bill_events as events
 from utils.domain.bill import DisputeState, RefundState
 from utils.domain.order import Reason

@@ -14,6 +14,7 @@ from tests.unit.orchestrator.fakes import (
     BOOK,
     INSTRUMENT,
     SEALER,
+    UNAVAILABLE,
     FakePrices,
     FakeQueue,
     FakeServices,
@@ -24,9 +25,8 @@ from tests.unit.orchestrator.fakes import (
 from utils.clocks.history import HistoryEvent, pack
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import OrderItem, PricedItem
-from utils.rpc.errors import DeadlineExceeded, Internal, Unavailable
+from utils.rpc.errors import DeadlineExceeded, Internal
 
-UNAVAILABLE = Unavailable("gone")
 ORDER = PricedCheckout(
     order_id="0" * 32,
     request=parse_checkout(body()),
