@@ -4,6 +4,7 @@ import argparse
 import gc
 import io
 import os
+import re
 import subprocess
 import sys
 import tarfile
@@ -12,7 +13,7 @@ import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 
-from tests.public_api.comparison import Modules, breaks, load
+from tests.public_api.comparison import Modules, breaks, exists, keep_only, load
 from utils.moved import MOVED
 
 LIST = Path("public_api.toml")
@@ -40,20 +41,30 @@ def is_public(module: str, public: list[str]) -> bool:
 
 
 def packages_of(public: list[str]) -> list[str]:
-    return list(dict.fromkeys(entry.partition(".")[0] for entry in public))
+    return list(dict.fromkeys(re.split("[.:]", entry)[0] for entry in public))
+
+
+def names_at(commit: str) -> list[str]:
+    """Returns the names that the commit's own copy of the list made public."""
+    return tomllib.loads((git("show", f"{commit}:{LIST}") or b"").decode()).get("names", [])
 
 
 def released_breaks(archive: bytes, public: list[str], current: Modules) -> Iterator[str]:
+    """`public` has either modules and packages, or names as "module:Name"."""
+    # A listed class may inherit from any module of its package.
+    modules = [packages_of([entry])[0] if ":" in entry else entry for entry in public]
     with tempfile.TemporaryDirectory() as directory, tarfile.open(fileobj=io.BytesIO(archive)) as files:
         for file in files:
             module = file.name.removesuffix(".py").replace("/", ".")
-            if file.isfile() and (is_public(module, public) or module.endswith("__init__")):
+            if file.isfile() and (is_public(module, modules) or module.endswith("__init__")):
                 path = Path(directory, file.name)
                 path.parent.mkdir(parents=True, exist_ok=True)
                 path.write_bytes(files.extractfile(file).read())
-        released = load(Path(directory), packages_of(public))
+        released = load(Path(directory), packages_of(modules))
     for name, module in released.items():
-        if is_public(name, public):
+        if listed := [entry.partition(":")[2] for entry in public if entry.startswith(f"{name}:")]:
+            keep_only(module, listed)
+        if listed or is_public(name, public):
             yield from breaks(module, current)
 
 
@@ -64,18 +75,21 @@ def main() -> int:
     # The garbage collector would double the time that parsing takes, and find almost nothing.
     gc.disable()
 
-    public, public_by_commit = [], {}
-    for release in tomllib.loads(LIST.read_text())["release"]:
-        public = public_by_commit[release["commit"]] = public + release["adds"]
-    public_by_commit.setdefault(base, public)
+    listing = tomllib.loads(LIST.read_text())
+    modules, public_by_commit = [], {}
+    for release in (*listing["release"], {"commit": base}):
+        modules = modules + release.get("adds", [])
+        commit = release["commit"]
+        public_by_commit.setdefault(commit, modules if "adds" in release else names_at(commit))
+    public = modules + listing.get("names", [])
     current = load(Path.cwd(), packages_of(public))
-    if unknown := [entry for entry in public if entry not in current]:
-        sys.exit(f"{LIST} must list modules by their present paths, but these do not exist: {', '.join(unknown)}.")
+    if unknown := [entry for entry in public if not exists(entry, current)]:
+        sys.exit(f"{LIST} must list everything by its present path, but these do not exist: {', '.join(unknown)}.")
 
     found, missing = {}, []
-    for commit, modules in public_by_commit.items():
+    for commit, entries in public_by_commit.items():
         if archive := git("archive", commit, "*.py"):
-            for problem in released_breaks(archive, modules, current):
+            for problem in released_breaks(archive, entries, current):
                 found.setdefault(problem, commit)
         else:
             missing.append(commit)

@@ -51,6 +51,25 @@ def load(root: Path, packages: Iterable[str]) -> Modules:
     return modules
 
 
+def exists(entry: str, current: Modules) -> bool:
+    """`entry` is a module, "module:Name" or "module:Class.member"."""
+    module, _, name = entry.partition(":")
+    found = current.get(module)
+    for part in name.split(".") if name else ():
+        found = None if found is None else found.members.get(part)
+    return found is not None
+
+
+def keep_only(parent: griffe.Object, names: list[str]) -> None:
+    """Makes every member private, except the named ones. A name is "Name" or "Class.member"."""
+    for name, member in parent.members.items():
+        if name not in names:
+            if inner := [each.partition(".")[2] for each in names if each.startswith(f"{name}.")]:
+                keep_only(member, inner)
+            else:
+                member.public = False
+
+
 def breaks(released: griffe.Module, current: Modules) -> Iterator[str]:
     """Describes each break in one module, without its submodules."""
     try:

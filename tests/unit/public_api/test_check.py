@@ -46,6 +46,12 @@ def write(directory: Path, **modules: str) -> None:
         (directory / "library" / f"{name}.py").write_text(source)
 
 
+def list_names(repository: Path, *names: str) -> None:
+    listed = repository / "public_api.toml"
+    releases = listed.read_text().partition("[[release]]")[2]
+    listed.write_text(f"names = {list(names)}\n[[release]]{releases}")
+
+
 def check(directory: Path, must_run: str = "") -> tuple[int, str]:
     settings = {"PYTHONPATH": str(Path(__file__).parents[3]), "MUST_RUN": must_run}
     command = [sys.executable, "-B", "-m", "tests.public_api"]
@@ -88,6 +94,7 @@ def test_each_break_is_named(repository: Path) -> None:
 def test_the_constructor_of_a_structs_subclass_is_compared(repository: Path) -> None:
     source = "from library.books import Book\nclass Copy(Book, frozen=True):\n    shelf: str\n"
     write(repository, copies=source)
+    list_names(repository, "library.copies:Copy")
     commit(repository)
     write(repository, copies=source + "    condition: str\n")
     assert breaks(repository) == ["library.copies.Copy.__init__(condition): Parameter was added as required"]
@@ -111,20 +118,38 @@ def test_a_moved_function_is_compared_at_its_new_place(repository: Path) -> None
     ]
 
 
-def test_a_name_is_protected_from_its_first_commit_on_main(repository: Path) -> None:
-    write(repository, books=BOOKS + "def sell(): ...")
+def test_a_new_name_is_protected_only_if_it_is_listed(repository: Path) -> None:
+    with_methods = BOOKS.replace("    def clear", "    def count(self): ...\n    def sort(self): ...\n    def clear")
+    write(repository, books=with_methods + "def sell(): ...\ndef lend(): ...")
+    list_names(repository, "library.books:sell", "library.books:Store.count")
     commit(repository)
     write(repository, books=BOOKS)
-    assert breaks(repository) == ["library.books.sell: Public object was removed"]
+    list_names(repository)
+    expected = ["library.books.Store.count: Public object was removed", "library.books.sell: Public object was removed"]
+    assert breaks(repository) == expected
     commit(repository)
+    assert breaks(repository) == expected
+
+
+def test_a_later_release_protects_only_the_names_that_it_listed(repository: Path) -> None:
+    write(repository, books=BOOKS + "def sell(): ...\ndef lend(): ...")
+    list_names(repository, "library.books:sell")
+    release = commit(repository)
+    with (repository / "public_api.toml").open("a") as listed:
+        listed.write(f'[[release]]\ncommit = "{release}"\n')
+    write(repository, books=BOOKS)
+    list_names(repository)
+    commit(repository)
+    write(repository, _internal="")
     assert breaks(repository) == ["library.books.sell: Public object was removed"]
 
 
-def test_a_listed_module_must_exist(repository: Path) -> None:
+def test_a_listed_module_or_name_must_exist(repository: Path) -> None:
+    list_names(repository, "library.books:Store.add", "library.books:Store.ad")
     listed = repository / "public_api.toml"
     listed.write_text(listed.read_text().replace('"library"', '"library.boks"'))
     status, output = check(repository)
-    assert (status, "do not exist: library.boks" in output) == (1, True), output
+    assert (status, "do not exist: library.boks, library.books:Store.ad." in output) == (1, True), output
 
 
 @pytest.mark.parametrize(("must_run", "expected"), [("", 0), ("etcd git-history", 1)])
