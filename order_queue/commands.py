@@ -1,59 +1,38 @@
-"""The commands in the queue's Raft log, and the results that the state machine returns for them.
+"""The shop's commands in the queue's Raft log, their results, and the stored format of all commands.
 
 Each command's tag and field names are part of the on-disk format. docs/formats.md explains how they may change.
 """
+
+# This module also offers the names of queue_commands.py, so that it has every command of the log.
+# ruff: noqa: PLC0414
 
 from typing import Any, Final
 
 import msgspec
 
+from order_queue.queue_commands import (
+    Bounds as Bounds,
+    Completed as Completed,
+    CompleteOrders as CompleteOrders,
+    Enqueue as Enqueue,
+    Full as Full,
+    InArchive as InArchive,
+    QueueCommand,
+    RecordRejection as RecordRejection,
+    Registered as Registered,
+    Registration as Registration,
+    ResultAlarm as ResultAlarm,
+    TooManyUnpaid as TooManyUnpaid,
+)
 from utils.clocks.history import EventHistory
 from utils.domain.bill_events import BillEvent, CustomerCancel, Disputed, NotOpened, RefundReported
 from utils.domain.bookings import Booking
 from utils.domain.lab_orders import passes_for_lab_order
 from utils.domain.mail import MailState
-from utils.domain.order import QUEUE_VERSION, QueuedOrder, Reason, UnpaidLimits
-from utils.domain.order_record import OrderRecord, OrderResult, Ready, Sent
+from utils.domain.order import QUEUE_VERSION, QueuedOrder
+from utils.domain.order_record import OrderRecord, Ready, Sent
 from utils.domain.withdrawal import Withdrawal
 from utils.storage.formats import Format
-
-
-class Bounds(msgspec.Struct, frozen=True):
-    """The queue's capacity limits. Commands include the limits, so nodes with different settings still agree."""
-
-    pending_max: int
-    unrecorded_max: int
-
-
-class Enqueue(msgspec.Struct, frozen=True, tag=True):
-    order: QueuedOrder
-    fingerprint: bytes
-    bounds: Bounds
-    # The order's event history from verification.
-    story: EventHistory = ()
-    # The encrypted delivery details. See `OrderRecord.delivery`.
-    delivery: bytes = b""
-    # Set for an order with a real payment method.
-    unpaid_limits: UnpaidLimits | None = None
-
-
-class RecordRejection(msgspec.Struct, frozen=True, tag=True):
-    """Records an order that verification rejected. Such an order is stored as completed, and is never pending."""
-
-    order_id: str
-    fingerprint: bytes
-    reasons: tuple[Reason, ...]
-    risk_score: int
-    bounds: Bounds
-    # The order's event history from verification.
-    story: EventHistory = ()
-
-
-# The tag is part of the on-disk format, so it must not be changed to match the class name.
-class CompleteOrders(msgspec.Struct, frozen=True, tag="Complete", omit_defaults=True):
-    results: tuple[OrderResult, ...]
-    # The time on the leader's clock. Only an open ledger reads it, so it needs no newer format version.
-    at_ms: int = 0
 
 
 class MarkRecorded(msgspec.Struct, frozen=True, tag=True):
@@ -267,18 +246,7 @@ Change = (
 )
 # These changes are accepted even if the queue is full.
 AlwaysAccepted = ChangeBill | AddBooking | FinishMail | SendLink | AddWithdrawal
-Command = (
-    Enqueue
-    | RecordRejection
-    | CompleteOrders
-    | MarkRecorded
-    | Evict
-    | CompleteRefund
-    | SetLive
-    | MarkEventsRead
-    | ClosePeriod
-    | Change
-)
+Command = QueueCommand | MarkRecorded | Evict | CompleteRefund | SetLive | MarkEventsRead | ClosePeriod | Change
 
 COMMAND: Format[Command] = Format("a command of the order queue", Command, version=QUEUE_VERSION)
 # The format version that introduced each feature. docs/formats.md lists them.
@@ -376,45 +344,6 @@ def _is_since_disputes(event: BillEvent) -> bool:
     return isinstance(event, Disputed)
 
 
-class Registered(msgspec.Struct, frozen=True):
-    """The order's record. `is_new` is False if an earlier command created it."""
-
-    record: OrderRecord
-    is_new: bool
-
-
-class InArchive(msgspec.Struct, frozen=True):
-    """The order was evicted from the queue, so only PostgreSQL has its record."""
-
-
-class Full(msgspec.Struct, frozen=True):
-    """The command was refused because the queue is full. `what` names the limit, and `bound` is its value."""
-
-    what: str
-    bound: int
-
-
-class TooManyUnpaid(msgspec.Struct, frozen=True):
-    """The order was refused. `limit` names the field of UnpaidLimits that it would exceed."""
-
-    limit: str
-
-
-class ResultAlarm(msgspec.Struct, frozen=True):
-    """An executor reported a result that contradicts the queue's record of the order.
-
-    `kept` is that record, or None if the queue never had the order.
-    """
-
-    result: OrderResult
-    kept: OrderRecord | None
-
-
-class Completed(msgspec.Struct, frozen=True):
-    records: tuple[OrderRecord, ...]
-    alarms: tuple[ResultAlarm, ...]
-
-
 class Evicted(msgspec.Struct, frozen=True):
     orders: int
 
@@ -445,6 +374,5 @@ class ChangeRefused(msgspec.Struct, frozen=True):
     cause: str = ""
 
 
-Registration = Registered | InArchive | Full | TooManyUnpaid
 ChangeResult = Changed | ChangeRefused | InArchive | Full
 CommandResult = Registration | ChangeResult | Completed | Evicted | RefundCompleted | None

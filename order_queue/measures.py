@@ -2,15 +2,15 @@
 
 import time
 
-from order_queue.queue_machine import QueueMachine
 from order_queue.records.totals import CountingMachine, Outcome, outcome_of
+from order_queue.shop_machine import ShopMachine
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.observe import metrics
 from utils.observe.metrics import Figure
 from utils.raft.consensus import Consensus
 
 
-def watch(node: Consensus, machine: QueueMachine, counting: CountingMachine) -> None:
+def watch(node: Consensus, machine: ShopMachine, counting: CountingMachine) -> None:
     def totals() -> dict[Outcome, int] | None:
         # Only a ready leader is sure to have applied the whole log, so its totals are never below an earlier report.
         return counting.totals() if node.status.ready else None
@@ -33,7 +33,7 @@ def watch(node: Consensus, machine: QueueMachine, counting: CountingMachine) -> 
     # Prometheus needs an initial zero to detect a counter's first increase.
     metrics.record("bookstore.orders.accepted", 0)
     metrics.record("bookstore.orders.ended", 0, {"state": OrderState.APPROVED.value, "reason": ""})
-    metrics.watch("bookstore.orders.pending", lambda: machine.pending_count)
+    metrics.watch("bookstore.orders.pending", lambda: machine.queue.pending_count)
     metrics.watch("bookstore.orders.unrecorded", lambda: machine.unrecorded_count)
     metrics.watch("bookstore.orders.unpaid", lambda: machine.work.unpaid_count)
     metrics.watch("bookstore.orders.unmailed", lambda: machine.work.orders_with_mail)

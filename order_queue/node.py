@@ -18,13 +18,13 @@ from order_queue.fulfilment.eraser import Eraser
 from order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
 from order_queue.history_servicer import HistoryServicer
 from order_queue.mail.outbox_servicer import OutboxServicer
-from order_queue.queue_machine import QueueMachine
 from order_queue.records.archive_keeper import ArchiveKeeper
 from order_queue.records.archive_store import ArchiveStore
 from order_queue.records.record_store import RecordStore
 from order_queue.records.recorder import OrderRecorder
 from order_queue.records.totals import CountingMachine
 from order_queue.servicer import OrderQueueServicer
+from order_queue.shop_machine import ShopMachine
 from order_queue.wakeups import Wakeups, WakingMachine
 from utils.cluster.engines import claim, consensus_node
 from utils.observe import metrics
@@ -52,7 +52,7 @@ _ENGINE_CHANGE_ADVICE = (
 
 class QueueNode:
     def __init__(self, config: QueueConfig) -> None:
-        self.machine = QueueMachine(ageing=config.ageing)
+        self.machine = ShopMachine(ageing=config.ageing)
         self.claims = Claims()
         self.wakeups = Wakeups()
         claim(Path(config.data_dir), "engine", "QUEUE", config.engine, _ENGINE_CHANGE_ADVICE)

@@ -7,9 +7,9 @@ from typing import Any
 
 from order_queue import commands
 from order_queue.claims import Claims
-from order_queue.queue_machine import QueueMachine
 from order_queue.records.archive_keeper import ArchiveKeeper
 from order_queue.records.record_store import STORE_ERRORS, RecordStore
+from order_queue.shop_machine import ShopMachine
 from order_queue.wakeups import Wakeups, completion_of, loop_time
 from utils.domain.bill_steps import StepKind
 from utils.domain.order_record import OrderRecord
@@ -39,7 +39,7 @@ class NodeServicer:
     def __init__(
         self,
         node: Consensus,
-        machine: QueueMachine,
+        machine: ShopMachine,
         claims: Claims,
         wakeups: Wakeups,
         bounds: commands.Bounds,
@@ -50,6 +50,7 @@ class NodeServicer:
         """`archive` and `keeper` are None if there is no PostgreSQL. The queue then never evicts an order."""
         self._node = node
         self._machine = machine
+        self._queue = machine.queue
         self._claims = claims
         self._wakeups = wakeups
         self._bounds = bounds

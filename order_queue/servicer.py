@@ -5,7 +5,7 @@ import contextlib
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
-from order_queue import commands, validation
+from order_queue import queue_commands as commands, validation
 from order_queue.measures import measure
 from order_queue.node_servicer import NodeServicer, known, now_ms, poll_deadline, queue_full, remaining_s
 from order_queue.wakeups import WORK, completion_of
@@ -86,7 +86,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         response = pb.GetOrderResponse(record=order_record_to_proto(record, with_delivery=request.with_delivery))
         if not record.ended_index:
             held = self._claims.held
-            response.orders_ahead = 0 if order_id in held else self._machine.ahead_of(order_id, excluding=held)
+            response.orders_ahead = 0 if order_id in held else self._queue.ahead_of(order_id, excluding=held)
         return response
 
     async def Dequeue(self, request: pb.DequeueRequest, context: Any) -> pb.DequeueResponse:
@@ -141,9 +141,9 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
 
     async def GetQueueStats(self, request: pb.GetQueueStatsRequest, context: Any) -> pb.GetQueueStatsResponse:
         await self._confirm_leadership(context)
-        claimed = sum(self._machine.is_pending(order_id) for order_id in self._claims.held)
+        claimed = sum(self._queue.pending_record(order_id) is not None for order_id in self._claims.held)
         return pb.GetQueueStatsResponse(
-            waiting=self._machine.pending_count - claimed,
+            waiting=self._queue.pending_count - claimed,
             claimed=claimed,
             completed=self._machine.completed_count,
             unrecorded=self._machine.unrecorded_count,
@@ -162,9 +162,9 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
                     position=record.position,
                     claimed=record.order_id in held,
                 )
-                for record in self._machine.first_pending(validation.handed_out_max("max_orders", request.max_orders))
+                for record in self._queue.first_pending(validation.handed_out_max("max_orders", request.max_orders))
             ],
-            pending=self._machine.pending_count,
+            pending=self._queue.pending_count,
             ended=self._machine.completed_count,
         )
 
@@ -212,7 +212,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         if self._wakeups.is_paused:
             # An order that has just completed is still pending in the backup, which needs its decision.
             return pb.DequeueResponse()
-        first_pending = self._machine.first_pending_position()
+        first_pending = self._queue.first_pending_position()
         ended_below = first_pending if first_pending is not None else self._node.status.last_applied + 1
         return pb.DequeueResponse(orders=_claimed_orders(records), ended_below=ended_below)
 
@@ -220,7 +220,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         return self._claims.is_latest(poll) and self._node.status.term == term
 
     def _next_orders(self, orders_max: int) -> list[OrderRecord]:
-        return [] if self._wakeups.is_paused else self._machine.first_pending(orders_max, excluding=self._claims.held)
+        return [] if self._wakeups.is_paused else self._queue.first_pending(orders_max, excluding=self._claims.held)
 
     def _hand_out(self, poll: int, orders_max: int) -> list[OrderRecord]:
         """Claims and returns the next orders, or none if they were all completed in the meantime.

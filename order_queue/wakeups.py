@@ -4,7 +4,7 @@ import asyncio
 from typing import Final
 
 from order_queue.commands import Changed, CommandResult, Completed, RefundCompleted, Registered
-from order_queue.queue_machine import QueueMachine
+from order_queue.shop_machine import ShopMachine
 from utils.domain.order_record import OrderRecord
 
 # Wakes a waiting Dequeue call when an order arrives or a newer poll begins.
@@ -68,7 +68,7 @@ class Wakeups:
 class WakingMachine:
     """Wraps the queue's state machine. After applying a command, it wakes any calls waiting for that change."""
 
-    def __init__(self, machine: QueueMachine, wakeups: Wakeups) -> None:
+    def __init__(self, machine: ShopMachine, wakeups: Wakeups) -> None:
         self._machine = machine
         self._wakeups = wakeups
 

@@ -20,7 +20,7 @@ from bookstore.backup.target import Target
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from db_node.database_machine import DatabaseMachine
 from order_queue import commands
-from order_queue.queue_machine import SNAPSHOT, QueueMachine
+from order_queue.shop_machine import SNAPSHOT, ShopMachine
 from utils import portability
 from utils.cluster.topology import NODE_PREFIXES, PARTICIPANTS
 from utils.db_client.keys import OFFICE_TOKENS_PREFIX
@@ -197,7 +197,7 @@ def restored_queue(state: bytes, index: int, restored: Restored) -> tuple[bytes,
     After the backup, the old shop may have opened a payment page for each card order that had none. A second page
     would let the customer pay twice, so those orders lapse.
     """
-    snapshot, machine = SNAPSHOT.decode(state), QueueMachine()
+    snapshot, machine = SNAPSHOT.decode(state), ShopMachine()
     pending = [_lapsing(record, restored) for record in snapshot.pending]
     ended = [msgpack.encode(_lapsing(msgpack.decode(data, type=OrderRecord), restored)) for data in snapshot.ended]
     machine.restore(SNAPSHOT.encode(replace(snapshot, pending=pending, ended=ended)))
@@ -226,7 +226,7 @@ def _lapsing(record: OrderRecord, restored: Restored) -> OrderRecord:
     return replace(record, order=order, bill=record.bill and replace(bill, due_at_ms=order.accepted_at_ms))
 
 
-def _drop_waiting_mail(machine: QueueMachine, index: int, restored: Restored) -> int:
+def _drop_waiting_mail(machine: ShopMachine, index: int, restored: Restored) -> int:
     """The shop went on after the backup and sent these messages, so they would arrive twice. Returns the new index."""
     while waiting := list(machine.work.mails()):
         for order_id, number in waiting:

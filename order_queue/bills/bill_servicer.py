@@ -148,7 +148,7 @@ class BillServicer(NodeServicer, billing_pb2_grpc.BillServiceServicer):
 
     async def _apply_report(self, order_id: str, event: BillEvent, context: Any) -> None:
         """The executor repeats a report while it gets Unavailable, and reads no later event meanwhile."""
-        if self._machine.is_pending(order_id):
+        if self._queue.pending_record(order_id) is not None:
             # Only a restored shop hears of an order this early. The event must wait for the bill.
             raise Unavailable(f"order {order_id} has no bill yet")
         try:

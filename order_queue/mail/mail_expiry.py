@@ -6,8 +6,8 @@ A message has no time of its own, but it is never newer than its order's latest 
 from typing import Final
 
 from order_queue.mail.mail_status import Job
-from order_queue.queue_machine import QueueMachine
 from order_queue.records.record_store import STORE_ERRORS, RecordStore
+from order_queue.shop_machine import ShopMachine
 from order_queue.wakeups import loop_time
 from utils.domain.mail import MailState
 from utils.observe.logging import get_logger
@@ -18,7 +18,7 @@ WAIT_S_MAX: Final = 7 * 86_400.0
 
 
 class MailExpiry:
-    def __init__(self, machine: QueueMachine, store: RecordStore | None) -> None:
+    def __init__(self, machine: ShopMachine, store: RecordStore | None) -> None:
         self._machine, self._store = machine, store
         # When this node first saw each change that has waiting email, by the change's log index.
         self._seen_at: dict[int, float] = {}

@@ -14,9 +14,9 @@ import asyncio
 from collections.abc import Sequence
 from typing import Final
 
-from order_queue.queue_machine import QueueMachine
 from order_queue.records.archive_store import ArchiveStore, LastBackup
 from order_queue.records.record_store import STORE_ERRORS, is_cancelled
+from order_queue.shop_machine import ShopMachine
 from order_queue.wakeups import UNRECORDED, Wakeups
 from utils.domain.order_record import OrderRecord
 from utils.observe.logging import get_logger
@@ -34,7 +34,7 @@ _BATCH: Final = 200
 class ArchiveKeeper:
     """Every method except `run` may raise one of STORE_ERRORS."""
 
-    def __init__(self, node: Consensus, machine: QueueMachine, wakeups: Wakeups, store: ArchiveStore) -> None:
+    def __init__(self, node: Consensus, machine: ShopMachine, wakeups: Wakeups, store: ArchiveStore) -> None:
         self._node = node
         self._machine = machine
         self._wakeups = wakeups

@@ -17,9 +17,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from order_queue.commands import Evict, Evicted, MarkRecorded, encode
-from order_queue.queue_machine import QueueMachine
 from order_queue.records.archive_keeper import ArchiveKeeper
 from order_queue.records.record_store import STORE_ERRORS, RecordStore, is_cancelled
+from order_queue.shop_machine import ShopMachine
 from order_queue.wakeups import UNRECORDED, Wakeups, loop_time
 from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus
@@ -44,7 +44,7 @@ class OrderRecorder:
     """
 
     node: Consensus
-    machine: QueueMachine
+    machine: ShopMachine
     wakeups: Wakeups
     store: RecordStore
     interval_s: float

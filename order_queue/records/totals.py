@@ -12,8 +12,8 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from order_queue.commands import CommandResult, Completed, Registered
-from order_queue.queue_machine import QueueMachine
 from order_queue.records.record_store import STORE_ERRORS, RecordStore, is_cancelled
+from order_queue.shop_machine import ShopMachine
 from order_queue.wakeups import WakingMachine
 from utils.domain.order_record import OrderRecord
 from utils.observe.logging import get_logger
@@ -67,7 +67,7 @@ class CountingMachine:
         """Returns None while the orders in a snapshot are not counted. Any thread may call this method."""
         return None if self._is_partial else dict(self._counts)
 
-    async def keep_complete(self, node: Consensus, queue: QueueMachine, store: RecordStore | None) -> None:
+    async def keep_complete(self, node: Consensus, queue: ShopMachine, store: RecordStore | None) -> None:
         """Recounts whenever this node leads with partial totals. Runs until it is cancelled."""
         retry_s = _RETRY_S_FIRST
         while not is_cancelled():
@@ -78,7 +78,7 @@ class CountingMachine:
                 await asyncio.sleep(retry_s)
                 retry_s = min(retry_s * 2, _RETRY_S_MAX)
 
-    async def _recount(self, last_applied: int, queue: QueueMachine, store: RecordStore | None) -> bool:
+    async def _recount(self, last_applied: int, queue: ShopMachine, store: RecordStore | None) -> bool:
         if store is not None and queue.unrecorded_count > _UNRECORDED_MAX:
             return False
         unrecorded = [record for record in queue.unarchived() if record.ended_index]

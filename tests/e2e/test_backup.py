@@ -24,7 +24,7 @@ from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body, set_stock
 from db_node import stock_history
 from db_node.database_machine import DatabaseMachine
-from order_queue.queue_machine import QueueMachine
+from order_queue.shop_machine import ShopMachine
 from tests.e2e.shop_http import shop_http
 from tests.support.postgres import running_postgres
 from tests.support.waiting import eventually
@@ -58,10 +58,10 @@ def files_in(directory: Path) -> dict[str, bytes]:
     return {str(path.relative_to(directory)): path.read_bytes() for path in directory.rglob("*") if path.is_file()}
 
 
-def restored_queue(target: Target) -> tuple[QueueMachine, StoredState]:
+def restored_queue(target: Target) -> tuple[ShopMachine, StoredState]:
     storage = FileStorage(target.directory / "order_queue_3/raft", cluster_id="order_queue", node_id="order_queue_3")
     with contextlib.closing(storage):
-        stored, machine = storage.open(), QueueMachine()
+        stored, machine = storage.open(), ShopMachine()
     machine.restore(stored.snapshot.data)
     return machine, stored
 

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from db_node.database_machine import Command as DatabaseCommand
 from order_queue.commands import Command as QueueCommand
-from order_queue.queue_machine import SNAPSHOT as QUEUE_SNAPSHOT
+from order_queue.shop_machine import SNAPSHOT as QUEUE_SNAPSHOT
 from payment.simulated_gateway import SimulatedGateway
 from tests.formats import samples
 from tests.formats.written import CLUSTER_ID, COMMANDS, GOLDEN, MACHINES, NODE_ID, applied, read, written

@@ -12,8 +12,8 @@ import psycopg
 
 from db_node.database_machine import COMMAND, SNAPSHOT as DATABASE_SNAPSHOT, DatabaseMachine
 from order_queue.commands import COMMAND as QUEUE_COMMAND
-from order_queue.queue_machine import SNAPSHOT as QUEUE_SNAPSHOT, QueueMachine
 from order_queue.records import record_store
+from order_queue.shop_machine import SNAPSHOT as QUEUE_SNAPSHOT, ShopMachine
 from payment import payments
 from payment.payment_machine import COMMAND as PAYMENT_COMMAND, SNAPSHOT as PAYMENT_SNAPSHOT, PaymentMachine
 from payment.simulated_gateway import SimulatedGateway
@@ -57,7 +57,7 @@ COMMANDS: Final[dict[str, tuple[Format[Any], Mapping[str, Any]]]] = {
     "decision_log": (DECISION_COMMANDS, {name: (one,) for name, one in samples.DECISION_COMMANDS.items()}),
 }
 MACHINES: Final[dict[str, tuple[Format[Any], type[Machine] | Any]]] = {
-    "order_queue": (QUEUE_SNAPSHOT, QueueMachine),
+    "order_queue": (QUEUE_SNAPSHOT, ShopMachine),
     "database": (DATABASE_SNAPSHOT, DatabaseMachine),
     "decision_log": (DECISION_SNAPSHOT, DecisionLog),
 }
@@ -164,7 +164,7 @@ def written(directory: Path) -> dict[str, bytes]:
 
 def completed_orders() -> list[OrderRecord]:
     """Returns an approved order, and one that verification rejected."""
-    machine = QueueMachine()
+    machine = ShopMachine()
     for index, name in enumerate(("Enqueue", "RecordRejection", "Complete"), 1):
         machine.apply(index, QUEUE_COMMAND.encode(samples.QUEUE_COMMANDS[name]))
     return machine.first_unrecorded(2)

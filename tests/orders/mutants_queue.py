@@ -9,7 +9,7 @@ import pytest
 from order_queue.claims import Claims
 from order_queue.commands import MarkRecorded, encode
 from order_queue.order_heap import OrderHeap
-from order_queue.queue_machine import QueueMachine
+from order_queue.queue_machine import QueueCore
 from order_queue.records.recorder import BATCH_MAX, OrderRecorder
 from order_queue.servicer import OrderQueueServicer
 from tests.simulation.mutation import mutant
@@ -31,7 +31,7 @@ def dequeue_deletes_early(patch: pytest.MonkeyPatch) -> None:
     def greedy(self: OrderQueueServicer, poll: int, orders_max: int) -> list[OrderRecord]:
         records = hand_out(self, poll, orders_max)
         for record in records:
-            self._machine._heap.remove(record.order_id)
+            self._queue._heap.remove(record.order_id)
         return records
 
     patch.setattr(OrderQueueServicer, "_hand_out", greedy)
@@ -100,9 +100,9 @@ def accepts_any_second_result(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_MACHINE}an_evicted_order_does_not_run_again")
 def runs_an_evicted_order_again(patch: pytest.MonkeyPatch) -> None:
     """Mutant: retrying an order that the queue has evicted executes the order a second time."""
-    known = QueueMachine._known
+    known = QueueCore._known
     patch.setattr(
-        QueueMachine, "_known", lambda self, order_id: None if self.is_evicted(order_id) else known(self, order_id)
+        QueueCore, "_known", lambda self, order_id: None if self._shop.is_evicted(order_id) else known(self, order_id)
     )
 
 

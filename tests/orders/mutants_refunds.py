@@ -8,11 +8,11 @@ import pytest
 from db_node.database_machine import DatabaseMachine, Restock
 from order_executor.ports import UnfinishedRefund
 from order_executor.refunds import Refunds
-from order_queue import queue_machine
+from order_queue import shop_machine
 from order_queue.bills.refund_servicer import RefundServicer
 from order_queue.commands import Change, Evicted, RequestRefund
-from order_queue.queue_machine import QueueMachine
 from order_queue.records import record_store
+from order_queue.shop_machine import ShopMachine
 from payment.payments import Payment, Payments, PaymentState
 from tests.simulation.mutation import mutant
 from utils.domain.order_record import OrderRecord, OrderState
@@ -116,14 +116,14 @@ def completes_before_anything_is_done(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_QUEUE}what_cannot_be_refunded_says_why_and_changes_nothing")
 def refunds_a_rejected_order(patch: pytest.MonkeyPatch) -> None:
     """Mutant: any completed order can be refunded, even a rejected one."""
-    changed = queue_machine.changed
+    changed = shop_machine.changed
 
     def lenient(record: OrderRecord, command: Change, index: int) -> OrderRecord | None:
         if isinstance(command, RequestRefund) and record.state is OrderState.REJECTED:
             record = msgspec.structs.replace(record, state=OrderState.APPROVED)
         return changed(record, command, index)
 
-    patch.setattr(queue_machine, "changed", lenient)
+    patch.setattr(shop_machine, "changed", lenient)
 
 
 @mutant(killer=f"{_QUEUE}a_repeated_request_is_answered_with_the_first")
@@ -145,25 +145,25 @@ def confirms_a_refund_before_it_is_durable(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_QUEUE}a_restored_machine_knows_its_refunds")
 def a_new_leader_knows_of_no_refund(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a refund that was requested before the snapshot is never carried out."""
-    restore = QueueMachine.restore
+    restore = ShopMachine.restore
 
-    def forgetful(self: QueueMachine, snapshot: bytes) -> None:
+    def forgetful(self: ShopMachine, snapshot: bytes) -> None:
         restore(self, snapshot)
         self._unfinished_refunds = {}
 
-    patch.setattr(QueueMachine, "restore", forgetful)
+    patch.setattr(ShopMachine, "restore", forgetful)
 
 
 @mutant(killer=f"{_QUEUE}a_refunded_order_is_evicted_only_after_postgresql_has_the_completed_refund")
 def evicts_a_pending_refund(patch: pytest.MonkeyPatch) -> None:
     """Mutant: evicting an old order also discards its pending refund."""
-    forget = QueueMachine._evict
+    forget = ShopMachine._evict
 
-    def forgetful(self: QueueMachine, up_to_index: int, orders_max: int) -> Evicted:
+    def forgetful(self: ShopMachine, up_to_index: int, orders_max: int) -> Evicted:
         self._unfinished_refunds = {}
         return forget(self, up_to_index, orders_max)
 
-    patch.setattr(QueueMachine, "_evict", forgetful)
+    patch.setattr(ShopMachine, "_evict", forgetful)
 
 
 @mutant(killer=f"{_RECORDS}a_newer_record_overwrites_a_row_but_an_older_one_does_not")

@@ -21,7 +21,7 @@ from db_node.database_machine import (
 from lab.faults.in_process import Point
 from order_executor.ports import Claimed, ClaimedOrder, LeaderStatus, UnfinishedRefund
 from order_queue import commands
-from order_queue.queue_machine import QueueMachine
+from order_queue.shop_machine import ShopMachine
 from payment.simulated_gateway import SimulatedGateway
 from tests.support.payment import PaymentCore
 from utils.clocks.history import EventHistory
@@ -97,14 +97,14 @@ class Queue(Service):
 
     def __init__(self, trap: Trap) -> None:
         super().__init__(trap)
-        self.machine = QueueMachine()
+        self.machine = ShopMachine()
         self.conflicts = 0
         self._index = 0
         self._arrived = asyncio.Event()
         self._requested = asyncio.Event()
 
     def restart(self) -> None:
-        machine = QueueMachine()
+        machine = ShopMachine()
         machine.restore(self.machine.snapshot())
         self.machine = machine
 

@@ -12,7 +12,7 @@ from db_node import database_machine as database
 from db_node.database_machine import DatabaseMachine, encode as encode_for_database
 from db_node.remembered_requests import RequestId
 from order_queue import commands as queue
-from order_queue.queue_machine import QueueMachine
+from order_queue.shop_machine import ShopMachine
 from utils.db_client.keys import stock_key
 from utils.domain.order import PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
 from utils.domain.order_record import OrderResult
@@ -68,7 +68,7 @@ class SimulatedMachine:
         self._rng = rng
         self._applied = applied
         self._register = 0
-        self._queue = QueueMachine()
+        self._queue = ShopMachine()
         self._database = DatabaseMachine()
         self._decisions = decisions.DecisionLog()
         self.digest = bytes(8)

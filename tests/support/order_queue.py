@@ -12,9 +12,9 @@ from order_queue.bills.refund_servicer import RefundServicer
 from order_queue.claims import Claims
 from order_queue.fulfilment.customer_servicer import CustomerServicer
 from order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
-from order_queue.queue_machine import QueueMachine
 from order_queue.records.record_store import RecordStore
 from order_queue.servicer import OrderQueueServicer
+from order_queue.shop_machine import ShopMachine
 from order_queue.wakeups import Wakeups, WakingMachine
 from tests.unit.db_node.fake_consensus import FakeConsensus
 from utils.domain.order import QueuedOrder, Reason
@@ -42,7 +42,7 @@ class MemoryQueue:
 
     def __init__(self, bounds: commands.Bounds = NO_BOUNDS, archive: RecordStore | None = None) -> None:
         self.bounds = bounds
-        self.machine, self.claims, self.wakeups = QueueMachine(), Claims(), Wakeups()
+        self.machine, self.claims, self.wakeups = ShopMachine(), Claims(), Wakeups()
         self.consensus = FakeConsensus(WakingMachine(self.machine, self.wakeups))
         self.shared = (self.consensus, self.machine, self.claims, self.wakeups, bounds)
         self.servicer = OrderQueueServicer(*self.shared, archive=archive)

@@ -20,7 +20,7 @@ class OrderFilter(msgspec.Struct, frozen=True):
     to_be_sent: bool = False
     packing_list: str = ""
     bill_states: list[str] = []
-    # See `QueueMachine.test_below`.
+    # See `ShopMachine.test_below`.
     test_below: int = 0
     newest_first: bool = False
     before: int = 0

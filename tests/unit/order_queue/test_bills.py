@@ -8,8 +8,8 @@ from msgspec.structs import replace
 from order_queue import commands
 from order_queue.bills.bill_servicer import BillServicer
 from order_queue.mail.outbox_servicer import OutboxServicer
-from order_queue.queue_machine import QueueMachine
 from order_queue.servicer import OrderQueueServicer
+from order_queue.shop_machine import ShopMachine
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context, Harness, started
 from utils.domain import bill_events as events
@@ -221,7 +221,7 @@ async def test_an_order_is_evicted_only_without_open_work_and_can_still_be_refun
 async def test_open_work_survives_a_snapshot() -> None:
     queue = Queue(words.billed(1), words.billed(2, PaymentMethod.PREPAYMENT))
     queue.commit(commands.SetLive(live=True), commands.Enqueue(words.billed(3), words.fingerprint(1), words.BOUNDS))
-    restored = QueueMachine()
+    restored = ShopMachine()
     restored.restore(queue.machine.snapshot())
     assert vars(restored.work) == vars(queue.machine.work)
     assert (restored.work.unpaid_count, restored.is_live) == (3, True)

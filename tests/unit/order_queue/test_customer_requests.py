@@ -11,7 +11,7 @@ from order_queue.completed.customer_changes import (
     REPEAT_MS,
     WITHDRAWALS_MAX,
 )
-from order_queue.queue_machine import QueueMachine
+from order_queue.shop_machine import ShopMachine
 from tests.formats.samples import QUEUE_COMMANDS
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Harness
@@ -78,7 +78,7 @@ class Queue(Harness):
         return self.machine.is_evicted(ID)
 
     def restart(self) -> None:
-        restarted = QueueMachine()
+        restarted = ShopMachine()
         restarted.restore(self.machine.snapshot())
         self.machine.restore(restarted.snapshot())
 

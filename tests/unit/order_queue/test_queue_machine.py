@@ -15,7 +15,7 @@ from order_queue.commands import (
     ResultAlarm,
     encode,
 )
-from order_queue.queue_machine import SNAPSHOT, QueueMachine
+from order_queue.shop_machine import SNAPSHOT, ShopMachine
 from tests.unit.order_queue import words
 from tests.unit.order_queue.words import approved, complete, enqueue, mark_recorded, order_id, rejected, rejection
 from utils.clocks.history import append_event
@@ -23,12 +23,12 @@ from utils.clocks.vector_clock import VectorClock
 from utils.domain.order_record import OrderRecord, OrderState
 
 
-def applied(machine: QueueMachine, *commands: Command, start: int = 1) -> list[Any]:
+def applied(machine: ShopMachine, *commands: Command, start: int = 1) -> list[Any]:
     """Applies the commands at consecutive log indexes, beginning with `start`, and returns their results."""
     return [machine.apply(index, encode(command)) for index, command in enumerate(commands, start)]
 
 
-def waiting(machine: QueueMachine) -> list[str]:
+def waiting(machine: ShopMachine) -> list[str]:
     return [record.order_id for record in machine.first_pending(1_000)]
 
 

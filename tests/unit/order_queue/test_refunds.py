@@ -8,7 +8,7 @@ import structlog
 
 from order_queue.bills.refund_servicer import RefundServicer
 from order_queue.commands import Bounds, Changed, CompleteRefund, Full, RefundCompleted, encode
-from order_queue.queue_machine import QueueMachine
+from order_queue.shop_machine import ShopMachine
 from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import WAIT_MS, Context, Harness, started
@@ -23,7 +23,7 @@ def completion(number: int, code: str = "REF-1") -> CompleteRefund:
     return CompleteRefund(words.order_id(number), code)
 
 
-def apply(machine: QueueMachine, *commands: Any) -> list[Any]:
+def apply(machine: ShopMachine, *commands: Any) -> list[Any]:
     """Applies the commands at the next log indexes."""
     applied = getattr(machine, "_test_index", 0)
     outcomes = [machine.apply(index, encode(command)) for index, command in enumerate(commands, applied + 1)]
@@ -31,14 +31,14 @@ def apply(machine: QueueMachine, *commands: Any) -> list[Any]:
     return outcomes
 
 
-def approved_orders(*numbers: int) -> QueueMachine:
+def approved_orders(*numbers: int) -> ShopMachine:
     machine = words.machine()
     apply(machine, *(words.enqueue(number) for number in numbers))
     apply(machine, words.complete(*(words.approved(number) for number in numbers)))
     return machine
 
 
-def unfinished(machine: QueueMachine) -> list[int]:
+def unfinished(machine: ShopMachine) -> list[int]:
     return [words.number_of(record.order_id) for record in machine.unfinished_refunds(9)]
 
 

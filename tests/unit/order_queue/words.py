@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from order_queue.commands import Bounds, CompleteOrders, Enqueue, Evict, MarkRecorded, RecordRejection, RequestRefund
-from order_queue.queue_machine import QueueMachine
+from order_queue.shop_machine import ShopMachine
 from utils.domain.order import BillTerms, Book, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
 from utils.domain.order_record import OrderRecord, OrderResult, OrderState
 
@@ -83,8 +83,8 @@ def request_refund(
     )
 
 
-def machine() -> QueueMachine:
-    return QueueMachine()
+def machine() -> ShopMachine:
+    return ShopMachine()
 
 
 def billed(

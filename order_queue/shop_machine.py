@@ -1,0 +1,230 @@
+"""The state machine that a queue node replicates: the queue (queue_machine.py), and the shop's record of each order.
+
+- An approved order with a real payment method gets a bill. The address of a rejected order is dropped. changes.py has
+  the rules for later changes. ledger_state.py adds the entries that they cause, and mail_rules.py adds the email.
+- When too many orders are pending or not yet in PostgreSQL, new orders and refunds are refused. Events of bills,
+  outcomes of email and customers' requests are always accepted.
+"""
+
+from collections.abc import Collection
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from order_queue import commands
+from order_queue.completed.changes import changed
+from order_queue.completed.ledger_state import LedgerState
+from order_queue.completed.mail_rules import with_mails
+from order_queue.completed.retention import RetainedOrders
+from order_queue.queue_machine import QueueCore
+from utils.clocks.history import ORDER_QUEUE, append_event, last_clock
+from utils.domain.bill_events import BillRefusedError, new_bill
+from utils.domain.order import QUEUE_VERSION
+from utils.domain.order_record import OrderRecord, OrderState, Sent
+from utils.storage.formats import Format
+
+
+class _QueueState(msgspec.Struct, frozen=True):
+    # The records of the pending orders, sorted by position.
+    pending: list[OrderRecord]
+    # The encoded records of completed orders, in the sequence in which they completed or were reloaded from PostgreSQL.
+    ended: list[bytes]
+    # A (log index, order id) pair for each change that may not have been written to PostgreSQL yet.
+    unrecorded: list[tuple[int, str]]
+    # The ids of evicted orders, from OrderIds.dump.
+    forgotten: bytes = b""
+    # See `ShopMachine.test_below`.
+    test_below: int = 0
+    events_read_to_ms: int = 0
+    ledger: LedgerState = msgspec.field(default_factory=LedgerState)
+
+
+_ALL_POSITIONS: Final = 2**63 - 1
+SNAPSHOT: Format[_QueueState] = Format("a snapshot of the order queue", _QueueState, version=QUEUE_VERSION)
+
+
+class ShopMachine(RetainedOrders):
+    """Raft sees it as a `StateMachine`, and `queue` sees it as its `Shop`."""
+
+    def __init__(self, *, ageing: int = 0) -> None:
+        super().__init__()
+        self.queue = QueueCore(self, ageing=ageing)
+        # An order with a simulated payment is a test order if its position is below this index. The index is infinite
+        # while the shop is live, and afterwards it is the index at which the shop stopped being live.
+        self.test_below = 0
+        # See `commands.MarkEventsRead`.
+        self.events_read_to_ms = 0
+        self.ledger = LedgerState()
+
+    def apply(self, index: int, command: bytes) -> commands.CommandResult:
+        decoded = commands.COMMAND.decode(command)
+        self.ledger.is_open |= commands.opens_ledger(decoded)
+        match decoded:
+            case commands.Enqueue() | commands.RecordRejection() | commands.CompleteOrders():
+                result = self.queue.apply(index, decoded)
+                if isinstance(result, commands.Registered) and not result.is_new:
+                    return replace(result, record=self.marked(result.record))
+                return result
+            case commands.MarkRecorded(up_to_index):
+                self._mark_recorded(up_to_index)
+                return None
+            case commands.Evict(up_to_index, orders_max):
+                return self._evict(up_to_index, orders_max)
+            case commands.CompleteRefund() as completion:
+                return self._complete_refund(index, completion)
+            case commands.SetLive(live):
+                self._set_live(index, live=live)
+                return None
+            case commands.MarkEventsRead(read_to_ms):
+                self.events_read_to_ms = read_to_ms
+                return None
+            case commands.ClosePeriod(before_ms):
+                self.ledger.closed_before_ms = max(before_ms, self.ledger.closed_before_ms)
+                return None
+            case change:
+                return self._change(index, change)
+
+    def snapshot(self) -> bytes:
+        """Serializes the state deterministically: equal states give equal bytes."""
+        marks = (self.test_below, self.events_read_to_ms, self.ledger)
+        return SNAPSHOT.encode(_QueueState(self.queue.snapshot(), *self._dump(), *marks))
+
+    def restore(self, snapshot: bytes) -> None:
+        """Raises FormatTooNewError, without changing the state, if a later version wrote the snapshot."""
+        state = SNAPSHOT.decode(snapshot)
+        self.test_below, self.events_read_to_ms, self.ledger = state.test_below, state.events_read_to_ms, state.ledger
+        self._reload(state.ended, state.unrecorded, state.forgotten)
+        self.queue.restore(state.pending)
+
+    def record(self, order_id: str) -> OrderRecord | None:
+        """Returns None if the queue never had the order, or has evicted it."""
+        pending = self.queue.pending_record(order_id)
+        return self.completed_record(order_id) if pending is None else self.marked(pending)
+
+    def completed_at(self, position: int) -> OrderRecord | None:
+        """Returns None unless the order at this position is completed and still in memory."""
+        return self.record(self._completed_ids_by_position.get(position, ""))
+
+    def marked(self, record: OrderRecord) -> OrderRecord:
+        """Returns the record with `is_test` set if it is a test order."""
+        is_test = record.position < self.test_below and record.order is not None and record.order.terms is None
+        return replace(record, is_test=True) if is_test else record
+
+    @property
+    def is_live(self) -> bool:
+        return self.test_below == _ALL_POSITIONS
+
+    def unarchived(self) -> list[OrderRecord]:
+        """Returns the pending orders, and the completed ones whose latest change PostgreSQL may not have."""
+        unrecorded = self.first_unrecorded(self.unrecorded_count)
+        return [self.marked(record) for record in (*self.queue.snapshot(), *unrecorded)]
+
+    def full(self, bounds: commands.Bounds) -> commands.Full | None:
+        """Returns the limit that a new order would exceed, or None if there is room."""
+        if (full := self.queue.full(bounds)) is None and self.unrecorded_count >= bounds.unrecorded_max:
+            return commands.Full("completed orders that are not recorded yet", bounds.unrecorded_max)
+        return full
+
+    # The `Shop` interface of queue_machine.py.
+
+    def completed_record(self, order_id: str) -> OrderRecord | None:
+        record = self._load(order_id)
+        return None if record is None else self.marked(record)
+
+    def refusal(
+        self, command: commands.Enqueue | commands.RecordRejection
+    ) -> commands.Full | commands.TooManyUnpaid | None:
+        if (full := self.full(command.bounds)) is not None:
+            return full
+        if isinstance(command, commands.RecordRejection) or command.unpaid_limits is None:
+            return None
+        limit = self.work.exceeded(command.order, command.unpaid_limits)
+        return commands.TooManyUnpaid(limit) if limit else None
+
+    def on_pending(self, record: OrderRecord) -> None:
+        self.work.track(record)
+
+    def on_rejected(self, record: OrderRecord) -> None:
+        self._store(record)
+
+    def on_completed(
+        self, pending: OrderRecord, completed: OrderRecord, command: commands.CompleteOrders
+    ) -> OrderRecord:
+        record, order = self.marked(completed), completed.order
+        if record.state is OrderState.REJECTED:
+            # A rejected order is never shipped, so its address is dropped.
+            record = replace(record, delivery=b"")
+        elif order and (terms := order.terms):
+            record = replace(record, bill=new_bill(order))
+            if terms.tender:
+                sent = Sent(terms.operator, "counter", order.accepted_at_ms, record.ended_index, is_collected=True)
+                record = replace(record, sent=sent)
+        return self._store_change(self.marked(pending), record, command)
+
+    # The released interface has these queries of `queue`.
+
+    def is_pending(self, order_id: str) -> bool:
+        return self.queue.pending_record(order_id) is not None
+
+    def first_pending(self, count: int, *, excluding: Collection[str] = ()) -> list[OrderRecord]:
+        return self.queue.first_pending(count, excluding=excluding)
+
+    def ahead_of(self, order_id: str, *, excluding: Collection[str] = ()) -> int:
+        return self.queue.ahead_of(order_id, excluding=excluding)
+
+    def first_pending_position(self) -> int | None:
+        return self.queue.first_pending_position()
+
+    @property
+    def pending_count(self) -> int:
+        return self.queue.pending_count
+
+    def _change(self, index: int, command: commands.Change) -> commands.ChangeResult:
+        order_id = command.order_id
+        record = self.record(order_id)
+        if record is None and self.is_evicted(order_id):
+            if command.archived is None:
+                return commands.InArchive()
+            record = self.marked(command.archived)
+        try:
+            after = None if record is None else changed(record, command, index)
+        except BillRefusedError as error:
+            return commands.ChangeRefused(record, str(error))
+        if record is None or after is None:
+            return commands.ChangeRefused(record)
+        if after is record:
+            return commands.Changed(record, is_new=False)
+        is_refund = after.refund is not None and record.refund is None
+        if not isinstance(command, commands.AlwaysAccepted):
+            if is_refund and len(self._unfinished_refunds) >= command.bounds.pending_max:
+                return commands.Full("unfinished refunds", command.bounds.pending_max)
+            if (full := self.full(command.bounds)) is not None:
+                return full
+        self._evicted.discard(order_id)
+        if is_refund:
+            self._unfinished_refunds[order_id] = None
+        return commands.Changed(self._store_change(record, after, command), is_new=True)
+
+    def _complete_refund(self, index: int, command: commands.CompleteRefund) -> commands.RefundCompleted:
+        order_id = command.order_id
+        record = self.record(order_id)
+        if record is None or record.refund is None:
+            return commands.RefundCompleted(order_id, is_new=False, is_alarm=not self.is_evicted(order_id))
+        if record.refund.done_index:
+            is_alarm = record.refund.refund_code != command.refund_code
+            return commands.RefundCompleted(order_id, is_new=False, is_alarm=is_alarm)
+        refund = replace(record.refund, refund_code=command.refund_code, done_index=index)
+        history = append_event((*record.story, *command.story), ORDER_QUEUE, "refunded", last_clock(record.story))
+        del self._unfinished_refunds[order_id]
+        self._store_change(record, replace(record, refund=refund, story=history), command)
+        return commands.RefundCompleted(order_id, is_new=True, is_alarm=False)
+
+    def _set_live(self, index: int, *, live: bool) -> None:
+        if live != self.is_live:
+            self.test_below = _ALL_POSITIONS if live else index
+
+    def _store_change(self, before: OrderRecord, after: OrderRecord, command: commands.Command) -> OrderRecord:
+        after = with_mails(before, self.ledger.with_entries(before, after, command))
+        self._store(after)
+        return after
