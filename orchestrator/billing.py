@@ -12,7 +12,7 @@ from typing import Final
 import msgspec
 
 from orchestrator.clients.provider import ProviderClient
-from orchestrator.identity import Identities
+from orchestrator.identity import Client, Identities
 from orchestrator.model.problems import ComponentUnavailable, RequestInvalid, TooManyUnpaid
 from orchestrator.web.origins import Origins
 from utils.domain.bill_terms import terms_for
@@ -28,15 +28,6 @@ _CHECK_TIMEOUT_S: Final = 8.0
 # At most one visitor in this interval waits for the payment service, and for no longer than the timeout.
 _AVAILABILITY_INTERVAL_S: Final = 1.0
 _AVAILABILITY_TIMEOUT_S: Final = 0.5
-
-
-class Client(msgspec.Struct, frozen=True):
-    """Where a request came from."""
-
-    address: str = ""
-    # The request's Origin and Host headers, which have not been checked.
-    origin: str = ""
-    host: str = ""
 
 
 class Billing:

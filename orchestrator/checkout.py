@@ -1,19 +1,18 @@
 """The checkout flow: price an order, verify it and enqueue it. order_lookup.py waits for it to complete.
 
-An infrastructure failure must never be reported as a rejection, and an order must never be accepted twice.
+An infrastructure failure must never be reported as a rejection, and an order must never be accepted twice. The
+shop's prices, settings and terms of payment are behind the `Sale` interface.
 """
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, Protocol
 
-from orchestrator.billing import Billing, Client, too_many_unpaid
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.deadline import Deadline, ShutdownDeadline
-from orchestrator.identity import Identities
+from orchestrator.identity import Client, Identities
 from orchestrator.model import problems
-from orchestrator.model.schemas import CheckoutRequest, PricedCheckout, parse_checkout
-from orchestrator.pricing import Books, check_currency, price_items
+from orchestrator.model.schemas import CheckoutRequest, PricedCheckout
 from orchestrator.status.order_lookup import (
     CALL_TIMEOUT_S,
     POLL_S,
@@ -24,12 +23,8 @@ from orchestrator.status.order_lookup import (
 )
 from orchestrator.status.recent_orders import RecentOrders
 from orchestrator.verification import Verdict
-from utils.clocks.history import EventHistory
-from utils.domain.charges import charges_for
-from utils.domain.money import AMOUNT_CENTS_MAX
-from utils.domain.order import IN_SHOP, QueuedOrder, UnpaidLimits
+from utils.domain.order import QueuedOrder, UnpaidLimits
 from utils.domain.order_record import OrderRecord, OrderState
-from utils.domain.settings import ShopSettings
 from utils.observe.logging import get_logger
 from utils.rpc.errors import NotFound, ResourceExhausted, ServiceError
 from utils.rpc.transport import backoff_s
@@ -56,6 +51,26 @@ class Verifier(Protocol):
         """Raises ComponentUnavailable."""
 
 
+class Sale(Protocol):
+    """One valid request, under the terms that the shop had when it arrived."""
+
+    @property
+    def request(self) -> CheckoutRequest: ...
+
+    @property
+    def limits(self) -> UnpaidLimits | None:
+        """The shop's own limits, which the queue applies to the order."""
+
+    def price(self, order_id: str) -> PricedCheckout:
+        """Raises a Problem if the order cannot have the price that the customer saw."""
+
+    def with_terms(self, order: QueuedOrder, client: Client, *, timeout_s: float) -> QueuedOrder:
+        """Adds the terms of payment to a verified order. Raises RequestInvalid, ComponentUnavailable."""
+
+    def refusal(self, order: QueuedOrder, error: ResourceExhausted) -> problems.Problem | None:
+        """Explains the queue's error if one of `limits` caused it."""
+
+
 @dataclass(frozen=True)
 class Ticket:
     """The identity and deadlines of one checkout request."""
@@ -70,35 +85,24 @@ class Ticket:
     client: Client = _NO_CLIENT
 
 
-class Checkout(OrderLookup):
+class CheckoutFlow(OrderLookup):
     """Thread-safe: every request runs in its own thread."""
 
     def __init__(
         self,
         *,
         identities: Identities,
-        books: Books,
+        read_sale: Callable[[Mapping[str, Any]], Sale],
         verifier: Verifier,
         queue: BlockingOrderQueue,
         sealer: Sealer,
         limits: CheckoutLimits | None = None,
         shutdown: ShutdownDeadline | None = None,
         sleep: Sleep | None = None,
-        settings: Callable[[], ShopSettings] = ShopSettings,
-        billing: Billing | None = None,
-        sends_email: bool = False,
-        awaits_mail_server: bool = False,
     ) -> None:
-        """`settings` may raise ComponentUnavailable. A live shop needs `billing`.
-
-        With `awaits_mail_server`, a live shop's orders get email although none can be sent yet.
-        """
+        """`read_sale` parses a request's body, or raises a Problem."""
         super().__init__(identities=identities, queue=queue, limits=limits, shutdown=shutdown, sleep=sleep)
-        self._settings = settings
-        self._billing = billing
-        self.sends_email = sends_email
-        self._awaits_mail_server = awaits_mail_server
-        self._books = books
+        self._read_sale = read_sale
         self._verifier = verifier
         self._sealer = sealer
         self._recent = RecentOrders()
@@ -122,23 +126,22 @@ class Checkout(OrderLookup):
         """
         fingerprint = self._identities.fingerprint(body)
         try:
-            settings = self._settings()
-            request = _new_request(body, settings)
+            sale = self._read_sale(body)
         except (problems.OrdersPaused, problems.NotOffered, problems.ComponentUnavailable):
-            # An earlier request with this idempotency key may have placed its order under other settings.
+            # An earlier request with this idempotency key may have placed its order under other terms.
             self._flights.wait_for(ticket.order_id, timeout_s=ticket.accept_by.remaining_s(POLL_S))
             if ticket.keyed and (earlier := self._earlier(ticket, may_be_stale=False)):
                 return _same_body(earlier, fingerprint)
             raise
-        log.info("request received", order_id=ticket.order_id, items=len(request.items), keyed=ticket.keyed)
+        log.info("request received", order_id=ticket.order_id, items=len(sale.request.items), keyed=ticket.keyed)
         if not ticket.keyed:
-            return self._run(ticket, request, settings, fingerprint)
+            return self._place(ticket, sale, fingerprint)
 
         def accept_once() -> OrderRecord:
             earlier = self._earlier(ticket, may_be_stale=True) if self._recent.needs_lookup(ticket.order_id) else None
             if earlier is None:
                 try:
-                    return self._run(ticket, request, settings, fingerprint)
+                    return self._place(ticket, sale, fingerprint)
                 except _NOTHING_ORDERED:
                     # These errors tell the client that nothing was ordered. That would be wrong if an earlier request
                     # with this idempotency key placed an order, so check before re-raising.
@@ -150,54 +153,16 @@ class Checkout(OrderLookup):
 
         return self._flights.run(ticket.order_id, fingerprint, accept_once, timeout_s=ticket.accept_by.remaining_s())
 
-    def _earlier(self, ticket: Ticket, *, may_be_stale: bool) -> OrderRecord | None:
-        """Returns the order from an earlier request with this idempotency key, so that a retry can skip verification.
-
-        A stale read is cheaper, but can miss an order that was just accepted. A miss is safe, because the order is
-        verified again, and Enqueue returns the earlier record. Raises ComponentUnavailable.
-        """
-        while True:
-            timeout_s = ticket.accept_by.remaining_s(CALL_TIMEOUT_S)
-            try:
-                return self._queue.get_order(ticket.order_id, wait_s=0, timeout_s=timeout_s, may_be_stale=may_be_stale)
-            except NotFound:
-                return None
-            except TRANSIENT as error:
-                if ticket.accept_by.remaining_s() <= _RETRY_DELAY_S + CALL_TIMEOUT_S:
-                    raise problems.ComponentUnavailable(
-                        "Ordering is temporarily unavailable. Please try again."
-                    ) from error
-                self._sleep(_RETRY_DELAY_S)
-
-    def _run(self, ticket: Ticket, request: CheckoutRequest, settings: ShopSettings, fingerprint: bytes) -> OrderRecord:
-        order_id = ticket.order_id
-        if request.shown_currency not in ("", settings.currency):
-            raise problems.CurrencyChanged(
-                f"The shop's prices are in {settings.currency}; nothing was ordered. Please reload them."
-            )
-        priced = self._price(order_id, request, settings)
-        if request.shown_total_cents is not None and priced.amount_cents > request.shown_total_cents:
-            raise problems.TotalRaised(
-                "The order total is higher than the one shown; nothing was ordered.", total_cents=priced.amount_cents
-            )
+    def _place(self, ticket: Ticket, sale: Sale, fingerprint: bytes) -> OrderRecord:
+        priced = sale.price(ticket.order_id)
         verdict = self._verify(ticket, priced)
         if verdict.reasons:
-            log.info("rejected", order_id=order_id, reasons=[reason.code for reason in verdict.reasons])
+            log.info("rejected", order_id=ticket.order_id, reasons=[reason.code for reason in verdict.reasons])
             return self._reject(ticket, fingerprint, verdict)
-        delivery = self._sealer.seal(request.delivery.encoded(), order_id)
-        assert verdict.instrument is not None, "verification passed an order without a means of payment"
-        order = priced.accepted(
-            verdict.instrument, verdict.books, verdict.risk_score, verdict.clock, verdict.review_reasons
-        )
-        limits = None
-        if not request.payment_method.is_simulated:
-            assert self._billing is not None, "a live shop cannot write bills"
-            country, timeout_s = IN_SHOP if request.option.collect else request.country, ticket.accept_by.remaining_s()
-            order = self._billing.billed(order, settings, ticket.client, country, timeout_s=timeout_s)
-            limits = settings.unpaid_limits
-        record = self._enqueue(order, delivery, fingerprint, verdict.history, ticket, limits=limits)
+        order = sale.with_terms(_verified(priced, verdict), ticket.client, timeout_s=ticket.accept_by.remaining_s())
+        record = self._enqueue(ticket, sale, order, fingerprint, verdict)
         self._recent.record_acceptance()
-        log.info("accepted", order_id=order_id, amount_cents=priced.amount_cents, clock=verdict.clock.entries)
+        log.info("accepted", order_id=ticket.order_id, amount_cents=priced.amount_cents, clock=verdict.clock.entries)
         return _same_body(record, fingerprint)
 
     def _verify(self, ticket: Ticket, priced: PricedCheckout) -> Verdict:
@@ -211,37 +176,12 @@ class Checkout(OrderLookup):
                     raise
                 self._sleep(_RETRY_DELAY_S)
 
-    def _price(self, order_id: str, request: CheckoutRequest, settings: ShopSettings) -> PricedCheckout:
-        priced = price_items(request.items, self._books)
-        check_currency(settings.currency, self._settings)
-        amounts = charges_for(priced.items, request.option, request.country, settings)
-        if amounts.total_cents > AMOUNT_CENTS_MAX:
-            raise problems.TotalTooHigh("The order total exceeds the limit for a single payment.")
-        from_lab = priced.is_lab_book and request.payment_method.is_simulated
-        return PricedCheckout(
-            order_id=order_id,
-            request=request,
-            requested=priced.requested,
-            items=priced.items,
-            unknown_titles=priced.unknown_titles,
-            customer_hash=self._identities.customer_hash(request.customer.contact),
-            currency=settings.currency,
-            notify=not from_lab and (self.sends_email or (self._awaits_mail_server and settings.is_live)),
-            from_lab=from_lab,
-            **amounts.order_fields(),
-        )
-
     def _enqueue(
-        self,
-        order: QueuedOrder,
-        delivery: bytes,
-        fingerprint: bytes,
-        history: EventHistory,
-        ticket: Ticket,
-        *,
-        limits: UnpaidLimits | None,
+        self, ticket: Ticket, sale: Sale, order: QueuedOrder, fingerprint: bytes, verdict: Verdict
     ) -> OrderRecord:
         """Retries Enqueue until its outcome is known. The queue deduplicates by order id."""
+        delivery = self._sealer.seal(sale.request.delivery.encoded(), order.order_id)
+        history, limits = verdict.history, sale.limits
         attempt = 0
         with self._long_poll_slot(ticket.waits) as may_wait:
             while (timeout_s := ticket.accept_by.remaining_s(CALL_TIMEOUT_S)) > 0:
@@ -253,10 +193,8 @@ class Checkout(OrderLookup):
                 except ResourceExhausted as error:
                     # These errors mean that nothing was ordered, which is certain only on the first attempt. On a
                     # retry, an earlier attempt may have enqueued the order even though no response arrived.
-                    if attempt == 0 and limits and (limit := error.metadata.get("unpaid")):
-                        raise too_many_unpaid(limit, order, limits) from error
                     if attempt == 0:
-                        raise problems.QueueFull(
+                        raise sale.refusal(order, error) or problems.QueueFull(
                             "We have too many orders right now; nothing was ordered. Please try again later."
                         ) from error
                     failure: ServiceError = error
@@ -292,12 +230,29 @@ class Checkout(OrderLookup):
             )
         return _same_body(record, fingerprint)
 
+    def _earlier(self, ticket: Ticket, *, may_be_stale: bool) -> OrderRecord | None:
+        """Returns the order from an earlier request with this idempotency key, so that a retry can skip verification.
 
-def _new_request(body: Mapping[str, Any], settings: ShopSettings) -> CheckoutRequest:
-    # The pause comes first, so that nobody corrects a request that would be refused anyway.
-    if settings.pause.active:
-        raise problems.OrdersPaused(settings.pause.notice)
-    return parse_checkout(body, settings)
+        A stale read is cheaper, but can miss an order that was just accepted. A miss is safe, because the order is
+        verified again, and Enqueue returns the earlier record. Raises ComponentUnavailable.
+        """
+        while True:
+            timeout_s = ticket.accept_by.remaining_s(CALL_TIMEOUT_S)
+            try:
+                return self._queue.get_order(ticket.order_id, wait_s=0, timeout_s=timeout_s, may_be_stale=may_be_stale)
+            except NotFound:
+                return None
+            except TRANSIENT as error:
+                if ticket.accept_by.remaining_s() <= _RETRY_DELAY_S + CALL_TIMEOUT_S:
+                    raise problems.ComponentUnavailable(
+                        "Ordering is temporarily unavailable. Please try again."
+                    ) from error
+                self._sleep(_RETRY_DELAY_S)
+
+
+def _verified(priced: PricedCheckout, verdict: Verdict) -> QueuedOrder:
+    assert verdict.instrument is not None, "verification passed an order without a means of payment"
+    return priced.accepted(verdict.instrument, verdict.books, verdict.risk_score, verdict.clock, verdict.review_reasons)
 
 
 def _same_body(record: OrderRecord, fingerprint: bytes) -> OrderRecord:

@@ -10,7 +10,7 @@ from orchestrator.catalogue.book_finder import BookFinder
 from orchestrator.catalogue.catalogue_cache import CatalogueCache
 from orchestrator.catalogue.catalogue_follower import CatalogueFollower
 from orchestrator.catalogue.discovery import Discovery
-from orchestrator.checkout import Checkout, CheckoutLimits
+from orchestrator.checkout import CheckoutLimits
 from orchestrator.clients.database import BlockingDatabase
 from orchestrator.clients.history import HistoryClient
 from orchestrator.clients.order_queue import BlockingOrderQueue
@@ -25,6 +25,7 @@ from orchestrator.mail import start_mailer
 from orchestrator.mail.smtp_url import is_off
 from orchestrator.order_links import OrderLinks
 from orchestrator.routes import Routes
+from orchestrator.shop_checkout import ShopCheckout
 from orchestrator.storefront.basket import BasketPage
 from orchestrator.storefront.brand import Brand
 from orchestrator.storefront.covers import Covers
@@ -72,7 +73,7 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
     identities, sealer = Identities(config.order_id_key), Sealer([*config.delivery_key.split(), config.order_id_key])
     billing = Billing(identities, ProviderClient(runtime, config.payment_service), Origins(config.cors_origins))
     queue = BlockingOrderQueue(runtime, config.order_queue)
-    checkout = Checkout(
+    checkout = ShopCheckout(
         identities=identities,
         books=finder,
         verifier=verification,

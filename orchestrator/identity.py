@@ -20,6 +20,15 @@ KEY_LENGTH_MAX: Final = 255
 _IDEMPOTENCY_KEY = re.compile(r"[!-~]+")
 
 
+class Client(msgspec.Struct, frozen=True):
+    """Where a request came from."""
+
+    address: str = ""
+    # The request's Origin and Host headers, which have not been checked.
+    origin: str = ""
+    host: str = ""
+
+
 class Identities:
     """All orchestrators must have the same secret, and keep it across restarts."""
 

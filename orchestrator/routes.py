@@ -9,20 +9,22 @@ from typing import Any, Final
 from flask import Blueprint, Response, g, request
 
 from orchestrator import responses
-from orchestrator.billing import Billing, Client
+from orchestrator.billing import Billing
 from orchestrator.catalogue.book_finder import BookFinder
 from orchestrator.catalogue.catalogue_cache import CatalogueCache
 from orchestrator.catalogue.discovery import Discovery
 from orchestrator.catalogue.part import part_of
-from orchestrator.checkout import Checkout, Ticket
+from orchestrator.checkout import Ticket
 from orchestrator.checkout_check import check_checkout
 from orchestrator.clients.history import HistoryClient
+from orchestrator.identity import Client
 from orchestrator.model import problems
 from orchestrator.model.history import OrderHistory
 from orchestrator.model.readiness import Component
 from orchestrator.order_links import OrderLinks
 from orchestrator.quotes import quote
 from orchestrator.responses import json_response
+from orchestrator.shop_checkout import ShopCheckout
 from orchestrator.status.history import clock_response, shiviz_response, trace_response
 from orchestrator.web.json_body import decode_object
 from orchestrator.web.origins import ALIAS
@@ -51,7 +53,7 @@ Probe = Callable[[], dict[str, Component]]
 class Routes:
     """The Flask views. They set `g.order_id` for the request's log line and span."""
 
-    checkout: Checkout
+    checkout: ShopCheckout
     cache: CatalogueCache
     discovery: Discovery
     histories: HistoryClient

@@ -11,10 +11,9 @@ from dataclasses import dataclass
 
 import msgspec
 
-from order_executor.bills import Bills
 from order_executor.measures import measure_wait
 from order_executor.order_clock import OrderClock
-from order_executor.ports import Claimed, Election, OrderQueue
+from order_executor.ports import BackgroundWork, Claimed, Election, OrderQueue
 from order_executor.recorder import record_decision
 from order_executor.refunds import Refunds
 from order_executor.retry_policy import DRAIN_TIMEOUT_S, PAUSE_S_MAX, POLL_WAIT_S, is_worth_a_line, until_answered
@@ -76,7 +75,7 @@ class LeaderEpoch:
         participants: Mapping[str, Participant],
         in_flight_max: int,
         rotate_after: int | None = None,
-        bills: Bills | None = None,
+        bills: BackgroundWork | None = None,
     ) -> None:
         """The leadership is transferred after `rotate_after` orders, or never if it is None."""
         self.epoch = epoch

@@ -57,6 +57,13 @@ class OrderQueue(Protocol):
         """Marks the refund as complete. The call is idempotent."""
 
 
+class BackgroundWork(Protocol):
+    """The shop's work that only the executors' leader may do."""
+
+    async def run(self, epoch: int) -> None:
+        """Runs until it is cancelled, which happens when the epoch ends."""
+
+
 @dataclass(frozen=True)
 class LeaderStatus:
     """A node's view of the leadership.

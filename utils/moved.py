@@ -64,6 +64,7 @@ MOVED_NAMES: Final = {
     },
     "bookstore.system:TRIO": "utils.cluster.topology:VERIFICATION_SERVICES",
     "fraud_detection.detector:Instrument": "fraud_detection.rules:Instrument",
+    "orchestrator.checkout:Checkout": "orchestrator.shop_checkout:ShopCheckout",
     "orchestrator.model.charges:Charges": "utils.domain.amounts:Amounts",
     "order_queue.queue_machine:QueueMachine": "order_queue.shop_machine:ShopMachine",
     "order_queue.queue_machine:SNAPSHOT": "order_queue.shop_machine:SNAPSHOT",

@@ -12,12 +12,13 @@ from orchestrator.catalogue.book_finder import BookFinder
 from orchestrator.catalogue.catalogue_cache import CatalogueCache
 from orchestrator.catalogue.catalogue_follower import CatalogueFollower
 from orchestrator.catalogue.discovery import Discovery
-from orchestrator.checkout import Checkout, CheckoutLimits
+from orchestrator.checkout import CheckoutLimits
 from orchestrator.clients.database import Stock
 from orchestrator.identity import Identities
 from orchestrator.model.readiness import Component
 from orchestrator.order_links import OrderLinks
 from orchestrator.routes import Routes
+from orchestrator.shop_checkout import ShopCheckout
 from orchestrator.verification import Verdict
 from orchestrator.web.origins import Origins
 from tests.unit.orchestrator.api import check_response
@@ -84,7 +85,7 @@ class Shop:
         self.guide = FakeGuide()
         self.provider = FakeProvider()
         identities = Identities("a secret of some length")
-        self.checkout = checkout = Checkout(
+        self.checkout = checkout = ShopCheckout(
             identities=identities,
             books=self.finder,
             verifier=self.verifier,

@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from orchestrator.checkout import Checkout, CheckoutLimits, Ticket
+from orchestrator.checkout import CheckoutLimits, Ticket
 from orchestrator.identity import Identities
 from orchestrator.model.problems import (
     ComponentUnavailable,
@@ -19,6 +19,7 @@ from orchestrator.model.problems import (
     RequestInvalid,
     TotalRaised,
 )
+from orchestrator.shop_checkout import ShopCheckout
 from orchestrator.status.recent_orders import AVAILABLE_S, REMEMBERED_MAX, RecentOrders
 from orchestrator.verification import Verdict
 from order_queue import commands
@@ -54,7 +55,7 @@ class Shop:
         self.queue = FakeQueue()
         self.verifier = FakeVerifier(verdict)
         self.pauses: list[float] = []
-        self.checkout = Checkout(
+        self.checkout = ShopCheckout(
             identities=Identities("a secret of some length"),
             books=FakePrices(),
             verifier=self.verifier,

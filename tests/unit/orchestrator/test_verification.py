@@ -4,11 +4,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from orchestrator.checkout import Checkout
 from orchestrator.clients.verification import Service
 from orchestrator.identity import Identities
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.model.schemas import PricedCheckout, parse_checkout
+from orchestrator.shop_checkout import ShopCheckout
 from orchestrator.verification import COLLECT_S, SUGGESTIONS_S, Verdict, Verification
 from tests.unit.orchestrator.fakes import (
     BOOK,
@@ -180,7 +180,7 @@ def test_orders_in_parallel_do_not_mix(closing: list[Verification]) -> None:
     services = FakeServices()
     verification = Verification(services, node_id="orchestrator", timeout_s=5.0)
     closing.append(verification)
-    checkout = Checkout(
+    checkout = ShopCheckout(
         identities=Identities("s" * 16),
         books=FakePrices(),
         verifier=verification,
