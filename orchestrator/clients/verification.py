@@ -23,6 +23,7 @@ from utils.clocks.history import HistoryEvent
 from utils.clocks.vector_clock import VectorClock
 from utils.cluster.topology import split_addresses
 from utils.domain.order import Book, PaymentInstrument, PaymentMethod, Reason
+from utils.observe import tracing
 from utils.observe.logging import get_logger
 from utils.pb import (
     fraud_detection_pb2,
@@ -35,6 +36,7 @@ from utils.pb import (
     verification_pb2,
     verification_pb2_grpc,
 )
+from utils.pb.verification_pb2 import RunStart
 from utils.rpc import convert
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
@@ -89,6 +91,8 @@ class ServiceResult(msgspec.Struct, frozen=True):
     stopped: bool = False
     # The events that happened at the service, in order.
     events: tuple[HistoryEvent, ...] = ()
+    # The service's response to each Forget request that was piggybacked on this run.
+    within_final: tuple[bool, ...] = ()
 
 
 class Finding(msgspec.Struct, frozen=True):
@@ -142,7 +146,8 @@ class VerificationClient:
         """Tells all three services to discard their state for this run. Returns immediately and never raises.
 
         `services` lists the services whose results were merged into the final clock. Each listed service checks its own
-        clock against the final clock. If a service is missing, later runs use other replicas.
+        clock against the final clock, and its response is logged. If a service is missing, later runs use other
+        replicas.
         """
         clock = convert.clock_to_proto(final_clock.entries)
         for service in Service:
@@ -180,7 +185,18 @@ class VerificationClient:
             Service.FRAUD_DETECTION: self._detect_fraud,
             Service.SUGGESTIONS: self._suggest_books,
         }
-        return await calls[service](channel, order, run)
+        over = self._pop_unsent(service, channel)
+        within_final: tuple[bool, ...] = ()
+        try:
+            finding = await calls[service](channel, order, self._start(run, over), run.timeout_s)
+            within_final = finding.outcome.within_final
+            return finding
+        finally:
+            for request, is_within in zip(over, within_final, strict=False):
+                _log_comparison(service, request, within_final=is_within)
+            # The call has failed, or the service is an older version. Forget is idempotent, so it can be sent again.
+            for request in over[len(within_final) :]:
+                self._runtime.submit(self._forget(service, channel, request))
 
     async def _choose(self, service: Service) -> Channel | None:
         try:
@@ -222,14 +238,14 @@ class VerificationClient:
     async def _flush(self) -> None:
         """Sends the Forget requests that were not piggybacked on an order. Each is tried once, so none pile up."""
         rest = [(service, *unsent.popleft()) for service, unsent in self._unsent.items() for _ in range(len(unsent))]
-        await asyncio.gather(
-            *(
-                self._notify(service, request.run_id.order_id, _peer(channel).Forget, request)
-                for service, channel, request in rest
-            )
-        )
+        await asyncio.gather(*(self._forget(service, channel, request) for service, channel, request in rest))
 
-    def _pop_unsent(self, service: Service, channel: Channel | None) -> list[verification_pb2.ForgetRequest]:
+    async def _forget(self, service: Service, channel: Channel, request: verification_pb2.ForgetRequest) -> None:
+        response = await self._notify(service, request.run_id.order_id, _peer(channel).Forget, request)
+        if response is not None:
+            _log_comparison(service, request, within_final=response.within_final)
+
+    def _pop_unsent(self, service: Service, channel: Channel) -> list[verification_pb2.ForgetRequest]:
         """Removes and returns the oldest requests, as long as they are for this replica."""
         unsent = self._unsent[service]
         taken: list[verification_pb2.ForgetRequest] = []
@@ -237,37 +253,43 @@ class VerificationClient:
             taken.append(unsent.popleft()[1])
         return taken
 
-    async def _notify(self, service: Service, order_id: str, method: Any, request: Any) -> None:
+    async def _notify(self, service: Service, order_id: str, method: Any, request: Any) -> Any:
+        """Returns the response, or None if the call fails."""
         try:
-            await method(request, timeout=_NOTICE_TIMEOUT_S)
+            return await method(request, timeout=_NOTICE_TIMEOUT_S)
         except ServiceError as error:
             log.warning("a Stop or Forget call failed", order_id=order_id, peer=service, error=error.message)
+            return None
 
-    async def _verify_transaction(self, channel: Any, order: PricedCheckout, run: VerificationRun) -> Finding:
+    async def _verify_transaction(
+        self, channel: Any, order: PricedCheckout, start: RunStart, timeout_s: float
+    ) -> Finding:
         delivery = order.request.delivery
         stub = transaction_verification_pb2_grpc.TransactionVerificationServiceStub(channel)
         response = await stub.VerifyTransaction(
             transaction_verification_pb2.VerifyTransactionRequest(
-                **self._order_fields(order, run, Service.TRANSACTION_VERIFICATION),
+                start=start,
+                **self._order_fields(order, Service.TRANSACTION_VERIFICATION),
                 unknown_titles=order.unknown_titles,
                 terms_accepted=order.request.terms_accepted,
                 shipping_address=order_pb2.Address(**asdict(delivery.address)) if delivery.billing_address else None,
                 collect=delivery.collect,
             ),
-            timeout=run.timeout_s,
+            timeout=timeout_s,
         )
         instrument = convert.instrument_from_proto(response.instrument) if response.HasField("instrument") else None
         return Finding(_outcome(Service.TRANSACTION_VERIFICATION, response.outcome), instrument=instrument)
 
-    async def _detect_fraud(self, channel: Any, order: PricedCheckout, run: VerificationRun) -> Finding:
+    async def _detect_fraud(self, channel: Any, order: PricedCheckout, start: RunStart, timeout_s: float) -> Finding:
         response = await fraud_detection_pb2_grpc.FraudDetectionServiceStub(channel).DetectFraud(
             fraud_detection_pb2.DetectFraudRequest(
-                **self._order_fields(order, run, Service.FRAUD_DETECTION),
+                start=start,
+                **self._order_fields(order, Service.FRAUD_DETECTION),
                 amount_cents=order.amount_cents,
                 currency=order.currency,
                 device_language=order.request.device_language,
             ),
-            timeout=run.timeout_s,
+            timeout=timeout_s,
         )
         return Finding(
             _outcome(Service.FRAUD_DETECTION, response.outcome),
@@ -275,27 +297,26 @@ class VerificationClient:
             review_reasons=_review_reasons(response),
         )
 
-    async def _suggest_books(self, channel: Any, order: PricedCheckout, run: VerificationRun) -> Finding:
+    async def _suggest_books(self, channel: Any, order: PricedCheckout, start: RunStart, timeout_s: float) -> Finding:
         response = await suggestions_pb2_grpc.SuggestionsServiceStub(channel).SuggestBooks(
             suggestions_pb2.SuggestBooksRequest(
-                start=self._start(run, Service.SUGGESTIONS),
+                start=start,
                 titles=[item.title for item in order.items],
                 customer_hash=order.customer_hash,
                 limit=SUGGESTIONS_MAX,
             ),
-            timeout=run.timeout_s,
+            timeout=timeout_s,
         )
         books = tuple(convert.book_from_proto(book) for book in response.books)
         return Finding(_outcome(Service.SUGGESTIONS, response.outcome), books=books)
 
-    def _order_fields(self, order: PricedCheckout, run: VerificationRun, service: Service) -> dict[str, Any]:
+    def _order_fields(self, order: PricedCheckout, service: Service) -> dict[str, Any]:
         """The request fields that are sent to both transaction verification and fraud detection."""
         request = order.request
         by_card = request.payment_method is PaymentMethod.CARD
         by_transfer = request.payment_method is PaymentMethod.BANK_TRANSFER
         with_cvv = service is Service.TRANSACTION_VERIFICATION
         return {
-            "start": self._start(run, service),
             "customer": asdict(request.customer),
             "billing_address": asdict(request.billing_address),
             "items": [asdict(item) for item in order.requested],
@@ -304,8 +325,8 @@ class VerificationClient:
             "bank_account": asdict(request.bank_account) if by_transfer else None,
         }
 
-    def _start(self, run: VerificationRun, service: Service) -> verification_pb2.RunStart:
-        return verification_pb2.RunStart(
+    def _start(self, run: VerificationRun, over: list[verification_pb2.ForgetRequest]) -> RunStart:
+        return RunStart(
             run_id=_run_id(run),
             clock=convert.clock_to_proto(run.clock.entries),
             # The service gets 90% of the RPC timeout, so that it can still respond if it runs out of time.
@@ -315,7 +336,7 @@ class VerificationClient:
                 str(name): channel.address if channel else self._addresses[name][0].removeprefix(DNS_PREFIX)
                 for name, channel in run.replicas.items()
             },
-            over=self._pop_unsent(service, run.replicas[service]),
+            over=over,
         )
 
 
@@ -325,6 +346,20 @@ def _peer(channel: Any) -> Any:
 
 def _run_id(run: VerificationRun) -> verification_pb2.RunId:
     return verification_pb2.RunId(order_id=run.order_id, run=run.run)
+
+
+def _log_comparison(service: Service, request: verification_pb2.ForgetRequest, *, within_final: bool) -> None:
+    """Logs how a service's clock compares with the final clock, if the request had one."""
+    if not request.HasField("final_clock"):
+        return
+    fields = {"order_id": request.run_id.order_id, "run": request.run_id.run, "peer": service}
+    # The current trace belongs to a later order.
+    with tracing.apart():
+        if within_final:
+            log.info("a service confirmed the final clock", **fields)
+        else:
+            final_clock = convert.clock_from_proto(request.final_clock)
+            log.error("a service's clock exceeds the final clock", **fields, final_clock=final_clock)
 
 
 def _review_reasons(response: fraud_detection_pb2.DetectFraudResponse) -> tuple[Reason, ...]:
@@ -343,4 +378,5 @@ def _outcome(service: Service, message: verification_pb2.RunOutcome) -> ServiceR
         reasons=tuple(convert.reason_from_proto(reason) for reason in message.reasons),
         stopped=message.stopped,
         events=events,
+        within_final=tuple(message.within_final),
     )

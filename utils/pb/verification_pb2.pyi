@@ -162,6 +162,7 @@ class RunOutcome(_message.Message):
     REASONS_FIELD_NUMBER: _builtins.int
     STOPPED_FIELD_NUMBER: _builtins.int
     EVENT_CLOCKS_FIELD_NUMBER: _builtins.int
+    WITHIN_FINAL_FIELD_NUMBER: _builtins.int
     stopped: _builtins.bool
     """True if some of the service's events did not happen. If `reasons` is also empty, another service stopped the run."""
     @_builtins.property
@@ -182,6 +183,10 @@ class RunOutcome(_message.Message):
     def event_clocks(self) -> _containers.RepeatedCompositeFieldContainer[_vector_clock_pb2.VectorClock]:
         """The service's clock at each of `events`."""
 
+    @_builtins.property
+    def within_final(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bool]:
+        """ForgetResponse.within_final for each request in RunStart.over. Older services leave this empty."""
+
     def __init__(
         self,
         *,
@@ -190,10 +195,11 @@ class RunOutcome(_message.Message):
         reasons: _abc.Iterable[_order_pb2.Reason] | None = ...,
         stopped: _builtins.bool = ...,
         event_clocks: _abc.Iterable[_vector_clock_pb2.VectorClock] | None = ...,
+        within_final: _abc.Iterable[_builtins.bool] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["clock", b"clock"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["clock", b"clock", "event_clocks", b"event_clocks", "events", b"events", "reasons", b"reasons", "stopped", b"stopped"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["clock", b"clock", "event_clocks", b"event_clocks", "events", b"events", "reasons", b"reasons", "stopped", b"stopped", "within_final", b"within_final"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

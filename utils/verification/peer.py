@@ -61,12 +61,12 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
         assert tuple(check.event for check in checks) == events_of(self.service)
         if len(start.over) > wire.OVER_MAX:
             raise InvalidArgument(f"`over` may list at most {wire.OVER_MAX} runs")
-        for request in start.over:
-            self._forget(request)
+        within_final = tuple(self._forget(request).within_final for request in start.over)
         peers = wire.peers_of(self.service, start.peers)
         with self.runs.begin(wire.run_id(start.run_id), wire.clock(start.clock), start.deadline_ms / 1_000) as run:
             run.peers = peers
-            outcome = await self._perform(run, checks)
+            reasons = await self._perform(run, checks)
+        outcome = RunOutcome(run.clock, run.own_events, reasons, len(run.own_events) < len(checks), within_final)
         log.info(
             "verification ended",
             **run.run_id._asdict(),
@@ -134,7 +134,8 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
         if (run := self.runs.get_or_create(run_id)) is not None and run.stop(cause):
             log.info("verification stopped", **run_id._asdict(), cause=cause)
 
-    async def _perform(self, run: LocalRun, checks: Sequence[Check]) -> RunOutcome:
+    async def _perform(self, run: LocalRun, checks: Sequence[Check]) -> tuple[Reason, ...]:
+        """Returns this service's reasons to reject the order."""
         try:
             async with asyncio.timeout_at(run.deadline) as scope:
                 await self._take_steps(run, checks)
@@ -148,8 +149,7 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
                 self._notifier.notify_stop(run)
             raise
         # A dict removes duplicates but, unlike a set, keeps the reasons in the order of the checkout form's fields.
-        reasons = tuple(dict.fromkeys(reason for check in checks for reason in check.reasons))[:REASONS_MAX]
-        return RunOutcome(run.clock, run.own_events, reasons, stopped=len(run.own_events) < len(checks))
+        return tuple(dict.fromkeys(reason for check in checks for reason in check.reasons))[:REASONS_MAX]
 
     async def _take_steps(self, run: LocalRun, checks: Sequence[Check]) -> None:
         """Returns when all events have happened, or the run is stopped."""

@@ -5,6 +5,8 @@
 2. A notification carries all of the sender's events and its clock. The receiver merges both, so lost, duplicated and
    late notifications are harmless.
 3. After a service has stopped a run, no event of the run happens there.
+4. After a stop or its last event, a service reports its clock to the orchestrator, and merges no more notifications. A
+   late one could bring events that the orchestrator never heard of, and the clock would then exceed the final clock.
 """
 
 from collections.abc import Sequence
@@ -33,6 +35,8 @@ class RunOutcome:
     # All of this service's reasons to reject the order, even from checks that were not recorded as events.
     reasons: tuple[Reason, ...]
     stopped: bool
+    # For each earlier run whose final clock came with this run: whether this service's clock was within it.
+    within_final: tuple[bool, ...] = ()
 
 
 class RunState:
@@ -53,7 +57,7 @@ class RunState:
         self.clock = self.clock.merge(clock)
 
     def merge_notification(self, sender: str, events: Sequence[Event], clock: VectorClock) -> None:
-        """Merges a peer's events and clock.
+        """Merges a peer's events and clock, unless this service's part of the run has ended.
 
         An impossible notification raises ImpossibleNotificationError and changes nothing.
         """
@@ -63,8 +67,9 @@ class RunState:
             raise ImpossibleNotificationError(f"{sender} does not have the events {', '.join(events)} in this order")
         if clock[sender] < len(events) or clock[self.service] > self.clock[self.service]:
             raise ImpossibleNotificationError(f"the clock {clock} is inconsistent with the events of {sender}")
-        self._known.update(events)
-        self.clock = self.clock.merge(clock)
+        if self.stop_cause is None and len(self.own_events) < len(events_of(self.service)):
+            self._known.update(events)
+            self.clock = self.clock.merge(clock)
 
     def happen(self, event: Event) -> None:
         assert OWNER[event] == self.service, f"{event} is not an event of {self.service}"

@@ -86,4 +86,5 @@ def outcome_to_proto(outcome: RunOutcome) -> verification_pb2.RunOutcome:
         reasons=[reason_to_proto(reason) for reason in outcome.reasons],
         stopped=outcome.stopped,
         event_clocks=[clock_to_proto(clock.entries) for clock in outcome.events.values()],
+        within_final=outcome.within_final,
     )

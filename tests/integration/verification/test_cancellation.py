@@ -8,6 +8,7 @@ import gc
 import secrets
 from collections.abc import Callable, Collection, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -30,6 +31,7 @@ from utils.domain.order import OrderItem, PricedItem
 from utils.generative_ai.client import GenerativeAi
 from utils.pb import fraud_detection_pb2, suggestions_pb2, transaction_verification_pb2
 from utils.rpc.blocking import BlockingRuntime
+from utils.verification.wire import outcome_to_proto
 
 ORDERS = 50
 TIMEOUT_S = 20.0
@@ -177,17 +179,67 @@ def test_a_service_that_never_responded_also_evicts_the_run(opened: Callable[...
     shop.wait_until_gone()
 
 
-def test_a_clock_beyond_the_final_one_is_an_error(opened: Callable[..., Shop], monkeypatch: pytest.MonkeyPatch) -> None:
-    """Remove one event from the orchestrator's final vector clock, as if the orchestrator had missed that event."""
+@pytest.fixture
+def orchestrator_log(monkeypatch: pytest.MonkeyPatch) -> CapturingLogger:
+    log = CapturingLogger()
+    monkeypatch.setattr(client_module, "log", log)
+    return log
+
+
+def final_clock_lines(log: CapturingLogger, priced: PricedCheckout) -> dict[str, tuple[str, str]]:
+    """Waits for the orchestrator's three lines about an order. Returns each service's level and message."""
+
+    def lines() -> list[Any]:
+        return [call for call in log.calls if call.kwargs["order_id"] == priced.order_id]
+
+    eventually(lambda: len(lines()) == len(Service), "the orchestrator logs each service's comparison", TIMEOUT_S)
+    return {call.kwargs["peer"]: (call.method_name, *call.args) for call in lines()}
+
+
+CONFIRMED = ("info", "a service confirmed the final clock")
+EXCEEDED = ("error", "a service's clock exceeds the final clock")
+
+
+@pytest.mark.parametrize("piggybacked", [False, True])
+def test_both_sides_log_a_clock_beyond_the_final_one_and_the_orchestrator_logs_a_confirmation(
+    opened: Callable[..., Shop], monkeypatch: pytest.MonkeyPatch, orchestrator_log: CapturingLogger, piggybacked: bool
+) -> None:
+    """Remove event E from the final clock. Only transaction verification has never heard of that event."""
     log = CapturingLogger()
     monkeypatch.setattr("utils.verification.peer.log", log)
+    monkeypatch.setattr(client_module, "FORGET_AFTER_S", 60 if piggybacked else 0)
     shop = opened()
-    seen = EventDroppingClient(shop.client, "fraud_detection")
-    monkeypatch.setattr(shop.verification, "_client", seen)
-    assert not shop.verification.verify(order(), timeout_s=30).reasons
-    shop.wait_until_gone()
+    monkeypatch.setattr(shop.verification, "_client", EventDroppingClient(shop.client, "fraud_detection"))
+    first = order()
+    assert not shop.verification.verify(first, timeout_s=30).reasons
+    if piggybacked:
+        shop.verification.verify(order(), timeout_s=30)
+    assert final_clock_lines(orchestrator_log, first) == {
+        Service.TRANSACTION_VERIFICATION: CONFIRMED,
+        Service.FRAUD_DETECTION: EXCEEDED,
+        Service.SUGGESTIONS: EXCEEDED,
+    }
     errors = [call.kwargs for call in log.calls if call.method_name == "error"]
-    assert {fields["clock"]["fraud_detection"] for fields in errors} == {2}
+    assert [fields["clock"]["fraud_detection"] for fields in errors] == [2, 2]
+
+
+@pytest.mark.parametrize("fault", ["an older service", "a cancelled call"])
+def test_a_piggybacked_final_clock_without_a_confirmation_is_sent_again(
+    opened: Callable[..., Shop], monkeypatch: pytest.MonkeyPatch, orchestrator_log: CapturingLogger, fault: str
+) -> None:
+    monkeypatch.setattr(client_module, "FORGET_AFTER_S", 60)
+    shop = opened()
+    first = order()
+    shop.verification.verify(first, timeout_s=30)
+    if fault == "an older service":
+        monkeypatch.setattr(
+            "fraud_detection.servicer.outcome_to_proto",
+            lambda outcome: outcome_to_proto(replace(outcome, within_final=())),
+        )
+    else:
+        shop.services.suggestions.work = asyncio.Event().wait
+    shop.verification.verify(order(), timeout_s=30)
+    assert final_clock_lines(orchestrator_log, first) == dict.fromkeys(Service, CONFIRMED)
 
 
 def test_forget_is_piggybacked_on_the_next_order(opened: Callable[..., Shop], monkeypatch: pytest.MonkeyPatch) -> None:

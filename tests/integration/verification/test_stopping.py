@@ -107,6 +107,22 @@ async def test_a_stop_before_the_order_stops_it(services: VerificationServices, 
     assert history.events == []
 
 
+async def test_a_notification_after_stop_does_not_exceed_the_final_clock(services: VerificationServices) -> None:
+    """Transaction verification does not respond in time, so the final clock lacks its events."""
+    start = services.start_message(deadline_s=30)
+    await services.peer(FD).Stop(verification_pb2.StopRequest(run_id=start.run_id, cause="unavailable"), timeout=5)
+    final_clock = (await services.detect(start)).outcome.clock
+    late = verification_pb2.Notification(
+        run_id=start.run_id,
+        sender=TV,
+        events=[verification_pb2.EVENT_A, verification_pb2.EVENT_B],
+        clock=vector_clock_pb2.VectorClock(entries={TV: 2}),
+    )
+    assert not (await services.notify(FD, late)).refused
+    request = verification_pb2.ForgetRequest(run_id=start.run_id, final_clock=final_clock)
+    assert (await services.peer(FD).Forget(request, timeout=5)).within_final
+
+
 async def test_an_error_in_work_releases_the_peers_without_a_rejection(services: VerificationServices) -> None:
     async def work() -> None:
         raise RuntimeError("broken")
@@ -131,8 +147,7 @@ async def test_a_cancelled_call_ends_its_run(services: VerificationServices, his
         events=[verification_pb2.EVENT_A, verification_pb2.EVENT_B],
         clock=vector_clock_pb2.VectorClock(entries={TV: 2}),
     )
-    await services.notify(FD, notification)
-    assert run.knows(Event.B)
+    assert not (await services.notify(FD, notification)).refused
     assert not run.active
     assert history.events == []
 

@@ -46,7 +46,8 @@ def test_any_delivery_orders_the_events_causally(data: st.DataObject) -> None:
             receiver = states[data.draw(st.sampled_from([service for service in SERVICES if service != sender]))]
             before = receiver.clock
             receiver.merge_notification(sender, events, clock)
-            assert receiver.clock == before.merge(clock)
+            has_events_left = len(receiver.own_events) < len(events_of(receiver.service))
+            assert receiver.clock == (before.merge(clock) if has_events_left else before)
             assert receiver.clock[receiver.service] == len(receiver.own_events), "receiving does not tick"
     assert tuple(event for event, _ in happened) == CAUSAL_ORDER[: len(happened)]
     for (_, earlier), (_, later) in pairwise(happened):
@@ -74,6 +75,17 @@ def test_a_later_notification_makes_up_for_a_lost_one() -> None:
     state.merge_notification(TV, (Event.A,), VectorClock({TV: 1}))
     assert state.knows(Event.B)
     assert state.clock == VectorClock({TV: 2})
+
+
+def test_the_clock_of_a_services_last_event_stays_its_clock() -> None:
+    """Suggestions fails at F and notifies both peers, after transaction verification has reported its clock."""
+    state = RunState(TV)
+    state.happen(Event.A)
+    state.happen(Event.B)
+    state.merge_notification(FD, (Event.D,), VectorClock({TV: 2, FD: 1}))
+    state.happen(Event.C)
+    state.merge_notification(SG, (), VectorClock({TV: 3, FD: 2}))
+    assert state.clock == VectorClock({TV: 3, FD: 1})
 
 
 def test_nothing_happens_after_a_stop_and_its_first_cause_stays() -> None:
