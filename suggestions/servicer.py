@@ -35,6 +35,7 @@ class SuggestionsServicer(suggestions_pb2_grpc.SuggestionsServiceServicer):
     async def SuggestBooks(
         self, request: suggestions_pb2.SuggestBooksRequest, context: Any
     ) -> suggestions_pb2.SuggestBooksResponse:
+        log.info("request received", method="SuggestBooks", order_id=request.start.run_id.order_id)
         _check_request(request.titles, request.limit)
         if not _CUSTOMER_HASH.fullmatch(request.customer_hash):
             raise InvalidArgument("customer_hash must have 32 hexadecimal digits")

@@ -44,6 +44,21 @@ def test_an_order_as_the_page_posts_it_is_approved(http: httpx.Client, cluster: 
     assert dict(start.peers) == dict.fromkeys(clock.keys() - {"orchestrator"}, cluster.address)
 
 
+def test_the_log_has_the_request_its_threads_and_the_response(http: httpx.Client, orchestrator: Orchestrator) -> None:
+    order_id = http.post("/checkout", json=body()).json()["orderId"]
+    # Lines are written in order, so once a later order is in the log, the lines of the first are too.
+    assert orchestrator.logs(http.post("/checkout", json=body()).json()["orderId"])
+    lines = (json.loads(line) for line in orchestrator.log.read_text().splitlines() if order_id in line)
+    logged = {line["event"]: line for line in lines}
+    assert logged["request received"]["items"] == len(body()["items"])
+    assert logged["work handed to threads"]["services"] == [
+        "transaction_verification",
+        "fraud_detection",
+        "suggestions",
+    ]
+    assert logged["response sent"]["status"] == 200
+
+
 def test_card_data_reaches_only_the_services_that_check_it(
     http: httpx.Client, cluster: Cluster, orchestrator: Orchestrator
 ) -> None:

@@ -2,12 +2,17 @@
 
 import asyncio
 from typing import Any
+from unittest.mock import AsyncMock, Mock
 
 import pytest
+from structlog.testing import CapturingLogger
 
+from suggestions.recommender import Suggestions
+from suggestions.servicer import SuggestionsServicer
 from tests.integration.verification.services import CARD, VerificationServices
-from utils.pb import order_pb2
+from utils.pb import order_pb2, suggestions_pb2
 from utils.rpc.errors import InvalidArgument
+from utils.verification.events import SERVICES, SUGGESTIONS
 
 LONG = "x" * 501
 IBAN = order_pb2.BankAccount(iban="EE38 2200 2210 2014 5685")
@@ -126,3 +131,26 @@ async def test_the_retries_of_an_order_do_not_raise_its_fraud_score(services: Ve
     first, *retries = [await score_of("a" * 32) for _ in range(3)]
     assert retries == [first, first]
     assert await score_of("b" * 32) > first
+
+
+async def test_each_service_logs_its_request_and_its_response(
+    services: VerificationServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    log = CapturingLogger()
+    for module in (*(f"{service}.servicer" for service in SERVICES), "utils.verification.peer"):
+        monkeypatch.setattr(f"{module}.log", log)
+    recommender = Mock(suggest=AsyncMock(return_value=Suggestions((), "static")))
+    suggestions = SuggestionsServicer(services.verifications[SUGGESTIONS], recommender)
+    start = services.start_message()
+    await asyncio.gather(
+        services.verify(start),
+        services.detect(start),
+        suggestions.SuggestBooks(suggestions_pb2.SuggestBooksRequest(start=start), None),
+    )
+
+    def logged(message: str, field: str) -> list[str]:
+        return sorted(call.kwargs[field] for call in log.calls if call.args == (message,))
+
+    assert logged("request received", "method") == ["DetectFraud", "SuggestBooks", "VerifyTransaction"]
+    assert logged("verification ended", "events") == ["ABC", "DE", "F"]
+    assert {call.kwargs["order_id"] for call in log.calls} == {start.run_id.order_id}
