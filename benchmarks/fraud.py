@@ -63,6 +63,10 @@ def measure(seed: int) -> Measurement:
     detector = Detector(FraudDetectionConfig(), Fingerprints("a key of the benchmark"))
     measurement = Measurement()
     for order in Behaviours(seed, load_catalogue()).orders():
+        if order.mistyped:
+            # Only event D sees the order. It is not counted as an outcome, because event C rejects it anyway.
+            detector.check_user(order.facts, order.at_s)
+            continue
         assessment = detector.judge(order.facts, order.at_s)
         kind = (order.behaviour, order.fraudulent)
         measurement.orders[kind] += 1

@@ -28,6 +28,8 @@ class Labelled:
     behaviour: str
     fraudulent: bool
     facts: OrderFacts
+    # A mistyped card number fails the card check (event C), so the order never reaches event E.
+    mistyped: bool = False
 
 
 class Behaviours:
@@ -56,6 +58,7 @@ class Behaviours:
             for behaviour in (*honest, *fraud, *shared)
             for at_s, facts in behaviour()
         ]
+        labelled += [*self._retries(labelled), *self._mistyping()]
         return sorted(labelled, key=lambda order: order.at_s)
 
     def _moment(self) -> float:
@@ -193,7 +196,28 @@ class Behaviours:
         """Returns a basket with a few copies of each of ten expensive books."""
         return [(book, self._rng.randint(1, 3)) for book in self._rng.sample(self._dear, 10)]
 
+    def _mistyping(self) -> Iterator[Labelled]:
+        """Some customers get one digit of their card number wrong, up to eight times, before they type it correctly."""
+        for _ in range(60):
+            person = self._people.person()
+            order = self._order(person, self._few_books())
+            *typos, at_s = self._times((2, 2, 2, 3, 3, 4, 5, 7, 9), partial(self._rng.uniform, 5, 60))
+            for typo_s in typos:
+                digits = list(person.card)
+                position = self._rng.randrange(len(digits))
+                digits[position] = str((int(digits[position]) + self._rng.randint(1, 9)) % 10)
+                typo = replace(order, instrument=Instrument("card", "".join(digits)))
+                yield Labelled(typo_s, "mistyping", False, typo, mistyped=True)
+            yield Labelled(at_s, "mistyping", False, order)
+
     # Fraudsters.
+
+    def _retries(self, orders: Sequence[Labelled]) -> Iterator[Labelled]:
+        """A quarter of all fraudulent orders are repeated once or twice, after one second to one hour."""
+        for order in orders:
+            if order.fraudulent and self._rng.random() < 0.25:
+                for _ in range(self._rng.randint(1, 2)):
+                    yield replace(order, at_s=order.at_s + 3_600 ** self._rng.random(), behaviour="retries")
 
     def _throw_away(self) -> Iterator[tuple[float, OrderFacts]]:
         """Some fraudsters use disposable email addresses."""

@@ -1,17 +1,32 @@
 """Compares an order with recent ones and applies the fraud rules.
 
-This module does no I/O: the caller passes the time.
+Repeating an order never makes it look safer. Whatever counted against it is kept until its window has passed: the
+card's position among the cards of its contact and address, the customer's highest pace, and the model's worst opinion.
+
+This module does no I/O: the caller passes the time, which must be monotonic.
 """
 
 from collections import OrderedDict
 from collections.abc import Mapping
-from typing import Any, Final
+from dataclasses import replace
+from typing import Final
+
+import msgspec
 
 from fraud_detection.config import FraudDetectionConfig
 from fraud_detection.fingerprint import Fingerprints
 from fraud_detection.links import LinkWindow
-from fraud_detection.rules import LINKS_MAX, Assessment, OrderFacts, Suspect, Thresholds, assess
-from fraud_detection.velocity import VelocityWindow
+from fraud_detection.rules import (
+    LINKS_MAX,
+    Assessment,
+    OrderFacts,
+    Signal,
+    Suspect,
+    Thresholds,
+    assess_payment,
+    assess_user,
+)
+from fraud_detection.velocity import Pace, VelocityWindow
 from utils.domain.spelling import compact
 
 # An order is retried while its request is in flight, and an orchestrator has at most 1,024 such requests.
@@ -22,51 +37,82 @@ class Detector:
     """Tracks hashes of recent customers, cards and addresses in memory. Replicas do not share their counts."""
 
     def __init__(self, config: FraudDetectionConfig, fingerprints: Fingerprints) -> None:
+        self.thresholds = Thresholds(config.fraud_reject_score, config.fraud_review_score, config.fraud_copies_max)
+        self._config = config
         self._fingerprints = fingerprints
-        self._thresholds = Thresholds(config.fraud_reject_score, config.fraud_review_score, config.fraud_copies_max)
         self._card_countries = dict(pair.split("=") for pair in config.fraud_card_countries)
         self._customers = VelocityWindow(config.fraud_window_s, config.fraud_window_keys_max)
         self._instruments = VelocityWindow(config.fraud_window_s, config.fraud_window_keys_max)
         self._customer_links = LinkWindow(config.fraud_link_window_s, config.fraud_link_keys_max, LINKS_MAX)
         self._address_links = LinkWindow(config.fraud_link_window_s, config.fraud_link_keys_max, LINKS_MAX)
-        self._recent: OrderedDict[tuple[str, bytes, bytes, bytes], dict[str, Any]] = OrderedDict()
+        self._recent: OrderedDict[tuple[str, bytes], Pace] = OrderedDict()
+        # Maps the fingerprint of an order to the model's worst signal for it, and the time at which that expires.
+        self._opinions: OrderedDict[bytes, tuple[Signal, float]] = OrderedDict()
+
+    def check_user(self, facts: OrderFacts, now_s: float, order_id: str = "") -> Assessment:
+        """Event D: counts the customer's order, and scores everything but the payment."""
+        pace = self._pace(self._customers, self._fingerprints.of("customer", facts.customer.contact), now_s, order_id)
+        suspect = Suspect(**vars(facts), customer_orders=pace.orders, interval_s=pace.interval_s)
+        return assess_user(suspect, self.thresholds)
+
+    def check_payment(self, facts: OrderFacts, user: Assessment, now_s: float, order_id: str = "") -> Assessment:
+        """Event E: counts the card or account, and adds its signals to the result of `check_user`."""
+        if facts.instrument is None:
+            return user
+        number = compact(facts.instrument.number)
+        instrument = self._fingerprints.of(facts.instrument.kind, number)
+        customer = self._fingerprints.of("customer", facts.customer.contact)
+        address = self._fingerprints.of("address", _place(facts))
+        suspect = Suspect(
+            **vars(facts),
+            instrument_country=_country(facts.instrument.kind, number, self._card_countries),
+            instrument_orders=self._pace(self._instruments, instrument, now_s, order_id).orders,
+            customer_new_instruments=self._customer_links.observe(customer, instrument, now_s),
+            address_new_instruments=self._address_links.observe(address, instrument, now_s),
+        )
+        return assess_payment(suspect, user)
 
     def judge(self, facts: OrderFacts, now_s: float, order_id: str = "") -> Assessment:
-        """Records the order and scores it by the rules. `now_s` must be monotonic.
+        """Performs both checks of an order whose form is valid. If the user check fails, the payment is not checked."""
+        user = self.check_user(facts, now_s, order_id)
+        return user if user.user_reasons else self.check_payment(facts, user, now_s, order_id)
 
-        A recent `order_id` with the same contact, address and card is not recorded again. The orchestrator retries
-        while another service is down, and those retries must not make the customer look suspicious.
+    def worst_opinion(self, facts: OrderFacts, signal: Signal | None, now_s: float) -> Signal | None:
+        """Records the model's signal, if any, and returns its heaviest one for this order within the link window.
+
+        A model responds differently each time and sometimes fails, so a fraudster could otherwise retry until it does.
         """
-        customer = self._fingerprints.of("customer", facts.customer.contact)
-        instrument = address_hash = b""
-        country = ""
-        if facts.instrument is not None:
-            number = compact(facts.instrument.number)
-            instrument = self._fingerprints.of(facts.instrument.kind, number)
-            country = _country(facts.instrument.kind, number, self._card_countries)
-            address = facts.billing_address
-            # An address is identified by its street and postal code, ignoring punctuation and the customer's name. If
-            # there is no postal code, the city is used instead.
-            place = "".join(filter(str.isalnum, f"{address.street} {address.zip or address.city}"))
-            address_hash = self._fingerprints.of("address", place)
-        key = (order_id, customer, instrument, address_hash)
-        if (counts := self._recent.get(key)) is None:
-            counts = self._observe(customer, instrument, address_hash, now_s)
-            if order_id:
-                self._recent[key] = counts
-                if len(self._recent) > RECENT_ORDERS_MAX:
-                    self._recent.popitem(last=False)
-        return assess(Suspect(**vars(facts), instrument_country=country, **counts), self._thresholds)
+        number = compact(facts.instrument.number) if facts.instrument else ""
+        order = self._fingerprints.of("order", msgspec.json.encode((number, replace(facts, instrument=None))).decode())
+        earlier, expires_s = self._opinions.get(order, (None, now_s))
+        if earlier is not None and now_s < expires_s and (signal is None or signal.weight < earlier.weight):
+            return earlier
+        if signal is not None:
+            self._opinions[order] = (signal, now_s + self._config.fraud_link_window_s)
+            self._opinions.move_to_end(order)
+            if len(self._opinions) > self._config.fraud_link_keys_max:
+                self._opinions.popitem(last=False)
+        return signal
 
-    def _observe(self, customer: bytes, instrument: bytes, address: bytes, now_s: float) -> dict[str, Any]:
-        """Records the order, and returns the fields of `Suspect` that compare it with earlier orders."""
-        pace = self._customers.observe(customer, now_s)
-        counts: dict[str, Any] = {"customer_orders": pace.orders, "interval_s": pace.interval_s}
-        if instrument:
-            counts["instrument_orders"] = self._instruments.observe(instrument, now_s).orders
-            counts["customer_new_instruments"] = self._customer_links.observe(customer, instrument, now_s)
-            counts["address_new_instruments"] = self._address_links.observe(address, instrument, now_s)
-        return counts
+    def _pace(self, window: VelocityWindow, key: bytes, now_s: float, order_id: str) -> Pace:
+        """Counts a recent `order_id` only once.
+
+        The orchestrator retries while another service is down, and that must not make the customer look suspicious.
+        """
+        if (pace := self._recent.get((order_id, key))) is None:
+            pace = window.observe(key, now_s)
+            if order_id:
+                self._recent[order_id, key] = pace
+                # An order has one entry for its customer, and one for its card or account.
+                if len(self._recent) > 2 * RECENT_ORDERS_MAX:
+                    self._recent.popitem(last=False)
+        return pace
+
+
+def _place(facts: OrderFacts) -> str:
+    """Identifies an address by its street and postal code, or its city if it has no code. Ignores punctuation."""
+    address = facts.billing_address
+    return "".join(filter(str.isalnum, f"{address.street} {address.zip or address.city}"))
 
 
 def _country(kind: str, number: str, card_countries: Mapping[str, str]) -> str:

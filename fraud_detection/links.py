@@ -13,28 +13,28 @@ class LinkWindow:
         self._window_s = window_s
         self._keys_max = keys_max
         self._links_max = links_max
-        # Maps each key to {link: time last seen}. The inner maps are plain dicts, because an OrderedDict is three times
-        # as big.
-        self._links: OrderedDict[int, dict[int, float]] = OrderedDict()
+        # Maps each key to {link: (time first seen, position)}, from oldest to newest. The inner maps are plain dicts,
+        # because an OrderedDict is three times as big.
+        self._links: OrderedDict[int, dict[int, tuple[float, int]]] = OrderedDict()
 
     def observe(self, key: bytes, other: bytes, now_s: float) -> int:
         """Records that `other` occurred together with `key`. `now_s` must be monotonic.
 
-        Returns how many distinct values occurred with `key` in the window, including `other`. Returns 0 if this pair
-        was already seen in the window.
+        Returns the position of `other` among the distinct values of `key` in the window: 7 for a contact's seventh
+        card. A repeated pair keeps its position and its expiry time, so a retry neither helps nor harms.
         """
-        number = _short(key)
+        number, link = _short(key), _short(other)
         links = self._links.pop(number, {})
-        # Pop and reinsert the link, so that the dict stays ordered from oldest to newest.
-        seen_s = links.pop(_short(other), None)
-        while links and (links[oldest := next(iter(links))] <= now_s - self._window_s or len(links) >= self._links_max):
+        while links and links[oldest := next(iter(links))][0] <= now_s - self._window_s:
             del links[oldest]
-        links[_short(other)] = now_s
+        if link not in links:
+            if len(links) >= self._links_max:
+                del links[next(iter(links))]
+            links[link] = (now_s, len(links) + 1)
         self._links[number] = links
         if len(self._links) > self._keys_max:
             self._links.popitem(last=False)
-        is_new = seen_s is None or seen_s <= now_s - self._window_s
-        return len(links) if is_new else 0
+        return links[link][1]
 
 
 def _short(fingerprint: bytes) -> int:

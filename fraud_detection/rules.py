@@ -7,8 +7,11 @@ the score is capped. A rejection therefore normally needs signals of several kin
 signal (marked *). Signals that honest customers also trigger, such as a company address, a large order or a foreign
 browser, cause at most a manual review.
 
-LINKS counts only cards and accounts that are new to the contact: card testers use a new card each time, while frequent
-customers do not. With a real payment method, the shop sees no card or account, so the rules of event E find nothing.
+PACE raises the score, but never decides a rejection. Load clients order quickly, and a fraudster could simply wait.
+
+LINKS goes by a card's position among the new cards and accounts of its contact or address: card testers use a new card
+each time, while frequent customers do not. The seventh card remains the seventh if it is used again within a day. With
+a real payment method, the shop sees no card or account, so the rules of event E find nothing.
 
 The shop has no exchange rates. The amount therefore counts only in currencies whose unit is worth about a euro.
 
@@ -26,7 +29,7 @@ The shop has no exchange rates. The amount therefore counts only in currencies w
 | PLACE (45) | the browser's region is not the billing country | 10 | D |
 | | the card's or account's country, where known, is not the billing country | 35 | E |
 | PACE (10) | the customer ordered more than 10 times in the window; more than 100 | 5; 10 | D |
-| | the customer's last order is less than 2 s ago | 5 | D |
+| | two of the customer's orders were less than 2 s apart | 5 | D |
 | | the card or account was used more than 10 times in the window; more than 100 | 5; 10 | E |
 | LINKS (80) | a contact's 5th, 6th new card or account within a day * | 40; 65 | E |
 | | a contact's 2nd, 3rd, if the email address looks random * | 15; 30 | E |
@@ -135,12 +138,11 @@ class Suspect(OrderFacts):
     # The country of the card or account is an ISO 3166 alpha-2 code, or empty if the country is not known.
     instrument_country: str = ""
     # These fields count the orders in the velocity window, including this order.
-    customer_orders: int
+    customer_orders: int = 0
     instrument_orders: int = 0
-    # The time since the customer's previous order, or None for the customer's first order.
-    interval_s: float | None
-    # The number of distinct cards and accounts recently used with this contact, and with this address. A count is 0 if
-    # this order's card or account was already among them.
+    # The shortest time between the customer's recent orders, or None for the customer's first order.
+    interval_s: float | None = None
+    # The position of this order's card or account among those recently used with this contact, and with this address.
     customer_new_instruments: int = 0
     address_new_instruments: int = 0
 
@@ -188,12 +190,19 @@ class Assessment:
         return replace(self, payment_signals=(*self.payment_signals, signal))
 
 
+def assess_user(suspect: Suspect, thresholds: Thresholds) -> Assessment:
+    """Applies the rules of event D."""
+    basket = _basket_signals(suspect, thresholds.copies_max)
+    return Assessment((*_contact_signals(suspect), *basket, *_user_pace_signals(suspect)), (), thresholds)
+
+
+def assess_payment(suspect: Suspect, user: Assessment) -> Assessment:
+    """Applies the rules of event E, and adds their signals to those of event D."""
+    return replace(user, payment_signals=tuple(_payment_signals(suspect)))
+
+
 def assess(suspect: Suspect, thresholds: Thresholds) -> Assessment:
-    return Assessment(
-        (*_contact_signals(suspect), *_basket_signals(suspect, thresholds.copies_max), *_user_pace_signals(suspect)),
-        tuple(_payment_signals(suspect)),
-        thresholds,
-    )
+    return assess_payment(suspect, assess_user(suspect, thresholds))
 
 
 def _contact_signals(suspect: Suspect) -> Iterator[Signal]:
@@ -243,7 +252,9 @@ def _user_pace_signals(suspect: Suspect) -> Iterator[Signal]:
     if weight := _step(suspect.customer_orders - 1, _PACE_WEIGHTS):
         yield _signal(SignalKind.PACE, "customer_velocity", "this customer orders very often", weight, "/user/contact")
     if suspect.interval_s is not None and suspect.interval_s < _INTERVAL_S_MIN:
-        yield _signal(SignalKind.PACE, "quick_repeat", "the last order was only just placed", 5, "/user/contact")
+        yield _signal(
+            SignalKind.PACE, "quick_repeat", "this customer placed orders in quick succession", 5, "/user/contact"
+        )
 
 
 def _payment_signals(suspect: Suspect) -> Iterator[Signal]:
@@ -274,8 +285,10 @@ def _score(signals: Sequence[Signal], reject_score: int) -> int:
     by_kind: dict[SignalKind, int] = {}
     for signal in signals:
         by_kind[signal.kind] = by_kind.get(signal.kind, 0) + signal.weight
-    score_max = 100 if any(signal.strong for signal in signals) else reject_score - 1
-    return min(score_max, sum(min(CAPS[kind], weight) for kind, weight in by_kind.items()))
+    capped = {kind: min(CAPS[kind], weight) for kind, weight in by_kind.items()}
+    total = sum(capped.values())
+    rejects = any(signal.strong for signal in signals) and total - capped.get(SignalKind.PACE, 0) >= reject_score
+    return min(total, 100 if rejects else reject_score - 1)
 
 
 def _reasons(signals: Sequence[Signal], reject_score: int) -> tuple[Reason, ...]:

@@ -1,4 +1,4 @@
-"""Implements FraudDetectionService: runs the detector and reports its result through the causal protocol."""
+"""Implements FraudDetectionService: checks the user at event D, and the card or bank account at event E."""
 
 import asyncio
 import re
@@ -10,7 +10,7 @@ from fraud_detection.detector import Detector
 from fraud_detection.rules import Assessment, Instrument, OrderFacts
 from fraud_detection.second_opinion import RISK, features, signal_of
 from utils.domain.money import AMOUNT_CENTS_MAX, CURRENCY_CODE
-from utils.domain.order import TEXT_LENGTH_MAX, PaymentMethod, Reason
+from utils.domain.order import TEXT_LENGTH_MAX, PaymentMethod
 from utils.generative_ai.client import GenerativeAi
 from utils.generative_ai.errors import GenerativeAiError
 from utils.observe.counters import count
@@ -19,7 +19,7 @@ from utils.pb import fraud_detection_pb2 as pb, fraud_detection_pb2_grpc as pb_g
 from utils.rpc import convert
 from utils.rpc.errors import InvalidArgument
 from utils.verification.events import Event
-from utils.verification.peer import Check, VerificationPeer
+from utils.verification.peer import Check, RejectionError, VerificationPeer
 from utils.verification.run_state import RunOutcome
 from utils.verification.wire import outcome_to_proto
 
@@ -52,48 +52,54 @@ class FraudDetectionServicer(pb_grpc.FraudDetectionServiceServicer):
         log.info("request received", method="DetectFraud", order_id=order_id)
         deadline = asyncio.get_running_loop().time() + request.start.deadline_ms / 1_000
         facts = _facts(request)
-        assessment = self._detector.judge(facts, self._now_s(), order_id)
-        # `ask` adds the model's reasons to this list before the payment check (event E) reads the list.
-        payment_reasons: list[Reason] = list(assessment.payment_reasons)
+        # Each check adds to the assessment when its event is due. Nothing is counted or scored before then.
+        assessment = Assessment((), (), self._detector.thresholds)
 
-        async def ask() -> None:
+        async def check_user() -> None:
             nonlocal assessment
-            assessment = await self._with_second_opinion(facts, assessment, deadline)
-            payment_reasons.extend(assessment.payment_reasons)
+            assessment = self._detector.check_user(facts, self._now_s(), order_id)
+            if reasons := assessment.user_reasons:
+                raise RejectionError(reasons)
 
-        # Call the model in the payment check (event E), not in the user check (event D). By then the user data and the
-        # card have been validated, so the shop does not pay for model calls on orders with typos.
-        steps = [
-            Check(Event.D, assessment.user_reasons),
-            Check(Event.E, payment_reasons, work=ask if self._ai is not None else None),
-        ]
-        outcome = await self._verification.perform(request.start, steps)
-        verdict = _verdict(outcome, assessment)
-        count(f"fraud_detection.{verdict}")
-        log.info(
-            "order assessed",
-            order_id=order_id,
-            verdict=verdict,
-            score=assessment.score,
-            signals=[signal.reason.code for signal in assessment.signals],
-        )
-        return pb.DetectFraudResponse(
-            outcome=outcome_to_proto(outcome),
-            risk_score=assessment.score,
-            signals=[convert.reason_to_proto(signal.reason) for signal in assessment.signals],
-            review=verdict == "review",
-        )
+        async def check_payment() -> None:
+            nonlocal assessment
+            checked = self._detector.check_payment(facts, assessment, self._now_s(), order_id)
+            # The model is asked last, so that the shop does not pay for orders with typos or for certain rejections.
+            if self._ai is not None and not checked.payment_reasons:
+                checked = await self._with_second_opinion(facts, checked, deadline)
+            assessment = checked
+            if reasons := assessment.payment_reasons:
+                raise RejectionError(reasons)
+
+        checks = [Check(Event.D, work=check_user), Check(Event.E, work=check_payment)]
+        outcome = await self._verification.perform(request.start, checks)
+        return _report(order_id, outcome, assessment)
 
     async def _with_second_opinion(self, facts: OrderFacts, assessment: Assessment, deadline: float) -> Assessment:
-        """Returns the assessment unchanged if the call to the model fails or times out."""
+        """A call to the model that fails or times out adds no risk."""
         assert self._ai is not None
         remaining_s = deadline - asyncio.get_running_loop().time()
         try:
             opinion = await self._ai.ask(RISK, features(facts, assessment), timeout_s=remaining_s * AI_SHARE)
+            signal = signal_of(opinion, self._ai_weight_max)
         except GenerativeAiError:
-            return assessment
-        signal = signal_of(opinion, self._ai_weight_max)
+            signal = None
+        signal = self._detector.worst_opinion(facts, signal, self._now_s())
         return assessment if signal is None else assessment.with_payment_signal(signal)
+
+
+def _report(order_id: str, outcome: RunOutcome, assessment: Assessment) -> pb.DetectFraudResponse:
+    verdict = _verdict(outcome, assessment)
+    count(f"fraud_detection.{verdict}")
+    if outcome.events or outcome.reasons:
+        signals = [signal.reason.code for signal in assessment.signals]
+        log.info("order assessed", order_id=order_id, verdict=verdict, score=assessment.score, signals=signals)
+    return pb.DetectFraudResponse(
+        outcome=outcome_to_proto(outcome),
+        risk_score=assessment.score,
+        signals=[convert.reason_to_proto(signal.reason) for signal in assessment.signals],
+        review=verdict == "review",
+    )
 
 
 def _verdict(outcome: RunOutcome, assessment: Assessment) -> str:

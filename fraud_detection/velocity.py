@@ -1,7 +1,7 @@
 """Counts recent orders per customer or card, in bounded memory. This module does no I/O: the caller passes the time.
 
 The algorithm is a sliding window counter. The estimate is the current fixed window's count, plus the previous window's
-count weighted by its overlap with the sliding window. Each key needs only four numbers.
+count weighted by its overlap with the sliding window. Each key needs only a few numbers.
 """
 
 from collections import OrderedDict
@@ -10,10 +10,11 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Pace:
-    """`orders` is the approximate number of orders in the window, including the current one."""
+    """A key's highest pace since it last paused for a whole window. A shorter pause does not lower it."""
 
+    # The approximate number of orders in one window, including the current order.
     orders: int
-    # The time since the previous order, or None for the first order.
+    # The shortest time between two orders, or None for the first order.
     interval_s: float | None
 
 
@@ -23,6 +24,7 @@ class _Counts:
     before: int
     now: int
     last_s: float
+    peak: Pace
 
 
 class VelocityWindow:
@@ -42,8 +44,11 @@ class VelocityWindow:
             before, now = counts.before, counts.now + 1
         else:
             before, now = counts.now if counts.window == window - 1 else 0, 1
-        self._counts[key] = _Counts(window, before, now, now_s)
+        pace = Pace(now + int(before * (1 - position / self._window_s)), None)
+        if counts is not None and (pause_s := now_s - counts.last_s) < self._window_s:
+            shortest_s = pause_s if counts.peak.interval_s is None else min(pause_s, counts.peak.interval_s)
+            pace = Pace(max(pace.orders, counts.peak.orders), shortest_s)
+        self._counts[key] = _Counts(window, before, now, now_s, pace)
         if len(self._counts) > self._keys_max:
             self._counts.popitem(last=False)
-        interval_s = None if counts is None else now_s - counts.last_s
-        return Pace(now + int(before * (1 - position / self._window_s)), interval_s)
+        return pace

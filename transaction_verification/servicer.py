@@ -36,6 +36,7 @@ class TransactionVerificationServicer(pb_grpc.TransactionVerificationServiceServ
             collect=request.collect,
         )
         instrument, payment_reasons = self._payment(request)
+        # These checks keep no state, so they run in advance and report all mistakes together. Their events still wait.
         outcome = await self._verification.perform(
             request.start,
             [

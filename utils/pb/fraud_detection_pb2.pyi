@@ -85,7 +85,7 @@ class DetectFraudResponse(_message.Message):
     SIGNALS_FIELD_NUMBER: _builtins.int
     REVIEW_FIELD_NUMBER: _builtins.int
     risk_score: _builtins.int
-    """The risk score ranges from 0 (nothing suspicious) to 100."""
+    """The risk score ranges from 0 (nothing suspicious) to 100. It covers only the checks that the run reached."""
     review: _builtins.bool
     """True if the order passes but needs a manual review."""
     @_builtins.property

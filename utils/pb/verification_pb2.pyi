@@ -175,8 +175,8 @@ class RunOutcome(_message.Message):
 
     @_builtins.property
     def reasons(self) -> _containers.RepeatedCompositeFieldContainer[_order_pb2.Reason]:
-        """Every reason that the service found to reject the order. The list includes reasons from checks whose events were
-        never reached.
+        """Every reason that the service found to reject the order. The stateless checks A, B and C are reported even if
+        their events were never reached. D and E are not.
         """
 
     @_builtins.property

@@ -2,7 +2,7 @@
 
 peer = VerificationPeer(FRAUD_DETECTION)
 peer.add_to(server)
-outcome = await peer.perform(request.start, [Check(Event.D, reasons_d), Check(Event.E, reasons_e)])
+outcome = await peer.perform(request.start, [Check(Event.D, work=check_user), Check(Event.E, work=check_card)])
 response.outcome.CopyFrom(outcome_to_proto(outcome))
 """
 
@@ -27,12 +27,24 @@ from utils.verification.runs import LocalRun, RunId, RunLimits, RunTable
 log = get_logger()
 
 
+class RejectionError(Exception):
+    """Raised by a check's `work` to reject the order."""
+
+    def __init__(self, reasons: Sequence[Reason]) -> None:
+        assert reasons, "a rejection needs a reason"
+        super().__init__(reasons[0].code)
+        self.reasons = tuple(reasons)
+
+
 @dataclass(frozen=True)
 class Check:
-    """Describes one event: the reasons for it to fail, if any, and the work to do before it happens.
+    """Describes one event. If the event fails, the order is rejected, and no later event happens.
 
-    If `reasons` is not empty, the event fails, the order is rejected, and no later event happens. `work` starts after
-    the prerequisite event, and the event happens when `work` returns. Stopping the run cancels `work`.
+    `work` starts after the prerequisite event. The event happens when `work` returns, and fails if it raises
+    RejectionError. Stopping the run cancels `work`.
+
+    `reasons` is for a stateless check, whose result is known in advance. Any reason makes the event fail. These reasons
+    are reported even if the event is never reached, so that a customer sees all mistakes in the form together.
     """
 
     event: Event
@@ -56,7 +68,7 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
 
         The deadline in `start` is relative to the time of this call. Raises Unavailable if the deadline passes, and
         FailedPrecondition if the run was evicted. May also raise InvalidArgument, AlreadyExists, ResourceExhausted, or
-        any error from a check's `work`.
+        any error but RejectionError from a check's `work`.
         """
         assert tuple(check.event for check in checks) == events_of(self.service)
         if len(start.over) > wire.OVER_MAX:
@@ -138,7 +150,7 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
         """Returns this service's reasons to reject the order."""
         try:
             async with asyncio.timeout_at(run.deadline) as scope:
-                await self._take_steps(run, checks)
+                failure = await self._take_steps(run, checks)
         except BaseException as error:
             if isinstance(error, asyncio.CancelledError):
                 run.stop("cancelled")  # The orchestrator cancelled the call and notifies the peers itself.
@@ -148,43 +160,45 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
             elif run.stop("failed"):
                 self._notifier.notify_stop(run)
             raise
+        stateless = (reason for check in checks for reason in check.reasons)
         # A dict removes duplicates but, unlike a set, keeps the reasons in the order of the checkout form's fields.
-        return tuple(dict.fromkeys(reason for check in checks for reason in check.reasons))[:REASONS_MAX]
+        return tuple(dict.fromkeys((*failure, *stateless)))[:REASONS_MAX]
 
-    async def _take_steps(self, run: LocalRun, checks: Sequence[Check]) -> None:
-        """Returns when all events have happened, or the run is stopped."""
+    async def _take_steps(self, run: LocalRun, checks: Sequence[Check]) -> Sequence[Reason]:
+        """Returns when all events have happened, or the run is stopped. Returns the reasons of an event that failed."""
         for check in checks:
             with tracing.span(f"event {check.event}"):
                 await run.prerequisite(check.event)
-                if check.work is not None and not run.stopped.is_set() and not check.reasons:
-                    await _unless_stopped(run, check.work())
                 if run.stopped.is_set():
-                    return
-                if check.reasons:
-                    tracing.annotate_outcome("rejected", (reason.code for reason in check.reasons))
-                    run.stop(check.reasons[0].code)
+                    break
+                if reasons := check.reasons or await _work(run, check):
+                    tracing.annotate_outcome("rejected", (reason.code for reason in reasons))
+                    run.stop(reasons[0].code)
                     self._notifier.notify_stop(run)
-                    return
+                    return reasons
+                if run.stopped.is_set():
+                    break
                 run.happen(check.event)
-                if recording.is_on():
-                    clock = dict(tracing.without_entry(run.clock.entries))
-                    recording.happened("verified", order_id=run.run_id.order_id, event=check.event.value, clock=clock)
-                log.debug("event happened", **run.run_id._asdict(), event_name=check.event, clock=run.clock.entries)
+                _record(run, check.event)
                 self._notifier.notify_event(run, check.event)
+        return ()
 
 
-async def _unless_stopped(run: LocalRun, work: Awaitable[object]) -> None:
-    """Awaits `work` and propagates its errors. If the run is stopped first, cancels `work`."""
-    working = asyncio.ensure_future(work)
-    stopped = asyncio.create_task(run.stopped.wait())
-    try:
-        await asyncio.wait((working, stopped), return_when=asyncio.FIRST_COMPLETED)
-        if working.done() and not run.stopped.is_set():
-            working.result()
-    finally:
-        working.cancel()
-        stopped.cancel()
-        await asyncio.gather(working, stopped, return_exceptions=True)
+async def _work(run: LocalRun, check: Check) -> Sequence[Reason]:
+    """Does the check's work, if it has any. Returns the reasons for which the work rejects the order."""
+    if check.work is not None:
+        try:
+            await run.until_stopped(check.work())
+        except RejectionError as rejection:
+            return rejection.reasons
+    return ()
+
+
+def _record(run: LocalRun, event: Event) -> None:
+    if recording.is_on():
+        clock = dict(tracing.without_entry(run.clock.entries))
+        recording.happened("verified", order_id=run.run_id.order_id, event=event.value, clock=clock)
+    log.debug("event happened", **run.run_id._asdict(), event_name=event, clock=run.clock.entries)
 
 
 def _unavailable(run: LocalRun, checks: Sequence[Check]) -> Unavailable:

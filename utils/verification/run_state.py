@@ -32,7 +32,7 @@ class RunOutcome:
     clock: VectorClock
     # The events that happened, in order, each with its vector clock.
     events: dict[Event, VectorClock]
-    # All of this service's reasons to reject the order, even from checks that were not recorded as events.
+    # The reasons of the event that failed here, and those of this service's stateless checks.
     reasons: tuple[Reason, ...]
     stopped: bool
     # For each earlier run whose final clock came with this run: whether this service's clock was within it.

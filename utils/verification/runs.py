@@ -7,7 +7,7 @@ messages do not restart the run.
 """
 
 import asyncio
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import NamedTuple
@@ -58,12 +58,15 @@ class LocalRun(RunState):
         self.has_failed = False
         self.evicted = False
         self._changed = asyncio.Event()
+        self._work_scope: asyncio.Timeout | None = None
 
     def merge_notification(self, sender: str, events: Sequence[Event], clock: VectorClock) -> None:
         super().merge_notification(sender, events, clock)
         self._changed.set()
 
     def stop(self, cause: str) -> bool:
+        if self._work_scope is not None and not self.stopped.is_set():
+            self._work_scope.reschedule(0)
         self.stopped.set()
         self._changed.set()
         return super().stop(cause)
@@ -73,6 +76,21 @@ class LocalRun(RunState):
         while not (self.knows(PREREQUISITE[event]) or self.stopped.is_set()):
             self._changed.clear()
             await self._changed.wait()
+
+    async def until_stopped(self, work: Awaitable[object]) -> None:
+        """Awaits `work` and propagates its errors. If the run is stopped meanwhile, cancels `work` and returns.
+
+        The work runs in the caller's task, so no stop can come between work that never waits and its event.
+        """
+        try:
+            # This timeout has no deadline until `stop` makes it expire.
+            async with asyncio.timeout(None) as self._work_scope:
+                await work
+        except TimeoutError:
+            if not self.stopped.is_set():
+                raise
+        finally:
+            self._work_scope = None
 
 
 class RunTable:

@@ -57,6 +57,21 @@ async def test_the_model_raises_the_score_but_cannot_reject_alone(fake: FakeGene
     assert calls == len(fake.received) == 3, "the model is not called for an order that the rules reject"
 
 
+async def test_a_retry_does_not_undo_the_models_opinion(fake: FakeGenerativeAi) -> None:
+    async with client(fake.url) as ai, running_services(ai=ai) as services:
+        for reply in (FRAUD, HONEST, refuses(500, "INTERNAL")):
+            fake.reply = reply
+            detected = await judged(services, **ODD)
+            assert "fraud_second_opinion" in {reason.code for reason in detected.outcome.reasons}
+
+
+async def test_the_model_is_not_asked_if_the_card_check_fails(fake: FakeGenerativeAi) -> None:
+    async with client(fake.url) as ai, running_services(ai=ai) as services:
+        start = services.start_message()
+        await asyncio.gather(services.verify(start, card=order_pb2.PaymentCard(number="4")), services.detect(start))
+    assert not fake.received
+
+
 FAILURES = [
     (refuses(500, "INTERNAL"), "http"),
     (says('{"risk": -100, "concern": "none"}'), "wrong_schema"),

@@ -1,11 +1,14 @@
 """Once a verification event fails, no later event runs, and the services stop waiting for those events.
 
-Every rejection reason found so far is still reported.
+The stateless checks A, B and C still report all their reasons. Fraud detection reports only the checks that it reached.
 """
 
 import asyncio
+from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
+from structlog.testing import CapturingLogger
 
 from tests.integration.verification.services import CARD, History, VerificationServices, running_services
 from tests.support.waiting import eventually_async
@@ -28,7 +31,7 @@ def codes(outcome: verification_pb2.RunOutcome) -> list[str]:
     return [reason.code for reason in outcome.reasons]
 
 
-async def test_a_failed_event_stops_all_services_and_reports_every_reason(
+async def test_a_failed_event_stops_all_services_and_reports_every_mistake_in_the_form(
     services: VerificationServices, history: History
 ) -> None:
     start = services.start_message(deadline_s=30)
@@ -41,7 +44,7 @@ async def test_a_failed_event_stops_all_services_and_reports_every_reason(
         15,
     )
     assert codes(verified.outcome) == ["items_missing", "terms_not_accepted", "card_expired", "card_cvv_invalid"]
-    assert codes(detected.outcome) == ["fraud_suspicious_contact"]
+    assert (codes(detected.outcome), detected.risk_score, list(detected.signals)) == ([], 0, [])
     assert codes(suggested.outcome) == []
     assert all(response.outcome.stopped for response in (verified, detected, suggested))
     assert not verified.HasField("instrument")
@@ -71,6 +74,59 @@ async def test_user_fraud_stops_the_run_before_the_card_check(services: Verifica
     assert codes(verified.outcome) == []
     assert verified.outcome.stopped
     assert suggested.outcome.stopped
+
+
+async def place(services: VerificationServices, number: str, **form: Any) -> Any:
+    """Sends one order to both required services. Returns the response of fraud detection."""
+    start = services.start_message(deadline_s=30)
+    card = order_pb2.PaymentCard(**{"number": number, "expiration_date": "12/30", "cvv": "123"} | form.pop("card", {}))
+    _, detected = await asyncio.gather(
+        services.verify(start, card=card, **form), services.detect(start, card=order_pb2.PaymentCard(number=number))
+    )
+    return detected
+
+
+def signals(detected: Any) -> set[str]:
+    return {signal.code for signal in detected.signals}
+
+
+async def test_orders_that_fail_before_event_d_are_not_counted_or_logged_as_assessed(
+    services: VerificationServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    log = CapturingLogger()
+    monkeypatch.setattr("fraud_detection.servicer.log", log)
+    for _ in range(11):
+        await place(services, CARD.number, terms_accepted=False)
+    assert {call.args for call in log.calls} == {("request received",)}
+    assert signals(await place(services, CARD.number)) == set()
+
+
+async def test_mistyped_card_numbers_do_not_count_as_cards(services: VerificationServices) -> None:
+    for last_digit in "234567":
+        assert list((await place(services, CARD.number[:-1] + last_digit)).outcome.events) == [verification_pb2.EVENT_D]
+    detected = await place(services, CARD.number)
+    assert not detected.outcome.stopped
+    assert signals(detected) <= {"quick_repeat"}
+
+
+async def test_an_order_that_ends_at_event_d_shows_nothing_of_event_e(services: VerificationServices) -> None:
+    *others, seventh = (
+        "4111111111111111", "4242424242424242", "4012888888881881", "5555555555554444", "5105105105105100",
+        "4000056655665556", "5200828282828210",
+    )  # fmt: skip
+    for number in others:
+        assert not (await place(services, number)).outcome.stopped
+    expired = await place(services, seventh, card={"expiration_date": "01/20"})
+    assert (list(expired.outcome.events), codes(expired.outcome)) == ([verification_pb2.EVENT_D], [])
+    assert signals(expired) <= {"quick_repeat"}
+    assert "fraud_many_cards" in codes((await place(services, seventh)).outcome)
+
+
+async def test_no_books_are_chosen_for_an_order_that_fails_before_event_f(services: VerificationServices) -> None:
+    services.suggestions.work = work = AsyncMock()
+    start = services.start_message(deadline_s=30)
+    await asyncio.gather(services.verify(start, card=EXPIRED), services.detect(start), services.suggest(start))
+    work.assert_not_called()
 
 
 async def test_the_orchestrators_stop_cancels_work_in_progress(
@@ -103,7 +159,7 @@ async def test_a_stop_before_the_order_stops_it(services: VerificationServices, 
     await services.peer(FD).Stop(verification_pb2.StopRequest(run_id=start.run_id, cause="name_missing"), timeout=5)
     detected = await asyncio.wait_for(services.detect(start, customer=SUSPICIOUS), 15)
     assert detected.outcome.stopped
-    assert codes(detected.outcome) == ["fraud_suspicious_contact"]
+    assert codes(detected.outcome) == []
     assert history.events == []
 
 

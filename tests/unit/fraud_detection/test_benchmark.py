@@ -9,7 +9,7 @@ def test_the_usual_seed() -> None:
     measurement = measure(USUAL_SEED)
     assert measurement.precision >= PRECISION_MIN, measurement.table()
     assert measurement.recall >= RECALL_MIN, measurement.table()
-    for behaviour in ("load_client", "shared_addresses", "movers"):
+    for behaviour in ("load_client", "shared_addresses", "movers", "mistyping"):
         assert measurement.orders[behaviour, False] > measurement.rejected[behaviour, False] == 0
 
 

@@ -3,13 +3,14 @@
 from typing import Any
 
 import pytest
+from hypothesis import given, strategies as st
 
 from fraud_detection.config import FraudDetectionConfig
 from fraud_detection.detector import Detector
 from fraud_detection.fingerprint import Fingerprints
-from fraud_detection.rules import Assessment, Instrument, OrderFacts
+from fraud_detection.rules import Assessment, Instrument, OrderFacts, Signal, SignalKind
 from utils.config import ConfigError, from_environment
-from utils.domain.order import Address, Customer, OrderItem
+from utils.domain.order import Address, Customer, OrderItem, Reason
 
 CARD = Instrument("card", "4111 1111 1111 1111")
 
@@ -25,6 +26,10 @@ def facts(number: str = CARD.number, **changes: Any) -> OrderFacts:
     return OrderFacts(**(usual | changes))
 
 
+def card(number: int) -> str:
+    return f"4{number:015d}"
+
+
 def detector(**settings: str) -> Detector:
     return Detector(from_environment(FraudDetectionConfig, settings), Fingerprints("key"))
 
@@ -33,25 +38,88 @@ def rejected(assessment: Assessment) -> bool:
     return bool(assessment.user_reasons or assessment.payment_reasons)
 
 
-def test_a_load_client_with_the_same_few_cards_and_customers_is_never_rejected() -> None:
+@pytest.mark.parametrize("cards", [4, 5])
+def test_a_load_client_with_the_same_few_cards_and_customers_is_never_rejected(cards: int) -> None:
     ours = detector()
-    cards = ("4111111111111111", "5555555555554444", "378282246310005", "4242424242424242")
     for number in range(2_000):
         customer = Customer(f"User {number % 3}", f"user{number % 3}@example.com")
-        order = facts(cards[number % 4], customer=customer, device_language="en-US")
+        order = facts(card(number // 3 % cards), customer=customer, device_language="en-US")
         assert not rejected(ours.judge(order, number / 20))
 
 
 def test_somebody_who_tests_stolen_cards_is_soon_rejected() -> None:
     ours = detector()
-    verdicts = [rejected(ours.judge(facts(f"4{number:015d}"), 60.0 * number)) for number in range(20)]
+    verdicts = [rejected(ours.judge(facts(card(number)), 60.0 * number)) for number in range(20)]
     assert verdicts[:6] == [False] * 6
     assert all(verdicts[8:])
 
 
+def test_a_rejected_card_stays_rejected_until_the_window_has_passed_however_often_it_is_tried() -> None:
+    ours = detector()
+    for number in range(6):
+        ours.judge(facts(card(number)), 0.0)
+    assert [rejected(ours.judge(facts(card(6)), 3_600.0 * hour)) for hour in range(26)] == [True] * 24 + [False] * 2
+
+
+CUSTOMERS = (
+    Customer("John Doe", "john@example.com"),
+    Customer("John Doe", "x7k2qp9d@gmail.com"),
+    Customer("Mary", "kassike@example.com"),
+)
+ORDERS = st.builds(
+    facts,
+    st.integers(0, 19).map(card),
+    customer=st.sampled_from(CUSTOMERS),
+    billing_address=st.sampled_from([Address(street, "Tartu", "", "51009", "EE") for street in ("Lai 1", "Riia 2")]),
+    amount_cents=st.sampled_from([2_598, 50_000]),
+    device_language=st.sampled_from(["et-EE", "en-US"]),
+)
+# Each step is a pause, and an order. Together, the pauses of two such lists are much shorter than the link window.
+STEPS = st.lists(st.tuples(st.sampled_from([0.1, 1.0, 3.0, 50.0, 200.0]), ORDERS), max_size=40)
+
+
+@given(before=STEPS, order=ORDERS, between=STEPS, pause_s=st.floats(0, 59) | st.floats(0, 60_000))
+def test_repeating_an_order_never_makes_it_look_safer(
+    before: list[tuple[float, OrderFacts]], order: OrderFacts, between: list[tuple[float, OrderFacts]], pause_s: float
+) -> None:
+    """A rejection lasts for the link window, and the whole score for the shorter window of the pace."""
+    ours = detector()
+    now_s = 0.0
+
+    def place(steps: list[tuple[float, OrderFacts]]) -> Assessment:
+        nonlocal now_s
+        for step_s, each in steps:
+            now_s += step_s
+            assessment = ours.judge(each, now_s)
+        return assessment
+
+    first, first_s = place([*before, (1.0, order)]), now_s
+    again = place([*between, (pause_s, order)])
+    assert rejected(again) >= rejected(first)
+    weights = {signal.reason.code: signal.weight for signal in again.signals}
+    for signal in first.signals:
+        assert signal.kind is SignalKind.PACE or weights.get(signal.reason.code, 0) >= signal.weight
+    if now_s - first_s < 60:
+        assert again.score >= first.score
+
+
+def test_the_models_worst_opinion_of_an_order_lasts_for_the_link_window() -> None:
+    ours = detector(FRAUD_LINK_WINDOW_S="100", FRAUD_LINK_KEYS_MAX="2")
+    mild, bad = (Signal(SignalKind.MODEL, Reason("second_opinion", "it is odd"), weight) for weight in (5, 30))
+    opinions = [ours.worst_opinion(facts(), signal, 0.0) for signal in (None, mild, bad, mild, None)]
+    assert opinions == [None, mild, bad, bad, bad]
+    for other in (facts(card(1)), facts(customer=CUSTOMERS[2]), facts(items=(OrderItem("1984", 1),))):
+        assert ours.worst_opinion(other, None, 0.0) is None
+    assert ours.worst_opinion(facts(), None, 99.0) == bad
+    assert ours.worst_opinion(facts(), None, 100.0) is None
+    for number in range(5):
+        ours.worst_opinion(facts(card(number)), bad, 100.0)
+    assert len(ours._opinions) == 2
+
+
 def test_cards_of_earlier_days_do_not_count() -> None:
     ours = detector()
-    assert not any(rejected(ours.judge(facts(f"4{number:015d}"), 43_201.0 * number)) for number in range(40))
+    assert not any(rejected(ours.judge(facts(card(number)), 43_201.0 * number)) for number in range(40))
 
 
 def test_cards_and_addresses_are_the_same_however_they_are_written() -> None:
@@ -66,7 +134,7 @@ def test_a_street_without_a_postal_code_is_another_one_in_each_city() -> None:
     ours = detector()
     for number in range(10):
         order = facts(
-            f"4{number:015d}",
+            card(number),
             customer=Customer("Mary", f"mary{number}@example.com"),
             billing_address=Address("Main Street", f"Town {number}", "", "", "IE"),
         )

@@ -113,6 +113,13 @@ def test_velocity_raises_the_score_and_does_not_reject(orders: int, score: int) 
         assert not assessment.payment_reasons
 
 
+def test_the_pace_does_not_tip_an_order_into_a_rejection() -> None:
+    borderline = {"customer_new_instruments": 6, "address_new_instruments": 6}
+    assert assessed(**borderline).score == 75
+    hurried = assessed(**borderline, customer_orders=10**6, interval_s=0.0)
+    assert (hurried.score, hurried.review, hurried.payment_reasons) == (79, True, ())
+
+
 def test_all_velocity_together_is_capped() -> None:
     assert assessed(customer_orders=10**6, instrument_orders=10**6, interval_s=0.0).score == CAPS[SignalKind.PACE]
 

@@ -12,7 +12,7 @@ from utils.pb import verification_pb2
 from utils.rpc.errors import AlreadyExists, FailedPrecondition, InvalidArgument, ResourceExhausted
 from utils.verification import wire
 from utils.verification.events import FRAUD_DETECTION, TRANSACTION_VERIFICATION, Event
-from utils.verification.runs import RunId, RunLimits, RunTable
+from utils.verification.runs import LocalRun, RunId, RunLimits, RunTable
 
 B = (Event.A, Event.B)
 B_CLOCK = VectorClock({TRANSACTION_VERIFICATION: 2})
@@ -142,3 +142,9 @@ async def test_an_active_run_does_not_expire() -> None:
         await asyncio.sleep(0.05)
         assert not run.stopped.is_set()
     await eventually_async(lambda: len(runs) == 0, "all runs expire")
+
+
+async def test_a_timeout_inside_work_is_not_mistaken_for_a_stop() -> None:
+    run = LocalRun(RunId("a" * 32, "b" * 16), "suggestions", 0.0)
+    with pytest.raises(TimeoutError):
+        await run.until_stopped(asyncio.wait_for(asyncio.Event().wait(), 1))
