@@ -1,14 +1,17 @@
 """Scenarios on complete nodes, which check that callers get correct outcomes under faults."""
 
 from collections.abc import Iterator
+from typing import Any
 
 import pytest
 
 from tests.scenarios.stage import Stage
 from tests.simulation.faults import CRASH_POINTS
+from tests.simulation.node import HEARTBEAT_INTERVAL_MS
 from tests.simulation.simulation import processes_that_can_end
 from utils.raft.core.ready import RaftRole
 from utils.raft.errors import NotLeaderError, OutcomeUnknownError, ProposalDroppedError
+from utils.raft.io.node import RaftNode
 
 
 @pytest.fixture(autouse=True)
@@ -127,6 +130,39 @@ def test_a_read_at_a_new_leader_sees_writes_that_the_old_one_acknowledged() -> N
     assert read.exception() is None
     assert new.raft is not None
     assert new.raft.status.last_applied >= index
+
+
+def test_a_follower_sees_an_acknowledged_write_without_waiting_for_a_heartbeat() -> None:
+    stage = Stage()
+    leader = stage.leader()
+    stage.run(1)
+    for follower in stage.others(leader) * 5:
+        written = stage.propose(leader)
+        stage.run_while(lambda written=written: not written.done())
+        read = stage.ask(follower, read_at_any_node)
+        stage.run_while(lambda read=read: not read.done(), seconds_max=HEARTBEAT_INTERVAL_MS / 3_000)
+        assert read.result() >= written.result().index
+
+
+@pytest.mark.parametrize("partition", [Stage.isolate, Stage.drop_outgoing, Stage.drop_incoming])
+def test_a_partitioned_follower_soon_refuses_a_read_and_keeps_nothing_of_it(partition: Any) -> None:
+    stage = Stage()
+    leader = stage.leader()
+    stage.run(1)
+    follower = stage.others(leader)[0]
+    partition(stage, follower)
+    read = stage.ask(follower, read_at_any_node)
+    stage.run(1)
+    assert read.done()
+    assert isinstance(read.exception(), NotLeaderError)
+    assert follower.raft is not None
+    assert follower.raft._owner.reads == {}
+
+
+async def read_at_any_node(raft: RaftNode) -> int:
+    """Returns the index of the last entry that the read sees."""
+    await raft.read_barrier(timeout_s=1_000.0, allow_follower=True)
+    return raft.status.last_applied
 
 
 def test_a_leader_whose_disk_is_full_steps_down() -> None:

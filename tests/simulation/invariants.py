@@ -188,11 +188,11 @@ class Invariants:
         self._never.add(number)
         self.outcomes[outcome] += 1
 
-    def read_done(self, node_id: str, last_applied: int, committed_before: int) -> None:
+    def read_done(self, node_id: str, last_applied: int, committed_before: int, *, leads: bool) -> None:
         """Checks linearizability: a read sees every entry that was committed on any node before the read began."""
         detail = f"{node_id} reads at {last_applied}; {committed_before} was committed before"
         require(last_applied >= committed_before, "linearizable read", detail)
-        self.outcomes["read"] += 1
+        self.outcomes["read" if leads else "follower read"] += 1
 
     def _note_commit(self, entry: LogEntry) -> None:
         if entry.kind is not EntryKind.COMMAND:

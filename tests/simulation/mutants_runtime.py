@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import itertools
 from collections.abc import Sequence
 from typing import Any
 
@@ -9,6 +10,8 @@ import pytest
 
 from tests.simulation.mutation import mutant
 from utils.raft.core.core import RaftCore
+from utils.raft.core.follower_reads import FollowerReads
+from utils.raft.core.leader import LeaderState
 from utils.raft.core.messages import LogEntry, RaftSnapshot
 from utils.raft.core.reads import Reads
 from utils.raft.core.ready import Ready
@@ -26,6 +29,8 @@ _WRITER = "tests/unit/raft/io/test_writer.py::test_"
 _NODE = "tests/unit/raft/io/test_node.py::test_"
 _APPLIER = "tests/unit/raft/io/test_applier.py::test_"
 _READS = "tests/unit/raft/core/test_reads.py::test_"
+_FOLLOWER_READS = "tests/unit/raft/core/test_follower_reads.py::test_"
+_SIMULATION = "tests/simulation/test_simulation.py::test_the_invariants_hold_under_random_faults"
 _CALLERS = "tests/scenarios/test_callers.py::test_"
 
 
@@ -194,6 +199,43 @@ def serves_reads_on_a_deposed_leader(patch: pytest.MonkeyPatch) -> None:
         self.reads.clear()
 
     patch.setattr(Owner, "_fail_reads", serve_reads)
+
+
+@mutant(killer=_SIMULATION)
+def serves_a_follower_read_before_its_index_is_applied(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: a lagging follower gets the right read index, but responds from its old state."""
+    take_confirmed = FollowerReads.take_confirmed
+    patch.setattr(FollowerReads, "take_confirmed", lambda reads, _: take_confirmed(reads, 2**62))
+
+
+@mutant(killer=f"{_CALLERS}a_partitioned_follower_soon_refuses_a_read_and_keeps_nothing_of_it")
+def serves_a_follower_read_that_has_expired(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: a partitioned follower returns an old value when its leader does not respond."""
+    patch.setattr(FollowerReads, "take_confirmed", lambda reads, _: reads.take_expired())
+
+
+@mutant(killer=f"{_FOLLOWER_READS}a_response_to_a_request_from_before_a_restart_confirms_nothing")
+def numbers_read_index_requests_from_one(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: a restarted follower takes a response to an earlier request for a new one, and serves a stale read."""
+    init = FollowerReads.__init__
+
+    def counting(self: FollowerReads, timeout_ticks: int, _: object) -> None:
+        numbers = itertools.count(1)
+        init(self, timeout_ticks, lambda *_: next(numbers))
+
+    patch.setattr(FollowerReads, "__init__", counting)
+
+
+@mutant(killer=f"{_FOLLOWER_READS}the_leader_responds_with_its_commit_index_once_a_majority_has_confirmed_it")
+def gives_a_read_index_without_asking_a_majority(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: a follower of a deposed leader serves stale reads."""
+
+    def take_confirmed_reads(self: LeaderState) -> Any:
+        responses, self._read_responses = list(self._read_responses.values()), {}
+        return original(self)[0], responses
+
+    original = LeaderState.take_confirmed_reads
+    patch.setattr(LeaderState, "take_confirmed_reads", take_confirmed_reads)
 
 
 @mutant(killer=f"{_NODE}a_leadership_transfer_to_a_partitioned_node_fails")

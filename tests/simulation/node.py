@@ -207,8 +207,8 @@ class SimulatedNode:
         """Resumes a paused node. The node handles new client requests before its queued messages."""
         assert self.process is not None
         self.process.is_stopped = False
+        self.read()
         if self.leads:
-            self.read()
             self.propose()
         self._world.loop.resume(self.process)
 
@@ -263,14 +263,14 @@ class SimulatedNode:
 
     async def _read(self, raft: RaftNode) -> None:
         invariants = self._world.invariants
-        committed_before = invariants.committed_index
+        committed_before, leads = invariants.committed_index, self.leads
         try:
-            await raft.read_barrier(timeout_s=self._world.rng.choice((0.2, 1.0, 5.0)))
+            await raft.read_barrier(timeout_s=self._world.rng.choice((0.2, 1.0, 5.0)), allow_follower=True)
         except (NotLeaderError, OutcomeUnknownError):
             invariants.outcomes["read refused"] += 1
         else:
             assert self.machine is not None
-            invariants.read_done(self.node_id, raft.status.last_applied, committed_before)
+            invariants.read_done(self.node_id, raft.status.last_applied, committed_before, leads=leads)
 
     async def _transfer(self, raft: RaftNode, to: str | None) -> None:
         term = raft.status.term

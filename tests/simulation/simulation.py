@@ -133,12 +133,13 @@ class Simulation:
         """Checks liveness under load: new commands must commit, and every member must catch up."""
         self._wait_for_joins()
         outcomes = self.invariants.outcomes
-        before = outcomes["result"], outcomes["read"]
+        before = outcomes["result"], outcomes["read"], outcomes["follower read"]
         self._run_for(LIVENESS_PHASE_US // 2)
         half_time_index = self.invariants.committed_index
         self._run_for(LIVENESS_PHASE_US // 2)
         assert outcomes["result"] > before[0], "no command was committed after the faults ended"
         assert outcomes["read"] > before[1], "no read succeeded after the faults ended"
+        assert outcomes["follower read"] > before[2], "no follower served a read after the faults ended"
         for node in self._members():
             assert node.raft is not None
             applied = node.raft.status.last_applied
@@ -186,6 +187,7 @@ class Simulation:
     def _keep_requesting(self) -> None:
         if not self._is_quiet:
             self._request()
+            self._read_at_a_follower()
             # Once this run has enough commits, send fewer requests, which leaves more CPU time for other runs.
             many = self._is_healed or self.invariants.commands_committed > 2 * COMMITTED_MIN
             longest = _LONGEST_BETWEEN_REQUESTS_US * (5 if many else 1)
@@ -208,6 +210,13 @@ class Simulation:
             node.propose_in_another_term()
         elif choice >= 0.25:
             node.transfer_leadership(self._rng.choice((None, *self.nodes)))
+
+    def _read_at_a_follower(self) -> None:
+        """Sends a read to any node that is awake and does not lead. It may be partitioned, joining or removed."""
+        awake = [node for node in self.nodes.values() if node.process is not None and not node.process.is_stopped]
+        followers = [node for node in awake if not node.leads]
+        if followers and (self._is_healed or self._rng.random() < 0.3):
+            self._rng.choice(followers).read()
 
     def _deliver(self, message: RaftMessage) -> None:
         self.nodes[message.recipient].deliver(message)

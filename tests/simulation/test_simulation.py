@@ -31,7 +31,7 @@ def test_the_invariants_hold_under_random_faults() -> None:
 def _missed(reports: list[Report]) -> list[str]:
     """Returns the required kinds of event that occurred in none of the runs."""
     events = ("snapshots installed", "transfers", "damages refused", "failed syncs", "lost disks", "membership: Remove")
-    outcomes = ("result", "read", "dropped", "unknown", "refused")
+    outcomes = ("result", "read", "follower read", "dropped", "unknown", "refused")
     missed = [event for event in events if not any(report.happened.get(event) for report in reports)]
     missed += [f"outcome {outcome}" for outcome in outcomes if not any(r.outcomes.get(outcome) for r in reports)]
     missed += [f"{nodes} nodes" for nodes in (3, 5) if not any(report.nodes == nodes for report in reports)]

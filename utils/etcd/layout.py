@@ -139,6 +139,10 @@ class Layout:
         """Reads the last log index if `term` is still current. Decode the response with `confirmed`."""
         return pb.TxnRequest(compare=[self._leads(term)], success=[_get(self._head)])
 
+    def read_index(self) -> pb.TxnRequest:
+        """Reads the last log index, whichever node leads. Decode the response with `confirmed`."""
+        return pb.TxnRequest(success=[_get(self._head)])
+
     def confirmed(self, response: pb.TxnResponse) -> int | None:
         """Returns the index of the last command, or None if the term is over."""
         if not response.succeeded:

@@ -40,6 +40,8 @@ log = get_logger()
 # How many times a follower polls the log per lease period. A watch alone is not enough, because it reports nothing if
 # its etcd member is partitioned.
 _POLLS_PER_LEASE = 3
+# A follower that cannot catch up for a read within this time sends the caller to the leader.
+_FOLLOWER_READ_S_MAX = 0.5
 
 
 class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
@@ -92,9 +94,12 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
             raise self._not_leader()
         return await within(timeout_s, leading.propose(command), "the command was not committed")
 
-    async def read_barrier(self, *, timeout_s: float) -> None:
+    async def read_barrier(self, *, timeout_s: float, allow_follower: bool = False) -> None:
         """See `RaftNode.read_barrier`."""
-        await within(timeout_s, self._active().confirm_read(), "leadership was not confirmed")
+        if allow_follower and not self.status.ready:
+            await within(timeout_s, self._read_as_follower(), "this node did not catch up")
+        else:
+            await within(timeout_s, self._active().confirm_read(), "leadership was not confirmed")
 
     async def transfer_leadership(self, *, timeout_s: float) -> None:
         """Resigns once no proposal is in flight, and returns when another node leads.
@@ -145,6 +150,22 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
     def changed(self) -> Coroutine[Any, Any, None]:
         """See `RaftNode.changed`."""
         return self._watch.changed()
+
+    async def _read_as_follower(self) -> None:
+        """Takes the read index from etcd instead of the leader, because a command is committed once it is in etcd."""
+        if self.status.leader_id is None:
+            raise self._not_leader()
+        try:
+            async with asyncio.timeout(_FOLLOWER_READ_S_MAX):
+                response = await self._client.txn(self._layout.read_index(), timeout_s=CALL_TIMEOUT_S)
+                read_index = self._layout.confirmed(response)
+                assert read_index is not None, "a transaction without conditions succeeds"
+                if read_index > self._replica.last_applied:
+                    # The watch may be late.
+                    self._etcd_changed.set()
+                    await self._replica.applied(read_index)
+        except (EtcdError, TimeoutError):
+            raise self._not_leader() from None
 
     async def _run(self) -> None:
         """Follows the log, and campaigns when there is no leader."""

@@ -185,6 +185,7 @@ class AppendEntriesRequest(_message.Message):
     LEADER_COMMIT_FIELD_NUMBER: _builtins.int
     READ_ID_FIELD_NUMBER: _builtins.int
     PROBE_ID_FIELD_NUMBER: _builtins.int
+    SERVES_READ_INDEX_FIELD_NUMBER: _builtins.int
     term: _builtins.int
     prev_log_index: _builtins.int
     prev_log_term: _builtins.int
@@ -195,6 +196,8 @@ class AppendEntriesRequest(_message.Message):
     """Set only in requests without entries. The number increases with each empty request to a peer, so the leader can
     detect stale responses.
     """
+    serves_read_index: _builtins.bool
+    """Set by a leader that understands ReadIndexRequest. Earlier versions close the stream on an unknown message."""
     @_builtins.property
     def entries(self) -> _containers.RepeatedCompositeFieldContainer[Global___Entry]: ...
     def __init__(
@@ -207,10 +210,11 @@ class AppendEntriesRequest(_message.Message):
         leader_commit: _builtins.int = ...,
         read_id: _builtins.int = ...,
         probe_id: _builtins.int = ...,
+        serves_read_index: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["entries", b"entries", "leader_commit", b"leader_commit", "prev_log_index", b"prev_log_index", "prev_log_term", b"prev_log_term", "probe_id", b"probe_id", "read_id", b"read_id", "term", b"term"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["entries", b"entries", "leader_commit", b"leader_commit", "prev_log_index", b"prev_log_index", "prev_log_term", b"prev_log_term", "probe_id", b"probe_id", "read_id", b"read_id", "serves_read_index", b"serves_read_index", "term", b"term"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -347,6 +351,56 @@ class TimeoutNowRequest(_message.Message):
 Global___TimeoutNowRequest: _TypeAlias = TimeoutNowRequest  # noqa: Y015
 
 @_typing.final
+class ReadIndexRequest(_message.Message):
+    """A follower asks the leader up to which index it must apply the log before it serves a read (dissertation, 6.4)."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    TERM_FIELD_NUMBER: _builtins.int
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    term: _builtins.int
+    request_id: _builtins.int
+    """A random number, so that it differs from the ids that the sender used before a restart."""
+    def __init__(
+        self,
+        *,
+        term: _builtins.int = ...,
+        request_id: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["request_id", b"request_id", "term", b"term"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReadIndexRequest: _TypeAlias = ReadIndexRequest  # noqa: Y015
+
+@_typing.final
+class ReadIndexResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    TERM_FIELD_NUMBER: _builtins.int
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    READ_INDEX_FIELD_NUMBER: _builtins.int
+    term: _builtins.int
+    request_id: _builtins.int
+    read_index: _builtins.int
+    def __init__(
+        self,
+        *,
+        term: _builtins.int = ...,
+        request_id: _builtins.int = ...,
+        read_index: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["read_index", b"read_index", "request_id", b"request_id", "term", b"term"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReadIndexResponse: _TypeAlias = ReadIndexResponse  # noqa: Y015
+
+@_typing.final
 class Message(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -361,6 +415,8 @@ class Message(_message.Message):
     INSTALL_SNAPSHOT_REQUEST_FIELD_NUMBER: _builtins.int
     INSTALL_SNAPSHOT_RESPONSE_FIELD_NUMBER: _builtins.int
     TIMEOUT_NOW_REQUEST_FIELD_NUMBER: _builtins.int
+    READ_INDEX_REQUEST_FIELD_NUMBER: _builtins.int
+    READ_INDEX_RESPONSE_FIELD_NUMBER: _builtins.int
     sender: _builtins.str
     recipient: _builtins.str
     @_builtins.property
@@ -381,6 +437,10 @@ class Message(_message.Message):
     def install_snapshot_response(self) -> Global___InstallSnapshotResponse: ...
     @_builtins.property
     def timeout_now_request(self) -> Global___TimeoutNowRequest: ...
+    @_builtins.property
+    def read_index_request(self) -> Global___ReadIndexRequest: ...
+    @_builtins.property
+    def read_index_response(self) -> Global___ReadIndexResponse: ...
     def __init__(
         self,
         *,
@@ -395,12 +455,14 @@ class Message(_message.Message):
         install_snapshot_request: Global___InstallSnapshotRequest | None = ...,
         install_snapshot_response: Global___InstallSnapshotResponse | None = ...,
         timeout_now_request: Global___TimeoutNowRequest | None = ...,
+        read_index_request: Global___ReadIndexRequest | None = ...,
+        read_index_response: Global___ReadIndexResponse | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["append_entries_request", b"append_entries_request", "append_entries_response", b"append_entries_response", "body", b"body", "install_snapshot_request", b"install_snapshot_request", "install_snapshot_response", b"install_snapshot_response", "pre_vote_request", b"pre_vote_request", "pre_vote_response", b"pre_vote_response", "request_vote_request", b"request_vote_request", "request_vote_response", b"request_vote_response", "timeout_now_request", b"timeout_now_request"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["append_entries_request", b"append_entries_request", "append_entries_response", b"append_entries_response", "body", b"body", "install_snapshot_request", b"install_snapshot_request", "install_snapshot_response", b"install_snapshot_response", "pre_vote_request", b"pre_vote_request", "pre_vote_response", b"pre_vote_response", "read_index_request", b"read_index_request", "read_index_response", b"read_index_response", "request_vote_request", b"request_vote_request", "request_vote_response", b"request_vote_response", "timeout_now_request", b"timeout_now_request"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["append_entries_request", b"append_entries_request", "append_entries_response", b"append_entries_response", "body", b"body", "install_snapshot_request", b"install_snapshot_request", "install_snapshot_response", b"install_snapshot_response", "pre_vote_request", b"pre_vote_request", "pre_vote_response", b"pre_vote_response", "recipient", b"recipient", "request_vote_request", b"request_vote_request", "request_vote_response", b"request_vote_response", "sender", b"sender", "timeout_now_request", b"timeout_now_request"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["append_entries_request", b"append_entries_request", "append_entries_response", b"append_entries_response", "body", b"body", "install_snapshot_request", b"install_snapshot_request", "install_snapshot_response", b"install_snapshot_response", "pre_vote_request", b"pre_vote_request", "pre_vote_response", b"pre_vote_response", "read_index_request", b"read_index_request", "read_index_response", b"read_index_response", "recipient", b"recipient", "request_vote_request", b"request_vote_request", "request_vote_response", b"request_vote_response", "sender", b"sender", "timeout_now_request", b"timeout_now_request"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    _WhichOneofReturnType_body: _TypeAlias = _typing.Literal["pre_vote_request", "pre_vote_response", "request_vote_request", "request_vote_response", "append_entries_request", "append_entries_response", "install_snapshot_request", "install_snapshot_response", "timeout_now_request"]  # noqa: Y015
+    _WhichOneofReturnType_body: _TypeAlias = _typing.Literal["pre_vote_request", "pre_vote_response", "request_vote_request", "request_vote_response", "append_entries_request", "append_entries_response", "install_snapshot_request", "install_snapshot_response", "timeout_now_request", "read_index_request", "read_index_response"]  # noqa: Y015
     _WhichOneofArgType_body: _TypeAlias = _typing.Literal["body", b"body"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType_body) -> _WhichOneofReturnType_body | None: ...
 

@@ -77,6 +77,8 @@ export function levelOf(event, before, after) {
     return stateChanges(before, after).length ? REPLICATION : SILENT;
   }
   if (event.message === "AppendEntries") return event.fields.entries?.length ? REPLICATION : HEARTBEAT;
+  // A read changes no state, like the heartbeats that confirm it.
+  if (event.message.startsWith("ReadIndex")) return HEARTBEAT;
   if (event.message !== "AppendEntriesResponse") return PROTOCOL;
   return event.fields.success && before?.acknowledged === after?.acknowledged ? HEARTBEAT : REPLICATION;
 }

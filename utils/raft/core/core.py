@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from utils.raft.core.configuration import Change, Configuration
 from utils.raft.core.election import Campaign
 from utils.raft.core.follower import Follower
+from utils.raft.core.follower_reads import FollowerReads
 from utils.raft.core.leader import LeaderState
 from utils.raft.core.log import RaftLog
 from utils.raft.core.messages import (
@@ -24,6 +25,8 @@ from utils.raft.core.messages import (
     PreVoteResponse,
     RaftMessage,
     RaftSnapshot,
+    ReadIndexRequest,
+    ReadIndexResponse,
     RequestVoteRequest,
     RequestVoteResponse,
     Response,
@@ -59,12 +62,14 @@ class RaftCore:
         `voters` maps the initial voters to their addresses, and is empty for a joining node. It is used only until the
         log or snapshot provides a configuration. `entries` start right after `base`. `snapshot` must reach at least as
         far as `base`, and the state machine must already have been restored from it. `random_ticks(low, high)` returns
-        a random integer in that inclusive range. Election timeouts range from `election_ticks` to twice that.
+        a random integer in that inclusive range. It draws election timeouts, from `election_ticks` to twice that, and
+        the ids of ReadIndex requests, which must not repeat after a restart.
         """
         log = RaftLog(snapshot, base, entries, Configuration(dict(voters)))
         self._state = NodeState(node_id, hard_state, log, ElectionTimer(election_ticks, random_ticks))
         self._campaign = Campaign(self._state)
         self._follower = Follower(self._state)
+        self._follower_reads = FollowerReads(election_ticks, random_ticks)
         self._election_ticks = election_ticks
         self._heartbeat_ticks = heartbeat_ticks
         self._limits = limits
@@ -165,6 +170,7 @@ class RaftCore:
     def tick(self) -> None:
         timer = self._state.timer
         timer.tick()
+        self._follower_reads.tick()
         if self._state.leader_state is not None:
             self._tick_as_leader(self._state.leader_state)
         elif timer.is_over and self._campaign.start():
@@ -189,9 +195,7 @@ class RaftCore:
                 if self._campaign.count_pre_vote(sender, body):
                     self._become_leader()
                 return
-            case RequestVoteRequest() | AppendEntriesRequest() | InstallSnapshotRequest() | TimeoutNowRequest() if (
-                self.is_known_non_member(sender)
-            ):
+            case _ if not isinstance(body, Response) and self.is_known_non_member(sender):
                 return
             # A node with a current leader ignores RequestVote and its term (dissertation, section 4.2.3), unless the
             # election is part of a leadership transfer.
@@ -229,6 +233,17 @@ class RaftCore:
         leader_state = self._leader_state()
         self._last_read_id += 1
         leader_state.reads.request(self._last_read_id, self.commit_index)
+        return self._last_read_id
+
+    def request_follower_read(self) -> int:
+        """Starts a read on a follower. A later Ready lists the returned id in `confirmed_reads` or `expired_reads`.
+
+        Raises NotLeaderError if there is no leader that this node can ask for the read index.
+        """
+        if self._state.read_index_source is None:
+            raise NotLeaderError(self.leader_id, None)
+        self._last_read_id += 1
+        self._follower_reads.request(self._last_read_id)
         return self._last_read_id
 
     def transfer_leadership(self, to: str | None = None) -> str:
@@ -275,16 +290,18 @@ class RaftCore:
     def ready(self) -> Ready | None:
         """Returns new work for the owner, or None. Call after each input, and again while `has_more_committed`."""
         state, leader_state = self._state, self._state.leader_state
-        early_messages: tuple[RaftMessage, ...] = ()
+        early: list[tuple[str, Body]] = []
         confirmed_reads: tuple[int, ...] = ()
         needs_snapshot = False
         committed = state.log.take_committed(self._limits.committed_per_ready)
         if leader_state is not None:
-            early_messages = tuple(
-                RaftMessage(state.node_id, peer, request) for peer, request in leader_state.requests()
-            )
-            confirmed_reads = leader_state.reads.take_confirmed(state.log.applied_index, state.voters)
+            early += leader_state.requests()
+            confirmed_reads, read_responses = leader_state.take_confirmed_reads()
+            early += read_responses
             needs_snapshot = leader_state.replication.needs_snapshot()
+        if (request_id := self._follower_reads.take_request_id()) and (leader := state.read_index_source):
+            early.append((leader, ReadIndexRequest(state.current_term, request_id)))
+        confirmed_reads += self._follower_reads.take_confirmed(state.log.applied_index)
         if (configuration := self.configuration) is not self._reported_configuration:
             self._reported_configuration = configuration
             state.events.append(ConfigurationChanged(configuration, self.configuration_index))
@@ -293,12 +310,13 @@ class RaftCore:
             snapshot=self._follower.take_snapshot(),
             compaction=state.log.take_compaction(),
             entries=state.log.take_unwritten(),
-            early_messages=early_messages,
+            early_messages=tuple(RaftMessage(state.node_id, peer, body) for peer, body in early),
             messages=tuple(state.messages),
             committed=committed,
             confirmed_reads=confirmed_reads,
             needs_snapshot=needs_snapshot,
             events=tuple(state.events),
+            expired_reads=self._follower_reads.take_expired(),
         )
         self._written_hard_state = state.hard_state
         state.messages.clear()
@@ -319,7 +337,6 @@ class RaftCore:
 
     def _step_in_its_term(self, sender: str, body: Body) -> None:
         """Handles a message of the current term or an older one."""
-        leader_state = self._state.leader_state
         match body:
             case RequestVoteRequest():
                 self._campaign.handle_request_vote(sender, body)
@@ -333,12 +350,26 @@ class RaftCore:
                 self._follower.append_entries(sender, body)
             case InstallSnapshotRequest():
                 self._follower.install_snapshot(sender, body)
+            case ReadIndexRequest():
+                self._read_for_follower(sender, body)
+            case ReadIndexResponse():
+                self._follower_reads.confirmed(body.request_id, body.read_index)
             case AppendEntriesResponse() | InstallSnapshotResponse():
-                if leader_state is None or body.term != leader_state.term:
-                    return
-                if not leader_state.handle_response(sender, body):
-                    self._state.events.append(PeerLostLog(peer=sender))
-                self._step_down_if_removed(leader_state)
+                self._handle_replication_response(sender, body)
+
+    def _read_for_follower(self, sender: str, request: ReadIndexRequest) -> None:
+        leader_state = self._state.leader_state
+        if leader_state is not None and leader_state.replication.sends_to(sender):
+            self._last_read_id += 1
+            leader_state.read_for_follower(self._last_read_id, sender, request.request_id)
+
+    def _handle_replication_response(self, sender: str, body: AppendEntriesResponse | InstallSnapshotResponse) -> None:
+        leader_state = self._state.leader_state
+        if leader_state is None or body.term != leader_state.term:
+            return
+        if not leader_state.handle_response(sender, body):
+            self._state.events.append(PeerLostLog(peer=sender))
+        self._step_down_if_removed(leader_state)
 
     def _tick_as_leader(self, leader_state: LeaderState) -> None:
         state = self._state

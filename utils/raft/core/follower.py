@@ -61,6 +61,7 @@ class Follower:
             state.send(sender, AppendEntriesResponse(state.current_term, success=False))
             return
         self._recognize_leader(sender, request.term)
+        state.leader_serves_read_index = request.serves_read_index
         state.send(sender, self._append(request))
 
     def install_snapshot(self, sender: str, request: InstallSnapshotRequest) -> None:

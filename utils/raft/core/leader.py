@@ -12,6 +12,7 @@ from utils.raft.core.messages import (
     InstallSnapshotRequest,
     InstallSnapshotResponse,
     LogEntry,
+    ReadIndexResponse,
     TimeoutNowRequest,
 )
 from utils.raft.core.reads import Reads
@@ -47,6 +48,8 @@ class LeaderState:
         self._log = log
         self.replication = Replication(node_id, term, log, limits, election_ticks)
         self.reads = Reads(node_id, first_own_index=log.last_index + 1)
+        # The response to send to a follower once its read is confirmed, by read id.
+        self._read_responses: dict[int, tuple[str, ReadIndexResponse]] = {}
         self._heartbeat_ticks = heartbeat_ticks
         self._ticks_since_heartbeat = 0
         self._transfer: Transfer | None = None
@@ -131,6 +134,20 @@ class LeaderState:
             self.reads.acknowledged(peer, response.read_id)
         self.replication.advance_commit_index()
         return is_intact
+
+    def read_for_follower(self, read_id: int, peer: str, request_id: int) -> None:
+        """Starts a read on behalf of `peer`. It is confirmed like the leader's own reads."""
+        commit_index = self._log.commit_index
+        self.reads.request(read_id, commit_index)
+        response = ReadIndexResponse(self.term, request_id, self.reads.read_index(commit_index))
+        self._read_responses[read_id] = (peer, response)
+        self.replication.flush(peer)
+
+    def take_confirmed_reads(self) -> tuple[tuple[int, ...], list[tuple[str, ReadIndexResponse]]]:
+        """Returns the ids of the leader's own confirmed reads, and a (recipient, response) pair for each other one."""
+        confirmed = self.reads.take_confirmed(self._log.applied_index, self._log.configuration.voters)
+        own = tuple(read_id for read_id in confirmed if read_id not in self._read_responses)
+        return own, [self._read_responses.pop(read_id) for read_id in confirmed if read_id in self._read_responses]
 
     def requests(self) -> list[tuple[str, AppendEntriesRequest | InstallSnapshotRequest | TimeoutNowRequest]]:
         """Returns the (recipient, request) pairs to send now."""

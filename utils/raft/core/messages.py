@@ -85,6 +85,8 @@ class AppendEntriesRequest(msgspec.Struct, frozen=True, tag=True):
     read_id: int = 0
     # A per-peer sequence number for empty requests (probes), which lets the leader recognize stale responses.
     probe_id: int = 0
+    # False if the leader runs an earlier release, which does not know ReadIndexRequest.
+    serves_read_index: bool = True
 
 
 class AppendEntriesResponse(msgspec.Struct, frozen=True, tag=True):
@@ -131,8 +133,29 @@ class TimeoutNowRequest(msgspec.Struct, frozen=True, tag=True):
     term: int
 
 
-Request = PreVoteRequest | RequestVoteRequest | AppendEntriesRequest | InstallSnapshotRequest | TimeoutNowRequest
-Response = PreVoteResponse | RequestVoteResponse | AppendEntriesResponse | InstallSnapshotResponse
+class ReadIndexRequest(msgspec.Struct, frozen=True, tag=True):
+    """Asks the leader how much of the log a follower must apply before it serves a read (dissertation, section 6.4)."""
+
+    term: int
+    request_id: int
+
+
+class ReadIndexResponse(msgspec.Struct, frozen=True, tag=True):
+    term: int
+    request_id: int
+    # Everything that was committed before the request arrived is at or below this index.
+    read_index: int
+
+
+Request = (
+    PreVoteRequest
+    | RequestVoteRequest
+    | AppendEntriesRequest
+    | InstallSnapshotRequest
+    | TimeoutNowRequest
+    | ReadIndexRequest
+)
+Response = PreVoteResponse | RequestVoteResponse | AppendEntriesResponse | InstallSnapshotResponse | ReadIndexResponse
 Body = Request | Response
 
 

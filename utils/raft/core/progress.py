@@ -35,6 +35,8 @@ class Progress:
         self.is_spare = False
         # True if the leader could not send this follower all its entries when it last tried.
         self.is_behind = False
+        # True if the follower has asked for a read index since the leader last sent it anything.
+        self.is_reading = False
         self._is_probe_sent = False
         # The id of the latest probe (an empty AppendEntries), and the value of `match_index` when it was sent.
         self._probe_id = 0

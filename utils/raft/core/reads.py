@@ -27,8 +27,12 @@ class Reads:
 
     def request(self, read_id: int, commit_index: int) -> None:
         """`read_id` must be greater than all earlier ids."""
-        self._waiting.append((read_id, max(commit_index, self._first_own_index)))
+        self._waiting.append((read_id, self.read_index(commit_index)))
         self.newest_id = read_id
+
+    def read_index(self, commit_index: int) -> int:
+        """Returns the index that a read which arrives now must wait for."""
+        return max(commit_index, self._first_own_index)
 
     def acknowledged(self, peer: str, read_id: int) -> None:
         """Records that `peer` responded, in this leader's term, to a request that carried `read_id`."""

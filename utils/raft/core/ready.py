@@ -3,14 +3,15 @@
 The owner handles each Ready in these steps. Readies may be pipelined, as long as each step sees them in order.
 
 1. Send `early_messages` immediately: a leader replicates in parallel with its own disk write (dissertation, 10.2.1).
+   ReadIndex messages are early too, because they promise nothing about the sender's disk.
 2. Persist `snapshot`, `compaction`, `hard_state` and `entries`, in this order. `entries` are consecutive, and
    overwrite the stored log from their first index on.
 3. Only then send `messages`, because they acknowledge what was persisted. If there were entries, then call
    `core.persisted(last.index, last.term)`. One call may cover several Readies.
 4. Restore the state machine from `snapshot` and apply `committed`. This step need not wait for the local disk, because
    these entries are durable on a majority.
-5. Then serve the reads in `confirmed_reads`. The core drops unconfirmed reads when the leader steps down, so the owner
-   must fail them.
+5. Then serve the reads in `confirmed_reads`, and fail those in `expired_reads`. The core drops unconfirmed reads when
+   the leader steps down, so the owner must fail them too.
 6. If `needs_snapshot`, call `core.provide_snapshot(snapshot)` soon, with the latest durable snapshot.
 
 Between Readies the owner may snapshot the state machine. Once the snapshot is durable, the owner calls
@@ -118,3 +119,5 @@ class Ready(msgspec.Struct, frozen=True):
     # True if a follower needs entries that this leader has compacted.
     needs_snapshot: bool = False
     events: tuple[CoreEvent, ...] = ()
+    # A follower's reads that got no read index, or did not reach it, within the minimum election timeout.
+    expired_reads: tuple[int, ...] = ()

@@ -98,6 +98,10 @@ class Replication:
         """Sends entries to all followers immediately, until the load counts as sustained again."""
         self._busy_intervals = 0
 
+    def flush(self, peer: str) -> None:
+        """Sends `peer` its entries and the commit index now, even if it is spare, because a read waits for them."""
+        self._peers[peer].is_reading = True
+
     def advance_commit_index(self) -> None:
         """Commits what a majority has stored, and notes which voters were not part of that majority.
 
@@ -217,8 +221,9 @@ class Replication:
         for peer, progress in self._peers.items():
             if progress.next_index <= base_index and progress.state is not ProgressState.SNAPSHOT:
                 progress.begin_snapshot()
-            if self._waits_for_batch(progress) and not self._heartbeat_due:
+            if self._waits_for_batch(progress) and not self._heartbeat_due and not progress.is_reading:
                 continue
+            progress.is_reading = False
             are_entries_sent = False
             while progress.wants_entries(last_index, self._limits.messages_in_flight):
                 entries = self._next_entries(progress.next_index)

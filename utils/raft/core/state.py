@@ -63,6 +63,8 @@ class NodeState:
         self.timer = timer
         self.role = RaftRole.FOLLOWER
         self.leader_id: str | None = None
+        # True once the current leader has announced that it responds to ReadIndexRequest.
+        self.leader_serves_read_index = False
         self.leader_state: LeaderState | None = None
         self.messages: list[RaftMessage] = []
         self.events: list[CoreEvent] = []
@@ -84,9 +86,16 @@ class NodeState:
         """True if this node heard from a leader within the minimum election timeout. If so, it refuses pre-votes."""
         return self.leader_id is not None and not self.timer.is_minimum_over
 
+    @property
+    def read_index_source(self) -> str | None:
+        """The leader that this node can ask for a read index, if there is one."""
+        is_member = self.node_id in self.log.configuration.members
+        return self.leader_id if self.hears_leader and self.leader_serves_read_index and is_member else None
+
     def become(self, role: RaftRole, leader_id: str | None, why: str) -> None:
         self.role = role
         self.leader_id = leader_id
+        self.leader_serves_read_index = False
         self.leader_state = None
         self.events.append(RoleChanged(role=role, term=self.current_term, leader_id=leader_id, why=why))
 

@@ -118,15 +118,13 @@ class RaftNode:
         self._owner.wake()
         return await within(timeout_s, proposal.future, "the command was not committed")
 
-    async def read_barrier(self, *, timeout_s: float) -> None:
+    async def read_barrier(self, *, timeout_s: float, allow_follower: bool = False) -> None:
         """Waits until this node has applied everything that was committed before the call, for a linearizable read.
 
-        Raises NotLeaderError, and OutcomeUnknownError after `timeout_s`.
+        A follower raises NotLeaderError. With `allow_follower`, it asks the leader for the read index instead, and
+        raises that error only if it cannot catch up soon. Raises OutcomeUnknownError after `timeout_s`.
         """
-        read_id = self._owner.leading_core().request_read()
-        future = self._owner.reads[read_id] = asyncio.get_running_loop().create_future()
-        self._owner.wake()
-        await within(timeout_s, future, "leadership was not confirmed")
+        await within(timeout_s, self._owner.read(allow_follower=allow_follower), "leadership was not confirmed")
 
     async def transfer_leadership(self, to: str | None = None, *, timeout_s: float) -> None:
         """Transfers leadership to the voter `to`, or to the most up-to-date one. Returns once this node steps down.

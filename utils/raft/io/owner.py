@@ -86,7 +86,7 @@ class Owner:
         self.applier = Applier(machine, self.proposals, storage, schedule, self.tell)
         self.watch = StatusWatch()
         self.core: RaftCore | None = None
-        # The pending reads, by read id. Each waits for the core to confirm that this node is still the leader.
+        # The pending reads, by read id. Each waits for the core to confirm it.
         self.reads: dict[int, asyncio.Future[None]] = {}
         self._inbox: list[RaftMessage] = []
         self._calls: list[Callable[[RaftCore], None]] = []
@@ -166,6 +166,20 @@ class Owner:
         if self.core is None or not self.leads:
             raise self._not_leader()
         return self.core
+
+    def read(self, *, allow_follower: bool) -> asyncio.Future[None]:
+        """Starts a read, and returns a future that resolves when it may be served. Raises NotLeaderError."""
+        core = self.core
+        if core is None or self._is_inactive or not (self.leads or allow_follower):
+            raise self._not_leader()
+        try:
+            read_id = core.request_read() if self.leads else core.request_follower_read()
+        except NotLeaderError:
+            # The core does not know the leader's address.
+            raise self._not_leader() from None
+        future = self.reads[read_id] = asyncio.get_running_loop().create_future()
+        self.wake()
+        return future
 
     @property
     def status(self) -> RaftStatus:
@@ -260,6 +274,9 @@ class Owner:
         for read_id in ready.confirmed_reads:
             if (read := self.reads.pop(read_id, None)) is not None and not read.done():
                 read.set_result(None)
+        for read_id in ready.expired_reads:
+            if (read := self.reads.pop(read_id, None)) is not None and not read.done():
+                read.set_exception(self._not_leader())
         if ready.needs_snapshot:
             self.applier.provide_snapshot()
 

@@ -1,5 +1,6 @@
 """A test harness for a single RaftCore: the test injects messages and inspects the output."""
 
+import random
 from collections.abc import Iterable, Sequence
 from typing import Any, TypeVar
 
@@ -80,6 +81,7 @@ class Bench:
         self.events: list[CoreEvent] = []
         self.committed: list[LogEntry] = []
         self.confirmed_reads: list[int] = []
+        self.expired_reads: list[int] = []
         self.sent: list[RaftMessage] = []
         self.start()
 
@@ -99,6 +101,9 @@ class Bench:
         )
 
     def _draw(self, low: int, high: int) -> int:
+        if high > 2 * ELECTION_TICKS:
+            # This is the id of a ReadIndex request, not a timeout.
+            return random.randint(low, high)
         self.timeouts_drawn.append((low, high))
         return self.timeout
 
@@ -120,6 +125,7 @@ class Bench:
             self.sent += ready.early_messages + ready.messages
             self.committed += ready.committed
             self.confirmed_reads += ready.confirmed_reads
+            self.expired_reads += ready.expired_reads
             if ready.entries and not self.is_disk_slow:
                 self.core.persisted(ready.entries[-1].index, ready.entries[-1].term)
         return readies

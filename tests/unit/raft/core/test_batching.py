@@ -1,7 +1,7 @@
 """Under sustained load, a follower that the majority does not need gets its entries in batches."""
 
 from tests.unit.raft.core.support import FIVE, HEARTBEAT_TICKS, THREE, Bench, leader
-from utils.raft.core.messages import AppendEntriesRequest, TimeoutNowRequest
+from utils.raft.core.messages import AppendEntriesRequest, ReadIndexRequest, TimeoutNowRequest
 from utils.raft.core.replication import CoreLimits
 
 LIMITS = CoreLimits(busy_entries=2, busy_intervals=3, entries_per_message=4, messages_in_flight=2)
@@ -38,6 +38,16 @@ def test_light_load_and_short_bursts_go_to_every_follower_immediately() -> None:
 def test_sustained_load_goes_to_the_fastest_majority_immediately() -> None:
     assert recipients(loaded_leader()) == {"b"}
     assert recipients(loaded_leader(FIVE)) == {"b", "c"}
+
+
+def test_a_spare_follower_that_asks_for_a_read_index_gets_its_batch_immediately() -> None:
+    bench = loaded_leader()
+    assert recipients(bench) == {"b"}
+    bench.accept("b", bench.core.last_index)
+    bench.receive("c", ReadIndexRequest(1, request_id=7))
+    [batch] = bench.sent_to("c", AppendEntriesRequest)
+    assert batch.entries[-1].index == batch.leader_commit == bench.core.commit_index
+    assert recipients(bench) == {"b"}
 
 
 def test_a_spare_follower_gets_entries_reads_and_the_commit_index_in_one_message() -> None:

@@ -15,6 +15,8 @@ from utils.raft.core.messages import (
     PreVoteRequest,
     PreVoteResponse,
     RaftMessage,
+    ReadIndexRequest,
+    ReadIndexResponse,
     RequestVoteRequest,
     RequestVoteResponse,
     TimeoutNowRequest,
@@ -46,6 +48,8 @@ _BODIES: list[Body] = [
     InstallSnapshotRequest(1, 2, 3, _CONFIGURATION, 4, b"data", True),
     InstallSnapshotResponse(1, 2, 3, True),
     TimeoutNowRequest(1),
+    ReadIndexRequest(1, 2**63 - 1),
+    ReadIndexResponse(1, 2, 3),
 ]
 
 
