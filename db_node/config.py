@@ -2,6 +2,9 @@
 
 import dataclasses
 from dataclasses import dataclass
+from pathlib import Path
+
+from platformdirs import user_data_path
 
 from utils.cluster.engines import ENGINES, RAFT
 from utils.config import ConfigError, variable
@@ -12,6 +15,9 @@ from utils.etcd.config import EtcdConfig
 HINTED_ELECTION_TIMEOUT_MS = 225
 # Its timeout is at least this much shorter, unless that would leave less than two heartbeat intervals.
 HEAD_START_MS = 50
+# The default does not depend on the working directory, because a Raft node must find its log after a restart. The port
+# keeps apart the nodes of two clusters that use the same ids.
+_DEFAULT_DATA_DIR = str(user_data_path("bookstore-db", appauthor=False) / "<id>-<port>")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -21,18 +27,21 @@ class DatabaseConfig(EtcdConfig):
     # DB_PEERS may omit this node, in which case the node's id is used as its host name.
     peers: dict[str, str] = variable("DB_PEERS")
     cluster_id: str = variable("CLUSTER_ID", default="db_node")
+    data_dir: str = variable("DATA_DIR", default=_DEFAULT_DATA_DIR)
     # The consensus engine that stores the database's log.
     engine: str = variable("STORE", default=RAFT, choices=ENGINES)
     # The role only influences which node wins the first Raft election.
     role: str = variable("DB_ROLE", default="replica", choices=("primary", "replica"))
     # DB_PEERS must list this many nodes, so that an incomplete list cannot shrink the quorum.
     node_count: int = variable("DB_NODE_COUNT", default=3, minimum=1, maximum=9)
-    # host:port of every executor.
-    order_executor: tuple[str, ...] = variable("ORDER_EXECUTOR")
+    # host:port of every executor. Without them, a reservation stays in doubt until an executor sends the decision.
+    order_executor: tuple[str, ...] = variable("ORDER_EXECUTOR", default=())
     # How long a reservation may stay in doubt before the primary asks the executors for the decision.
     in_doubt_s: float = variable("IN_DOUBT_S", default=5.0, minimum=0.05, maximum=3_600)
 
     def __post_init__(self) -> None:
+        if self.data_dir == _DEFAULT_DATA_DIR:
+            object.__setattr__(self, "data_dir", str(Path(self.data_dir).parent / f"{self.node_id}-{self.port}"))
         # Add this node to `peers` if it is the only node missing. Any other mismatch is a configuration error.
         if self.node_id not in self.peers and len(self.peers) == self.node_count - 1:
             object.__setattr__(self, "peers", {**self.peers, self.node_id: f"{self.node_id}:{self.port}"})

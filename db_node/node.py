@@ -16,6 +16,7 @@ from utils.catalogue import CatalogueBook
 from utils.clocks.history import DATABASE
 from utils.cluster.backup_service import BackupServicer, capture_machine
 from utils.cluster.engines import claim, consensus_node
+from utils.config import ConfigError
 from utils.db_client.keys import price_key, stock_key
 from utils.observe.logging import get_logger
 from utils.pb.database_pb2_grpc import add_DatabaseServiceServicer_to_server
@@ -37,7 +38,14 @@ class DatabaseNode:
         """`books` provides the initial stock and prices. Existing keys are not overwritten."""
         self._books = books
         self.machine = DatabaseMachine()
-        claim(Path(config.data_dir), "engine", "STORE", config.engine, _ENGINE_CHANGE_ADVICE)
+        data_dir = Path(config.data_dir).absolute()
+        log.info("this node keeps its data in a directory", data_dir=str(data_dir), engine=config.engine)
+        try:
+            claim(data_dir, "engine", "STORE", config.engine, _ENGINE_CHANGE_ADVICE)
+        except OSError as error:
+            raise ConfigError(f"DATA_DIR: {data_dir} cannot be used: {error.strerror}") from None
+        if not config.order_executor:
+            log.warning("ORDER_EXECUTOR is not set, so this node cannot ask about reservations that are in doubt")
         self.consensus = consensus_node(config.engine, config.consensus, self.machine)
         measures.watch(self.consensus, self.machine)
         self._freshness = Freshness(self.consensus)

@@ -1,6 +1,7 @@
 """DatabaseService: reads and writes of the replicated database."""
 
-from itertools import accumulate, takewhile
+import secrets
+from itertools import accumulate, count, takewhile
 from typing import Any
 
 from db_node import stock_history
@@ -55,9 +56,11 @@ _LAB_KEYS = (price_key(LAB_EDITION), stock_key(LAB_EDITION))
 # No key of the back office sorts after this one.
 _LAST_OFFICE_KEY = OFFICE_PREFIX.ljust(KEY_LENGTH_MAX, "\U0010ffff")
 
+_WriteRequest = pb.WriteRequest | pb.WriteAllRequest | pb.TransactRequest | pb.DecrementStockRequest
+
 
 class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
-    """A replica serves only stale reads, and raises NotLeader for other requests.
+    """Every node serves reads. A replica raises NotLeader for a write, and for a read that it cannot make current.
 
     A write raises Unavailable if its outcome is unknown. The back office's keys are hidden from the other services.
     """
@@ -66,6 +69,8 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         self._node = node
         self._machine = machine
         self._freshness = freshness
+        self._own_client_id = f"node-{secrets.token_hex(16)}"
+        self._own_sequence = count(1)
 
     async def Read(self, request: pb.ReadRequest, context: Any) -> pb.ReadResponse:
         if _is_hidden(request.key, context.caller):
@@ -117,7 +122,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         cause = struct_from_proto(request.cause, Cause) if request.HasField("cause") else None
         if cause and len(cause.author) > AUTHOR_LENGTH_MAX:
             raise InvalidArgument(f"an author's name has at most {AUTHOR_LENGTH_MAX} characters")
-        await self._write(Transact(operations, _request_id(request.request_id), cause), context)
+        await self._write(Transact(operations, self._request_id(request), cause), context)
         return pb.TransactResponse()
 
     async def ReadStockHistories(
@@ -143,7 +148,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         _check_key(request.key)
         _check_writer(context.caller, request.key)
         expected_version = request.expected_version if request.HasField("expected_version") else None
-        value, request_id = _value(request.value), _request_id(request.request_id)
+        value, request_id = _value(request.value), self._request_id(request)
         command: Command = Write(request.key, value, expected_version, request_id)
         if self._exceeds_released_limit(1):
             command = Transact((Operation(request.key, value, None, expected_version),), request_id)
@@ -157,7 +162,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         for key in request.values:
             _check_key(key)
         values = {key: _value(value) for key, value in request.values.items()}
-        request_id = _request_id(request.request_id)
+        request_id = self._request_id(request)
         command: Command = WriteAll(values, request_id)
         if self._exceeds_released_limit(len(values)):
             command = Transact(tuple(Operation(key, value) for key, value in values.items()), request_id)
@@ -169,14 +174,12 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
             raise InvalidArgument(f"book is a title of 1 to {TITLE_LENGTH_MAX} characters")
         if request.quantity < 1:
             raise InvalidArgument("quantity is at least 1")
-        command = DecrementStock(request.book, request.quantity, _request_id(request.request_id))
+        command = DecrementStock(request.book, request.quantity, self._request_id(request))
         result = await self._write(command, context)
         assert isinstance(result, StockLeft), result
         return pb.DecrementStockResponse(stock=result.stock, version=result.version)
 
-    async def GetDatabaseStatus(
-        self, request: pb.GetDatabaseStatusRequest, context: Any
-    ) -> pb.GetDatabaseStatusResponse:
+    async def GetStatus(self, request: pb.GetDatabaseStatusRequest, context: Any) -> pb.GetDatabaseStatusResponse:
         status = self._node.status
         return pb.GetDatabaseStatusResponse(
             node_id=status.node_id,
@@ -188,6 +191,8 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
             reservations=self._reservations(),
             stale_ms=self._freshness.stale_ms,
         )
+
+    GetDatabaseStatus = GetStatus  # a released name
 
     @property
     def _applied(self) -> int:
@@ -220,6 +225,21 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         if revision > self._applied:
             raise FailedPrecondition(f"the database never had revision {revision}", reason="future_revision")
 
+    def _request_id(self, request: _WriteRequest) -> RequestId:
+        """A write without an id gets the next one of this process, so it is never taken for a retry.
+
+        One client id for all such writes keeps them from evicting real clients from the deduplication table. Propose
+        the write before the next `await`, so that the ids reach the log in order.
+        """
+        if not request.HasField("request_id"):
+            return RequestId(self._own_client_id, next(self._own_sequence))
+        client_id, sequence = request.request_id.client_id, request.request_id.sequence
+        if not 1 <= len(client_id) <= CLIENT_ID_LENGTH_MAX or sequence < 1:
+            raise InvalidArgument(
+                f"request_id needs a client_id of 1 to {CLIENT_ID_LENGTH_MAX} characters and a sequence"
+            )
+        return RequestId(client_id, sequence)
+
     async def _write(self, command: Command, context: Any) -> Written | StockLeft:
         with raft_errors():
             result: WriteResult = await self._node.propose(encode(command), timeout_s=context.time_remaining())
@@ -234,7 +254,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         if consistency != pb.CONSISTENCY_LINEARIZABLE:
             raise InvalidArgument(f"consistency {consistency} is not known")
         with raft_errors():
-            await self._node.read_barrier(timeout_s=context.time_remaining())
+            await self._node.read_barrier(timeout_s=context.time_remaining(), allow_follower=True)
         return 0
 
     def _reservations(self) -> list[pb.Reservation]:
@@ -304,12 +324,6 @@ def _value(message: pb.Value) -> Value:
     if len(message.text) > TEXT_LENGTH_MAX:
         raise InvalidArgument(f"a text value has at most {TEXT_LENGTH_MAX} characters")
     return message.text
-
-
-def _request_id(message: pb.RequestId) -> RequestId:
-    if not 1 <= len(message.client_id) <= CLIENT_ID_LENGTH_MAX or message.sequence < 1:
-        raise InvalidArgument(f"request_id needs a client_id of 1 to {CLIENT_ID_LENGTH_MAX} characters and a sequence")
-    return RequestId(message.client_id, message.sequence)
 
 
 def _refused(refusal: Refusal) -> ServiceError:

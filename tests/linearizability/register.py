@@ -1,4 +1,4 @@
-"""The register workload: concurrent clients read and write a few database keys."""
+"""The register workload: concurrent clients write a few database keys at the primary, and read them at every node."""
 
 import asyncio
 import random
@@ -12,8 +12,10 @@ from tests.linearizability.faults import inflict
 from tests.linearizability.models import CompareAndSet, Read, RegisterModel, Write, without_unread_values
 from tests.linearizability.processes import ReplicatedProcesses, running
 from tests.linearizability.report import Report
+from utils.db_client.round_robin import RoundRobinChannel
 from utils.pb import database_pb2 as pb
 from utils.pb.database_pb2_grpc import DatabaseServiceStub
+from utils.rpc.channel import Channel, StubChannel
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import FailedPrecondition, NotFound
 
@@ -66,9 +68,10 @@ class RegisterClient:
     client.
     """
 
-    def __init__(self, channel: ClusterChannel, key: str, identity: str) -> None:
+    def __init__(self, channel: ClusterChannel, key: str, identity: str, reads: StubChannel | None = None) -> None:
         self.identity = identity
         self._stub = DatabaseServiceStub(channel)
+        self._reader = DatabaseServiceStub(reads or channel)
         self._key = key
         self._sequence = 0
 
@@ -85,7 +88,7 @@ class RegisterClient:
     async def read(self, consistency: pb.Consistency.ValueType) -> tuple[str | None, int]:
         try:
             request = pb.ReadRequest(key=self._key, consistency=consistency)
-            response = await self._stub.Read(request, timeout=CALL_TIMEOUT_S)
+            response = await self._reader.Read(request, timeout=CALL_TIMEOUT_S)
         except NotFound:
             return None, 0
         return response.entry.value.text, response.entry.version
@@ -109,7 +112,9 @@ class RegisterClient:
 async def _use(key: str, number: int, recorder: Recorder, processes: ReplicatedProcesses) -> None:
     incarnation = writes = version = 0
     channel = ClusterChannel(_rotated(tuple(processes.addresses.values()), number))
-    client = RegisterClient(channel, key, f"{key}/{number}/{incarnation}")
+    nodes = [Channel(address) for address in processes.addresses.values()]
+    reads = RoundRobinChannel(nodes, channel)
+    client = RegisterClient(channel, key, f"{key}/{number}/{incarnation}", reads)
     try:
         while not recorder.is_over:
             writes += 1
@@ -118,12 +123,12 @@ async def _use(key: str, number: int, recorder: Recorder, processes: ReplicatedP
             answered, result = await recorder.perform(client.identity, call, client.ask)
             if not answered:
                 incarnation += 1
-                client = RegisterClient(channel, key, f"{key}/{number}/{incarnation}")
+                client = RegisterClient(channel, key, f"{key}/{number}/{incarnation}", reads)
             elif isinstance(call, Read):
                 version = result[1]
             await recorder.think()
     finally:
-        await channel.close()
+        await asyncio.gather(channel.close(), *(node.close() for node in nodes))
 
 
 def _rotated(addresses: Sequence[str], by: int) -> tuple[str, ...]:

@@ -14,6 +14,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from utils.db_client.round_robin import RoundRobinChannel
 from utils.domain.copies import Cause, Movement, MovementKind, StockHistory
 from utils.pb import database_pb2 as pb, database_pb2_grpc
 from utils.rpc.channel import Channel
@@ -82,8 +83,9 @@ _Stale = TypeVar("_Stale", bound=StaleEntries)
 class DatabaseClient:
     """Use it from one event loop. Every method may raise ServiceError (utils.rpc.errors).
 
-    Writes and linearizable reads go to the primary. A write is retried until a primary responds, and takes effect at
-    most once. After DeadlineExceeded or Unavailable, its outcome is unknown. Stale reads are sent round-robin.
+    Writes go to the primary. A write is retried until a primary responds, and takes effect at most once. After
+    DeadlineExceeded or Unavailable, its outcome is unknown. Reads go to the nodes in turn, and are linearizable unless
+    the method says that they are stale.
     """
 
     def __init__(self, addresses: Sequence[str], *, credentials: Credentials | None = None) -> None:
@@ -97,7 +99,8 @@ class DatabaseClient:
             address: database_pb2_grpc.DatabaseServiceStub(channel)  # type: ignore[arg-type]
             for address, channel in self._channels.items()
         }
-        self._turn = 0
+        self._round_robin = RoundRobinChannel(self._channels.values(), self._primary_channel)
+        self._any_node = database_pb2_grpc.DatabaseServiceStub(self._round_robin)  # type: ignore[arg-type]
         # A pool of client ids, each with its own sequence counter. The database deduplicates only the latest request
         # from each client id, so concurrent writes must use different ids. The pool is LIFO, so that a client with few
         # concurrent writes uses few ids.
@@ -115,7 +118,7 @@ class DatabaseClient:
 
     async def read(self, key: str, *, timeout_s: float) -> DatabaseEntry:
         """Reads a key linearizably. Raises NotFound for a key that was never written."""
-        response = await self._primary.Read(pb.ReadRequest(key=key), timeout=timeout_s)
+        response = await self._any_node.Read(pb.ReadRequest(key=key), timeout=timeout_s)
         return _entry(response.entry)
 
     async def read_all(self, prefix: str, *, timeout_s: float) -> tuple[DatabaseEntry, ...]:
@@ -123,23 +126,23 @@ class DatabaseClient:
 
         Each page is linearizable, but the scan is not atomic.
         """
-        entries, _ = await _pages(self._primary, prefix, pb.CONSISTENCY_LINEARIZABLE, timeout_s)
+        entries, _ = await _pages(self._any_node, prefix, pb.CONSISTENCY_LINEARIZABLE, timeout_s)
         return entries
 
     async def read_stock_histories(self, title: str = "", *, timeout_s: float) -> list[BookStock]:
         """Returns the stock of the book with this key, or else of all books. `timeout_s` applies to each page."""
         request, books = pb.ReadStockHistoriesRequest(book=title), []
         while True:
-            page = await self._primary.ReadStockHistories(request, timeout=timeout_s)
+            page = await self._any_node.ReadStockHistories(request, timeout=timeout_s)
             books += [BookStock(_entry(book.entry), _history(book)) for book in page.books]
             if not page.next:
                 return books
             request.after_book = page.next
 
     async def read_revision(self, *, timeout_s: float) -> int:
-        """Returns a revision that includes every completed write, or 0 if the primary is too old to report one."""
+        """Returns a revision that includes every completed write, or 0 if the node is too old to report one."""
         request = pb.ReadAllRequest(max_entries=1, consistency=pb.CONSISTENCY_LINEARIZABLE)
-        revision: int = (await self._primary.ReadAll(request, timeout=timeout_s)).revision
+        revision: int = (await self._any_node.ReadAll(request, timeout=timeout_s)).revision
         return revision
 
     async def node_statuses(self, *, timeout_s: float) -> dict[str, pb.GetDatabaseStatusResponse | ServiceError]:
@@ -247,16 +250,16 @@ class DatabaseClient:
     ) -> _Stale:
         """Returns the first response that is fresh enough, or else the freshest response. Raises if all nodes fail."""
         deadline = asyncio.get_running_loop().time() + timeout_s
-        nodes = list(self._nodes.values())
-        self._turn = (self._turn + 1) % len(nodes)
+        # A node that is skipped for linearizable reads may still have data, so it comes last.
+        channels = dict.fromkeys([*self._round_robin.next_nodes(), *self._channels.values()])
         responses: list[_Stale] = []
         error: ServiceError | None = None
-        for node in nodes[self._turn :] + nodes[: self._turn]:
+        for channel in channels:
             remaining = deadline - asyncio.get_running_loop().time()
             if remaining <= 0:
                 break
             try:
-                response = await ask(node, remaining)
+                response = await ask(self._nodes[channel.address], remaining)
             except (Unavailable, DeadlineExceeded) as failure:
                 error = failure
                 continue

@@ -125,6 +125,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "ReadChanges": (ORCHESTRATOR, SUGGESTIONS, OPERATOR, BACK_OFFICE),
         "Transact": _OWNER,
         "ReadStockHistories": _OWNER,
+        "GetStatus": (SAME, OPERATOR),
         "GetDatabaseStatus": (SAME, OPERATOR),
         "Write": (OPERATOR, LAB),
         "WriteAll": (OPERATOR,),

@@ -26,14 +26,18 @@ class _Consistency:
 class _ConsistencyEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Consistency.ValueType], _builtins.type):
     DESCRIPTOR: _descriptor.EnumDescriptor
     CONSISTENCY_LINEARIZABLE: _Consistency.ValueType  # 0
-    """The primary responds, after confirming that it is still the primary."""
+    """Any node responds, once it has applied every write that completed before the read began. A node that cannot confirm
+    this fails with UNAVAILABLE.
+    """
     CONSISTENCY_STALE: _Consistency.ValueType  # 1
     """Any node responds. `stale_ms` is an upper bound on the data's staleness."""
 
 class Consistency(_Consistency, metaclass=_ConsistencyEnumTypeWrapper): ...
 
 CONSISTENCY_LINEARIZABLE: Consistency.ValueType  # 0
-"""The primary responds, after confirming that it is still the primary."""
+"""Any node responds, once it has applied every write that completed before the read began. A node that cannot confirm
+this fails with UNAVAILABLE.
+"""
 CONSISTENCY_STALE: Consistency.ValueType  # 1
 """Any node responds. `stale_ms` is an upper bound on the data's staleness."""
 Global___Consistency: _TypeAlias = Consistency  # noqa: Y015
@@ -108,7 +112,8 @@ Global___Entry: _TypeAlias = Entry  # noqa: Y015
 @_typing.final
 class RequestId(_message.Message):
     """Identifies a write, so that retries are deduplicated. A client id has one write in flight at a time. If a write's
-    sequence is lower than that of the client's last write, the write fails with FAILED_PRECONDITION.
+    sequence is lower than that of the client's last write, the write fails with FAILED_PRECONDITION. A write
+    without a request id is not deduplicated: it takes effect each time that it is sent.
     """
 
     DESCRIPTOR: _descriptor.Descriptor

@@ -74,6 +74,11 @@ class DatabaseServiceStub:
                 request_serializer=utils_dot_pb_dot_database__pb2.ReadStockHistoriesRequest.SerializeToString,
                 response_deserializer=utils_dot_pb_dot_database__pb2.ReadStockHistoriesResponse.FromString,
                 _registered_method=True)
+        self.GetStatus = channel.unary_unary(
+                '/bookstore.v1.DatabaseService/GetStatus',
+                request_serializer=utils_dot_pb_dot_database__pb2.GetDatabaseStatusRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_database__pb2.GetDatabaseStatusResponse.FromString,
+                _registered_method=True)
         self.GetDatabaseStatus = channel.unary_unary(
                 '/bookstore.v1.DatabaseService/GetDatabaseStatus',
                 request_serializer=utils_dot_pb_dot_database__pb2.GetDatabaseStatusRequest.SerializeToString,
@@ -141,8 +146,16 @@ class DatabaseServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def GetStatus(self, request, context):
+        """The called node's own view. It needs no majority.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def GetDatabaseStatus(self, request, context):
-        """Missing associated documentation comment in .proto file."""
+        """The same as GetStatus. Earlier versions serve only this name.
+        """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
@@ -189,6 +202,11 @@ def add_DatabaseServiceServicer_to_server(servicer, server):
                     servicer.ReadStockHistories,
                     request_deserializer=utils_dot_pb_dot_database__pb2.ReadStockHistoriesRequest.FromString,
                     response_serializer=utils_dot_pb_dot_database__pb2.ReadStockHistoriesResponse.SerializeToString,
+            ),
+            'GetStatus': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetStatus,
+                    request_deserializer=utils_dot_pb_dot_database__pb2.GetDatabaseStatusRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_database__pb2.GetDatabaseStatusResponse.SerializeToString,
             ),
             'GetDatabaseStatus': grpc.unary_unary_rpc_method_handler(
                     servicer.GetDatabaseStatus,
@@ -412,6 +430,33 @@ class DatabaseService:
             '/bookstore.v1.DatabaseService/ReadStockHistories',
             utils_dot_pb_dot_database__pb2.ReadStockHistoriesRequest.SerializeToString,
             utils_dot_pb_dot_database__pb2.ReadStockHistoriesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetStatus(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.DatabaseService/GetStatus',
+            utils_dot_pb_dot_database__pb2.GetDatabaseStatusRequest.SerializeToString,
+            utils_dot_pb_dot_database__pb2.GetDatabaseStatusResponse.FromString,
             options,
             channel_credentials,
             insecure,

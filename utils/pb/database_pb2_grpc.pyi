@@ -32,7 +32,10 @@ class DatabaseServiceStub:
     """
     ReadStockHistories: _aio.UnaryUnaryMultiCallable[_database_pb2.ReadStockHistoriesRequest, _database_pb2.ReadStockHistoriesResponse]
     """A linearizable read of each book's stock together with its history."""
+    GetStatus: _aio.UnaryUnaryMultiCallable[_database_pb2.GetDatabaseStatusRequest, _database_pb2.GetDatabaseStatusResponse]
+    """The called node's own view. It needs no majority."""
     GetDatabaseStatus: _aio.UnaryUnaryMultiCallable[_database_pb2.GetDatabaseStatusRequest, _database_pb2.GetDatabaseStatusResponse]
+    """The same as GetStatus. Earlier versions serve only this name."""
 
 class DatabaseServiceServicer(metaclass=_abc_1.ABCMeta):
     @_abc_1.abstractmethod
@@ -102,10 +105,19 @@ class DatabaseServiceServicer(metaclass=_abc_1.ABCMeta):
         """A linearizable read of each book's stock together with its history."""
 
     @_abc_1.abstractmethod
+    def GetStatus(
+        self,
+        request: _database_pb2.GetDatabaseStatusRequest,
+        context: _aio.ServicerContext[_database_pb2.GetDatabaseStatusRequest, _abc.Awaitable[_database_pb2.GetDatabaseStatusResponse]],
+    ) -> _abc.Awaitable[_database_pb2.GetDatabaseStatusResponse]:
+        """The called node's own view. It needs no majority."""
+
+    @_abc_1.abstractmethod
     def GetDatabaseStatus(
         self,
         request: _database_pb2.GetDatabaseStatusRequest,
         context: _aio.ServicerContext[_database_pb2.GetDatabaseStatusRequest, _abc.Awaitable[_database_pb2.GetDatabaseStatusResponse]],
-    ) -> _abc.Awaitable[_database_pb2.GetDatabaseStatusResponse]: ...
+    ) -> _abc.Awaitable[_database_pb2.GetDatabaseStatusResponse]:
+        """The same as GetStatus. Earlier versions serve only this name."""
 
 def add_DatabaseServiceServicer_to_server(servicer: DatabaseServiceServicer, server: _aio.Server) -> None: ...

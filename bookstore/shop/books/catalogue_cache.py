@@ -1,6 +1,6 @@
 """Keeps the catalogue in memory for a long-running program, so that a page or a scan does not read every book.
 
-The cache is never stale: each use asks the primary for its revision, and applies the changes up to that revision. If
+The cache is never stale: each use asks the database for its revision, and applies the changes up to that revision. If
 the database is unavailable, the use raises UnavailableError, and the next one resumes. `utils.db_client.watch` lists
 what happens when a node is slow or the cache has fallen far behind.
 """

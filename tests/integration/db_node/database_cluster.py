@@ -21,7 +21,8 @@ from tests.support.waiting import eventually_async
 from utils.pb import database_pb2, database_pb2_grpc, two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
-from utils.rpc.errors import ServiceError
+from utils.rpc.errors import NotLeader, ServiceError
+from utils.rpc.transport import Credentials
 from utils.two_phase_commit import convert
 from utils.two_phase_commit.io.participant_service import ParticipantServicer
 from utils.two_phase_commit.messages import Acknowledgement, Decision, Transaction, Vote
@@ -44,6 +45,22 @@ async def database_cluster(directory: Path, engine: str = "raft") -> AsyncIterat
 
     async with cluster(engine, directory, DatabaseMachine, node_ids=NODE_IDS, add_services=add_services) as running:
         yield running
+
+
+async def read_at(address: str, key: str, credentials: Credentials | None = None) -> int:
+    """Returns an integer from a default Read at exactly this node.
+
+    A replica may refuse while it catches up or looks for the primary, so a refusal is retried. A value never is.
+    """
+    async with contextlib.aclosing(Channel(address, credentials)) as channel:
+        node = database_pb2_grpc.DatabaseServiceStub(channel)
+
+        async def read() -> database_pb2.ReadResponse | None:
+            with contextlib.suppress(NotLeader):
+                return await node.Read(database_pb2.ReadRequest(key=key), timeout=TIMEOUT_S)
+            return None
+
+        return (await eventually_async(read, f"{address} serves a read", TIMEOUT_S)).entry.value.integer
 
 
 class Coordinator:
@@ -102,8 +119,8 @@ class DatabaseProcesses:
     def addresses(self) -> Sequence[str]:
         return tuple(self.peers.values())
 
-    async def start(self, node_id: str, code: Path | None = None) -> None:
-        """`code` is a directory with another version of the program."""
+    async def start(self, node_id: str, code: Path | None = None, **more: str) -> None:
+        """`code` is a directory with another version of the program. `more` are further environment variables."""
         settings = self._settings | {
             "DB_NODE_ID": node_id,
             "DB_PORT": str(self._ports[node_id]),
@@ -112,7 +129,7 @@ class DatabaseProcesses:
         }
         with (self._directory / f"{node_id}.log").open("ab") as log:
             self._processes[node_id] = await asyncio.create_subprocess_exec(
-                sys.executable, "-m", "db_node", cwd=code, env={**os.environ, **settings}, stderr=log
+                sys.executable, "-m", "db_node", cwd=code, env={**os.environ, **settings, **more}, stderr=log
             )
 
     def send_signal(self, node_id: str, number: signal.Signals) -> None:

@@ -1,10 +1,15 @@
 """The database as it is deployed, in three processes, with crashes of the primary."""
 
+import asyncio
+import contextlib
+import os
+import sys
 from functools import partial
 from pathlib import Path
 
 import pytest
 
+from bookstore.launcher.ports import reserve_ports
 from tests.integration.db_node.database_cluster import NODE_IDS, TIMEOUT_S, coordinator, database_processes
 from tests.integration.payment.payment_process import executor_double
 from tests.unit.two_phase_commit_participant.builders import attempt, commit, transaction
@@ -98,6 +103,35 @@ async def test_the_catalogue_is_seeded_and_stale_reads_report_their_staleness(tm
         # Seeding after a restart does not overwrite existing stock.
         assert (await client.read("stock:Book A", timeout_s=TIMEOUT_S)).value == 7
         await client.close()
+
+
+async def test_a_node_starts_with_the_five_db_variables_and_keeps_its_data_where_it_says(tmp_path: Path) -> None:
+    [port] = reserve_ports(1)
+    address = f"127.0.0.1:{port}"
+    five = {
+        "DB_NODE_ID": "db-node1",
+        "DB_PORT": str(port),
+        "DB_ROLE": "PRIMARY",
+        "DB_PEERS": f"db-node1={address}",
+        "DB_NODE_COUNT": "1",
+    }
+    # These only keep the test on loopback, and out of the user's own home directory.
+    contained = {"BIND_HOST": "127.0.0.1", "HOME": str(tmp_path), "PATH": os.environ["PATH"]}
+    for version in (1, 2):
+        with (tmp_path / "log").open("wb") as log:
+            node = await asyncio.create_subprocess_exec(
+                sys.executable, "-m", "db_node", env=five | contained, stderr=log
+            )
+        try:
+            async with contextlib.aclosing(DatabaseClient([address])) as client:
+                assert await client.write("motd", "hello", timeout_s=4 * TIMEOUT_S) == version
+        finally:
+            node.terminate()
+            status = await node.wait()
+        assert status == 0
+    [directory] = await asyncio.to_thread(lambda: list(tmp_path.glob(f"**/bookstore-db/db-node1-{port}")))
+    assert (directory / "raft").is_dir()
+    assert str(directory) in (tmp_path / "log").read_text()
 
 
 def _is_fresh(node_id: str, status: GetDatabaseStatusResponse) -> bool:

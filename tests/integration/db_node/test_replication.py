@@ -1,17 +1,27 @@
 """No vote, decision or write that the primary has acknowledged is lost in a failover, with either consensus engine."""
 
 import asyncio
+import contextlib
 from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
 
 from db_node.database_machine import Seed, encode
-from tests.integration.db_node.database_cluster import DatabaseCluster, coordinator, database_cluster
+from tests.integration.db_node.database_cluster import (
+    TIMEOUT_S,
+    DatabaseCluster,
+    coordinator,
+    database_cluster,
+    read_at,
+)
 from tests.support.etcd import ENGINES
 from tests.unit.two_phase_commit_participant.builders import abort, attempt, commit, transaction
 from utils.db_client.client import DatabaseClient
-from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from utils.pb import database_pb2 as pb
+from utils.pb.database_pb2_grpc import DatabaseServiceStub
+from utils.rpc.channel import Channel
+from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, InvalidArgument, NotFound, NotLeader, Unavailable
 from utils.two_phase_commit.messages import VoteKind
 
 SEED = encode(Seed({"stock:Book A": 10, "stock:Book B": 2, "price:Book A": 1_250}))
@@ -127,3 +137,68 @@ async def test_a_partitioned_primary_serves_no_linearizable_read(cluster: Databa
     with pytest.raises((Unavailable, DeadlineExceeded)):
         await client.read("stock:Book A", timeout_s=1)
     await client.close()
+
+
+async def test_the_nodes_elect_a_primary_and_a_replica_redirects_a_write_to_it(cluster: DatabaseCluster) -> None:
+    primary = await cluster.leader()
+    write = pb.WriteRequest(key="motd", value=pb.Value(text="hello"))
+    for member in cluster.members.values():
+        await member.until(lambda member=member: member.node.status.leader_id is not None)
+        async with contextlib.aclosing(Channel(member.address)) as channel:
+            node = DatabaseServiceStub(channel)
+            status = await node.GetStatus(pb.GetDatabaseStatusRequest(), timeout=TIMEOUT_S)
+            assert (status.is_primary, status.primary_id) == (member is primary, primary.config.node_id)
+            assert status.term == primary.node.status.term
+            if member is primary:
+                assert [(await node.Write(write, timeout=TIMEOUT_S)).version for _ in range(2)] == [1, 2]
+            else:
+                with pytest.raises(NotLeader) as redirect:
+                    await node.Write(write, timeout=TIMEOUT_S)
+                assert redirect.value.leader_address == primary.address
+
+
+async def test_every_node_serves_a_read_that_sees_the_last_write(cluster: DatabaseCluster) -> None:
+    async with contextlib.aclosing(DatabaseClient(cluster.addresses)) as client:
+        for value, address in enumerate(cluster.addresses * 3):
+            await client.write("count", value, timeout_s=TIMEOUT_S)
+            assert await read_at(address, "count") == value
+
+
+async def test_a_partitioned_replica_never_returns_an_old_value(cluster: DatabaseCluster) -> None:
+    await seeded(cluster)
+    primary = await cluster.leader()
+    replica = next(member for member in cluster.members.values() if member is not primary)
+    assert await read_at(replica.address, "stock:Book A") == 10
+    async with (
+        contextlib.aclosing(DatabaseClient(cluster.addresses)) as client,
+        contextlib.aclosing(Channel(replica.address)) as channel,
+    ):
+        node = DatabaseServiceStub(channel)
+        cluster.partition([replica], [member for member in cluster.members.values() if member is not replica])
+        await client.write("stock:Book A", 3, timeout_s=TIMEOUT_S)
+
+        async def refuses_reads() -> None:
+            with pytest.raises(NotLeader):
+                await node.Read(pb.ReadRequest(key="stock:Book A"), timeout=TIMEOUT_S)
+            with pytest.raises(NotLeader):
+                await node.ReadAll(pb.ReadAllRequest(prefix="stock:"), timeout=TIMEOUT_S)
+
+        # The replica refuses both before and after it has noticed the partition.
+        await refuses_reads()
+        await replica.until(lambda: replica.node.status.leader_id is None)
+        await refuses_reads()
+        stale = pb.ReadRequest(key="stock:Book A", consistency=pb.CONSISTENCY_STALE)
+        assert (await node.Read(stale, timeout=TIMEOUT_S)).entry.value.integer == 10
+        for _ in cluster.addresses:
+            assert (await client.read("stock:Book A", timeout_s=TIMEOUT_S)).value == 3
+    cluster.heal()
+    assert await read_at(replica.address, "stock:Book A") == 3
+
+
+async def test_concurrent_decrements_never_take_more_than_the_stock(cluster: DatabaseCluster) -> None:
+    await seeded(cluster)
+    async with contextlib.aclosing(DatabaseClient(cluster.addresses)) as client:
+        decrements = (client.decrement_stock("Book A", 3, timeout_s=TIMEOUT_S) for _ in range(20))
+        results = await asyncio.gather(*decrements, return_exceptions=True)
+        assert sorted(result for result in results if not isinstance(result, FailedPrecondition)) == [1, 4, 7]
+        assert (await client.read("stock:Book A", timeout_s=TIMEOUT_S)).value == 1

@@ -1,6 +1,7 @@
 """Tests database processes on the etcd engine by killing them, or by pausing them until their lease expires."""
 
 import asyncio
+import contextlib
 import signal
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -52,7 +53,7 @@ async def test_a_primary_that_is_killed_loses_nothing(database: DatabaseProcesse
     await client.close()
 
 
-async def test_a_primary_that_was_paused_past_its_lease_does_not_serve_queued_reads(
+async def test_a_primary_that_was_paused_past_its_lease_serves_no_old_value_to_queued_reads(
     database: DatabaseProcesses,
 ) -> None:
     everyone = DatabaseClient(database.addresses)
@@ -78,9 +79,9 @@ async def test_a_primary_that_was_paused_past_its_lease_does_not_serve_queued_re
     finally:
         database.send_signal(stopped, signal.SIGCONT)
     for waiting in reads:
-        # The read must fail: either the node redirects it, or it timed out while the node was paused.
-        with pytest.raises((NotLeader, Unavailable, DeadlineExceeded)):
-            await waiting
+        # The node may redirect the read, or serve it as a replica. The read may also have timed out during the pause.
+        with contextlib.suppress(NotLeader, Unavailable, DeadlineExceeded):
+            assert await waiting == before - 1
     await database.until(lambda status: status.node_id == stopped and not status.is_primary and status.primary_id)
     assert await decrement(everyone) == before - 2
     for client in (everyone, others, channel):

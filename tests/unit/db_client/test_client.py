@@ -1,25 +1,25 @@
-"""Tests how DatabaseClient chooses a node for a stale read, and which request id it uses to retry a write."""
+"""Tests how DatabaseClient chooses a node for a read, and which request id it uses to retry a write."""
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from typing import Any
+from unittest import mock
 
 import pytest
 
 from bookstore.launcher.ports import reserve_ports
-from utils.db_client import client as db_client
+from tests.support.waiting import eventually_async
+from utils.db_client import client as db_client, round_robin
 from utils.db_client.client import DatabaseClient
+from utils.db_client.round_robin import RoundRobinChannel
 from utils.pb import database_pb2 as pb, database_pb2_grpc
-from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, NotLeader, Unavailable
+from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, NotFound, NotLeader, Unavailable
 from utils.rpc.server import RpcServer
 
 
 class _Unserved(database_pb2_grpc.DatabaseServiceServicer):
     """Stubs for the methods that these tests never call."""
-
-    async def Read(self, request: Any, context: Any) -> pb.ReadResponse:
-        raise NotImplementedError
 
     async def WriteAll(self, request: Any, context: Any) -> pb.WriteAllResponse:
         raise NotImplementedError
@@ -34,7 +34,7 @@ class _Unserved(database_pb2_grpc.DatabaseServiceServicer):
 class Node(_Unserved):
     """A fake database node with two keys.
 
-    A test can set the node's staleness, and make writes fail with given errors.
+    A test can set the node's staleness, make reads and writes fail with given errors, and hold them at `gate`.
     """
 
     def __init__(self, stale_ms: int | None = 5) -> None:
@@ -45,6 +45,14 @@ class Node(_Unserved):
         self.errors: list[Exception] = []
         self.gate = asyncio.Event()
         self.gate.set()
+
+    async def Read(self, request: pb.ReadRequest, context: Any) -> pb.ReadResponse:
+        assert request.consistency == pb.CONSISTENCY_LINEARIZABLE
+        self.reads += 1
+        await self.gate.wait()
+        if self.errors:
+            raise self.errors.pop(0)
+        return pb.ReadResponse(entry=pb.Entry(key=request.key, value=pb.Value(integer=7), version=1))
 
     async def ReadAll(self, request: pb.ReadAllRequest, context: Any) -> pb.ReadAllResponse:
         assert request.consistency == pb.CONSISTENCY_STALE
@@ -64,20 +72,86 @@ class Node(_Unserved):
 
 
 @contextlib.asynccontextmanager
-async def serving(*nodes: Node) -> AsyncIterator[DatabaseClient]:
+async def serving(*nodes: Node, down: Sequence[str] = ()) -> AsyncIterator[DatabaseClient]:
     servers = []
     for node in nodes:
         server = RpcServer("127.0.0.1:0", node_id="db-node")
         database_pb2_grpc.add_DatabaseServiceServicer_to_server(node, server)
         await server.start()
         servers.append(server)
-    client = DatabaseClient([f"127.0.0.1:{server.port}" for server in servers])
+    client = DatabaseClient([*down, *(f"127.0.0.1:{server.port}" for server in servers)])
     try:
         yield client
     finally:
         await client.close()
         for server in servers:
             await server.stop(grace_s=0)
+
+
+async def read_times(client: DatabaseClient, times: int) -> None:
+    for _ in range(times):
+        assert (await client.read("price:a", timeout_s=60)).value == 7
+
+
+@pytest.fixture
+def _skips_last(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Makes the counts of reads independent of the machine's speed."""
+    monkeypatch.setattr(round_robin, "SKIP_S", 600)
+    monkeypatch.setattr(round_robin, "TRY_TIMEOUT_S", 3)
+
+
+@pytest.mark.usefixtures("_skips_last")
+async def test_reads_go_to_the_nodes_in_turn_and_skip_one_that_is_down() -> None:
+    nodes, [port] = [Node(), Node(), Node()], reserve_ports(1)
+    async with serving(*nodes, down=[f"127.0.0.1:{port}"]) as client:
+        await read_times(client, 4)
+        before = [node.reads for node in nodes]
+        await read_times(client, 6)
+    assert [node.reads - had for node, had in zip(nodes, before, strict=True)] == [2, 2, 2]
+
+
+@pytest.mark.usefixtures("_skips_last")
+@pytest.mark.parametrize("fault", ["refuses", "hangs"])
+async def test_only_one_read_goes_to_a_node_that_refuses_or_hangs(fault: str) -> None:
+    faulty, *others = Node(), Node(), Node()
+    if fault == "refuses":
+        faulty.errors = [NotLeader("partitioned")] * 9
+    else:
+        faulty.gate.clear()
+    async with serving(faulty, *others) as client:
+        await read_times(client, 9)
+    assert (faulty.reads, sum(node.reads for node in others)) == (1, 9)
+
+
+@pytest.mark.usefixtures("_skips_last")
+async def test_a_read_is_retried_while_no_node_serves_it_but_not_after_a_definite_error() -> None:
+    nodes = [Node(), Node()]
+    for node in nodes:
+        node.errors = [NotLeader("there is an election")] * 2
+    async with serving(*nodes) as client:
+        await read_times(client, 1)
+    for node in nodes:
+        node.reads, node.errors = 0, [NotFound("never written")]
+    async with serving(*nodes) as client:
+        with pytest.raises(NotFound):
+            await client.read("price:a", timeout_s=60)
+    assert sum(node.reads for node in nodes) == 1
+
+
+async def test_an_unreachable_node_is_pinged_instead_of_read_until_it_has_recovered(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(round_robin, "SKIP_S", 0.01)
+    live, dead = mock.Mock(failed_at=None), mock.Mock(failed_at=1.0)
+    channel = RoundRobinChannel([live, dead], mock.Mock())
+
+    def pinged_twice() -> bool:
+        assert channel.next_nodes() == [live]
+        return dead.ping.call_count >= 2
+
+    await eventually_async(pinged_twice, "the node is pinged again")
+    dead.failed_at = None
+    await eventually_async(lambda: dead in channel.next_nodes(), "the node is used again")
 
 
 async def test_stale_reads_go_to_the_nodes_in_turn() -> None:

@@ -51,12 +51,14 @@ class FakeConsensus:
         self.status = replace(self.status, last_applied=self.status.last_applied + 1)
         return self._machine.apply(self.status.last_applied, command)
 
-    async def read_barrier(self, *, timeout_s: float) -> None:
+    async def read_barrier(self, *, timeout_s: float, allow_follower: bool = False) -> None:
         assert timeout_s > 0
-        self._require_leadership()
+        if not allow_follower:
+            self._require_leadership()
         self.barriers += 1
         await self.majority.wait()
-        self._require_leadership()
+        if not allow_follower:
+            self._require_leadership()
         if self.failures:
             raise self.failures.pop(0)
         self.confirmed.set()

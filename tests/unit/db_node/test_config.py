@@ -1,6 +1,9 @@
 """Tests how a database node reads its settings from the environment."""
 
+from pathlib import Path
+
 import pytest
+from platformdirs import user_data_path
 
 from db_node.config import DatabaseConfig
 from utils.config import ConfigError, from_environment
@@ -27,6 +30,25 @@ def test_peers_may_omit_node_ids_and_the_node_itself() -> None:
     config = from_environment(DatabaseConfig, ENVIRONMENT | described)
     assert config.peers == {f"db-node{number}": f"db-node{number}:50052" for number in (1, 2, 3)}
     assert config.role == "replica"
+
+
+def test_the_five_db_variables_are_enough_and_each_node_gets_its_own_directory() -> None:
+    five = {
+        "DB_NODE_ID": "db-node1",
+        "DB_PORT": "50052",
+        "DB_ROLE": "REPLICA",
+        "DB_PEERS": "db-node2:50052,db-node3:50052",
+        "DB_NODE_COUNT": "3",
+    }
+    for changed, name in (
+        ({}, "db-node1-50052"),
+        ({"DB_PORT": "50053"}, "db-node1-50053"),
+        ({"DB_NODE_ID": "db-node4"}, "db-node4-50052"),
+        ({"DB_ROLE": "PRIMARY"}, "db-node1-50052"),
+    ):
+        config = from_environment(DatabaseConfig, five | changed)
+        assert Path(config.consensus.data_dir) == user_data_path() / "bookstore-db" / name
+    assert from_environment(DatabaseConfig, five | {"DATA_DIR": "/data"}).data_dir == "/data"
 
 
 def test_the_hinted_primary_has_a_shorter_election_timeout() -> None:

@@ -97,7 +97,7 @@ async def test_what_is_written_is_read(primary: Primary) -> None:
         await primary.read("unheard of")
 
 
-async def test_a_write_without_request_id_or_value_is_refused(primary: Primary) -> None:
+async def test_a_write_with_an_incomplete_request_id_or_without_a_value_is_refused(primary: Primary) -> None:
     for request_id in (pb.RequestId(), pb.RequestId(client_id="x"), pb.RequestId(sequence=1)):
         with pytest.raises(InvalidArgument, match="request_id"):
             await primary.write("motd", "x", request_id=request_id)
@@ -123,6 +123,26 @@ async def test_a_write_without_request_id_or_value_is_refused(primary: Primary) 
     # The database treats an expected version of 0 as a real condition, not as an unset field.
     with pytest.raises(FailedPrecondition):
         await primary.write("price:Book A", 1, expected_version=0)
+
+
+async def test_a_write_without_request_id_takes_effect_each_time(primary: Primary) -> None:
+    write = pb.WriteRequest(key="stock:Book A", value=pb.Value(integer=5))
+    decrement = pb.DecrementStockRequest(book="Book A", quantity=2)
+    assert [(await primary.Write(write, Context())).version for _ in range(2)] == [2, 3]
+    assert [(await primary.DecrementStock(decrement, Context())).stock for _ in range(2)] == [3, 1]
+    restarted = DatabaseServicer(primary.consensus, primary.db, primary.freshness)
+    assert (await restarted.Write(write, Context())).version == 6
+
+
+async def test_writes_without_request_id_do_not_evict_a_client_that_may_retry(
+    primary: Primary, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("db_node.remembered_requests.CLIENTS_MAX", 2)
+    request_id = primary.request_id()
+    assert await primary.write("motd", "x", request_id=request_id) == 1
+    for _ in range(3):
+        await primary.write("other", "x", request_id=None)
+    assert await primary.write("motd", "x", request_id=request_id) == 1
 
 
 async def test_the_lab_writes_only_its_own_books(primary: Primary) -> None:
@@ -182,7 +202,6 @@ async def test_a_replica_names_the_primary(primary: Primary) -> None:
     for call in (
         primary.write("motd", "x"),
         primary.decrement("Book A", 1),
-        primary.read("price:Book A"),
         primary.participant.prepare([transaction(attempt())], 0),
         primary.participant.decide([commit(attempt())]),
     ):
@@ -254,7 +273,7 @@ async def test_read_all_is_paged(primary: Primary) -> None:
 
 async def test_status_shows_reservations(primary: Primary) -> None:
     primary.db.prepare(attempt(2, epoch=3), Book_B=2)
-    status = await primary.GetDatabaseStatus(pb.GetDatabaseStatusRequest(), Context())
+    status = await primary.GetStatus(pb.GetDatabaseStatusRequest(), Context())
     assert (status.node_id, status.is_primary, status.primary_id, status.keys) == ("db-node1", True, "db-node1", 3)
     (reservation,) = status.reservations
     assert (reservation.epoch, reservation.number, reservation.book, reservation.quantity) == (3, 2, "Book B", 2)

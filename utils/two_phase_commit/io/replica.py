@@ -84,13 +84,18 @@ class Replica:
         executors: Sequence[str],
         in_doubt_s: float,
     ) -> None:
-        """`name` identifies the participant in the lab's recording."""
+        """`name` identifies the participant in the lab's recording.
+
+        Without `executors`, an attempt stays in doubt until a coordinator sends the decision.
+        """
         self._node = node
         self._server = server
         node.add_to(server)
         ParticipantServicer(participant, name, lambda: node.status.leader_id == node.status.node_id).add_to(server)
-        self.executors = ClusterChannel(executors)
-        self._inquiry = InDoubtInquiry(self.executors, participant, in_doubt_s=in_doubt_s, name=name)
+        self.executors = ClusterChannel(executors) if executors else None
+        self._parts = [self._report_health]
+        if self.executors is not None:
+            self._parts.append(InDoubtInquiry(self.executors, participant, in_doubt_s=in_doubt_s, name=name).run)
 
     async def run(self, stopping: asyncio.Event, *parts: Callable[[], Coroutine[Any, Any, None]]) -> None:
         """Runs the node and `parts` until `stopping` is set.
@@ -101,7 +106,7 @@ class Replica:
         await self._server.start()
         try:
             async with asyncio.TaskGroup() as group:
-                tasks = [group.create_task(part()) for part in (self._report_health, self._inquiry.run, *parts)]
+                tasks = [group.create_task(part()) for part in (*self._parts, *parts)]
                 await stopping.wait()
                 for task in tasks:
                     task.cancel()
@@ -109,7 +114,8 @@ class Replica:
             await self._server.set_serving(False)
             await self._node.stop()
             await self._server.stop()
-            await self.executors.close()
+            if self.executors is not None:
+                await self.executors.close()
 
     async def _report_health(self) -> None:
         """Reports the node as healthy for as long as it knows which node is the leader."""

@@ -1,0 +1,57 @@
+"""A channel that spreads reads over all nodes of the database, and skips the nodes that cannot serve them.
+
+| a node | the read that finds out | later reads |
+|---|---|---|
+| is down or stopping | moves on immediately | skip it until it responds to a ping |
+| is silent | moves on after TRY_TIMEOUT_S at most | skip it until it responds to a ping |
+| is slow | moves on after TRY_TIMEOUT_S at most | skip it for SKIP_S |
+| is partitioned from the primary, or is a replica of an earlier release | moves on when refused | skip it for SKIP_S |
+"""
+
+import asyncio
+from collections.abc import Iterable
+
+from utils.rpc.channel import Channel, StubChannel
+from utils.rpc.cluster import ClusterChannel
+from utils.rpc.errors import DeadlineExceeded, Unauthenticated, Unavailable
+
+# This is longer than a replica tries to catch up before it refuses a read.
+TRY_TIMEOUT_S = 1.0
+# This is longer than a channel needs to find out that its peer is silent (utils.rpc.channel.SILENCE_S_MAX).
+SKIP_S = 2.0
+
+
+class RoundRobinChannel(StubChannel):
+    """A call may be delivered to more than one node, so it must change nothing. The caller closes the channels."""
+
+    def __init__(self, nodes: Iterable[Channel], primary: ClusterChannel) -> None:
+        self._skipped_until = dict.fromkeys(nodes, float("-inf"))
+        self._primary = primary
+        self._turn = 0
+
+    async def call(self, method: str, request: bytes, *, timeout_s: float) -> bytes:
+        """Returns the first response. Raises Unavailable or DeadlineExceeded if no node serves the call in time."""
+        loop = asyncio.get_running_loop()
+        deadline = loop.time() + timeout_s
+        for node in self.next_nodes():
+            # Leave time for another node, even if the caller's timeout is short.
+            try_s = min(TRY_TIMEOUT_S, (deadline - loop.time()) / 2)
+            try:
+                return await node.call(method, request, timeout_s=try_s)
+            except (Unavailable, DeadlineExceeded, Unauthenticated):
+                self._skipped_until[node] = loop.time() + SKIP_S
+        # There may be an election, or the primary may have an address that only a redirect reveals.
+        return await self._primary.call(method, request, timeout_s=deadline - loop.time())
+
+    def next_nodes(self) -> list[Channel]:
+        """Returns the nodes that are not skipped. Each call starts one node further."""
+        now = asyncio.get_running_loop().time()
+        for node, until in self._skipped_until.items():
+            if until <= now and node.failed_at is not None:
+                # The ping runs in the background, so no read waits to find out whether the node has recovered.
+                node.ping()
+                self._skipped_until[node] = now + SKIP_S
+        nodes = [node for node, until in self._skipped_until.items() if until <= now]
+        self._turn += 1
+        first = self._turn % len(nodes) if nodes else 0
+        return nodes[first:] + nodes[:first]
