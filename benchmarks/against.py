@@ -60,7 +60,7 @@ class _WaitingShop:
 
 
 @contextlib.contextmanager
-def _code_of(version: str) -> Iterator[Path]:
+def code_of(version: str) -> Iterator[Path]:
     if version == CHECKOUT:
         yield ROOT
         return
@@ -117,7 +117,7 @@ def main() -> None:
     seconds = (arguments.seconds, arguments.alone_seconds, arguments.idle_seconds)
     rounds: list[Round] = []
     with contextlib.ExitStack() as stack:
-        folders = [stack.enter_context(_code_of(version)) for version in versions]
+        folders = [stack.enter_context(code_of(version)) for version in versions]
         shops = [[_WaitingShop(stack, code) for _ in range(max(1, arguments.shops))] for code in folders]
         try:
             for number in range(1, max(2, arguments.rounds) + 1):

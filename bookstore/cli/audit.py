@@ -24,9 +24,7 @@ _INCOMPLETE: Final = 2
 
 
 def add_parser(commands: Commands) -> None:
-    parser = add_described(
-        commands, "audit", "check the orders against payments, refunds, reservations and stock", __doc__
-    )
+    parser = add_described(commands, "audit", __doc__)
     parser.add_argument(
         "--accept-lost-orders",
         type=_count,

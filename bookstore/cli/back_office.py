@@ -22,7 +22,7 @@ from utils.storage.formats import FormatTooNewError
 
 
 def add_parser(commands: Commands) -> None:
-    parser = commands.add_parser("back-office", help="get into the back office")
+    parser = commands.add_parser("back-office")
     actions = parser.add_subparsers(dest="action", required=True, metavar="action")
     link = actions.add_parser("link", help="print a one-time link that sets or resets the password")
     link.set_defaults(run=_link, uses_shop=False)

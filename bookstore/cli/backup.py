@@ -49,7 +49,7 @@ class _RemoteSettings:
 
 
 def add_parser(commands: Commands) -> None:
-    parser = add_described(commands, "backup", "write the running shop into one file", __doc__)
+    parser = add_described(commands, "backup", __doc__)
     parser.set_defaults(run=_back_up)
     parser.add_argument("file", type=Path)
     parser.add_argument("--encrypt-to", metavar="KEY", help="public keys from `backup-key`, separated by commas")
@@ -58,10 +58,10 @@ def add_parser(commands: Commands) -> None:
     parser.add_argument(
         "--keep", type=_count, metavar="N", help="add the time to the name, and keep the N newest files"
     )
-    parser = commands.add_parser("backup-key", help="make a key for encrypted backups")
+    parser = commands.add_parser("backup-key")
     parser.set_defaults(run=_make_key, uses_shop=False)
     parser.add_argument("file", type=Path, help="the new file for the secret key")
-    parser = add_described(commands, "restore", "make a new shop from a backup", __doc__)
+    parser = add_described(commands, "restore", __doc__)
     parser.set_defaults(run=_restore)
     parser.add_argument("file", type=Path)
     parser.add_argument(

@@ -37,7 +37,7 @@ _TAKING: Final = (MovementKind.SALE, MovementKind.LOSS)
 
 
 def add_parser(commands: Commands) -> None:
-    actions = add_command(commands, "books", "import, list, export, add, edit, restock and remove books", __doc__, run)
+    actions = add_command(commands, "books", __doc__, run)
 
     def add_action(name: str, summary: str) -> argparse.ArgumentParser:
         parser: argparse.ArgumentParser = actions.add_parser(name, help=summary, description=summary)

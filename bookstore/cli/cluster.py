@@ -40,7 +40,7 @@ Description = raft_pb2.DescribeClusterResponse
 
 
 def add_parser(commands: Commands) -> None:
-    actions = add_command(commands, "cluster", "show and change a cluster's membership", __doc__, run)
+    actions = add_command(commands, "cluster", __doc__, run)
 
     def action(name: str, what: str) -> argparse.ArgumentParser:
         added = actions.add_parser(name, help=what, description=what)

@@ -27,7 +27,7 @@ from utils.rpc.errors import ServiceError
 
 
 def add_parser(commands: Commands) -> None:
-    actions = add_command(commands, "db", "read and write the database", __doc__, run)
+    actions = add_command(commands, "db", __doc__, run)
     get = actions.add_parser("get", help="show the value, version and reserved copies of a key")
     get.add_argument("key")
     list_keys = actions.add_parser("list", help="show all keys except the back office's, or those with a prefix")

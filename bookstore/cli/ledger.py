@@ -28,7 +28,7 @@ from utils.i18n.money_text import display_amount
 
 
 def add_parser(commands: Commands) -> None:
-    actions = add_command(commands, "ledger", "add up and export sales and money, for accounting", __doc__, run)
+    actions = add_command(commands, "ledger", __doc__, run)
     commands.choices["ledger"].add_argument(
         "--database-nodes", type=parse_addresses, metavar="HOST:PORT", help="the database's nodes, for the settings"
     )

@@ -38,19 +38,18 @@ def is_remote() -> bool:
         return from_environment(_Remote).switch == "on"
 
 
-def add_described(commands: Commands, name: str, summary: str, description: str | None) -> argparse.ArgumentParser:
+def add_described(commands: Commands, name: str, description: str | None) -> argparse.ArgumentParser:
     """Registers a command whose --help shows `description`, a module's docstring, with its layout intact."""
     return commands.add_parser(
         name,
-        help=summary,
         description=hints.description(description),
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
 
 
-def add_command(commands: Commands, name: str, summary: str, description: str | None, run: Run) -> Commands:
+def add_command(commands: Commands, name: str, description: str | None, run: Run) -> Commands:
     """Registers a command, which calls `run(data_directory, arguments)`. Returns the subparsers for its actions."""
-    parser = add_described(commands, name, summary, description)
+    parser = add_described(commands, name, description)
     parser.add_argument(
         "--nodes", "--address", type=parse_addresses, metavar="HOST:PORT", help="the nodes to call, separated by commas"
     )

@@ -89,7 +89,7 @@ class _Keys:
 
 
 def add_parser(commands: Commands) -> None:
-    actions = add_command(commands, "orders", "list, pack, refund and export orders", __doc__, run)
+    actions = add_command(commands, "orders", __doc__, run)
     commands.choices["orders"].add_argument(
         "--database-nodes", type=parse_addresses, metavar="HOST:PORT", help="the database's nodes, for the settings"
     )

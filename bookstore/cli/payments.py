@@ -24,7 +24,7 @@ from utils.rpc.errors import ServiceError
 
 
 def add_parser(commands: Commands) -> None:
-    parser = add_described(commands, "payments", "try Stripe payments in a sandbox", __doc__)
+    parser = add_described(commands, "payments", __doc__)
     parser.set_defaults(run=run, uses_shop=False)
     actions = parser.add_subparsers(required=True, metavar="action")
     check = actions.add_parser("check", help="pay, expire and refund with the sandbox key in STRIPE_SECRET_KEY")

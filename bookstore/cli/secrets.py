@@ -39,7 +39,7 @@ _USAGE: Final = (
 
 
 def add_parser(commands: Commands) -> None:
-    parser = add_described(commands, "secrets", "store the Stripe key and the mail server's login", __doc__)
+    parser = add_described(commands, "secrets", __doc__)
     # argparse would repeat an invalid choice or a surplus argument, which may be the secret itself.
     parser.add_argument("action", metavar="|".join(_ACTIONS))
     parser.add_argument("name", nargs="?", metavar="NAME", help=", ".join(OWNER_SECRETS))

@@ -36,7 +36,7 @@ _REPRICE: Final = "run `books export prices.csv`, correct its prices, and run `b
 
 
 def add_parser(commands: Commands) -> None:
-    actions = add_command(commands, "settings", "import and export the shop's settings", __doc__, run)
+    actions = add_command(commands, "settings", __doc__, run)
     importing = actions.add_parser("import", help="replace the settings with those in a TOML file")
     importing.add_argument("file", type=Path)
     importing.add_argument("--yes", action="store_true", help="apply the changes instead of only previewing them")

@@ -31,7 +31,7 @@ console = Console(soft_wrap=True)
 
 
 def add_parser(commands: Commands) -> None:
-    parser = commands.add_parser("up", help="start everything, show progress, stop it on Ctrl-C")
+    parser = commands.add_parser("up")
     parser.add_argument("--empty", action="store_true", help="start a new shop without the sample books")
     parser.add_argument("--free-ports", action="store_true", help="use any free ports instead of 808x and 15xxx")
     parser.add_argument("--process-settings", type=Path, help="a JSON file of environment variables, by process name")

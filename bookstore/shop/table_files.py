@@ -12,9 +12,6 @@ from typing import Any, Final
 
 import msgspec
 from babel import Locale
-from openpyxl import Workbook
-from openpyxl.cell import WriteOnlyCell
-from openpyxl.xml.constants import ARC_CORE, COREPROPS_NS
 
 _FORMULA: Final = ("=", "+", "-", "@", "\t", "\r")
 # A spreadsheet reads dates and truth values in the language of its user.
@@ -84,6 +81,8 @@ def _convertible() -> re.Pattern[str]:
 
 def workbook(name: str, columns: Sequence[str], rows: Iterable[Sequence[Value]]) -> bytes:
     """Returns an Excel workbook with one sheet. Strings are stored as text, never as formulas or errors."""
+    from openpyxl import Workbook  # noqa: PLC0415 - it imports numpy, which would slow down every command
+
     book = Workbook(write_only=True)
     sheet = book.create_sheet(name)
     sheet.append(columns)
@@ -96,6 +95,8 @@ def workbook(name: str, columns: Sequence[str], rows: Iterable[Sequence[Value]])
 
 def _without_times(saved: io.BytesIO) -> bytes:
     """Removes the time of writing from a workbook's properties and ZIP headers, so equal tables give equal files."""
+    from openpyxl.xml.constants import ARC_CORE, COREPROPS_NS  # noqa: PLC0415
+
     content = io.BytesIO()
     with zipfile.ZipFile(saved) as source, zipfile.ZipFile(content, "w") as target:
         for name in source.namelist():
@@ -116,6 +117,8 @@ def _workbook_cell(sheet: Any, value: Value) -> object:
     text = _NEEDS_ESCAPE.sub(lambda found: f"_x{ord(found[0]):04X}_", value)
     if not text.startswith(("=", "#")):
         return text or None
+    from openpyxl.cell import WriteOnlyCell  # noqa: PLC0415
+
     cell = WriteOnlyCell(sheet, text)
     cell.data_type = "s"
     return cell

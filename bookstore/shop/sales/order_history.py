@@ -4,7 +4,6 @@ from collections.abc import Mapping
 from typing import Any, Final
 from urllib.parse import quote
 
-import httpx
 import msgspec
 
 from bookstore.shop.connection import TIMEOUT_S
@@ -59,6 +58,8 @@ def get_history(orchestrator: str, order_id: str) -> OrderHistory:
 
     Raises NotFoundError, UnavailableError, or RefusedError for a live shop, which publishes no histories.
     """
+    import httpx  # noqa: PLC0415 - it would slow down every other `orders` command
+
     url = f"http://{orchestrator}/v2/orders/{quote(order_id, safe='')}/trace"
     try:
         trace = httpx.get(url, timeout=TIMEOUT_S, trust_env=False).raise_for_status().json()

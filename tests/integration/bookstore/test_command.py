@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from bookstore.cli import hints, main
+from bookstore.cli import hints, running
 from bookstore.launcher import state, system
 from bookstore.launcher.environment import with_own, without_others
 from bookstore.launcher.system import HOST, PORTS, free_ports, ports_in_use, processes, secret, usual_ports
@@ -89,7 +89,7 @@ def test_status_says_what_is_wrong(
     assert held is not None
     with held:
         state.write_state(tmp_path, state.SystemState(os.getpid(), ready=True, page="", processes=(node,)))
-        main._status(tmp_path, argparse.Namespace())
+        running._status(tmp_path, argparse.Namespace())
     output = capsys.readouterr().out
     assert "\nIts data are damaged.\n" in output
     assert f"The disk with {tmp_path} is full" in output

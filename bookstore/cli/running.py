@@ -1,0 +1,59 @@
+"""`python -m bookstore down`, `status` and `reset`: shows or stops the bookstore that runs on this machine."""
+
+import argparse
+import asyncio
+import sys
+from pathlib import Path
+
+from rich.console import Console
+
+from bookstore.cli import hints, warnings
+from bookstore.cli.nodes import Commands, exit_on
+from bookstore.cli.table import process_table
+from bookstore.launcher import lifecycle, state
+from bookstore.launcher.certificates import call_as
+from bookstore.launcher.memory import memory_by_process
+from bookstore.launcher.owner_secrets import OWNER_SECRETS
+from bookstore.launcher.system import disk_is_full
+from utils.config import ConfigError
+
+
+def add_parser(commands: Commands) -> None:
+    commands.add_parser("down").set_defaults(run=_down)
+    commands.add_parser("status").set_defaults(run=_status)
+    commands.add_parser("reset").set_defaults(run=_reset)
+
+
+def _down(data_directory: Path, _: argparse.Namespace) -> None:
+    with exit_on(TimeoutError):
+        print("Stopped." if lifecycle.stop(data_directory) else "No bookstore runs.")
+
+
+def _reset(data_directory: Path, arguments: argparse.Namespace) -> None:
+    _down(data_directory, arguments)
+    stored = ", ".join(name for name, secret in OWNER_SECRETS.items() if secret.is_stored(data_directory))
+    if lifecycle.delete_data(data_directory):
+        print(f"Deleted {data_directory}" + (f", including the stored {stored}." if stored else "."))
+    else:
+        print(f"There is no bookstore in {data_directory}, so nothing is deleted.")
+
+
+def _status(data_directory: Path, _: argparse.Namespace) -> None:
+    if (system := state.read_state(data_directory)) is None:
+        sys.exit(f"No bookstore runs: `{hints.command(data_directory, 'up')}` starts one.")
+    if not system.processes:
+        sys.exit("The bookstore is starting.")
+    Console().print(process_table(system, memory_by_process(system)))
+    for process in system.processes:
+        if process.problem:
+            print(f"\n{process.problem}")
+    if disk_is_full(data_directory):
+        print(f"\nThe disk with {data_directory} is full: orders will resume when you free some space.")
+    if system.ready:
+        with exit_on(ConfigError):
+            call_as(system.tls_dir)
+        found, is_complete = asyncio.run(warnings.current_warnings(system, fresh=True))
+        if not is_complete:
+            print("\nCard payments, email or backups could not be checked, because a service is unavailable.")
+        for text in found:
+            print(f"\nWarning: {text}")

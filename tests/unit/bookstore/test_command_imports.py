@@ -1,0 +1,34 @@
+"""The command line imports only the chosen command, and only what that command uses."""
+
+import subprocess
+import sys
+
+import pytest
+
+from bookstore.cli import main
+from bookstore.launcher import environment
+
+
+@pytest.mark.parametrize("name", main.COMMANDS)
+def test_each_listed_command_has_its_own_help(name, monkeypatch, capsys):
+    monkeypatch.setattr(environment, "prepare", lambda: None)
+    monkeypatch.setattr(sys, "argv", ["bookstore", name, "--help"])
+    with pytest.raises(SystemExit) as stopped:
+        main.main()
+    assert stopped.value.code == 0
+    assert f" {name} [-h]" in " ".join(capsys.readouterr().out.split())
+
+
+@pytest.mark.parametrize(
+    ("command", "needed", "unneeded"),
+    [
+        ("--help", "argparse", "asyncio grpc rich bookstore.shop"),
+        ("orders list", "grpc", "httpx numpy openpyxl psycopg flask bookstore.cli.books bookstore.backup"),
+    ],
+)
+def test_a_command_loads_no_library_that_only_others_need(command, needed, unneeded, tmp_path):
+    arguments = [sys.executable, "-X", "importtime", "-m", "bookstore", "--data-dir", str(tmp_path), *command.split()]
+    lines = subprocess.run(arguments, capture_output=True, text=True, check=False).stderr.splitlines()
+    imported = {line.rpartition("|")[2].strip() for line in lines}
+    assert needed in imported
+    assert imported & set(unneeded.split()) == set()
