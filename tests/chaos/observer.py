@@ -187,8 +187,7 @@ async def _read_database(channel: Any) -> tuple[dict[str, StockLevel], list[str]
             stock[entry.key.removeprefix("stock:")] = StockLevel(entry.value.integer, entry.reserved)
         more = page.more
         after = page.entries[-1].key if page.entries else ""
-    # Any node could serve this request. It goes to the primary only because the linearizable read above has already
-    # connected to that node.
+    # The channel stays with the node that served the linearizable read above, so this status is at least as recent.
     status = await stub.GetDatabaseStatus(database_pb2.GetDatabaseStatusRequest(), timeout=RPC_TIMEOUT_S)
     return stock, [reservation.order_id for reservation in status.reservations]
 

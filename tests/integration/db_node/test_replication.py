@@ -22,6 +22,7 @@ from utils.pb import database_pb2 as pb
 from utils.pb.database_pb2_grpc import DatabaseServiceStub
 from utils.rpc.channel import Channel
 from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, InvalidArgument, NotFound, NotLeader, Unavailable
+from utils.rpc.transport import open_channel
 from utils.two_phase_commit.messages import VoteKind
 
 SEED = encode(Seed({"stock:Book A": 10, "stock:Book B": 2, "price:Book A": 1_250}))
@@ -155,6 +156,20 @@ async def test_the_nodes_elect_a_primary_and_a_replica_redirects_a_write_to_it(c
                 with pytest.raises(NotLeader) as redirect:
                     await node.Write(write, timeout=TIMEOUT_S)
                 assert redirect.value.leader_address == primary.address
+
+
+async def test_a_plain_grpc_client_calls_the_five_main_methods_without_request_ids(tmp_path: Path) -> None:
+    async with database_cluster(tmp_path) as cluster, open_channel((await cluster.leader()).address) as channel:
+        node = DatabaseServiceStub(channel)
+        await node.Write(pb.WriteRequest(key="motd", value=pb.Value(text="hello")), timeout=TIMEOUT_S)
+        await node.Write(pb.WriteRequest(key="stock:Dune", value=pb.Value(integer=5)), timeout=TIMEOUT_S)
+        left = await node.DecrementStock(pb.DecrementStockRequest(book="Dune", quantity=2), timeout=TIMEOUT_S)
+        stock = (await node.Read(pb.ReadRequest(key="stock:Dune"), timeout=TIMEOUT_S)).entry
+        motd, listed = (await node.ReadAll(pb.ReadAllRequest(), timeout=TIMEOUT_S)).entries
+        status = await node.GetStatus(pb.GetDatabaseStatusRequest(), timeout=TIMEOUT_S)
+    assert (left.stock, stock.value.integer, stock.version) == (3, 3, 2)
+    assert (motd.value.text, listed) == ("hello", stock)
+    assert (status.is_primary, status.keys) == (True, 2)
 
 
 async def test_every_node_serves_a_read_that_sees_the_last_write(cluster: DatabaseCluster) -> None:

@@ -17,8 +17,8 @@ from tests.support.etcd_cluster import EtcdCluster, etcd_cluster
 from tests.support.journal import Journal
 from utils.etcd.client import EtcdClient
 from utils.etcd.errors import EtcdRefusedError, EtcdUnavailableError
-from utils.etcd.layout import EtcdLeader, Layout
-from utils.raft.errors import RaftError
+from utils.etcd.layout import EtcdLeader, Layout, View
+from utils.raft.errors import NotLeaderError, RaftError
 
 pytestmark = [needs_etcd, pytest.mark.asyncio(loop_scope="module")]
 
@@ -227,3 +227,28 @@ async def test_a_restarted_leader_does_not_wait_for_its_old_lease_to_expire(
     await back.until(lambda: back.node.status.ready)
     assert back.node.status.term > term
     await back.node.propose(b"more", timeout_s=TIMEOUT_S)
+    for other in nodes.configs.keys() - {node_id}:
+        await nodes.start(other)
+
+
+async def test_a_follower_that_reaches_etcd_but_lags_refuses_a_read(nodes: EtcdCluster[Journal]) -> None:
+    leader = await nodes.leader()
+    follower = next(member for member in nodes.members.values() if member is not leader)
+    await follower.until(lambda: follower.node.status.leader_id is not None)
+    replica, is_held, released = follower.node._replica, asyncio.Event(), asyncio.Event()
+    look = replica.look
+
+    async def held_look() -> View:
+        is_held.set()
+        await released.wait()
+        return await look()
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(replica, "look", held_look)
+        try:
+            await asyncio.wait_for(is_held.wait(), TIMEOUT_S)
+            await record(nodes, b"not applied yet")
+            with pytest.raises(NotLeaderError):
+                await follower.node.read_barrier(timeout_s=TIMEOUT_S, allow_follower=True)
+        finally:
+            released.set()
