@@ -54,7 +54,7 @@ INTEGRATION_TESTS := \
 	tests/integration tests/formats \
 	$(addprefix tests/page/test_,ordering.py course_template.py absence.py first_order.py a_day_in_the_shop.py a_german_shop.py) \
 	$(addprefix tests/e2e/test_,backup.py bills.py checkout.py covers.py dependencies.py fulfilment.py macos.py refunds.py own_books.py event_history.py) \
-	$(addprefix tests/deploy/test_,backup_schedule.py caddy.py health_checks.py https.py laptops.py served_certificate.py stack.py) \
+	$(addprefix tests/deploy/test_,backup_schedule.py caddy.py health_checks.py https.py laptops.py ports.py served_certificate.py stack.py) \
 	$(addprefix tests/deploy/test_kubernetes_,availability.py callers.py ingress.py meaning.py renewal.py staging.py) \
 	tests/machines tests/model tests/orders tests/secrets tests/simulation
 

@@ -12,6 +12,11 @@ from utils.identity.authority import LIFETIME, Authorities
 from utils.identity.distribution import CertificateOwner, distribute
 
 
+def test_every_service_that_keeps_running_has_a_health_check() -> None:
+    services = read_compose()["services"]
+    assert {name for name, service in services.items() if "healthcheck" not in service} == {"secrets", "certificates"}
+
+
 def test_no_health_check_starts_python() -> None:
     for name, service in read_compose(on_etcd=True)["services"].items():
         test = service.get("healthcheck", {}).get("test", [])

@@ -2,15 +2,50 @@
 
 import asyncio
 from collections.abc import Sequence
+from functools import partial
 
 import pytest
 import structlog
 
 from order_executor import leader_epoch
+from order_executor.queue_client import OrderQueueClient
 from tests.support.waiting import eventually_async
 from tests.unit.order_executor.setup import Setup
 from tests.unit.order_executor.world import Message, World, order_id, queued_order
 from utils.two_phase_commit.messages import Transaction
+
+
+async def test_only_the_leader_dequeues() -> None:
+    world = World()
+    world.queue.put(queued_order(1))
+    # The follower has a queue of its own, so that any poll there is the follower's.
+    watched = World().queue
+    leader, follower = Setup(world), Setup(world, queue=OrderQueueClient(watched, "order_executor_2"))
+    follower.node.become(term=1, ready=False)
+    async with follower.running(), leader.running():
+        await leader.all_complete()
+        assert watched.polls == []
+        follower.node.become(term=2, ready=True)
+        await eventually_async(lambda: watched.polls, "the new leader polls")
+
+
+async def test_both_participants_prepare_in_parallel_and_then_get_the_logged_decision() -> None:
+    world = World(declined=[2])
+    world.queue.put(queued_order(1), queued_order(2))
+    setup = Setup(world)
+    asked = {world.database: asyncio.Event(), world.payment: asyncio.Event()}
+
+    async def wait_for_both(own: asyncio.Event, _method: str, _messages: Sequence[Message]) -> None:
+        own.set()
+        await asyncio.gather(*(event.wait() for event in asked.values()))
+
+    for participant, event in asked.items():
+        participant.on_arrival = partial(wait_for_both, event)
+    async with setup.running():
+        await setup.all_complete()
+    decisions = [setup.decisions.decision(order_id(number)) for number in (1, 2)]
+    assert [decision and decision.commit for decision in decisions] == [True, False]
+    assert world.ledger.captured.keys() == {order_id(1)}
 
 
 async def test_orders_share_calls_and_proposals() -> None:

@@ -6,6 +6,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from payment.config import PaymentConfig
 from payment.payments import SCHEMA, Charge, Payment, PaymentState
 from payment.simulated_gateway import SimulatedGateway
 from tests.support.payment import PaymentCore
@@ -18,6 +19,7 @@ from tests.unit.two_phase_commit_participant.builders import (
     order_id,
     transaction,
 )
+from utils.config import from_environment
 from utils.domain.order import PaymentInstrument, PaymentMethod
 from utils.rpc.errors import FailedPrecondition
 from utils.two_phase_commit.messages import VoteKind
@@ -35,8 +37,9 @@ def authorised(gateway: SimulatedGateway, instrument: PaymentInstrument, orders:
 
 
 @pytest.mark.parametrize(("instrument", "rate"), [(CARD, 0.95), (BANK, 0.90)])
-def test_the_gateway_authorises_orders_at_the_configured_rate(instrument: PaymentInstrument, rate: float) -> None:
-    share = sum(authorised(SimulatedGateway("bookstore", None, 0.90), instrument, 4_000)) / 4_000
+def test_the_default_gateway_authorises_at_the_usual_rates(instrument: PaymentInstrument, rate: float) -> None:
+    config = from_environment(PaymentConfig, {"DATA_DIR": "unused", "ORDER_EXECUTOR": "executor:50051"})
+    share = sum(authorised(config.gateway, instrument, 4_000)) / 4_000
     assert share == pytest.approx(rate, abs=0.015)
 
 

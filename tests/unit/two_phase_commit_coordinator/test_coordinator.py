@@ -16,7 +16,7 @@ from tests.unit.two_phase_commit_coordinator.driver import (
 )
 from utils.domain.order import REASONS_MAX, Reason
 from utils.two_phase_commit.actions import Alarm, Complete, Propose, SendDecision, SendPrepare, TryAgain
-from utils.two_phase_commit.coordinator import PREPARE_TRIES_MAX, AttemptState
+from utils.two_phase_commit.coordinator import AttemptState
 from utils.two_phase_commit.messages import Attempt, Decision, VoteKind
 
 
@@ -25,6 +25,29 @@ def test_no_decision_is_sent_before_the_log_has_recorded_it(driver: Driver) -> N
     proposed = driver.vote(PAYMENT, VoteKind.COMMIT)
     assert not any(isinstance(action, SendDecision | Complete) for action in proposed)
     assert not driver.coordinator.is_recorded
+
+
+@pytest.mark.parametrize(
+    ("kind", "states"),
+    [
+        (VoteKind.COMMIT, ["STARTED", "PREPARING", "COMMITTING", "COMMITTED"]),
+        (VoteKind.ABORT, ["STARTED", "PREPARING", "ABORTING", "ABORTED"]),
+    ],
+)
+def test_a_transaction_passes_through_its_states(kind: VoteKind, states: list[str]) -> None:
+    driver = Driver()
+    seen = [driver.state()]
+    driver.coordinator.start()
+    seen.append(driver.state())
+    driver.vote(DB, VoteKind.COMMIT)
+    (proposal,) = driver.vote(PAYMENT, kind, 1, DECLINED)
+    seen.append(driver.state())
+    assert isinstance(proposal, Propose)
+    driver.coordinator.recorded(proposal.decision)
+    for participant in (DB, PAYMENT):
+        driver.acknowledge(participant, Decision(attempt(), proposal.decision.commit), "OK-1")
+    seen.append(driver.state())
+    assert [state.name for state in seen] == states
 
 
 def test_an_abort_vote_rejects_with_all_reasons_in_participant_order(driver: Driver) -> None:
@@ -77,7 +100,7 @@ def test_a_response_that_is_not_a_vote_abandons_the_attempt_and_never_rejects(
 def test_the_attempt_is_abandoned_after_three_prepare_timeouts(driver: Driver) -> None:
     driver.vote(DB, VoteKind.COMMIT)
     action = SendPrepare(PAYMENT, attempt())
-    for tries in range(1, PREPARE_TRIES_MAX):
+    for tries in (1, 2):
         again = SendPrepare(PAYMENT, attempt(), tries)
         assert driver.coordinator.failed(action) == [again]
         action = again
