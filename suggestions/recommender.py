@@ -5,7 +5,7 @@ If a generative model is configured, it reranks these candidates.
 
 import asyncio
 import math
-from collections.abc import Callable, Collection, Container, Iterator, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
@@ -17,6 +17,7 @@ from suggestions.chooser import Chooser
 from suggestions.listings import Listing, Listings
 from suggestions.postgres import StoreUnavailableError
 from suggestions.ranking import arranged
+from utils.catalogue import placeholders
 from utils.domain.order import Book
 from utils.generative_ai.errors import GenerativeAiError
 from utils.observe.logging import get_logger
@@ -113,7 +114,7 @@ class Recommender:
         """Returns at most `limit` suggestions for an order. `deadline` is in event loop time. Never fails.
 
         The result excludes sold-out books. It also excludes all editions of the books that the customer has in the
-        basket or is known to have bought.
+        basket or is known to have bought. It has placeholders only if the basket has one.
         """
         if limit == 0:
             return Suggestions((), "static")
@@ -159,20 +160,27 @@ class Recommender:
     async def _candidates(self, taste: Taste, limit: int) -> tuple[list[Listing], Source]:
         keys = taste.keys
         owned = self._listings.of(keys)
+        has_placeholder = any(listing.book in placeholders() for listing in self._listings.of(taste.basket))
+        hidden = frozenset() if has_placeholder else placeholders()
+
+        def best_of(found: Iterable[Listing]) -> list[Listing]:
+            eligible = (listing for listing in found if listing.key not in keys and listing.book not in hidden)
+            return arranged(eligible, owned, self._sold_out(), limit)
+
         books: list[Listing] = []
         for count, cache in self._near.items():
             try:
                 near = await cache.get(taste)
             except StoreUnavailableError:
                 break
-            books = arranged((book for book in near if book.key not in keys), owned, self._sold_out(), limit)
+            books = best_of(near)
             if len(books) >= limit or len(near) < count:
                 break
         if books:
             return books, "vectors"
         for count in NEAR_COUNTS:
             similar = self._listings.on_same_subjects(owned, self._sold_out(), count)
-            books = arranged(similar, owned, self._sold_out(), limit)
+            books = best_of(similar)
             if len(books) >= limit or len(similar) < count:
                 break
         return books, "static"

@@ -12,6 +12,7 @@ from stdnum import isbn
 from suggestions.book_store import BookStore
 from suggestions.encoder import ENGLISH
 from suggestions.query_encoder import EncoderBusyError, QueryEncoder
+from utils.catalogue import placeholders
 from utils.domain.order import Book
 from utils.domain.spelling import code, without_accents
 from utils.observe.counters import count
@@ -64,7 +65,7 @@ class Searcher:
             await self._on_semantic(complete)
 
     async def search(self, query: str, limit: int) -> Found:
-        """Returns at most `limit` books. Raises StoreUnavailableError."""
+        """Returns at most `limit` books. A placeholder must match exactly. Raises StoreUnavailableError."""
         # Normalise case and whitespace, which the model ignores, so that such variants share a cached vector.
         text = " ".join(query.lower().split())
         number = _ISBN.fullmatch(code(text))
@@ -74,11 +75,14 @@ class Searcher:
             found = Found((), "full-text")
         else:
             text = text if exact else await self._respelt(text)
-            found = await self._by_meaning(text, limit) or Found(
-                await self._store.by_words(text, limit, timeout_s=QUERY_TIMEOUT_S), "full-text"
+            # The extra books take the places of any placeholders.
+            wanted = limit + len(placeholders())
+            found = await self._by_meaning(text, wanted) or Found(
+                await self._store.by_words(text, wanted, timeout_s=QUERY_TIMEOUT_S), "full-text"
             )
         count(f"suggestions.search.{found.ranking}")
-        return Found(tuple(dict.fromkeys((*exact, *found.books)))[:limit], found.ranking)
+        similar = (book for book in found.books if book not in placeholders())
+        return Found(tuple(dict.fromkeys((*exact, *similar)))[:limit], found.ranking)
 
     async def _exactly(self, text: str, isbn_digits: str) -> list[Book]:
         """Copies in stock come first, because a second-hand shop may still list many sold copies."""

@@ -17,7 +17,7 @@ from orchestrator.model.facets import Facet, is_one_off, key_of, values_of
 from orchestrator.model.postings import Mask, Postings, grown, mask_of
 from orchestrator.model.word_index import WordIndex
 from orchestrator.model.words import folded
-from utils.catalogue import CatalogueBook
+from utils.catalogue import CatalogueBook, placeholders
 
 # The number of values of a facet that are offered, apart from the chosen ones.
 CHOICES_MAX: Final = 30
@@ -29,8 +29,6 @@ _ROUND_PRICES: Final = (10, 15, 20, 30, 50, 100)
 _EXACT_SCORE: Final = 100
 # Titles are sorted by their first bytes.
 _TITLE_BYTES: Final = 64
-_PLACEHOLDER_SUBJECT: Final = "sampler"
-_SAMPLES_BEFORE_PLACEHOLDERS: Final = 18
 
 
 class Offer(msgspec.Struct, frozen=True, gc=False):
@@ -264,12 +262,12 @@ def _sorting_key(book: CatalogueBook) -> bytes:
 
 
 def _arranged(samples: Sequence[CatalogueBook]) -> list[int]:
-    """Orders the sample books so that neighbours differ in subject, and the placeholder books do not come first."""
-    placeholders = [row for row, book in enumerate(samples) if _PLACEHOLDER_SUBJECT in book.subjects]
-    waiting = [row for row in range(len(samples)) if row not in placeholders]
+    """Orders the sample books so that neighbours differ in subject, and the placeholders come last."""
+    made_up = [row for row, sample in enumerate(samples) if sample.book in placeholders()]
+    waiting = [row for row in range(len(samples)) if row not in made_up]
     rows: list[int] = []
     while waiting:
         last = samples[rows[-1]].subjects[:1] if rows else ()
         rows.append(next((row for row in waiting if samples[row].subjects[:1] != last), waiting[0]))
         waiting.remove(rows[-1])
-    return [*rows[:_SAMPLES_BEFORE_PLACEHOLDERS], *placeholders, *rows[_SAMPLES_BEFORE_PLACEHOLDERS:]]
+    return rows + made_up

@@ -30,7 +30,14 @@ from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import price_key
 
 # These books have enough stock that one customer cannot sell them out.
-TITLES: Final = ("Book A", "Book B", "Harry Potter", "The Great Gatsby", "To Kill a Mockingbird", "1984")
+TITLES: Final = (
+    "Clean Code",
+    "Pride and Prejudice",
+    "Harry Potter",
+    "The Great Gatsby",
+    "To Kill a Mockingbird",
+    "1984",
+)
 TABS_MAX: Final = 3
 _ORDER_ID: Final = re.compile(r"\b[0-9a-f]{32}\b")
 _COMPLETED: Final = "Order completed successfully!"

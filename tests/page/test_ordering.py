@@ -24,16 +24,17 @@ from tests.support.shop import captures, stock
 pytestmark = [pytest.mark.system, needs_chromium]
 
 TABS_MAX = 60
-# This page always lists Book A to Book E. The home page may not, because other tests add books to the shared shop.
+# These pages always list the books that the tests order. The home page may not, because other tests add books.
+GATSBY = "/?q=gatsby"
 SAMPLERS = "/?subject=sampler"
 
 
 def test_order_is_approved_with_confirmation_and_books_to_read_next(
     page: Page, system: RunningSystem, in_thread: Callable[..., Any]
 ) -> None:
-    page.goto(system.page_url + SAMPLERS)
+    page.goto(system.page_url + GATSBY)
     wait_for_scripts(page)
-    before = shown_stock(page, "Book B")
+    before = shown_stock(page, "The Great Gatsby")
     total = shown_total(page)
     order(page)
     order_id = expect_approved(page)
@@ -49,7 +50,7 @@ def test_order_is_approved_with_confirmation_and_books_to_read_next(
         expect(book.locator("span")).not_to_be_empty()
     assert suggested.locator("li").count() >= 1
     expect(page.locator("#basket-count")).to_have_text("0")
-    expect(page.locator(".book", has=page.get_by_role("heading", name="Book B", exact=True))).to_contain_text(
+    expect(page.locator(".book", has=page.get_by_role("heading", name="The Great Gatsby", exact=True))).to_contain_text(
         f"{before - 2} in stock"
     )
 

@@ -1,6 +1,7 @@
 """The shop's catalogue: sample books from a data file, and the books that the shopkeeper adds (see `details`)."""
 
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from typing import Annotated, Final
 
@@ -10,7 +11,7 @@ from utils.catalogue.attributes import AddedAttributes
 from utils.config import from_environment, variable
 from utils.domain.order import QUANTITY_MAX, TITLE_LENGTH_MAX, Book
 
-__all__ = ["BOOKS_FILE", "CatalogueBook", "load_catalogue", "sample_books"]
+__all__ = ["BOOKS_FILE", "CatalogueBook", "load_catalogue", "placeholders", "sample_books"]
 
 BOOKS_FILE: Final = Path(__file__).with_name("books.json")
 
@@ -73,3 +74,12 @@ def sample_books() -> tuple[CatalogueBook, ...]:
 def load_catalogue() -> tuple[CatalogueBook, ...]:
     """Returns every book in the order of the data file. Raises msgspec.ValidationError, which names the wrong field."""
     return msgspec.json.decode(BOOKS_FILE.read_bytes(), type=tuple[CatalogueBook, ...])
+
+
+@cache
+def placeholders() -> frozenset[Book]:
+    """Returns the made-up sample books, Book A to Book F, which the course's clients order.
+
+    A shop's own book never equals one of them, because it has another id. Nor does a sample with a new title or author.
+    """
+    return frozenset(sample.book for sample in load_catalogue() if "sampler" in sample.subjects)

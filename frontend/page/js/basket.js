@@ -11,8 +11,8 @@ const STORAGE_KEY = "bookstore.basket";
 const BOUGHT_MAX = 100;
 export const QUANTITY_MAX = 10_000;
 const FIRST_VISIT = [
-  { bookId: "book-a", title: "Book A", quantity: 1 },
-  { bookId: "book-b", title: "Book B", quantity: 2 },
+  { bookId: "pride-and-prejudice", title: "Pride and Prejudice", quantity: 1 },
+  { bookId: "the-great-gatsby", title: "The Great Gatsby", quantity: 2 },
 ];
 
 // Dispatches "change", and "add" with the book as its detail.

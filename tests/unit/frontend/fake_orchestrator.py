@@ -38,7 +38,7 @@ APPROVED = {
     **PENDING,
     "status": "Order Approved",
     "confirmationCode": "PAY-7K2Q-9XMD",
-    "amountCents": 4200,
+    "amountCents": 3097,
     "suggestedBooks": [
         {"bookId": "dune", "title": "Dune", "author": "Frank Herbert"},
         {"bookId": "foundation", "title": "Foundation", "author": "Isaac Asimov"},

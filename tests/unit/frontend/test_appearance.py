@@ -71,7 +71,7 @@ def test_nothing_moves_while_books_and_prices_arrive(
     is_released = True
     for route in held:
         route.continue_()
-    expect(page.locator("#total")).to_have_text("€42.00")
+    expect(page.locator("#total")).to_have_text("€30.97")
     expect(page.locator("#recommended")).to_be_visible()
     assert page.evaluate(MOVES) == []
     page.context.close()
@@ -175,7 +175,7 @@ def test_buttons_are_visible_in_forced_colours_mode(page: Page) -> None:
 
 
 def test_number_of_copies_can_be_read(page: Page) -> None:
-    copies = page.get_by_label("Copies of Book A")
+    copies = page.get_by_label("Copies of Pride and Prejudice")
     copies.fill("10000")
     copies.blur()
     assert copies.evaluate("(input) => input.scrollWidth <= input.clientWidth")

@@ -106,7 +106,7 @@ def test_a_book_s_page_shares_the_basket_and_follows_the_stock(page: Page, url: 
     page.get_by_role("button", name="Add to basket").click()
     expect(page.locator("#in-basket")).to_have_text("1 in your basket")
     page.locator(".editions").get_by_role("button", name="Add Kelp (Paperback, Used) to the basket").click()
-    expect(page.locator("#total")).to_have_text("€72.50")
+    expect(page.locator("#total")).to_have_text("€61.47")
     assert Axe().run(page).response["violations"] == []
     shop.catalogue = [USED, *BOOKS]
     shop.stock[USED.key] = 1

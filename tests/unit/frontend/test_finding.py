@@ -59,7 +59,7 @@ def test_typing_searches_once_and_keeps_the_focus_and_the_checkout_form(page: Pa
     search(page).press("ArrowDown")
     expect(page.get_by_role("link", name="Dune")).to_be_focused()
     page.get_by_role("button", name="Add Foundation to the basket").click()
-    expect(page.locator(".line-title")).to_have_text(["Book A", "Book B", "Foundation"])
+    expect(page.locator(".line-title")).to_have_text(["Pride and Prejudice", "The Great Gatsby", "Foundation"])
     expect(hook(page, "terms-accepted")).to_be_checked()
     assert page.evaluate("window.isSamePage")
 
@@ -145,20 +145,20 @@ def test_a_wide_list_has_its_filters_beside_it(browser: Browser, url: str, shop:
 def test_recommendations_follow_the_basket_and_exclude_its_books(page: Page, shop: FakeOrchestrator) -> None:
     expect(recommended(page)).to_be_hidden()
     shop.recommended = ["Dune", "Foundation", "Jane Eyre", "1984"]
-    page.get_by_role("button", name="Remove Book A").click()
+    page.get_by_role("button", name="Remove Pride and Prejudice").click()
     titles = recommended(page).locator("strong")
     expect(titles).to_have_text(["Dune", "Foundation", "Jane Eyre"])
     recommended(page).get_by_role("button", name="Add Foundation to the basket").click()
     expect(titles).to_have_text(["Dune", "Jane Eyre", "1984"])
     # The clicked button is gone, so the keyboard focus moves to another recommendation.
     expect(recommended(page).get_by_role("button").first).to_be_focused()
-    expect(page.locator(".line-title")).to_have_text(["Book B", "Foundation"])
+    expect(page.locator(".line-title")).to_have_text(["The Great Gatsby", "Foundation"])
     # Changing a quantity does not change the books, so no new recommendations are requested.
     page.get_by_role("button", name="One more copy of Foundation").click()
-    for title in ("Book B", "Foundation"):
+    for title in ("The Great Gatsby", "Foundation"):
         page.get_by_role("button", name=f"Remove {title}").click()
     expect(recommended(page)).to_be_hidden()
-    assert shop.baskets[-3:] == [["book-b"], ["book-b", "foundation"], ["foundation"]]
+    assert shop.baskets[-3:] == [["the-great-gatsby"], ["the-great-gatsby", "foundation"], ["foundation"]]
 
 
 def test_unavailable_recommendations_leave_no_gap_and_recover(
@@ -176,6 +176,6 @@ def test_unavailable_recommendations_leave_no_gap_and_recover(
 
 def test_a_rejected_order_leaves_the_recommendations_for_its_basket(page: Page, shop: FakeOrchestrator) -> None:
     shop.recommended = ["Dune"]
-    page.get_by_role("button", name="Remove Book A").click()
+    page.get_by_role("button", name="Remove Pride and Prejudice").click()
     expect(recommended(page)).to_contain_text("Dune")
     expect(page.locator("#recommendations")).to_be_hidden()

@@ -45,7 +45,7 @@ def test_defaults_and_one_click_make_an_approved_order(page: Page, shop: FakeOrc
     shop.may_complete.set()
     expect(success).to_contain_text("Order completed successfully!")
     expect(success).to_contain_text("PAY-7K2Q-9XMD")
-    expect(success).to_contain_text("€42.00")
+    expect(success).to_contain_text("€30.97")
     expect(success.get_by_role("link", name="View your order")).to_have_attribute("href", ORDER_PATH)
     expect(button).to_be_enabled()
     expect(button).not_to_have_class(re.compile(r"\bloading\b"))
@@ -65,7 +65,10 @@ def test_order_has_every_field_of_the_contract(page: Page, shop: FakeOrchestrato
     expect(hook(page, "alert-success")).to_be_visible()
     (posted,) = shop.posted
     assert re.fullmatch(r"[0-9a-f]{32}", posted.key)
-    assert posted.body["items"] == [{"bookId": "book-a", "quantity": 1}, {"bookId": "book-b", "quantity": 2}]
+    assert posted.body["items"] == [
+        {"bookId": "pride-and-prejudice", "quantity": 1},
+        {"bookId": "the-great-gatsby", "quantity": 2},
+    ]
     card = posted.body["creditCard"]
     assert (card["number"], card["cvv"]) == ("4111111111111111", "123")
     month, year = map(int, card["expirationDate"].split("/"))
@@ -84,11 +87,11 @@ def test_what_the_customer_chooses_is_what_is_ordered(page: Page, shop: FakeOrch
     page.get_by_label("Card number").fill("4111-1111 1111 1111")
     page.get_by_label("Name", exact=True).fill("Grace Hopper")
     page.get_by_label("Express").check()
-    page.get_by_role("button", name="Remove Book A").click()
-    page.get_by_role("button", name="One more copy of Book B").click()
+    page.get_by_role("button", name="Remove Pride and Prejudice").click()
+    page.get_by_role("button", name="One more copy of The Great Gatsby").click()
     page.get_by_role("searchbox").fill("GARCIA")
     page.get_by_role("button", name="Add One Hundred Years of Solitude to the basket").click()
-    expect(page.locator("#total")).to_have_text("€63.98")
+    expect(page.locator("#total")).to_have_text("€51.95")
     press(page)
     expect(hook(page, "alert-success")).to_be_visible()
     body = shop.posted[0].body
@@ -96,7 +99,7 @@ def test_what_the_customer_chooses_is_what_is_ordered(page: Page, shop: FakeOrch
     assert body["user"]["name"] == "Grace Hopper"
     assert body["shippingMethod"] == "Express"
     assert body["items"] == [
-        {"bookId": "book-b", "quantity": 3},
+        {"bookId": "the-great-gatsby", "quantity": 3},
         {"bookId": "one-hundred-years-of-solitude", "quantity": 1},
     ]
 
@@ -133,9 +136,9 @@ def test_each_reason_is_shown_at_its_field_until_it_is_corrected(page: Page, sho
     number = page.get_by_label("Card number")
     expect(number).to_have_attribute("aria-invalid", "true")
     expect(number).to_have_accessible_description("This is no card number. We do not take this card.")
-    expect(page.get_by_label("Copies of Book B")).to_have_accessible_description("Order at least one copy.")
+    expect(page.get_by_label("Copies of The Great Gatsby")).to_have_accessible_description("Order at least one copy.")
     expect(hook(page, "terms-accepted")).to_have_accessible_description("Accept the terms.")
-    expect(page.get_by_label("Copies of Book A")).not_to_have_attribute("aria-invalid", "true")
+    expect(page.get_by_label("Copies of Pride and Prejudice")).not_to_have_attribute("aria-invalid", "true")
     alert.get_by_role("link", name="This is no card number.").click()
     expect(number).to_be_focused()
     number.fill("4242424242424242")
@@ -190,10 +193,10 @@ def test_changed_order_gets_a_new_idempotency_key(page: Page, shop: FakeOrchestr
 def test_higher_total_needs_confirmation(page: Page, shop: FakeOrchestrator) -> None:
     shop.checkout_responses = [(409, {**refusal("total_raised", "More."), "totalCents": 9900})]
     press(page)
-    expect(hook(page, "alert-error")).to_contain_text("Your total has changed from €42.00 to €99.00.")
+    expect(hook(page, "alert-error")).to_contain_text("Your total has changed from €30.97 to €99.00.")
     page.get_by_role("button", name="Order for €99.00").click()
     expect(hook(page, "alert-success")).to_be_visible()
-    assert [posted.body["shownTotalCents"] for posted in shop.posted] == [4200, 9900]
+    assert [posted.body["shownTotalCents"] for posted in shop.posted] == [3097, 9900]
 
 
 def test_order_placed_before_prices_load_has_no_shown_total(browser: Browser, url: str, shop: FakeOrchestrator) -> None:
@@ -213,9 +216,9 @@ def test_tabs_share_one_basket_and_ordering_it_twice_needs_confirmation(
 ) -> None:
     other = page.context.new_page()
     other.goto(url)
-    other.get_by_role("button", name="One more copy of Book A").click()
-    page.get_by_role("button", name="One more copy of Book A").click()
-    expect(other.get_by_label("Copies of Book A")).to_have_value("3")
+    other.get_by_role("button", name="One more copy of Pride and Prejudice").click()
+    page.get_by_role("button", name="One more copy of Pride and Prejudice").click()
+    expect(other.get_by_label("Copies of Pride and Prejudice")).to_have_value("3")
     press(page)
     expect(hook(page, "alert-success")).to_contain_text("Processing...")
     hook(other, "terms-accepted").check()
@@ -223,18 +226,18 @@ def test_tabs_share_one_basket_and_ordering_it_twice_needs_confirmation(
     expect(hook(other, "alert-error")).to_contain_text("You have already ordered these books")
     assert len(shop.posted) == 1
     # A book added while the order is pending stays in the basket of every tab.
-    other.get_by_role("button", name="One more copy of Book B").click()
+    other.get_by_role("button", name="One more copy of The Great Gatsby").click()
     shop.may_complete.set()
     expect(hook(page, "alert-success")).to_contain_text("Order completed successfully!")
     for tab in (page, other):
         expect(tab.locator("#basket-count")).to_have_text("1")
-        expect(tab.get_by_label("Copies of Book B")).to_have_value("1")
+        expect(tab.get_by_label("Copies of The Great Gatsby")).to_have_value("1")
 
 
 def test_digits_are_enough_for_the_expiry_date_and_an_emptied_field_keeps_its_book(
     page: Page, shop: FakeOrchestrator
 ) -> None:
-    copies = page.get_by_label("Copies of Book A")
+    copies = page.get_by_label("Copies of Pride and Prejudice")
     copies.fill("")
     copies.blur()
     expect(copies).to_have_value("1")
@@ -242,7 +245,7 @@ def test_digits_are_enough_for_the_expiry_date_and_an_emptied_field_keeps_its_bo
     press(page)
     expect(hook(page, "alert-success")).to_be_visible()
     assert shop.posted[0].body["creditCard"]["expirationDate"] == "12/34"
-    assert shop.posted[0].body["items"][0] == {"bookId": "book-a", "quantity": 1}
+    assert shop.posted[0].body["items"][0] == {"bookId": "pride-and-prejudice", "quantity": 1}
 
 
 @pytest.mark.parametrize(
@@ -304,13 +307,13 @@ def test_truncated_order_link_shows_not_found(browser: Browser, url: str) -> Non
 
 
 def test_stock_is_live_and_low_stock_is_shown(page: Page, shop: FakeOrchestrator) -> None:
-    book = page.locator(".book", has=page.get_by_role("heading", name="Book B", exact=True))
-    expect(book).to_contain_text("75 in stock")
-    shop.stock["Book B"] = 1
+    book = page.locator(".book", has=page.get_by_role("heading", name="The Great Gatsby", exact=True))
+    expect(book).to_contain_text("150 in stock")
+    shop.stock["The Great Gatsby"] = 1
     expect(book).to_contain_text("Only 1 left")
-    expect(page.locator(".line", has_text="Book B")).to_contain_text("Only 1 left")
-    shop.stock["Book B"] = 0
-    expect(book.get_by_role("button", name="Add Book B to the basket")).to_be_disabled()
+    expect(page.locator(".line", has_text="The Great Gatsby")).to_contain_text("Only 1 left")
+    shop.stock["The Great Gatsby"] = 0
+    expect(book.get_by_role("button", name="Add The Great Gatsby to the basket")).to_be_disabled()
 
 
 def test_back_button_brings_the_form_back_as_it_was(page: Page, url: str) -> None:
@@ -329,12 +332,12 @@ def test_back_button_brings_the_form_back_as_it_was(page: Page, url: str) -> Non
 
 
 def test_basket_outlives_the_page(page: Page) -> None:
-    page.get_by_role("button", name="Remove Book A").click()
-    page.get_by_label("Copies of Book B").fill("7")
-    page.get_by_label("Copies of Book B").blur()
+    page.get_by_role("button", name="Remove Pride and Prejudice").click()
+    page.get_by_label("Copies of The Great Gatsby").fill("7")
+    page.get_by_label("Copies of The Great Gatsby").blur()
     page.reload()
-    expect(page.get_by_label("Copies of Book B")).to_have_value("7")
-    expect(page.get_by_label("Copies of Book A")).to_have_count(0)
+    expect(page.get_by_label("Copies of The Great Gatsby")).to_have_value("7")
+    expect(page.get_by_label("Copies of Pride and Prejudice")).to_have_count(0)
 
 
 def test_page_without_a_checkout_links_to_the_basket(page: Page, url: str, shop: FakeOrchestrator) -> None:
@@ -343,7 +346,7 @@ def test_page_without_a_checkout_links_to_the_basket(page: Page, url: str, shop:
     page.keyboard.press("Tab")
     expect(page.get_by_role("link", name="Skip to content")).to_be_focused()
     page.get_by_role("link", name="Basket 3").click()
-    expect(page.get_by_label("Copies of Book B")).to_have_value("2")
+    expect(page.get_by_label("Copies of The Great Gatsby")).to_have_value("2")
 
 
 def test_keyboard_alone_is_enough(browser: Browser, url: str, shop: FakeOrchestrator) -> None:
@@ -352,10 +355,10 @@ def test_keyboard_alone_is_enough(browser: Browser, url: str, shop: FakeOrchestr
     expect(page.get_by_role("link", name="Skip to basket and checkout")).to_be_focused()
     page.keyboard.press("Enter")
     page.keyboard.press("Tab")
-    expect(page.locator("#basket").get_by_role("link", name="Book A")).to_be_focused()
+    expect(page.locator("#basket").get_by_role("link", name="Pride and Prejudice")).to_be_focused()
     page.keyboard.press("Tab")
     focused = page.evaluate("document.activeElement.getAttribute('aria-label')")
-    assert focused == "Copies of Book A"
+    assert focused == "Copies of Pride and Prejudice"
     hook(page, "terms-accepted").press("Space")
     page.get_by_label("Name", exact=True).press("Enter")
     expect(hook(page, "alert-success")).to_be_visible()

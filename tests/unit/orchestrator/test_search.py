@@ -123,9 +123,9 @@ def test_a_whole_title_comes_before_words_in_titles_authors_and_subjects() -> No
     assert shop.titles("rose") == ["The Rose", "One Rose", "A Rose Garden", "Beds", "About Roses"]
 
 
-def test_the_placeholder_books_do_not_come_first() -> None:
-    titles = Shop(*load_catalogue()).titles()
-    assert (titles[0], titles.index("Book A")) == ("Harry Potter", 18)
+def test_the_placeholder_books_come_last() -> None:
+    titles = Shop(*load_catalogue()[:30]).titles()
+    assert (titles[0], titles[24:]) == ("Harry Potter", [f"Book {letter}" for letter in "ABCDEF"])
 
 
 def test_spellings_of_a_value_are_counted_together(shop: Shop) -> None:

@@ -11,12 +11,14 @@ from suggestions.book_store import BookStore
 from suggestions.chooser import Chooser
 from suggestions.listings import Listing, Listings
 from suggestions.postgres import StoreUnavailableError
-from suggestions.recommender import Recommender, Suggestions
+from suggestions.recommender import Recommender, Source, Suggestions
 from utils.catalogue import CatalogueBook, load_catalogue
+from utils.catalogue.details import own_book_id
 from utils.domain.order import Book
 
 CATALOGUE = load_catalogue()
 LISTINGS = Listings(CATALOGUE)
+BOOK_A, BOOK_B, BOOK_C, DUNE = (book for book in CATALOGUE if book.title in {"Book A", "Book B", "Book C", "Dune"})
 NEAREST = (Book("x", "X", "Somebody"),)
 CUSTOMER = "0123456789abcdef" * 2
 
@@ -257,6 +259,21 @@ async def test_static_suggestions_respect_inventory_and_past_purchases() -> None
     result = await of(store, sold_out={usual[0].title}).suggest(["Dune"], 3, customer_hash=CUSTOMER)
     assert result.source == "static"
     assert not {book.title for book in result.books} & {book.title for book in usual}
+
+
+@pytest.mark.parametrize("source", ["vectors", "static", "ai"])
+async def test_placeholders_are_suggested_only_for_a_basket_that_has_one(source: Source) -> None:
+    store = FakeStore((DUNE.book, BOOK_C.book), bought=["Book B"])
+    store.unavailable = source == "static"
+    chooser = FakeChooser() if source == "ai" else None
+    recommender = Recommender(store, Listings([BOOK_A, BOOK_B, DUNE, BOOK_C]), frozenset, chooser)
+    assert await recommender.suggest(["Emma"], 3, customer_hash=CUSTOMER) == Suggestions((DUNE.book,), source)
+    assert BOOK_C.book in (await recommender.suggest(["Emma", "Book A"], 3)).books
+
+
+async def test_a_shop_s_own_book_with_the_title_of_a_placeholder_is_suggested() -> None:
+    own = Book(own_book_id(BOOK_A.key), BOOK_A.title, BOOK_A.author)
+    assert (await of(FakeStore((own,))).recommend(["Dune"], 3)).books == (own,)
 
 
 async def test_recommendations_use_no_customer_data() -> None:

@@ -5,10 +5,11 @@ from collections.abc import Sequence
 import pytest
 
 from suggestions.book_store import BookStore
-from suggestions.listings import Listing
+from suggestions.listings import Listing, listing_of
 from suggestions.postgres import StoreUnavailableError
 from suggestions.query_encoder import EncoderBusyError, QueryEncoder
 from suggestions.searcher import Found, Searcher
+from utils.catalogue import load_catalogue
 from utils.domain.order import Book
 
 NEAR = (Book("near", "Near", "Somebody"),)
@@ -16,6 +17,7 @@ NAMED = Book("named", "Named", "Somebody")
 COPIES = (Listing("first", "own-1", "1984", "George Orwell"), Listing("second", "own-2", "1984", "George Orwell"))
 FIRST, SECOND = (copy.book for copy in COPIES)
 WORDED = (Book("worded", "Worded", "Somebody"),)
+BOOK_A = listing_of(load_catalogue()[0])
 
 
 class FakeStore(BookStore):
@@ -23,13 +25,16 @@ class FakeStore(BookStore):
         self.unavailable = False
         self.has_vectors = True
         self.sku = ""
+        self.near: tuple[Book, ...] = NEAR
 
     async def nearest_to_vector(
         self, vector: Sequence[float], limit: int, *, distance_max: float, timeout_s: float
     ) -> tuple[Book, ...]:
-        return self._respond(NEAR[:limit] if self.has_vectors else ())
+        return self._respond(self.near[:limit] if self.has_vectors else ())
 
     async def exactly(self, text: str, isbn: str = "", *, timeout_s: float) -> tuple[Listing, ...]:
+        if text == "book a":
+            return (BOOK_A,)
         return COPIES if isbn == "9780451524935" else COPIES[1:] if text == self.sku else ()
 
     async def by_name(self, text: str, limit: int, *, timeout_s: float) -> tuple[Book, ...]:
@@ -38,7 +43,7 @@ class FakeStore(BookStore):
     async def by_words(
         self, text: str, limit: int, *, only_without_vector: bool = False, timeout_s: float
     ) -> tuple[Book, ...]:
-        return self._respond((WORDED if only_without_vector else (*WORDED, *NEAR))[:limit])
+        return self._respond((WORDED if only_without_vector else (*WORDED, *self.near))[:limit])
 
     async def names_near(self, word: str, *, timeout_s: float) -> tuple[str, ...]:
         names = ("Leo Tolstoy, Louise Maude", "J.R.R. Tolkien", "Frankenstein")
@@ -101,6 +106,15 @@ async def test_full_text_is_used_while_the_encoder_is_busy(search: Search) -> No
     assert await search.searcher.search("whale", 5) == Found((*WORDED, *NEAR), "full-text")
     search.encoder.busy = False
     assert await search.searcher.search("whale", 5) == Found(NEAR, "semantic")
+
+
+@pytest.mark.parametrize(("busy", "others"), [(False, NEAR), (True, (*WORDED, *NEAR))])
+async def test_a_placeholder_is_found_only_by_its_title(search: Search, busy: bool, others: tuple[Book, ...]) -> None:
+    await search.searcher.set_vectors(True)
+    search.encoder.busy = busy
+    search.store.near = (BOOK_A.book, *NEAR)
+    assert (await search.searcher.search("alphabets", len(others))).books == others
+    assert (await search.searcher.search("Book A", 5)).books == (BOOK_A.book, *others)
 
 
 async def test_full_text_is_used_if_the_encoder_cannot_be_loaded(search: Search) -> None:
