@@ -17,7 +17,7 @@ from playwright.sync_api import Browser, FilePayload, expect
 
 from bookstore.testing.running import RunningSystem
 from tests.page.bookseller import MARKUP, PHONE, Bookseller, marked
-from tests.page.visit import open_shop, order, shown_total
+from tests.page.visit import open_shop, order
 from tests.support.chromium import TIMEOUT_MS, hook, needs_chromium
 from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer
@@ -232,7 +232,6 @@ def buy(
     page.get_by_label("Country").select_option(index=1)
     if not by_card:
         page.get_by_label("Bank transfer in advance").check()
-    shown_total(page)
     order(page)
     if by_card:
         page.get_by_role("button", name="Pay", exact=True).click()

@@ -36,7 +36,7 @@ def open_shop(
 def wait_for_scripts(page: Page) -> None:
     """The server renders the books, so they appear before the scripts have started, and before any checkout works."""
     expect(page.locator(".book .add-button:enabled").first).to_be_visible()
-    expect(page.locator("#submit-label:empty")).to_have_count(0)
+    expect(page.locator("#submit-label:empty, #submit-button:disabled:not(.loading)")).to_have_count(0)
 
 
 def shown_total(page: Page) -> str:

@@ -13,6 +13,8 @@ export class Books extends EventTarget {
   #needs = [];
   #unknownTitles = new Set();
   #basket;
+  // Whether the latest refresh has failed.
+  isUnavailable = false;
 
   constructor(basket) {
     super();
@@ -48,6 +50,7 @@ export class Books extends EventTarget {
       await Promise.all([this.#identifyLines(), refreshSettings()]);
       await fetchInto(books, this.#needed());
     } catch {
+      this.isUnavailable = true;
       this.dispatchEvent(new Event("unavailable"));
       return;
     }
@@ -56,6 +59,7 @@ export class Books extends EventTarget {
       books.set(bookId, this.#books.get(bookId));
     }
     this.#books = books;
+    this.isUnavailable = false;
     this.dispatchEvent(new Event("change"));
   }
 

@@ -198,6 +198,7 @@ export class Checkout {
     $("progress").replaceChildren();
     $("problem").replaceChildren();
     showBusy(true);
+    this.#enableButton();
     try {
       await work();
     } catch (error) {
@@ -212,7 +213,7 @@ export class Checkout {
 
   // The customer must see the total before ordering.
   #enableButton() {
-    $("submit-button").disabled = this.#inFlight || this.#totals.isLoading;
+    $("submit-button").disabled = this.#inFlight || this.#totals.isAwaited;
   }
 
   // Resolves when the order completes, or has taken so long that the form should be enabled again. `isPressed` is true
@@ -346,7 +347,6 @@ function explain(error) {
 
 function showBusy(busy) {
   const button = $("submit-button");
-  button.disabled = busy;
   button.classList.toggle("loading", busy);
   $("submit-label").textContent = busy ? _("Placing your order…") : orderLabel();
   button.querySelector(".spinner")?.remove();

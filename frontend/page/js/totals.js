@@ -31,6 +31,7 @@ export class Totals extends EventTarget {
     }
     // The shop has responded, so a failed request is worth retrying.
     books.addEventListener("change", () => this.#refresh({ retry: true }));
+    books.addEventListener("unavailable", () => this.#show());
     this.#refresh();
   }
 
@@ -39,9 +40,13 @@ export class Totals extends EventTarget {
     return this.#option?.totalCents;
   }
 
-  // Whether the total is on its way.
-  get isLoading() {
-    return !this.#quote && !this.#error && Boolean(this.#request);
+  // Whether an order must wait, because the total is loading or a failed request for it will be retried. The shop
+  // without settings takes an order even if its prices cannot be loaded, as the course's own page does.
+  get isAwaited() {
+    if (!this.#hasPrices) {
+      return !(isDefaultShop() && this.#books.isUnavailable);
+    }
+    return !this.#quote && (this.#error ? !this.#error.isFinal : Boolean(this.#request));
   }
 
   // Returns the reasons why the page shows no total, in the form of the server's reasons.
@@ -58,13 +63,17 @@ export class Totals extends EventTarget {
     return gone < 0 ? [] : [{ message: _("This book is no longer available."), field: `/items/${gone}` }];
   }
 
+  get #hasPrices() {
+    return this.#basket.lines.every((line) => this.#books.ofLine(line) !== undefined);
+  }
+
   get #option() {
     return this.#quote?.options.find((option) => option.name === this.#form.shippingMethod);
   }
 
   #refresh({ retry = false } = {}) {
     const lines = this.#basket.lines.map((line) => ({ book: this.#books.ofLine(line), quantity: line.quantity }));
-    const isKnown = lines.length > 0 && lines.every(({ book }) => book !== undefined);
+    const isKnown = lines.length > 0 && this.#hasPrices;
     const sold = isKnown ? lines.filter(({ book }) => book) : [];
     const itemsCents = sold.reduce((sum, { book, quantity }) => sum + book.priceCents * quantity, 0);
     const body = { items: sold.map(({ book, quantity }) => ({ bookId: book.bookId, quantity })), country: this.#form.country };
@@ -117,7 +126,8 @@ export class Totals extends EventTarget {
     write($("total"), amount(totalCents));
     const percent = Number(taxPercent).toLocaleString(settings.locale);
     const tax = taxCents ? _("Includes %(amount)s tax (%(percent)s%%).", { amount: money(taxCents), percent }) : _("Prices include tax.");
-    write($("total-note"), isDefaultShop() ? "" : this.#error ? _("The total is not available at the moment.") : tax);
+    const hasFailed = this.#hasPrices ? this.#error : this.#books.isUnavailable;
+    write($("total-note"), hasFailed ? _("The total is not available at the moment.") : isDefaultShop() ? "" : tax);
     write($("delivery-hint"), this.#hint());
     write($("basket-subtotal"), amount(this.#quote?.itemsCents));
     write($("basket-delivery"), fee(shippingCents));
@@ -130,7 +140,7 @@ export class Totals extends EventTarget {
 
   #showFreeDelivery() {
     // Keep the previous distance until the new one arrives, so that the form below does not jump.
-    if (this.isLoading) {
+    if (this.isAwaited && !this.#error) {
       return;
     }
     const { freeFromCents, shippingCents } = this.#option ?? {};

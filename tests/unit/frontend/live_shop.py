@@ -89,8 +89,6 @@ def add(page: Page, url: str, *book_ids: str) -> None:
         page.locator(".buy .add-button").click()
         expect(page.locator("#added")).not_to_be_empty()
     page.locator(".basket-link").click()
-    # The button is disabled once the prices arrive, until the total does. An earlier click could be lost.
-    expect(page.locator("#basket .line-price").last).not_to_be_empty()
 
 
 def order_and_come_back(page: Page) -> None:

@@ -68,6 +68,8 @@ def test_nothing_moves_while_books_and_prices_arrive(
     with page.expect_request(re.compile(r"/books\?")):
         page.goto(url)
     expect(page.locator("#total")).to_have_text("–")
+    expect(hook(page, "submit-button")).to_have_text("Place order")
+    expect(hook(page, "submit-button")).to_be_disabled()
     is_released = True
     for route in held:
         route.continue_()

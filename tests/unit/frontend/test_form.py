@@ -39,7 +39,6 @@ def basket_page(browser: Browser, url: str, width: int = 1280) -> Iterator[Page]
     basket = json.dumps({"lines": [{"bookId": "book-a", "title": "Book A", "quantity": 1}], "bought": []})
     page.add_init_script(f"localStorage['bookstore.basket'] ??= {json.dumps(basket)}")
     page.goto(f"{url}basket")
-    expect(page.locator("#total")).to_contain_text("€")
     yield page
     page.context.close()
     assert defects == []

@@ -28,6 +28,14 @@ from utils.domain.order import PaymentMethod
 pytestmark = [pytest.mark.slow, needs_chromium]
 
 DEMONSTRATION = re.compile(r"Bookstore|Lovelace|4111|IBAN|cc-number|demo|simulat|€", re.IGNORECASE)
+WATCH_BUTTON = """
+window.totalsWhileEnabled = new Set();
+new MutationObserver(() => {
+    if (document.querySelector("#submit-button:enabled")) {
+        totalsWhileEnabled.add(document.getElementById("total").textContent);
+    }
+}).observe(document, { subtree: true, childList: true, attributes: true });
+"""
 
 
 def test_live_shop_shows_its_own_details_and_never_the_demonstration(browser: Browser, url: str) -> None:
@@ -66,8 +74,6 @@ def test_book_is_added_without_a_checkout_and_an_empty_form_shows_all_mistakes(
     assert violations(page) == []
 
     page.locator("a[href='/basket']:visible").first.click()
-    # Until the total arrives, the button can move or become disabled in the middle of a click.
-    expect(page.locator("#total")).to_have_text("£14.90")
     press(page)
     expect(page.locator("#problem")).to_be_focused()
     marked = page.locator("[aria-invalid]").evaluate_all("(fields) => fields.map((field) => field.id)")
@@ -94,6 +100,19 @@ def test_basket_shows_the_cost_and_time_of_delivery_and_the_distance_to_free_del
     expect(distance).to_be_hidden()
 
 
+@pytest.mark.parametrize("route", [r"/books\?", "/quote$"], ids=["prices", "quote"])
+def test_order_button_is_disabled_until_the_total_arrives_and_a_failure_is_shown(page: Page, route: str) -> None:
+    page.add_init_script(WATCH_BUTTON)
+    page.route(re.compile(route), lambda request: request.abort())
+    page.reload()
+    expect(page.locator("#total-note")).to_have_text("The total is not available at the moment.")
+    expect(hook(page, "submit-button")).to_be_disabled()
+    page.unroute_all()
+    expect(hook(page, "submit-button")).to_be_enabled()
+    expect(page.locator("#total-note")).to_have_text("Prices include tax.")
+    assert page.evaluate("[...totalsWhileEnabled]") == ["£14.90"]
+
+
 def test_clicks_and_edits_during_the_check_do_not_change_the_order(page: Page, shop: FakeOrchestrator) -> None:
     held: list[Route] = []
     page.route("**/v2/checkout/check", lambda route: held.append(route), times=1)  # noqa: PLW0108 - Playwright needs a function
@@ -112,8 +131,6 @@ def test_basket_mistakes_and_bill_are_translated(page: Page, shop: FakeOrchestra
     with pseudo_locale() as locale:
         shop.settings = replace(SETTINGS, locale=locale)
         page.reload()
-        # The button is disabled while the total loads, which can begin in the middle of a click.
-        expect(page.locator("#total")).to_have_text("14,90 £")
         press(page)
         expect(hook(page, "alert-error")).to_contain_text(pseudo("Please check your details"))
         assert untranslated(page.locator("main").inner_text(), data) == []

@@ -199,11 +199,12 @@ def test_higher_total_needs_confirmation(page: Page, shop: FakeOrchestrator) -> 
     assert [posted.body["shownTotalCents"] for posted in shop.posted] == [3097, 9900]
 
 
-def test_order_placed_before_prices_load_has_no_shown_total(browser: Browser, url: str, shop: FakeOrchestrator) -> None:
+def test_order_without_prices_has_no_shown_total(browser: Browser, url: str, shop: FakeOrchestrator) -> None:
     shop.may_complete.set()
     page = new_page(browser)
     page.route(re.compile(r"/books\?"), lambda route: route.abort())
     page.goto(url)
+    expect(page.locator("#total-note")).to_have_text("The total is not available at the moment.")
     hook(page, "terms-accepted").check()
     press(page)
     expect(hook(page, "alert-success")).to_contain_text("Order completed successfully!")
@@ -351,6 +352,8 @@ def test_page_without_a_checkout_links_to_the_basket(page: Page, url: str, shop:
 
 def test_keyboard_alone_is_enough(browser: Browser, url: str, shop: FakeOrchestrator) -> None:
     page = opened(browser, url)
+    # Unlike a click, a key press does not wait for the basket's links and the order button.
+    expect(hook(page, "submit-button")).to_be_enabled()
     page.keyboard.press("Tab")
     expect(page.get_by_role("link", name="Skip to basket and checkout")).to_be_focused()
     page.keyboard.press("Enter")
