@@ -22,7 +22,7 @@ WAIT_S: Final = 3.0
 
 
 class BookFinder:
-    """Thread-safe. An exact id or title is resolved from the cache. Any other name is checked with the primary."""
+    """Thread-safe. An exact id or title is resolved from the cache. Any other name is checked with the database."""
 
     def __init__(self, database: BlockingDatabase, follower: CatalogueFollower) -> None:
         self._database = database
@@ -37,7 +37,7 @@ class BookFinder:
         matches = [_exact(catalogue, item) for item in items]
         try:
             if not all(map(_is_certain, items, matches)):
-                matches = self._match_on_primary(catalogue, items)
+                matches = self._match_in_database(catalogue, items)
             return [self._priced(_only(found, f"/items/{position}/name")) for position, found in enumerate(matches)]
         except ServiceError as error:
             log.warning("a book could not be looked up", error=error.message)
@@ -99,8 +99,8 @@ class BookFinder:
             raise ComponentUnavailable("The catalogue is still loading. Please try again.")
         return loaded.catalogue
 
-    def _match_on_primary(self, catalogue: Catalogue, items: Sequence[RequestedItem]) -> list[list[Entry]]:
-        """Matches items against the primary's data, so that newly added books are found too.
+    def _match_in_database(self, catalogue: Catalogue, items: Sequence[RequestedItem]) -> list[list[Entry]]:
+        """Matches items against the database's current data, so that newly added books are found too.
 
         Raises ServiceError, ComponentUnavailable.
         """
@@ -115,7 +115,7 @@ class BookFinder:
             raise
 
     def _uncached_key(self, item: RequestedItem) -> list[Entry]:
-        """Treats the item's name as a database key, and asks the primary for the price stored under that key.
+        """Treats the item's name as a database key, and asks the database for the price stored under that key.
 
         The cache may not have such a book yet, because DETAILS_CHANGED is not updated when a book is added with only a
         price or stock.

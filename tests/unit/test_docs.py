@@ -1,8 +1,9 @@
-"""The manual names only files that exist, and explains every dependency."""
+"""The manual names only files and tests that exist, quotes the code correctly, and explains every dependency."""
 
 import re
 import tomllib
 from pathlib import Path
+from textwrap import indent
 
 import pytest
 
@@ -26,3 +27,47 @@ def test_the_development_guide_explains_every_dependency():
     # A requirement with a marker only limits the version of another dependency.
     required = {re.match(r"[\w-]+", line)[0] for line in PROJECT["project"]["dependencies"] if ";" not in line}
     assert {re.sub(r"^opentelemetry-.*", "opentelemetry-*", name) for name in required} <= explained
+
+
+def excerpts():
+    """Returns the file and the code of each excerpt in the tour."""
+    tour = (ROOT / "docs/tour.md").read_text()
+    found = re.findall(r"^\[`([\w/]+\.py)`\]\(\.\./\1\)\n\n```python\n(.*?)^```", tour, re.MULTILINE | re.DOTALL)
+    assert len(found) == tour.count("```python") > 0, "each excerpt follows a link to its file"
+    return found
+
+
+@pytest.mark.parametrize(("path", "code"), excerpts(), ids=[path for path, _ in excerpts()])
+def test_an_excerpt_of_the_tour_equals_its_source(path, code):
+    source = "\n" + (ROOT / path).read_text()
+    # The tour removes the indentation that all lines share, and a line of dots stands for omitted lines.
+    patterns = (
+        "\n" + "(?:.*\n)+?".join(re.escape(indent(part, " " * width)) for part in re.split(r"(?m)^ *\.\.\.\n", code))
+        for width in range(0, 24, 4)
+    )
+    assert any(re.search(pattern, source) for pattern in patterns), f"update docs/tour.md from {path}:\n{code}"
+
+
+def test_the_import_rule_covers_every_file_of_the_tour():
+    (rule,) = (one for one in PROJECT["tool"]["importlinter"]["contracts"] if one["name"].endswith("import the shop"))
+    covered = tuple(f"{module}.".replace(".", "/") for module in rule["source_modules"])
+    assert [path for path, _ in excerpts() if not f"{path.removesuffix('.py')}/".startswith(covered)] == []
+
+
+def test_each_requirement_names_a_test_that_exists():
+    rows = re.findall(r"^\| (\d+) \|(.*)", (ROOT / "docs/requirements.md").read_text(), re.MULTILINE)
+    assert [int(number) for number, _ in rows] == list(range(1, 33))
+    for number, row in rows:
+        tests = re.findall(r'\]\(\.\./(tests/[\w/]+\.py) "(test_\w+)"\)', row)
+        assert tests, f"requirement {number} names no test"
+        for path, name in tests:
+            assert f"def {name}(" in (ROOT / path).read_text(), f"{path} has no {name}"
+
+
+def test_the_readme_has_at_most_900_words():
+    assert len((ROOT / "README.md").read_text().split()) <= 900
+
+
+def test_the_index_links_every_page():
+    linked = set(re.findall(r"\]\(([\w.]+)[#)]", (ROOT / "docs/README.md").read_text()))
+    assert {page.name for page in ROOT.glob("docs/*.md")} - linked == {"README.md"}
