@@ -94,10 +94,11 @@ async def test_reads_stay_current_with_old_and_new_primaries_replicas_and_client
         assert await old_client.wait() == 0
         assert (await client.read("count", timeout_s=TIMEOUT_S)).value == next(values)
 
-        # The old node can apply a write that has no request id.
-        await DatabaseServiceStub(cluster).Write(
-            pb.WriteRequest(key="bare", value=pb.Value(integer=7)), timeout=TIMEOUT_S
-        )
+        # The old node can apply a write that has no request id. It would refuse the request itself, and `cluster` may
+        # still point at it, so the request goes straight to the new primary.
+        async with contextlib.aclosing(Channel(processes.peers[second], operator)) as primary:
+            request = pb.WriteRequest(key="bare", value=pb.Value(integer=7))
+            await DatabaseServiceStub(primary).Write(request, timeout=TIMEOUT_S)
         await lead(third)
         assert await read_at(processes.peers[third], "bare", operator) == 7
 
