@@ -1,11 +1,16 @@
 """The executor's settings and retry backoff."""
 
+from pathlib import Path
+from unittest import mock
+
 import pytest
 
 from order_executor.config import ExecutorConfig
+from order_executor.node import ExecutorNode
 from order_executor.retry_policy import PAUSE_S_MAX
 from order_executor.rotation import rotate_after
 from utils.config import ConfigError, from_environment
+from utils.rpc.cluster import ClusterChannel
 from utils.rpc.transport import backoff_s
 
 ENVIRONMENT = {
@@ -80,3 +85,12 @@ def test_the_backoff_lets_an_order_complete_within_three_seconds() -> None:
         assert len(pauses) > 1
         assert all(0 < pause <= 1 for pause in pauses)
     assert min(pauses) >= 0.5
+
+
+async def test_each_call_to_a_participant_has_five_seconds(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(ClusterChannel, "call", call := mock.AsyncMock(return_value=b""))
+    node = ExecutorNode(from_environment(ExecutorConfig, ENVIRONMENT | {"DATA_DIR": str(tmp_path)}))
+    for participant in node.executor._new_epoch(1)._participants.values():
+        await participant.prepare([], 0)
+        await participant.decide([])
+    assert [each.kwargs["timeout_s"] for each in call.await_args_list] == [5, 5, 5, 5]
