@@ -42,7 +42,7 @@ def another_instance(office: LocalOffice) -> LocalOffice:
 @contextlib.contextmanager
 def outage(office: LocalOffice) -> Iterator[mock.Mock]:
     """Yields a mock that counts the calls to the database."""
-    with mock.patch.object(office.database.consensus, "_require_leadership") as calls:
+    with mock.patch.object(office.database.consensus, "_require_leader") as calls:
         calls.side_effect = NotLeaderError(None, None)
         yield calls
 

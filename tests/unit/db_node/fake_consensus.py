@@ -37,7 +37,7 @@ class FakeConsensus:
 
     async def propose(self, command: bytes, *, timeout_s: float) -> Any:
         assert timeout_s > 0
-        self._require_leadership()
+        self._require_leader()
         self.commands.append(command)
         await self.majority.wait()
         if self.failures:
@@ -53,12 +53,10 @@ class FakeConsensus:
 
     async def read_barrier(self, *, timeout_s: float, allow_follower: bool = False) -> None:
         assert timeout_s > 0
-        if not allow_follower:
-            self._require_leadership()
+        self._require_leader(allow_follower=allow_follower)
         self.barriers += 1
         await self.majority.wait()
-        if not allow_follower:
-            self._require_leadership()
+        self._require_leader(allow_follower=allow_follower)
         if self.failures:
             raise self.failures.pop(0)
         self.confirmed.set()
@@ -81,6 +79,7 @@ class FakeConsensus:
     def win_leadership(self) -> None:
         self.become(leader_id="db-node1", leader_address="db-node1:50052", ready=True)
 
-    def _require_leadership(self) -> None:
-        if self.status.leader_id != self.status.node_id:
+    def _require_leader(self, *, allow_follower: bool = False) -> None:
+        """Even a follower's read needs a leader."""
+        if self.status.leader_id is None or not (allow_follower or self.status.leader_id == self.status.node_id):
             raise NotLeaderError(self.status.leader_id, self.status.leader_address)
