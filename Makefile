@@ -42,7 +42,7 @@ status: setup ## Shows every process, its health and its memory
 
 # A worker runs one file at a time. Most tests wait for processes, so there may be more workers than cores.
 PYTEST := $(PYTHON) -m pytest -p no:schemathesis --dist loadgroup --no-loadscope-reorder
-FIRST_TESTS := tests/promises tests/scenarios tests/unit
+FIRST_TESTS := tests/promises tests/unit
 
 test: setup ## Tests every promise of the README on a running bookstore, and runs the unit tests
 	@echo "Testing every promise of the README on a separate bookstore, and running the unit tests..."
@@ -51,12 +51,14 @@ test: setup ## Tests every promise of the README on a running bookstore, and run
 
 # CI runs these after `make test`. They cover every service, and need neither Docker nor a random seed.
 INTEGRATION_TESTS := \
-	tests/integration tests/formats \
-	$(addprefix tests/page/test_,ordering.py course_template.py absence.py first_order.py a_day_in_the_shop.py a_german_shop.py) \
+	tests/integration --ignore=tests/integration/benchmarks \
+	$(addprefix tests/browser/,back_office lab_page storefront) \
+	$(addprefix tests/browser/shop/test_,ordering.py course_template.py absence.py first_order.py a_day_in_the_shop.py a_german_shop.py) \
 	$(addprefix tests/e2e/test_,backup.py bills.py checkout.py covers.py dependencies.py fulfilment.py macos.py refunds.py own_books.py event_history.py) \
+	tests/e2e/secrets \
 	$(addprefix tests/deploy/test_,backup_schedule.py caddy.py health_checks.py https.py laptops.py ports.py served_certificate.py stack.py) \
 	$(addprefix tests/deploy/test_kubernetes_,availability.py callers.py ingress.py meaning.py renewal.py staging.py) \
-	tests/machines tests/model tests/orders tests/secrets tests/simulation
+	$(addprefix tests/faults/,crashes machines model mutants simulation)
 
 test-integration: setup ## Tests services together, the page in a browser, and faults; CI runs this fixed selection
 	@$(PYTEST) -n 3 -m "not slow" $(INTEGRATION_TESTS)
@@ -69,32 +71,32 @@ test-all: setup ## Runs every test that 'make test' leaves out, with containers:
 # add up to `test-all`.
 .PHONY: test-all-services test-all-e2e test-all-browser test-all-faults test-all-model test-all-deploy test-all-compose test-all-variants
 
-test-all-services: setup ## Part of test-all: services together, stored formats, secrets, telemetry and the benchmark's rivals
-	@$(PYTEST) -n 3 tests/integration tests/formats tests/secrets tests/telemetry tests/benchmarks
+test-all-services: setup ## Part of test-all: services together, stored formats and the benchmark's rivals
+	@$(PYTEST) -n 3 tests/integration
 
-test-all-e2e: setup ## Part of test-all: whole bookstores, through the API and the commands
+test-all-e2e: setup ## Part of test-all: whole bookstores through the API and the commands, their secrets and their telemetry
 	@$(PYTEST) -n 3 tests/e2e
 
 test-all-browser: setup ## Part of test-all: the storefront, the back office and the lab in a browser
-	@$(PYTEST) -n 3 tests/page tests/lab
+	@$(PYTEST) -n 3 tests/browser
 
 test-all-faults: setup ## Part of test-all: chaos, linearizability, simulation and mutation testing
-	@$(PYTEST) -n 3 tests/chaos tests/linearizability tests/machines tests/orders tests/simulation
+	@$(PYTEST) -n 3 tests/faults --ignore=tests/faults/model
 
 test-all-model: setup ## Part of test-all: model checking, with the long scenarios
-	@$(PYTEST) -n 3 tests/model
+	@$(PYTEST) -n 3 tests/faults/model
 
 test-all-deploy: setup ## Part of test-all: images, HTTPS, Swarm and Kubernetes
-	@$(PYTEST) -n 3 tests/deploy
+	@$(PYTEST) -n 3 tests/deploy --ignore=tests/deploy/compose --ignore=tests/deploy/compose_variants
 
 test-all-compose: setup ## Part of test-all: the default Compose project, with its faults
-	@$(PYTEST) -n 3 tests/containers
+	@$(PYTEST) -n 3 tests/deploy/compose
 
 test-all-variants: setup ## Part of test-all: Compose with the other elections, and a restored shop
-	@$(PYTEST) -n 3 tests/containers_by_bully tests/containers_by_etcd tests/containers_restored
+	@$(PYTEST) -n 3 tests/deploy/compose_variants
 
 test-fast: setup ## Runs the tests that start no whole bookstore, for daily work
-	@$(PYTHON) -m pytest -n 2 -m "not system and not slow"
+	@$(PYTHON) -m pytest -n 2 -m "not system and not slow" --ignore=tests/browser
 
 check: setup ## Checks style, types, import rules, generated code and the public Python API
 	@$(VENV)/bin/ruff format --check .
@@ -103,7 +105,7 @@ check: setup ## Checks style, types, import rules, generated code and the public
 	@$(VENV)/bin/mypy --platform darwin --cache-dir .mypy_cache/darwin
 	@$(VENV)/bin/lint-imports
 	@$(PYTHON) -m utils.pb.generate --check
-	@$(PYTHON) -m tests.public_api
+	@$(PYTHON) -m tests.support.public_api
 
 format: setup ## Formats the code
 	@$(VENV)/bin/ruff format .
@@ -125,7 +127,7 @@ messages: setup ## Adds new texts for customers to the translation catalogues (d
 	@$(PYTHON) -m utils.i18n.extract
 
 golden: setup ## Writes the golden files of new formats (docs/formats.md)
-	@$(PYTHON) -m tests.formats
+	@$(PYTHON) -m tests.integration.formats
 
 bench: setup ## Measures how fast a bookstore takes orders and what they cost, beside DBOS and, if installed, Temporal
 	@$(SYNC) --group rivals
@@ -166,31 +168,31 @@ bench-suggest: setup ## Measures how well and how fast books are found and recom
 	@$(PYTHON) -m benchmarks.suggestions
 
 chaos: setup ## Injects faults into a separate bookstore under load, and checks every promise (CYCLES=n, SEED=n, LIVE=1)
-	@$(PYTHON) -m tests.chaos $(if $(LIVE),--live) $(if $(CYCLES),--cycles $(CYCLES)) $(if $(SEED),--seed $(SEED))
+	@$(PYTHON) -m tests.faults.chaos $(if $(LIVE),--live) $(if $(CYCLES),--cycles $(CYCLES)) $(if $(SEED),--seed $(SEED))
 
 chaos-outages: setup ## Takes each dependency down for five minutes under load, and checks that the shop heals (OUTAGE_S=n, ONLY=names, SEED=n, LIVE=1)
-	@$(PYTHON) -m tests.chaos $(if $(LIVE),--live) --outages $(ONLY) $(if $(OUTAGE_S),--outage-s $(OUTAGE_S)) $(if $(SEED),--seed $(SEED))
+	@$(PYTHON) -m tests.faults.chaos $(if $(LIVE),--live) --outages $(ONLY) $(if $(OUTAGE_S),--outage-s $(OUTAGE_S)) $(if $(SEED),--seed $(SEED))
 
 chaos-compose: setup ## Does the same in containers, and also breaks their networks and disks (CYCLES=n, SEED=n)
-	@$(PYTHON) -m tests.chaos --containers $(if $(CYCLES),--cycles $(CYCLES)) $(if $(SEED),--seed $(SEED))
+	@$(PYTHON) -m tests.faults.chaos --containers $(if $(CYCLES),--cycles $(CYCLES)) $(if $(SEED),--seed $(SEED))
 
 chaos-machines: setup ## Kills each machine of a Kubernetes cluster in Docker while a live shop sells: about 20 minutes (SEED=n)
-	@$(PYTHON) -m tests.machines $(if $(SEED),--seed $(SEED))
+	@$(PYTHON) -m tests.faults.machines $(if $(SEED),--seed $(SEED))
 
 last-copy: setup ## Lets 50 buyers order the last copy of a book, 100 times (ROUNDS=n)
 	@LAST_COPY_ROUNDS=$(or $(ROUNDS),100) $(PYTHON) -m pytest tests/promises -k last_copy
 
 sim: setup ## Simulates Raft clusters under faults from seeds, and runs its mutation tests (SEEDS=n, SEED=first, or NEW_BASE=1)
-	@$(PYTHON) -m tests.simulation --seeds $(or $(SEEDS),20000) $(if $(SEED),--seed $(SEED)) $(if $(NEW_BASE),--new-base)
+	@$(PYTHON) -m tests.faults.simulation --seeds $(or $(SEEDS),20000) $(if $(SEED),--seed $(SEED)) $(if $(NEW_BASE),--new-base)
 
 linearizability: setup ## Kills, pauses and partitions nodes, and checks that the responses are linearizable (ROUNDS=n, SEED=n)
-	@$(PYTHON) -m tests.linearizability $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SEED),--seed $(SEED))
+	@$(PYTHON) -m tests.faults.linearizability $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(SEED),--seed $(SEED))
 
 mutants: setup ## Runs mutation testing on the order flow, and shows which test kills each mutant
-	@$(PYTHON) -m tests.orders
+	@$(PYTHON) -m tests.faults.mutants
 
 # The released name of `mutants`.
 planted: mutants
 
 model: setup ## Explores every interleaving of two-phase commit, in a model and in the real code
-	@$(PYTHON) -m tests.model
+	@$(PYTHON) -m tests.faults.model

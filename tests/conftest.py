@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from contextlib import ExitStack
+from typing import TYPE_CHECKING
 
 import httpx
 import pytest
@@ -11,6 +12,9 @@ from bookstore.testing.running import RunningSystem
 from tests.e2e.shop_http import shop_http
 from tests.support.speed import PATIENCE
 from utils.portability import allow_open_files
+
+if TYPE_CHECKING:
+    from playwright.sync_api import Browser
 
 # Some tests open more connections than macOS's default limit of 256 open files.
 allow_open_files(4_096)
@@ -26,12 +30,13 @@ settings.register_profile("any machine", deadline=None, derandomize=True)
 settings.load_profile("any machine")
 
 # These tests bind fixed ports, so they must not run concurrently.
-FIXED_PORTS = ("tests/e2e/test_readme.py", "tests/containers", "tests/deploy/test_swarm.py")
+FIXED_PORTS = ("tests/e2e/test_readme.py", "tests/deploy/compose", "tests/deploy/test_swarm.py")
 PORTS, BOOKSTORE, IMAGES = "fixed ports", "the bookstore", "tests/deploy/test_images.py"
 # Slow groups start first. Container tests run last, because their load would break timing assertions in other tests.
 RANKS = {IMAGES: 0, BOOKSTORE: 1, PORTS: 3}
 RANK_OF_OTHERS = 2
 _RUNNING = pytest.StashKey[ExitStack]()
+_CHROMIUM = pytest.StashKey[tuple[ExitStack, "Browser"]]()
 
 
 @pytest.hookimpl(wrapper=True)
@@ -53,14 +58,14 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
 def _group(item: pytest.Item) -> str:
     if item.nodeid.startswith(FIXED_PORTS):
         return PORTS
-    return BOOKSTORE if _shares_the_bookstore(item) else item.nodeid.partition("::")[0]
+    return BOOKSTORE if _shares(item, "system") else item.nodeid.partition("::")[0]
 
 
-def _shares_the_bookstore(item: pytest.Item | None) -> bool:
-    """Returns whether the test uses the shared bookstore. A file that overrides the `system` fixture does not."""
-    if not isinstance(item, pytest.Function) or "system" not in item.fixturenames:
+def _shares(item: pytest.Item | None, fixture: str) -> bool:
+    """Returns whether the test uses this file's fixture of that name. A file that overrides the fixture does not."""
+    if not isinstance(item, pytest.Function) or fixture not in item.fixturenames:
         return False
-    return item._fixtureinfo.name2fixturedefs["system"][-1].baseid == "tests"
+    return item._fixtureinfo.name2fixturedefs[fixture][-1].baseid == "tests"
 
 
 @pytest.fixture(scope="session")
@@ -71,11 +76,28 @@ def system(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequ
         yield running.enter_context(RunningSystem(tmp_path_factory.mktemp("bookstore"), FIXED_PAYMENT_OUTCOMES))
 
 
+@pytest.fixture(scope="module")
+def browser(request: pytest.FixtureRequest) -> "Browser":
+    """This worker's Chromium. A test opens a context of its own in it, and closes that context."""
+    from tests.support.chromium import launched_chromium  # noqa: PLC0415 Most runs need no Playwright.
+
+    if _CHROMIUM not in request.config.stash:
+        running = ExitStack()
+        request.config.stash[_CHROMIUM] = running, running.enter_context(launched_chromium())
+    return request.config.stash[_CHROMIUM][1]
+
+
 @pytest.hookimpl(trylast=True)
 def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> None:
-    """Stops the shared bookstore after the last test that needs it, because even an idle bookstore uses CPU."""
-    if _shares_the_bookstore(item) and not _shares_the_bookstore(nextitem):
-        item.config.stash[_RUNNING].close()
+    """Stops what the next test does not need. An idle bookstore uses CPU, and Playwright occupies the event loop."""
+    stash = item.config.stash
+    if _shares(item, "system") and not _shares(nextitem, "system"):
+        stash[_RUNNING].close()
+    is_last_of_file = nextitem is None or nextitem.path != item.path
+    if _CHROMIUM in stash and is_last_of_file and not _shares(nextitem, "browser"):
+        running, _ = stash[_CHROMIUM]
+        del stash[_CHROMIUM]
+        running.close()
 
 
 @pytest.fixture

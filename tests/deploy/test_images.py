@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.containers.compose import Compose, docker, docker_is_there
+from tests.deploy.compose.compose import Compose, docker, docker_is_there
 from tests.support.needs import skip_without
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(4_800)]

@@ -18,7 +18,7 @@ import pytest
 from bookstore.launcher.system import free_ports
 from bookstore.testing.shop_client import order_body
 from deploy.compose_file import ROOT
-from tests.containers.compose import Compose, docker
+from tests.deploy.compose.compose import Compose, docker
 from tests.support.needs import skip_without
 from tests.support.waiting import eventually
 

@@ -1,4 +1,4 @@
-"""The bookstore runs without Linux-only features. tests/inside/macos.py hides those features from every process."""
+"""The bookstore runs without Linux-only features. tests/support/inside/macos.py hides them from every process."""
 
 import json
 import os
@@ -14,9 +14,9 @@ import pytest
 from bookstore.launcher.system import ORCHESTRATOR, PAYMENT, PORTS
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import CLUSTERS, order_body
-from tests import inside
 from tests.e2e.shop_http import shop_http
-from tests.inside import macos
+from tests.support import inside
+from tests.support.inside import macos
 from tests.support.waiting import eventually
 from utils import portability
 

@@ -12,7 +12,6 @@ from typing import Any
 
 import httpx
 import pytest
-from playwright.sync_api import expect
 
 from bookstore.launcher.certificates import call_as
 from bookstore.launcher.postgres import database_url
@@ -21,13 +20,10 @@ from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import CLUSTERS, expiration, order_body, runtime, set_stock
 from tests.conftest import FIXED_PAYMENT_OUTCOMES
 from tests.e2e.customers_log import CustomersLog
-from tests.page.visit import expect_approved, open_shop, order
-from tests.secrets.marks import card, report, search
-from tests.secrets.shopper import CVV
-from tests.secrets.tables import tables_of
-from tests.support.chromium import hook, launched_chromium, needs_chromium
-from tests.support.shop import bank_transfer_body, captures, leader, missed_suggestions, stock
-from tests.support.waiting import eventually
+from tests.e2e.secrets.marks import card, report, search
+from tests.e2e.secrets.shopper import CVV
+from tests.e2e.secrets.tables import tables_of
+from tests.support.shop import bank_transfer_body, captures, leader, stock
 from utils.catalogue import load_catalogue
 from utils.rpc.channel import Channel
 from utils.rpc.errors import PermissionDenied, Unavailable
@@ -187,19 +183,3 @@ def test_7_services_accept_only_authorised_callers(system: RunningSystem) -> Non
         runtime().run(call(prepare))
     with pytest.raises(Unavailable):
         runtime().run(call(health, credentials=CLEAR_TEXT))
-
-
-@needs_chromium
-def test_the_page_sells_books(system: RunningSystem) -> None:
-    def shows_suggestions() -> bool:
-        page = open_shop(browser, system, {"Book A": 1, "Book B": 2})
-        order(page)
-        order_id = expect_approved(page)
-        assert order_id in captures(system)
-        if missed_suggestions(system, order_id):
-            return False
-        expect(hook(page, "suggested-books").locator("li").first).to_be_visible()
-        return True
-
-    with launched_chromium() as browser:
-        eventually(shows_suggestions, "an approved order comes with suggestions", timeout_s=120)

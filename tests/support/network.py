@@ -1,7 +1,7 @@
 """A network that tests can partition: each process connects through its own HTTP proxy.
 
 gRPC reads the proxy's address from `grpc_proxy` and names the target in a CONNECT request (RFC 9110, 9.3.6). Our
-services normally ignore that variable, so tests/inside/sitecustomize.py patches them to use it.
+services normally ignore that variable, so tests/support/inside/sitecustomize.py patches them to use it.
 
 A partition behaves like packet loss: the proxy accepts bytes but delivers none, and neither refuses nor closes
 connections. After healing, the buffered bytes arrive when TCP would have retransmitted them.
@@ -16,7 +16,7 @@ from collections.abc import Callable, Collection, Coroutine, Mapping
 from typing import Any
 
 from lab.faults.packet_loss import drop_incoming
-from tests import inside
+from tests.support import inside
 from utils.rpc.blocking import BlockingRuntime
 
 _CHUNK_BYTES = 64 * 1024

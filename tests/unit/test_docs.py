@@ -8,7 +8,8 @@ from textwrap import indent
 import pytest
 
 ROOT = Path(__file__).parents[2]
-PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/*.md"), *ROOT.glob("utils/*/*.md"), *ROOT.glob("deploy/*/*.md")])
+PATTERNS = ("*.md", "docs/*.md", "utils/*/*.md", "deploy/*/*.md", "tests/*.md", "tests/*/*.md")
+PAGES = sorted(page for pattern in PATTERNS for page in ROOT.glob(pattern))
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 FOLDERS = "|".join([*PROJECT["tool"]["mypy"]["files"], "tests", "docker", "docs"])
 

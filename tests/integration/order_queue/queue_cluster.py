@@ -8,7 +8,7 @@ from pathlib import Path
 from bookstore.launcher.ports import reserve_ports
 from order_queue.config import QueueConfig
 from order_queue.node import QueueNode
-from tests.linearizability.processes import ReplicatedProcesses, running
+from tests.faults.linearizability.processes import ReplicatedProcesses, running
 from tests.support.etcd import endpoints_for
 from tests.support.waiting import eventually_async
 from tests.unit.order_queue.harness import enqueue_request

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.settings import export_settings, read_file
 from bookstore.shop.settings_file.reading import InvalidSettingsError
-from tests.formats.samples import SHOP_SETTINGS_BY_VERSION
+from tests.integration.formats.samples import SHOP_SETTINGS_BY_VERSION
 from utils.domain.order import UnpaidLimits
 from utils.domain.settings import (
     SETTINGS_VERSION,

@@ -1,4 +1,4 @@
-"""The rules of a bill, one at a time. tests/model explores their interleavings."""
+"""The rules of a bill, one at a time. tests/faults/model explores their interleavings."""
 
 import itertools
 

@@ -1,12 +1,12 @@
-"""Shows that the two checkers of tests/lab/test_experiments.py accept a true run, and refuse a doctored one."""
+"""Shows that the two checkers of tests/browser/lab/test_experiments.py accept a true run, and refuse a doctored one."""
 
 from typing import Any
 
 import pytest
 
-from tests.lab.invariants import Event, Node, check_frames
-from tests.lab.logs import ROLE, Logs
-from tests.lab.sentences import check_sentences
+from tests.browser.lab.invariants import Event, Node, check_frames
+from tests.browser.lab.logs import ROLE, Logs
+from tests.browser.lab.sentences import check_sentences
 
 ONE, TWO, THREE = "order_queue_1", "order_queue_2", "order_queue_3"
 GRANT = {"kind": "sent", "message": "RequestVoteResponse", "peer": ONE, "fields": {"term": 2, "granted": True}}

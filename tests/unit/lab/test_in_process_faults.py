@@ -1,6 +1,6 @@
 """Tests the slow-disk fault in a subprocess, because its hooks patch classes globally.
 
-tests/chaos/test_crash_points.py tests the crash points.
+tests/faults/chaos/test_crash_points.py tests the crash points.
 """
 
 import os

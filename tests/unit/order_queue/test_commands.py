@@ -4,8 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from order_queue.commands import COMMAND, Command, Enqueue, encode
-from tests.formats.samples import QUEUE_COMMANDS
-from tests.formats.written import GOLDEN, read
+from tests.integration.formats.samples import QUEUE_COMMANDS
+from tests.integration.formats.written import GOLDEN, read
 from tests.unit.order_queue import words
 from utils.domain.amounts import AmountLine
 from utils.domain.order import PricedItem

@@ -12,7 +12,7 @@ from order_queue.completed.customer_changes import (
     WITHDRAWALS_MAX,
 )
 from order_queue.shop_machine import ShopMachine
-from tests.formats.samples import QUEUE_COMMANDS
+from tests.integration.formats.samples import QUEUE_COMMANDS
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Harness
 from utils.domain import bill_events as events, bookings

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from bookstore.backup import restore
 from orchestrator.mail.moment import moment_of
 from order_queue import commands
-from tests.formats.samples import QUEUE_COMMANDS
+from tests.integration.formats.samples import QUEUE_COMMANDS
 from tests.support.order_queue import NO_BOUNDS, MemoryQueue
 from tests.unit.order_queue import words
 from utils.domain import bill_events as events

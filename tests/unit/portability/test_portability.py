@@ -14,7 +14,7 @@ import pytest
 
 from bookstore.launcher import postgres
 from bookstore.launcher.postgres_programs import PostgresError
-from tests.inside.macos import DARWIN, F_FULLFSYNC
+from tests.support.inside.macos import DARWIN, F_FULLFSYNC
 from utils import portability
 from utils.two_phase_commit.io.journal import Journal
 

@@ -54,7 +54,7 @@ def list_names(repository: Path, *names: str) -> None:
 
 def check(directory: Path, must_run: str = "") -> tuple[int, str]:
     settings = {"PYTHONPATH": str(Path(__file__).parents[3]), "MUST_RUN": must_run}
-    command = [sys.executable, "-B", "-m", "tests.public_api"]
+    command = [sys.executable, "-B", "-m", "tests.support.public_api"]
     done = subprocess.run(
         command, cwd=directory, env=os.environ | settings, capture_output=True, text=True, check=False
     )

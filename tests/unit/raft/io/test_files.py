@@ -1,4 +1,4 @@
-"""Tests of OsFiles. tests/simulation/test_power_cuts.py tests the order of writes and syncs."""
+"""Tests of OsFiles. tests/faults/simulation/test_power_cuts.py tests the order of writes and syncs."""
 
 import os
 import subprocess

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from lab.pairing import Pairing
-from tests.scenarios.stage import Stage
-from tests.simulation.node import SimulatedNode
+from tests.faults.simulation.node import SimulatedNode
+from tests.unit.raft.scenarios.stage import Stage
 from utils.observe import recording
 
 Event = dict[str, Any]

@@ -1,4 +1,4 @@
-"""Tests snapshot files and log compaction. For power cuts at every step, see tests/simulation/test_power_cuts.py."""
+"""Tests snapshot files and log compaction. For power cuts at every step, see tests/faults/simulation."""
 
 import tracemalloc
 from pathlib import Path

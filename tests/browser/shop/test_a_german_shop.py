@@ -1,0 +1,266 @@
+"""A customer of a German shop goes from a filtered list to a paid order, opens it on another device, and withdraws.
+
+Every page must pass axe, fit the screen, and have no word beyond the German catalogue and the shop's own data. Every
+text of the shop and of the customer has markup, which must stay text.
+"""
+
+import re
+import subprocess
+import sys
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import datetime
+from pathlib import Path
+from zoneinfo import ZoneInfo
+
+import httpx
+import pytest
+import tomlkit
+from babel import Locale
+from PIL import Image, ImageDraw
+from playwright.sync_api import Browser, Page, expect
+
+from bookstore.testing.running import RunningSystem
+from tests.browser.shop.visit import defects_of, violations
+from tests.support.chromium import TIMEOUT_MS, hook, needs_chromium, new_page, press
+from tests.support.fake_stripe import FakeStripe
+from tests.support.mail_server import MailServer, ReceivedMail
+from tests.support.pseudo_locale import untranslated
+from tests.support.waiting import eventually
+from utils.i18n.translation import catalogue
+
+pytestmark = [pytest.mark.system, needs_chromium]
+
+MARKUP = "<u id=x>"
+SETTINGS = {
+    "name": f"Buchladen am Fluss {MARKUP}",
+    "email": "laden@fluss.example",
+    "address": f"Uferweg 3 {MARKUP}\n69117 Heidelberg",
+    "currency": "EUR",
+    "locale": "de-DE",
+    "time_zone": "Europe/Berlin",
+    "accent": "#1f5c4d",
+    "logo": "logo.png",
+    "welcome": f"Neue und gebrauchte Bücher, von uns gelesen und ausgewählt. {MARKUP}",
+    "opening_hours": f"Dienstag bis Samstag, 10 bis 18 Uhr {MARKUP}",
+    "featured": ["Effi Briest", "Der Process"],
+    "texts": dict.fromkeys(("about", "legal_notice", "terms", "returns", "privacy"), f"Unser Text. {MARKUP}"),
+    "tax": {"percent": "7"},
+    "delivery": [
+        {"name": f"Post {MARKUP}", "countries": ["DE"], "price": "2.90", "free_from": "30", "time": "2–3 Werktage"}
+    ],
+    "payment": {"stripe": {}},
+}
+BOOKS = f"""Title,Author,Price,Copies,Subjects,Language,Format,Condition,Description
+Effi Briest,Theodor Fontane,12.00,9,Roman,de,Paperback,New,Eine junge Frau heiratet zu früh.
+Der Stechlin {MARKUP},Theodor Fontane,9.50,9,Roman,de,Hardcover,Used - Good,Ein alter Herr am See.
+Der Process,Franz Kafka,14.00,9,Roman,de,Paperback,New,Jemand wird verhaftet und erfährt nie den Grund.
+Buch der Lieder,Heinrich Heine {MARKUP},8.00,9,Lyrik {MARKUP},de,Paperback,New,Gedichte über die Liebe.
+"""
+CUSTOMER = {"name": f"Greta Lenz {MARKUP}", "street": "Hauptstraße 12", "street2": f"Hinterhaus {MARKUP}"}
+PLACE = {"zip": "10115", "city": "Berlin"}
+COMMENT = f"Schon vorhanden. {MARKUP}"
+# This also collects what only a screen reader or a closed list would say.
+READ_ALL = """() => {
+    const copy = document.documentElement.cloneNode(true);
+    copy.querySelectorAll("script, style, noscript").forEach((node) => node.remove());
+    const walker = document.createTreeWalker(copy, NodeFilter.SHOW_TEXT), texts = [];
+    while (walker.nextNode()) texts.push(walker.currentNode.data);
+    for (const name of ["aria-label", "alt", "placeholder", "title"])
+        copy.querySelectorAll(`[${name}]`).forEach((node) => texts.push(node.getAttribute(name)));
+    return texts.join(" ");
+}"""
+
+
+def english_words(text: str) -> list[str]:
+    translations = [str(message.string) for message in catalogue("de") if message.id]
+    german = Locale("de")
+    names = [*german.months["format"]["wide"].values(), german.territories["DE"], german.languages["de"], "UTC"]
+    typed = [value for name, value in SETTINGS.items() if isinstance(value, str) and name != "logo"]
+    typed += [SETTINGS["texts"]["about"], *(SETTINGS["delivery"][0][name] for name in ("name", "time"))]
+    books = [re.sub("Paperback|Hardcover|New|Used - Good", "", line) for line in BOOKS.splitlines()[1:]]
+    known = [re.sub(r"%\(\w+\)s", "", translation) for translation in translations]
+    return untranslated(text, *known, *names, *typed, *books, *CUSTOMER.values(), *PLACE.values(), COMMENT, "INV")
+
+
+@dataclass
+class GermanShop:
+    system: RunningSystem
+    stripe: FakeStripe
+    mail: MailServer
+
+    def run(self, *arguments: object) -> str:
+        command = [sys.executable, "-m", "bookstore", "--data-dir", self.system.data_directory, *arguments]
+        done = subprocess.run([str(word) for word in command], capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+    def mailed(self, to: str, subject: str) -> ReceivedMail:
+        mail = self.mail.wait_for(to=to, subject=subject, timeout_s=TIMEOUT_MS / 1_000)
+        assert english_words(f"{mail.subject} {mail.text}") == []
+        assert MARKUP not in mail.html
+        return mail
+
+
+@pytest.fixture(scope="module")
+def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[GermanShop]:
+    folder = tmp_path_factory.mktemp("german")
+    with FakeStripe(is_live=True) as stripe, MailServer() as mail:
+        variables = {"STRIPE_SECRET_KEY": stripe.key, "STRIPE_API_BASE": stripe.url, **mail.environment}
+        with RunningSystem(folder / "data", variables, is_empty=True) as system:
+            shop = GermanShop(system, stripe, mail)
+            logo = Image.new("RGBA", (200, 200))
+            ImageDraw.Draw(logo).regular_polygon((100, 100, 96), 6, fill="#2f8f78")
+            logo.save(folder / "logo.png")
+            (folder / "books.csv").write_text(BOOKS, encoding="utf-8")
+            (folder / "shop.toml").write_text(tomlkit.dumps(SETTINGS | {"url": system.page_url}), encoding="utf-8")
+            shop.run("books", "import", folder / "books.csv", "--yes")
+            shop.run("settings", "import", folder / "shop.toml", "--yes")
+            home = system.page_url
+            eventually(lambda: 'id="featured"' in httpx.get(home, trust_env=False, timeout=60).text, "the shop is open")
+            yield shop
+
+
+class Device:
+    def __init__(self, browser: Browser, width: int, screenshots: Path, **options: object) -> None:
+        self.page: Page = new_page(browser, viewport={"width": width, "height": 844}, **options)
+        self.defects = defects_of(self.page)
+        self._width, self._screenshots = width, screenshots
+
+    def follow(self, link: str) -> None:
+        self.page.get_by_role("link", name=link).first.click()
+
+    def fill(self, values: dict[str, str]) -> None:
+        for field, value in values.items():
+            self.page.locator(f"#{field}").fill(value)
+
+    def look(self, name: str) -> None:
+        page = self.page
+        page.wait_for_load_state()
+        found = violations(page) + [f"“{word}” is not German" for word in english_words(page.evaluate(READ_ALL))]
+        found += ["markup became an element"] * page.locator("u#x").count()
+        if page.evaluate("document.documentElement.scrollWidth") > self._width:
+            found.append("the page is wider than the screen")
+        if page.locator("html").get_attribute("lang") != "de":
+            found.append("the page does not declare German")
+        self.defects += [f"{name}: {defect}" for defect in found]
+        page.screenshot(path=self._screenshots / f"german-{name}-{self._width}.png", full_page=True, caret="initial")
+
+
+@pytest.mark.parametrize("width", [390, 1280])
+def test_from_a_filtered_list_to_a_withdrawal(
+    shop: GermanShop, browser: Browser, screenshots: Path, width: int
+) -> None:
+    email = f"greta{width}@example.org"
+    first, second = Device(browser, width, screenshots), Device(browser, width, screenshots)
+    first.page.goto(shop.system.page_url)
+    find_a_book(first)
+    number = buy(first, email)
+    receipt = shop.mailed(email, f"Bestellung {number}")
+    assert "12,40 €" in receipt.text.replace("\N{NO-BREAK SPACE}", " ")
+    assert "image/png" in [part.get_content_type() for part in receipt.message.walk()]
+    second.page.goto(shop.system.page_url)
+    open_the_order(shop, second, number, email)
+    withdraw(shop, second, number, email)
+    first.page.reload()
+    expect(hook(first.page, "bill")).to_contain_text("Wir haben Ihren Widerruf erhalten")
+    for device in (first, second):
+        device.page.context.close()
+    assert first.defects + second.defects == []
+
+
+def find_a_book(device: Device) -> None:
+    page = device.page
+    expect(page.locator("#featured h3")).to_have_text(["Effi Briest", "Der Process"])
+    device.look("home")
+    device.follow("Impressum")
+    expect(page.get_by_role("main")).to_contain_text(SETTINGS["texts"]["legal_notice"])
+    device.look("legal-notice")
+    page.go_back()
+    if not page.locator("#filter-author").is_visible():
+        page.locator("#filters > summary").click()
+    page.locator("#filter-author").get_by_role("link", name="Theodor Fontane 2").click()
+    expect(page.locator("#book-list h3")).to_have_count(2)
+    page.locator("#sort").select_option("price")
+    expect(page).to_have_url(re.compile("sort=price"))
+    page.reload()
+    expect(page.locator("#book-list .price")).to_have_text(["9,50 €", "12,00 €"])
+    device.look("list")
+    device.follow("Der Stechlin")
+    expect(page.get_by_role("main")).to_contain_text(re.compile("2–3 Werktage.*2,90\\s€", re.DOTALL))
+    page.locator(".buy .add-button").click()
+    expect(page.locator("#basket-count")).to_have_text("1")
+    device.look("book")
+
+
+def buy(device: Device, email: str) -> str:
+    """Returns the order's number."""
+    page = device.page
+    page.locator("a[href='/basket']:visible").first.click()
+    expect(page.locator("#free-delivery")).to_contain_text("20,50 €")
+    expect(hook(page, "submit-button")).to_have_text("Zahlungspflichtig bestellen")
+    device.fill({"contact": "greta", "zip": "1011"})
+    page.locator("#country").select_option("DE")
+    press(page)
+    wrong = page.locator("[aria-invalid]")
+    expect(wrong).to_have_count(6)
+    marked = wrong.evaluate_all("fields => fields.map((field) => field.id)")
+    assert marked == ["name", "contact", "street", "zip", "city", "terms"]
+    device.look("mistakes")
+    device.fill(CUSTOMER | PLACE | {"contact": email})
+    page.locator("#terms").check()
+    expect(page.locator("#total")).to_have_text("12,40 €")
+    device.look("checkout")
+    press(page)
+    expect(page.locator("#amount")).to_have_text("12.40 EUR")
+    expect(page.locator("body")).to_contain_text(re.compile(f"{SETTINGS['name']}, [0-9]"))
+    page.get_by_role("button", name="Pay", exact=True).click()
+    bill = hook(page, "bill")
+    expect(bill).to_have_attribute("data-bill", "paid")
+    expect(bill).to_contain_text("12,40 €")
+    device.look("paid")
+    return bill.locator("code").first.inner_text()
+
+
+def open_the_order(shop: GermanShop, device: Device, number: str, email: str) -> None:
+    page = device.page
+    page.locator("header a[href='/order']").click()
+    device.fill({"order-number": number, "order-email": email.upper()})
+    device.look("find-order")
+    page.locator("#send-link").click()
+    expect(page.locator("#link-result")).to_be_visible()
+    device.look("link-sent")
+    (link,) = re.findall(r"\S+/order/\S+", shop.mailed(email, "Link").text)
+    page.goto(link)
+    expect(page.locator("#order-books")).to_contain_text(re.compile("Der Stechlin.*9,50.*2,90.*12,40", re.DOTALL))
+    expect(page.locator("#order-delivery")).to_contain_text(CUSTOMER["street2"])
+    device.look("order")
+    page.locator("#order-documents a").click()
+    expect(page.get_by_role("article")).to_contain_text(re.compile("Rechnung.*Greta Lenz.*12,40", re.DOTALL))
+    device.look("invoice")
+    page.go_back()
+
+
+def withdraw(shop: GermanShop, device: Device, number: str, email: str) -> None:
+    page, order_page = device.page, device.page.url
+    page.get_by_role("banner").get_by_role("link", name="Vertrag widerrufen").click()
+    device.fill({"order-name": CUSTOMER["name"], "order-number": number, "order-email": email})
+    device.fill({"order-comment": COMMENT})
+    device.look("withdraw")
+    page.locator("#review-withdrawal").click()
+    confirm = page.get_by_role("button", name="Widerruf bestätigen")
+    expect(confirm).to_be_visible()
+    device.look("withdraw-review")
+    moments = [datetime.now(ZoneInfo("Europe/Berlin"))]
+    confirm.click()
+    expect(page.locator("#withdrawal-result")).to_contain_text(COMMENT)
+    moments.append(datetime.now(ZoneInfo("Europe/Berlin")))
+    device.look("withdrawn")
+    acknowledgement = shop.mailed(email, "Widerruf").text
+    assert COMMENT in acknowledgement
+    assert any(re.search(rf"{at.day}\. \w+ {at.year}\D+{at:%H:%M}", acknowledgement) for at in moments)
+    assert number in shop.run("orders", "list", "--withdrawn")
+    assert number not in shop.run("orders", "list", "--to-pack")
+    page.goto(order_page)
+    expect(page.locator("#order-withdrawals")).to_contain_text(COMMENT)
+    device.look("order-withdrawn")

@@ -1,0 +1,182 @@
+"""How the storefront shows and changes an order that has a bill."""
+
+import re
+from typing import Any
+
+import pytest
+from playwright.sync_api import Browser, Page, expect
+
+from tests.browser.storefront.live_shop import (
+    DUE,
+    PAID,
+    PAY_URL,
+    WITHDRAWN,
+    add,
+    billed,
+    checkout_page,  # noqa: F401
+    live,  # noqa: F401
+    order_and_come_back,
+)
+from tests.support.chromium import hook, needs_chromium, new_page, press
+from tests.unit.frontend.fake_orchestrator import ORDER_ID, ORDER_PATH, FakeOrchestrator, refusal
+
+pytestmark = needs_chromium
+
+
+def test_back_button_and_other_tabs_lead_to_one_bill_until_it_is_paid(
+    page: Page, url: str, shop: FakeOrchestrator
+) -> None:
+    other = page.context.new_page()
+    other.goto(f"{url}basket")
+    expect(other.locator("#basket-count")).to_have_text("1")
+    order_and_come_back(page)
+    expect(other.get_by_role("link", name="Pay now")).to_have_attribute("href", PAY_URL)
+    expect(hook(other, "submit-button")).to_be_hidden()
+    expect(hook(page, "bill")).to_contain_text("Please pay £14.90 by 1 Jul 2027, 12:30 BST.")
+    page.goto(f"{url}?order={ORDER_ID}")
+    expect(hook(page, "bill")).to_contain_text("awaiting payment")
+    shop.order_states = [PAID]
+    expect(hook(page, "bill")).to_contain_text("£14.90 paid.")
+    assert len(shop.posted) == 1
+    page.reload()
+    expect(hook(page, "bill")).to_contain_text("001-041")
+    expect(page.get_by_label("Name", exact=True)).to_have_value("")
+    expect(page.get_by_role("link", name="View your order")).to_have_attribute("href", ORDER_PATH)
+
+
+def test_order_whose_response_was_lost_has_its_page_too(page: Page, shop: FakeOrchestrator) -> None:
+    shop.hang_up, shop.order_states = 1, [billed("due", "prepayment")]
+    press(page)
+    expect(page.get_by_role("link", name="View your order")).to_have_attribute("href", ORDER_PATH)
+
+
+def test_other_pages_lead_to_an_open_order_until_its_outcome_was_seen(
+    page: Page, url: str, shop: FakeOrchestrator
+) -> None:
+    notice = page.locator("#order-notice")
+    shop.may_complete.clear()
+    press(page)
+    expect(hook(page, "alert-success")).to_contain_text(ORDER_ID)
+    page.goto(f"{url}info/terms")
+    expect(notice).to_contain_text("Your order is being processed.")
+    shop.may_complete.set()
+    expect(notice).to_contain_text("You have an order that is awaiting payment.")
+    expect(page.locator("#basket-count")).to_have_text("0")
+    shop.order_states = [PAID]
+    page.goto(url)
+    expect(notice).to_contain_text("The status of your order has changed.")
+    notice.get_by_role("link", name="Go to your order").click()
+    expect(hook(page, "bill")).to_contain_text("£14.90 paid.")
+    page.goto(url)
+    expect(notice).to_have_attribute("hidden", "")
+
+
+@pytest.mark.parametrize(
+    ("outcome", "text", "copies"),
+    [(WITHDRAWN, "Its books are back in your basket.", "1"), (PAID, "Your payment had already arrived", "0")],
+    ids=["lapsed", "paid"],
+)
+def test_changing_an_order_restores_the_basket_only_if_its_bill_lapsed(
+    page: Page, url: str, shop: FakeOrchestrator, *, outcome: dict[str, Any], text: str, copies: str
+) -> None:
+    shop.cancelled = outcome
+    press(page)
+    page.wait_for_url(PAY_URL)
+    page.goto(f"{url}?order={ORDER_ID}")
+    page.get_by_role("button", name="Change my order").click()
+    expect(hook(page, "bill")).to_contain_text(text)
+    expect(page.locator("#basket-count")).to_have_text(copies)
+    expect(page.get_by_label("Street")).to_have_value("1 High St")
+    expect(page.get_by_label("Country")).to_have_value("GB")
+
+
+def test_a_transfer_that_the_customer_cancelled_does_not_refill_the_basket(page: Page, shop: FakeOrchestrator) -> None:
+    shop.order_states = [billed("due", "prepayment")]
+    page.get_by_label("Bank transfer in advance").check()
+    press(page)
+    expect(hook(page, "bill")).to_have_attribute("data-bill", "due")
+    shop.order_states = [billed("lapsed", "prepayment", cause="withdrawn")]
+    page.reload()
+    expect(hook(page, "bill")).to_have_attribute("data-bill", "lapsed")
+    expect(page.locator("#basket-count")).to_have_text("0")
+
+
+def test_changed_order_leaves_no_cancellation_above_the_new_payment(
+    page: Page, url: str, shop: FakeOrchestrator
+) -> None:
+    shop.cancelled = WITHDRAWN
+    order_and_come_back(page)
+    page.get_by_role("button", name="Change my order").click()
+    expect(hook(page, "bill")).to_contain_text("Order cancelled")
+    second = {"orderId": ORDER_ID[::-1]}
+    state = DUE | second
+    page.route(f"**/v2/orders/{second['orderId']}", lambda route: route.fulfill(json=state))
+    shop.checkout_responses = [(200, second)]
+    hook(page, "terms-accepted").check()
+    press(page)
+    page.wait_for_url(PAY_URL)
+    state |= {"bill": PAID["bill"]}
+    page.goto(f"{url}?order={second['orderId']}")
+    expect(page.locator(".earlier-order").first).to_contain_text("Thank you! Your order is paid")
+    expect(page.locator(".earlier-order")).to_have_count(1)
+
+
+def test_own_unpaid_order_can_be_replaced_by_a_new_basket(page: Page, url: str, shop: FakeOrchestrator) -> None:
+    shop.cancelled = WITHDRAWN
+    order_and_come_back(page)
+    add(page, url, "book-a", "book-b")
+    hook(page, "terms-accepted").check()
+    press(page)
+    expect(hook(page, "alert-error")).to_contain_text("You already have an unpaid order")
+    assert len(shop.posted) == 1
+    shop.checkout_responses = [(429, refusal("too_many_unpaid", "Too many copies are unpaid."))]
+    page.get_by_role("button", name="Replace my unpaid order").click()
+    expect(page.locator("#items-error")).to_have_text("Too many copies are unpaid.")
+    expect(hook(page, "bill")).to_have_count(0)
+    assert shop.order_states == [WITHDRAWN]
+    assert shop.posted[1].body["items"] == [{"bookId": "book-a", "quantity": 1}, {"bookId": "book-b", "quantity": 1}]
+
+
+def test_every_bill_state_has_true_words_on_any_device(browser: Browser, url: str, shop: FakeOrchestrator) -> None:
+    account = {"accountHolder": "Quill Ltd", "iban": "GB82WEST12345698765432", "reference": "001-041"}
+    at = "2027-07-01T11:30:00+00:00"
+    cases = [
+        (
+            billed("due", "prepayment", paidCents=1000, missingCents=490),
+            re.compile("£4.90 is still to pay.*Amount£4.90"),
+        ),
+        (
+            {**billed("due", "onCollection", missingCents=1490), "readyAt": at},
+            re.compile("are ready for.*To pay£14.90"),
+        ),
+        ({**billed("due", "onCollection", missingCents=1490), "collectedAt": at}, "pay it in the shop.Collected on"),
+        ({**PAID, "readyAt": at}, re.compile("Ready for collection since.*Collect your books at")),
+        ({**PAID, "collectedAt": at}, "£14.90 paid.Collected on"),
+        ({**PAID, "sentAt": at}, "£14.90 paid.Sent on"),
+        (billed("due", url="javascript:alert(1)"), "awaiting payment"),
+        (billed("due", "prepayment", **account), "Amount£14.90Account holderQuill LtdIBANGB82 WEST 1234 5698 7654 32"),
+        (billed("due", "prepayment", paidCents=1000), "We have received £10.00, but the total is £14.90."),
+        (billed("due", "prepayment"), "We cannot show our bank details here. Please contact us at orders@"),
+        (billed("closing", cause="cancelled"), "We are cancelling your order"),
+        (billed("lapsed", cause="expired"), "We received no payment in time"),
+        (billed("lapsed", cause="notOpened"), "This was our fault"),
+        (billed("paid", paidCents=1490, refundedCents=500), "£14.90 paid.We have refunded £5.00."),
+        (billed("refunding", paidCents=1490), "Your refund is in progress"),
+        (billed("refunded", paidCents=1490, refundedCents=1490), "We have refunded £14.90."),
+        (billed("refundOwed", paidCents=1490, owedCents=500), re.compile("We owe you a refund.*return £5.00 to you")),
+        (billed("refunding", paidCents=1490, disputed=True), "You paid £14.90.Your bank decides what happens"),
+        ({**PAID, "currency": "IQD", "currencyDecimals": 3}, "IQD 1.490 paid."),
+    ]
+    page = new_page(browser)
+    bill = hook(page, "bill")
+    page.goto(f"{url}#order={ORDER_ID}")
+    expect(bill.get_by_role("link", name="Request the link")).to_have_attribute("href", "/order")
+    for state, text in cases:
+        bill.evaluate("(box) => { box.remove(); history.replaceState(null, '', '/basket'); }")
+        shop.order_states = [state]
+        page.evaluate(f"location.hash = 'order={ORDER_ID}'")
+        expect(bill).to_contain_text(text)
+        expect(bill.get_by_role("link")).to_have_text(["001-041", "Request the link to your order’s page"])
+        if state["bill"]["state"] == "due":
+            expect(bill).not_to_contain_text(re.compile(r"(?<!just )paid|bought|completed"))
+    page.context.close()

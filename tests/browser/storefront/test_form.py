@@ -1,0 +1,121 @@
+"""Tests the checkout form of a live shop, against a fake orchestrator that checks it with the real rules."""
+
+import json
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+import pytest
+from msgspec.structs import replace
+from playwright.sync_api import Browser, Page, expect
+
+from tests.browser.shop.visit import defects_of, violations
+from tests.support.chromium import hook, needs_chromium, new_page, press
+from tests.support.pseudo_locale import pseudo_locale, untranslated
+from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
+from utils.domain.settings import DeliveryOption, OnCollection, Prepayment, ShopSettings, Stripe
+
+pytestmark = needs_chromium
+
+SETTINGS = ShopSettings(
+    name="Quill",
+    address="Torstraße 1\n10119 Berlin\nDeutschland",
+    delivery=(
+        DeliveryOption("Post", ("DE",), 290, time="1–2 <b>Tage</b>"),
+        DeliveryOption("Post", ("AT", "FR"), 750, time="4–6 Tage"),
+        DeliveryOption("Abholung", collect=True),
+    ),
+    stripe=Stripe(),
+    prepayment=Prepayment("Quill", "GB82WEST12345698765432"),
+    on_collection=OnCollection(),
+)
+BILLING = {"street": "Torstraße 9", "street2": "<i>Hinterhaus", "zip": "10119", "city": "Berlin", "state": ""}
+SHIPPING = {"name": "Bob", "street": "Graben 1", "street2": "Top 3", "zip": "1010", "city": "Wien", "state": ""}
+
+
+@contextmanager
+def basket_page(browser: Browser, url: str, width: int = 1280) -> Iterator[Page]:
+    page = new_page(browser, viewport={"width": width, "height": 900})
+    defects = defects_of(page)
+    basket = json.dumps({"lines": [{"bookId": "book-a", "title": "Book A", "quantity": 1}], "bought": []})
+    page.add_init_script(f"localStorage['bookstore.basket'] ??= {json.dumps(basket)}")
+    page.goto(f"{url}basket")
+    yield page
+    page.context.close()
+    assert defects == []
+
+
+@pytest.fixture(autouse=True)
+def live(shop: FakeOrchestrator) -> None:
+    shop.settings = SETTINGS
+
+
+def fill(page: Page, values: dict[str, str], prefix: str = "") -> None:
+    for name, value in values.items():
+        page.locator(f"#{prefix}{name}").fill(value)
+
+
+def marked(page: Page) -> list[str]:
+    expect(hook(page, "alert-error")).to_be_visible()
+    return [field.get_attribute("id") or "" for field in page.locator("[aria-invalid]").all()]
+
+
+def test_all_mistakes_are_marked_together_and_nothing_is_ordered(
+    browser: Browser, url: str, shop: FakeOrchestrator
+) -> None:
+    with basket_page(browser, url) as page:
+        fill(page, {"contact": "ada@", "zip": "1011"})
+        page.get_by_label("Country").select_option("DE")
+        press(page)
+        assert marked(page) == ["name", "contact", "street", "zip", "city", "terms"]
+        expect(page.get_by_label("Postal code")).to_have_accessible_description(
+            "Enter a valid postal code for this country, for example 26133."
+        )
+        assert (shop.posted, violations(page)) == ([], [])
+
+
+def test_without_the_check_only_the_terms_hold_an_order_back(
+    browser: Browser, url: str, shop: FakeOrchestrator
+) -> None:
+    shop.check_unavailable = True
+    with basket_page(browser, url) as page:
+        press(page)
+        assert marked(page) == ["terms"]
+        hook(page, "terms-accepted").check()
+        press(page)
+        expect(hook(page, "alert-success")).to_be_visible()
+
+
+def test_both_addresses_survive_a_reload_and_the_delivery_time_follows_the_destination(
+    browser: Browser, url: str, shop: FakeOrchestrator
+) -> None:
+    with basket_page(browser, url) as page:
+        post = page.locator("#shipping-methods label").first
+        expect(post).to_contain_text("1–2 <b>Tage</b>")
+        page.get_by_label("Ship to a different address").check()
+        fill(page, {"name": "Ada", "contact": "ada@example.com", **BILLING, "country": "Deutschland"})
+        fill(page, SHIPPING, "ship-")
+        page.locator("#ship-country").select_option("AT")
+        page.reload()
+        expect(post).to_contain_text("4–6 Tage")
+        expect(page.locator("#ship-street2")).to_have_attribute("autocomplete", "shipping address-line2")
+        hook(page, "terms-accepted").check()
+        press(page)
+        expect(hook(page, "alert-success")).to_be_visible()
+    [order] = shop.posted
+    assert shop.checked == [order.body]
+    assert order.body["billingAddress"] == BILLING | {"country": "Deutschland"}
+    assert order.body["shippingAddress"] == SHIPPING | {"country": "AT"}
+
+
+def test_the_form_and_its_mistakes_are_translated(browser: Browser, url: str, shop: FakeOrchestrator) -> None:
+    with pseudo_locale() as locale:
+        shop.settings = replace(SETTINGS, locale=locale)
+        with basket_page(browser, url, width=390) as page:
+            page.locator("#ship-elsewhere").check()
+            press(page)
+            assert len(marked(page)) == 11
+            shown = page.locator("#folds").aria_snapshot()
+            roles = "heading level text textbox paragraph radiogroup radio checked disabled checkbox group combobox"
+            data = "Post Abholung Tage Deutschland Frankreich"
+            assert untranslated(shown, roles, "option selected invalid", data) == []
+            assert page.evaluate("document.documentElement.scrollWidth") <= 390

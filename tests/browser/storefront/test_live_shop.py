@@ -1,0 +1,258 @@
+"""Tests the storefront of a shop with settings and real payment methods, against a fake orchestrator."""
+
+import re
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+from playwright.sync_api import Browser, Page, Route, expect
+
+from tests.browser.shop.visit import defects_of, violations
+from tests.browser.storefront.live_shop import (
+    DUE,
+    PAUSED,
+    PAY_URL,
+    SETTINGS,
+    WITHDRAWN,
+    add,
+    billed,
+    checkout_page,  # noqa: F401
+    live,  # noqa: F401
+    order_and_come_back,
+)
+from tests.support.chromium import hook, needs_chromium, new_page, press
+from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
+from tests.unit.frontend.fake_orchestrator import FakeOrchestrator, refusal
+from utils.domain.order import PaymentMethod
+
+pytestmark = needs_chromium
+
+DEMONSTRATION = re.compile(r"Bookstore|Lovelace|4111|IBAN|cc-number|demo|simulat|€", re.IGNORECASE)
+WATCH_BUTTON = """
+window.totalsWhileEnabled = new Set();
+new MutationObserver(() => {
+    if (document.querySelector("#submit-button:enabled")) {
+        totalsWhileEnabled.add(document.getElementById("total").textContent);
+    }
+}).observe(document, { subtree: true, childList: true, attributes: true });
+"""
+
+
+def test_live_shop_shows_its_own_details_and_never_the_demonstration(browser: Browser, url: str) -> None:
+    page = new_page(browser)
+    page.route("**/shop", lambda route: route.abort())
+    page.goto(f"{url}basket")
+    expect(page.locator("main")).to_contain_text("temporarily unavailable")
+    expect(hook(page, "submit-button")).to_be_hidden()
+    assert not DEMONSTRATION.search(page.content())
+    page.unroute("**/shop")
+    add(page, url, "book-a")
+    expect(page.locator("#total")).to_have_text("£14.90")
+    expect(hook(page, "submit-button")).to_have_text("Order with obligation to pay")
+    expect(page.locator(".brand")).to_have_text(SETTINGS.name)
+    expect(page.locator("footer")).to_contain_text("Ludlow SY8 1AA")
+    assert not DEMONSTRATION.search(page.content())
+    assert {field.input_value() for field in page.locator("#folds :is(input:not([type]), select)").all()} == {""}
+    page.locator(".pay").get_by_role("link", name="Terms and conditions").click()
+    expect(page.locator("main p")).to_have_text(["We ship <i>quickly</i>.", "English law applies."])
+    page.context.close()
+
+
+@pytest.mark.parametrize(("width", "scheme"), [(390, "dark"), (1280, "light")])
+def test_book_is_added_without_a_checkout_and_an_empty_form_shows_all_mistakes(
+    browser: Browser, url: str, shop: FakeOrchestrator, width: int, scheme: Any
+) -> None:
+    page = new_page(browser, viewport={"width": width, "height": 800}, color_scheme=scheme)
+    defects, requested = defects_of(page), []
+    page.on("request", lambda request: requested.append(request.url))
+    page.goto(f"{url}book/book-a")
+    page.locator(".buy .add-button").click()
+    expect(page.locator("#added")).to_have_text("“Book A” was added to your basket.")
+    expect(page.locator("#bar-summary")).to_have_text("1 book · £12.00")
+    expect(page.locator("#delivery-terms")).to_contain_text("Add £18.00 more for free delivery.")
+    assert [address for address in requested if re.search(r"/js/.*(checkout|form|bill)", address)] == []
+    assert violations(page) == []
+
+    page.locator("a[href='/basket']:visible").first.click()
+    press(page)
+    expect(page.locator("#problem")).to_be_focused()
+    marked = page.locator("[aria-invalid]").evaluate_all("(fields) => fields.map((field) => field.id)")
+    assert {"name", "contact", "street", "city", "country", "terms"} <= set(marked)
+    expect(page.locator("#problem").get_by_role("link")).to_have_count(len(marked))
+    assert shop.posted == []
+    assert violations(page) == []
+    assert page.evaluate("document.documentElement.scrollWidth") <= width
+    page.context.close()
+    assert defects == []
+
+
+def test_basket_shows_the_cost_and_time_of_delivery_and_the_distance_to_free_delivery(page: Page) -> None:
+    sums, distance = page.locator(".basket-sums"), page.locator("#free-delivery")
+    expect(sums.locator("dd")).to_have_text(["£12.00", "£2.90"])
+    expect(sums).to_contain_text("Post · 2–4 <i>days</i>")
+    expect(distance).to_have_text("Add £18.00 more for free delivery.")
+    page.get_by_label("Copies of Book A").fill("3")
+    page.get_by_label("Copies of Book A").blur()
+    expect(sums.locator("dd")).to_have_text(["£36.00", "free"])
+    expect(distance).to_have_text("Your basket qualifies for free delivery.")
+    page.get_by_label("Country").select_option("DE")
+    expect(sums.locator("dd")).to_have_text(["£36.00", "£11.50"])
+    expect(distance).to_be_hidden()
+
+
+@pytest.mark.parametrize("route", [r"/books\?", "/quote$"], ids=["prices", "quote"])
+def test_order_button_is_disabled_until_the_total_arrives_and_a_failure_is_shown(page: Page, route: str) -> None:
+    page.add_init_script(WATCH_BUTTON)
+    page.route(re.compile(route), lambda request: request.abort())
+    page.reload()
+    expect(page.locator("#total-note")).to_have_text("The total is not available at the moment.")
+    expect(hook(page, "submit-button")).to_be_disabled()
+    page.unroute_all()
+    expect(hook(page, "submit-button")).to_be_enabled()
+    expect(page.locator("#total-note")).to_have_text("Prices include tax.")
+    assert page.evaluate("[...totalsWhileEnabled]") == ["£14.90"]
+
+
+def test_clicks_and_edits_during_the_check_do_not_change_the_order(page: Page, shop: FakeOrchestrator) -> None:
+    held: list[Route] = []
+    page.route("**/v2/checkout/check", lambda route: held.append(route), times=1)  # noqa: PLW0108 - Playwright needs a function
+    with page.expect_request("**/v2/checkout/check"):
+        hook(page, "submit-button").dblclick()
+    page.get_by_label("Name", exact=True).fill("Someone Else")
+    page.evaluate("document.getElementById('checkout-form').requestSubmit()")
+    held[0].continue_()
+    page.wait_for_url(PAY_URL)
+    assert [posted.body["user"]["name"] for posted in shop.posted] == ["Mary Webb"]
+
+
+def test_basket_mistakes_and_bill_are_translated(page: Page, shop: FakeOrchestrator) -> None:
+    data = "Book Post Courier Collection days Quill Ltd WEST Vereinigtes Deutschland Frankreich Juli"
+    shop.order_states = [billed("due", "prepayment", accountHolder="Quill Ltd", iban="GB82WEST12345698765432")]
+    with pseudo_locale() as locale:
+        shop.settings = replace(SETTINGS, locale=locale)
+        page.reload()
+        press(page)
+        expect(hook(page, "alert-error")).to_contain_text(pseudo("Please check your details"))
+        assert untranslated(page.locator("main").inner_text(), data) == []
+        hook(page, "terms-accepted").check()
+        press(page)
+        expect(hook(page, "bill")).to_contain_text(pseudo("Please transfer the money"))
+        assert untranslated(page.locator("main").inner_text(), data, "GMT") == []
+
+
+def test_open_page_follows_a_change_of_currency(page: Page, shop: FakeOrchestrator) -> None:
+    shop.settings = replace(SETTINGS, currency="JPY")
+    page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
+    expect(page.locator("#total")).to_have_text("JP¥1,490")
+    expect(page.get_by_label("Name", exact=True)).to_have_value("Mary Webb")
+
+
+def test_other_methods_are_offered_while_cards_are_unavailable(page: Page, shop: FakeOrchestrator) -> None:
+    card, transfer = (page.get_by_role("radio", name=name) for name in ("Card", "Bank transfer in advance"))
+    shop.unavailable = (PaymentMethod.STRIPE,)
+    reason = ("payment_method_unavailable", "Card payment is temporarily unavailable.", "/paymentMethod")
+    shop.checkout_responses = [(503, refusal("unavailable", "No.", reason))]
+    press(page)
+    expect(hook(page, "alert-error")).to_contain_text("Card payment is temporarily unavailable.")
+    expect(page.locator("#payment-hint")).to_contain_text("Please choose another method.")
+    expect(card).to_be_checked()
+    page.evaluate("sessionStorage.clear()")
+    page.reload()
+    expect(card).to_have_accessible_name("Card (temporarily unavailable)")
+    expect(card).to_be_disabled()
+    expect(transfer).to_be_checked()
+
+
+def test_the_adjustments_of_the_latest_quote_are_listed(page: Page) -> None:
+    def adjusted(route: Route) -> None:
+        quote = route.fetch().json()
+        for option in quote["options"]:
+            option["adjustments"] = [{"kind": "discount", "label": "<b>Sale</b>", "cents": -125}]
+        route.fulfill(json=quote)
+
+    expect(page.locator("#total")).to_contain_text("£")
+    page.route("**/quote", adjusted, times=1)
+    page.locator("#country").select_option("DE")
+    expect(page.locator(".totals div").nth(1)).to_have_text("<b>Sale</b>-£1.25")
+    page.locator("#country").select_option("FR")
+    expect(page.locator(".totals dt")).to_have_text(["Books", "Delivery", "Total"])
+
+
+def test_gift_is_priced_for_its_destination_and_a_late_quote_is_ignored(page: Page, shop: FakeOrchestrator) -> None:
+    page.get_by_label("Ship to a different address").check()
+    expect(page.locator("#country")).to_have_value("United Kingdom")
+    page.locator("#country").fill("Canada")
+    page.locator("#zip").fill("K1A 0B1")
+    for part, value in {"name": "Jan Roth", "street": "Ring 1", "zip": "50667", "city": "Köln"}.items():
+        page.locator(f"#ship-{part}").fill(value)
+    country = page.locator("#ship-country")
+    expect(country.locator("option")).to_have_text(["Choose…", "United Kingdom", "France", "Germany"])
+    expect(page.locator("#total")).to_have_text("£14.90")
+    held: list[Route] = []
+    page.route("**/quote", lambda route: held.append(route), times=1)  # noqa: PLW0108 - Playwright needs a function
+    with page.expect_request("**/quote"):
+        country.select_option("FR")
+    expect(hook(page, "submit-button")).to_be_disabled()
+    country.select_option("DE")
+    expect(page.locator("#total-note")).to_have_text("Includes £1.28 tax (7%).")
+    held[0].continue_()
+    page.get_by_label("Courier").check()
+    press(page)
+    expect(hook(page, "alert-error")).to_contain_text("This delivery option is not available for your country.")
+    page.get_by_role("radio", name="Post").check()
+    expect(page.locator("#total-note")).to_have_text("Includes £1.28 tax (7%).")
+    reason = ("field_invalid", "The street is missing.", "/shippingAddress/street")
+    shop.checkout_responses = [(400, refusal("request_invalid", "No.", reason))]
+    press(page)
+    expect(page.locator("#ship-street")).to_have_accessible_description("The street is missing.")
+    (body,) = (posted.body for posted in shop.posted)
+    assert (body["shownTotalCents"], body["shownCurrency"], body["billingAddress"]["country"]) == (
+        1950,
+        "GBP",
+        "Canada",
+    )
+    assert (body["shippingAddress"]["name"], body["shippingAddress"]["country"]) == ("Jan Roth", "DE")
+
+
+def test_collection_needs_no_address_and_says_where_and_when(page: Page, shop: FakeOrchestrator) -> None:
+    shop.order_states = [billed("due", "onCollection", amountCents=1200)]
+    expect(page.get_by_label("Pay on collection")).to_be_disabled()
+    page.get_by_role("radio", name="Collection free").check()
+    page.get_by_label("Pay on collection").check()
+    expect(page.get_by_label("Street")).to_be_hidden()
+    press(page)
+    facts = ["£12.00", re.compile("4 Mill Lane"), "1 Jul 2027, 12:30 BST"]
+    expect(hook(page, "bill").locator("dd")).to_have_text(facts)
+    body = shop.posted[0].body
+    assert (body["paymentMethod"], body["shownTotalCents"]) == ("onCollection", 1200)
+    assert not body.keys() & {"billingAddress", "creditCard", "bankAccount"}
+
+
+def test_a_pause_replaces_the_checkout_and_keeps_the_basket(page: Page, shop: FakeOrchestrator) -> None:
+    shop.settings = PAUSED
+    shop.checkout_responses = [(409, refusal("orders_paused", PAUSED.pause.notice))]
+    press(page)
+    expect(hook(page, "alert-error")).to_contain_text("Nothing was ordered")
+    expect(page.locator("#pause")).to_have_text("Online orders are paused. Back on <b>Monday</b>.")
+    expect(page.get_by_text("Your basket is kept")).to_be_visible()
+    expect(hook(page, "submit-button")).to_be_hidden()
+
+    shop.settings = SETTINGS
+    page.reload()
+    expect(hook(page, "submit-button")).to_be_visible()
+    expect(page.locator("#pause")).to_be_hidden()
+    expect(page.locator(".line-title")).to_have_text("Book A")
+
+
+def test_an_unpaid_order_is_not_given_up_for_one_that_a_pause_would_refuse(
+    page: Page, url: str, shop: FakeOrchestrator
+) -> None:
+    order_and_come_back(page)
+    add(page, url, "book-a")
+    hook(page, "terms-accepted").check()
+    press(page)
+    shop.settings, shop.cancelled = PAUSED, WITHDRAWN
+    page.get_by_role("button", name="Replace my unpaid order").click()
+    expect(hook(page, "alert-error")).to_contain_text("Online orders are paused.")
+    expect(page.get_by_role("link", name="Pay now")).to_be_visible()
+    assert shop.order_states == [DUE]

@@ -1,0 +1,145 @@
+"""The Compose deployment approves orders, and loses none when containers are stopped or killed."""
+
+import json
+from collections import Counter
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pytest
+
+from tests.deploy.compose.compose import BUILD_TIMEOUT_S, Compose, docker, docker_logs, is_ready
+from tests.deploy.compose.customers import CLIENTS, DB_NODES, PLENTY, bookstore, checkout, customers, stock
+from tests.support.waiting import eventually
+
+pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
+
+ORDER_QUEUE = "127.0.0.1:16071,127.0.0.1:16072,127.0.0.1:16073"
+
+LARGEST_DIFFERENCE = """
+from suggestions.model import fetch
+from suggestions.query_encoder import open_encoder
+
+texts = ["Dune by Frank Herbert. A desert planet.", "naïve café 東京", "", "word " * 300]
+ours, theirs = (open_encoder(kind, fetch()).encode(texts) for kind in ("numpy", "sentence-transformers"))
+print(max(abs(a - b) for left, right in zip(ours, theirs, strict=True) for a, b in zip(left, right, strict=True)))
+"""
+
+
+def test_an_order_is_approved(compose: Compose) -> None:
+    assert checkout("Book A")["status"] == "Order Approved"
+
+
+def test_a_shopkeeper_sells_a_new_book_and_packs_it_from_the_host(
+    compose: Compose, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Follows the steps in docs/containers.md."""
+    docker("cp", f"{compose.container('orchestrator')}:/run/secrets/order_id_key", str(tmp_path))
+    (tmp_path / "order_id_key").chmod(0o600)
+    monkeypatch.setenv("ORDER_ID_KEY_FILE", str(tmp_path / "order_id_key"))
+    (tmp_path / "books.csv").write_text("Title,Price,Copies\nA New Book,12.50,3\n")
+    books = ("books", "--nodes", DB_NODES)
+    orders = ("--data-dir", str(tmp_path), "orders", "--nodes", ORDER_QUEUE)
+    assert "1 new" in bookstore(*books, "import", str(tmp_path / "books.csv"), "--yes")
+    assert checkout("A New Book")["status"] == "Order Approved"
+    assert "A New Book" in bookstore(*orders, "list", "--unsent", "--title", "new book")
+    assert "packing slips are ready" in bookstore(*orders, "pack")
+    bookstore(*orders, "export", str(tmp_path / "orders.csv"), "--sent")
+    assert "A New Book" in (tmp_path / "orders.csv").read_text()
+    assert "erased" in bookstore(*orders, "erase", "ada.lovelace@example.com")
+    bookstore(*books, "remove", "A New Book")
+
+
+@pytest.mark.parametrize("service", ["fraud_detection", "suggestions"])
+def test_the_callers_of_generative_ai_have_root_certificates(compose: Compose, service: str) -> None:
+    roots = "import ssl; print(ssl.create_default_context().get_ca_certs())"
+    assert "Google Trust Services" in compose("exec", "-T", service, "python", "-c", roots)
+
+
+def test_both_encoders_give_the_same_vectors(compose: Compose) -> None:
+    difference = compose("exec", "-T", "suggestions", "python", "-c", LARGEST_DIFFERENCE, timeout_s=300)
+    assert float(difference) < 2e-6
+
+
+SERVICES_BYTES_MAX = 700_000_000
+HAS_TORCH = "import importlib.util; print(importlib.util.find_spec('torch') is not None)"
+
+
+def test_only_the_suggestions_image_contains_torch(compose: Compose) -> None:
+    assert compose("exec", "-T", "suggestions", "python", "-c", HAS_TORCH).strip() == "True"
+    others = {name: it["Config"]["Image"] for name, it in compose.inspect().items() if name != "suggestions"}
+    assert "bookstore-suggestions" not in others.values()
+    assert compose("exec", "-T", "order_queue_1", "python", "-c", HAS_TORCH).strip() == "False"
+    assert int(docker("image", "inspect", "--format", "{{.Size}}", others["order_queue_1"])) < SERVICES_BYTES_MAX
+
+
+def test_the_load_generator_reports_its_throughput(compose: Compose) -> None:
+    load = ("--profile", "load")
+    try:
+        compose(*load, "up", "--detach", "--build", "--no-deps", "load", timeout_s=BUILD_TIMEOUT_S)
+        container = compose(*load, "ps", "--quiet", "load").strip()
+        eventually(lambda: bool(docker("logs", container)), "the load generator reports", 120)
+        figures = json.loads(docker("logs", container).splitlines()[0])
+    finally:
+        compose(*load, "rm", "--stop", "--force", "load")
+    assert figures["orders_per_s"] > 0
+    assert figures["errors"] == 0
+
+
+def test_a_killed_node_of_each_cluster_is_survived(compose: Compose) -> None:
+    for node in ("order_queue_1", "order_executor_1", "db-node1"):
+        compose("kill", node)
+        assert checkout("Book B")["status"] == "Order Approved"
+        compose("start", node)
+
+
+STOPPED = (
+    "transaction_verification",
+    "fraud_detection",
+    "suggestions",
+    "payment-service",
+    "order_queue_2",
+    "order_executor_2",
+    "db-node2",
+    "postgres",
+)
+
+
+@pytest.mark.parametrize("service", STOPPED)
+def test_a_service_that_is_stopped_under_load_exits_in_time_and_loses_nothing(compose: Compose, service: str) -> None:
+    container = compose.container(service)
+    with customers("The Great Gatsby") as ordering:
+        compose("stop", service, timeout_s=300)
+        (stopped,) = json.loads(docker("inspect", container))
+        compose("start", service)
+        ordering.wait_for(2 * CLIENTS)
+    # Exit code 137 would mean that Docker sent SIGKILL after the 10 s grace period.
+    assert stopped["State"]["ExitCode"] == 0
+    assert stock("The Great Gatsby") == PLENTY - len(set(ordering.order_ids))
+
+
+def test_a_stopped_orchestrator_has_responded_to_every_request(compose: Compose) -> None:
+    orchestrator = compose.container("orchestrator")
+    # Ignore older log lines: earlier tests killed the orchestrator or made it reject requests.
+    began = datetime.now(UTC).isoformat()
+    with customers("Harry Potter") as ordering:
+        # Docker gives the container only 10 s to stop. The timeout is much longer in case the Docker engine is busy.
+        compose("stop", "orchestrator", timeout_s=300)
+        (stopped,) = json.loads(docker("inspect", orchestrator))
+        logged = [json.loads(line) for line in docker_logs(orchestrator, "--since", began)]
+        compose("start", "orchestrator")
+        ordering.wait_for(2 * CLIENTS)
+    assert stopped["State"]["ExitCode"] == 0
+    received, responded = (
+        Counter(line["order_id"] for line in logged if line["event"] == event and line["order_id"])
+        for event in ("request received", "response sent")
+    )
+    assert received == responded
+    assert not [line for line in logged if line.get("order_id") and line.get("status", 0) >= 500]
+    assert stock("Harry Potter") == PLENTY - len(set(ordering.order_ids))
+
+
+def test_restart_of_every_container_keeps_the_stock(compose: Compose) -> None:
+    before = stock("Book A")
+    compose("restart", "--timeout", "10", timeout_s=300)
+    eventually(is_ready, "the restarted system is ready", 240)
+    assert stock("Book A") == before

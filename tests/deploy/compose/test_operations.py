@@ -1,0 +1,92 @@
+"""Operator tasks on live containers: status, leadership transfer, snapshots, node replacement and upgrades."""
+
+import pytest
+
+from bookstore.testing.shop_client import CLUSTERS
+from tests.deploy.compose.compose import Compose, docker
+from tests.deploy.compose.customers import CLIENTS, PLENTY, bookstore, checkout, customers, stock
+
+pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
+
+# The first node's port in each cluster, as published on the host's loopback interface.
+FIRST_PORTS = {"order_queue": 16071, "order_executor": 16061, "db_node": 16066}
+PORTS_INSIDE = {"order_queue": 50054, "order_executor": 50051, "db_node": 50052}
+
+
+def cluster(name: str, *action: str) -> str:
+    """Runs `python -m bookstore cluster` on the host."""
+    nodes = ",".join(f"127.0.0.1:{FIRST_PORTS[name] + number}" for number in range(3))
+    return bookstore("cluster", "--nodes", nodes, action[0], name, *action[1:])
+
+
+def leader(name: str) -> str:
+    (line,) = [line for line in cluster(name, "status").splitlines() if " leader " in line]
+    return line.split()[0]
+
+
+@pytest.mark.parametrize("name", FIRST_PORTS)
+def test_status_shows_every_node_and_its_leader(compose: Compose, name: str) -> None:
+    output = cluster(name, "status")
+    assert [node for node in CLUSTERS[name] if node in output] == list(CLUSTERS[name])
+    assert "does not answer" not in output
+    assert leader(name) in CLUSTERS[name]
+
+
+@pytest.mark.parametrize("name", FIRST_PORTS)
+def test_leadership_is_transferred_to_the_named_node(compose: Compose, name: str) -> None:
+    follower = next(node for node in CLUSTERS[name] if node != leader(name))
+    assert f"{follower} leads now" in cluster(name, "transfer", follower)
+    assert leader(name) == follower
+    assert checkout("1984")["status"] == "Order Approved"
+
+
+def test_every_node_takes_a_snapshot(compose: Compose) -> None:
+    assert cluster("db_node", "snapshot").count("a snapshot of the entries up to") == 3
+
+
+@pytest.mark.parametrize("name", FIRST_PORTS)
+def test_a_node_whose_disk_is_lost_is_replaced_while_customers_order(compose: Compose, name: str) -> None:
+    kept_by = leader(name)
+    lost = next(node for node in CLUSTERS[name] if node != kept_by)
+    with customers("Pride and Prejudice") as ordering:
+        compose("rm", "--stop", "--force", lost)
+        # Empty the volume. It cannot be removed, because the chaos container mounts it too.
+        docker("exec", compose.container("chaos"), "sh", "-c", f"rm -rf /full/{lost}/*")
+        join = {"RAFT_JOIN": f"{kept_by}:{PORTS_INSIDE[name]}"}
+        compose("up", "--detach", "--no-deps", lost, settings=join)
+        assert f"{lost} is a voter" in cluster(name, "replace", lost, "--wait", "240")
+        ordering.wait_for(2 * CLIENTS)
+    assert "does not answer" not in cluster(name, "status")
+
+
+def running(compose: Compose) -> dict[str, str]:
+    """Returns the id of each running container, by service."""
+    found = compose.inspect().items()
+    return {service: container["Id"] for service, container in found if container["State"]["Running"]}
+
+
+def test_a_rolling_upgrade_fails_no_order(compose: Compose) -> None:
+    # Simulate an upgrade that adds a service: its certificate volume is empty and owned by root.
+    new_volume = "chown root /granted/lab && rm -r /granted/lab/*"
+    compose("run", "--rm", "--no-deps", "-T", "certificates", "sh", "-c", new_volume)
+    before = running(compose)
+    with customers("To Kill a Mockingbird") as ordering:
+        upgraded = compose.upgrade()
+        assert upgraded.returncode == 0, upgraded.stdout + upgraded.stderr
+        ordering.wait_for(2 * CLIENTS)
+    assert ordering.refused == []
+    assert stock("To Kill a Mockingbird") == PLENTY - len(set(ordering.order_ids))
+    after = running(compose)
+    assert before.keys() == after.keys()
+    docker("exec", after["authority"], "python", "-m", "utils.identity", "show", "/granted/lab")
+    assert compose.inspect()["authority"]["RestartCount"] == 0
+    # The upgrade recreates every container except the chaos container, a test helper that keeps the size-limited
+    # volumes mounted, and the scheduled backups.
+    assert {service for service in before if before[service] == after[service]} == {"chaos", "backups"}
+
+
+def test_an_upgrade_of_an_unknown_service_changes_nothing(compose: Compose) -> None:
+    before = running(compose)
+    refused = compose.upgrade("db-node1", "db-node9")
+    assert (refused.returncode, refused.stderr) == (1, 'No part of the bookstore that runs is "db-node9".\n')
+    assert running(compose) == before

@@ -1,0 +1,91 @@
+"""The result of a run on several machines."""
+
+import enum
+import itertools
+import json
+from collections import Counter
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from tests.faults.chaos.checker import LOSSES, Violation
+from tests.faults.chaos.history import History
+from tests.faults.chaos.live.journal import Deed
+from tests.faults.chaos.verdict import VIOLATIONS_SHOWN_MAX
+
+GAP_S_MAX = 10.0
+IDLE_CORES_MAX = 0.4
+# A run is conclusive only if bills and refunds have flowed, too.
+_REQUIRED = (Deed.PAID, Deed.TRANSFER, Deed.PACKED, Deed.WHOLE_REFUND, Deed.PARTIAL_REFUND)
+
+
+class MachineRule(enum.StrEnum):
+    AUDIT = "the audit is not clean"
+    LOCKED_OUT = "the owner cannot log in to the back office"
+    NOT_RECOVERED = "something has not recovered by itself"
+    RESTORE = "the restored shop differs from the old one"
+
+
+def longest_gap_s(history: History, from_s: float, until_s: float) -> float:
+    """Returns the longest time without a completed order that overlaps the period.
+
+    Unlike tests.faults.chaos.gaps, this also counts the time in which no order was accepted.
+    """
+    opened_at_s = min(exchange.sent_at_s for exchange in history.exchanges)
+    moments = sorted((opened_at_s, *_completed_at_s(history).values(), max(opened_at_s, history.healed_at_s)))
+    return max(end - start for start, end in itertools.pairwise(moments) if start < until_s and end > from_s)
+
+
+def longest_wait_s(history: History, from_s: float, until_s: float) -> float:
+    """Returns the longest time from an order's first request to an outcome within the period."""
+    sent_at_s = {it.key: it.sent_at_s for it in sorted(history.exchanges, key=lambda it: -it.sent_at_s)}
+    waits = (at_s - sent_at_s[key] for key, at_s in _completed_at_s(history).items() if from_s <= at_s <= until_s)
+    return max(waits, default=0.0)
+
+
+def _completed_at_s(history: History) -> dict[str, float]:
+    return {it.key: it.answered_at_s for it in sorted(history.exchanges, key=lambda it: -it.answered_at_s) if it.end}
+
+
+@dataclass(frozen=True)
+class Report:
+    history: History
+    violations: list[Violation]
+    deeds: Counter[str]
+    machines_killed: int
+    idle_cores: float
+    certificate_renewals: int
+
+    @property
+    def longest_gap_s(self) -> float:
+        return longest_gap_s(self.history, 0.0, self.history.healed_at_s)
+
+    def failures(self) -> Iterator[str]:
+        for violation in self.violations[:VIOLATIONS_SHOWN_MAX]:
+            yield f"VIOLATION {violation}"
+        if self.longest_gap_s > GAP_S_MAX:
+            yield f"STALLED: no order completed in {self.longest_gap_s:.1f} s, and {GAP_S_MAX:g} are allowed"
+        if self.idle_cores > IDLE_CORES_MAX:
+            yield f"BUSY: the idle shop takes {self.idle_cores:.2f} core, and {IDLE_CORES_MAX} is allowed"
+        if missing := [deed for deed in _REQUIRED if not self.deeds[deed]]:
+            yield f"INCONCLUSIVE: this never happened: {', '.join(missing)}"
+
+    def lines(self) -> Iterator[str]:
+        """The last line is a JSON object."""
+        for deed, count in self.deeds.most_common():
+            yield f"{count:6} times: {deed}"
+        for phase in self.history.disturbances:
+            period = (self.history, phase.from_s, phase.until_s)
+            gap_s, wait_s = longest_gap_s(*period), longest_wait_s(*period)
+            yield f"longest gap {gap_s:5.1f} s, slowest order {wait_s:5.1f} s: {phase.what}"
+        yield from self.failures()
+        yield json.dumps(
+            {
+                "machines_killed": self.machines_killed,
+                "lost": sum(violation.rule in LOSSES for violation in self.violations),
+                "violations": len(self.violations),
+                "longest_gap_s": round(self.longest_gap_s, 2),
+                "orders": len(self.history.order_ids()),
+                "idle_cores": round(self.idle_cores, 2),
+                "certificate_renewals": self.certificate_renewals,
+            }
+        )

@@ -1,0 +1,196 @@
+"""The shop on the test cluster. It is installed and operated with the commands of deploy/kubernetes/README.md."""
+
+import base64
+import json
+import shutil
+import sys
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+import yaml
+
+from bookstore.launcher.system import DB_NODES, PAYMENT, QUEUE_NODES
+from tests.deploy.compose.compose import BUILD_TIMEOUT_S, ROOT, Compose
+from tests.faults.machines.cluster import CONTROL_ADDRESS, KEYS, STATE, Cluster, is_ready
+from tests.faults.machines.programs import run, unpack_images
+from tests.support.waiting import eventually
+from utils.identity.files import CERTIFICATE, TlsFiles
+from utils.rpc.transport import MutualTls, use_credentials
+from utils.storage.durable_files import write_file
+
+# Maps each StatefulSet that is a Raft cluster to the prefix of its nodes' names.
+CLUSTERS = {
+    "db-node": "db-node",
+    "order-queue": "order_queue_",
+    "order-executor": "order_executor_",
+    "payment": "payment_",
+}
+# With this lifetime, the certificates are renewed under load, every 7.5 minutes.
+CERTIFICATE_HOURS = 0.25
+READY_TIMEOUT_S = 420
+_IMAGES = ("services", "suggestions", "postgres", "frontend")
+_PAYMENT_NODES = ("payment_1", "payment_2", "payment_3")
+# The processes that the run calls directly, as the owner or to collect evidence.
+_HOSTS = {
+    **{node: f"order-queue-{node[-1]}.order-queue:50054" for node in QUEUE_NODES},
+    **{node: f"db-node-{node[-1]}.db-node:50052" for node in DB_NODES},
+    **{node: f"payment-{node[-1]}.payment:50053" for node in _PAYMENT_NODES},
+    "postgres": "postgres:5432",
+}
+_PORTS = {name: port for port, name in enumerate(_HOSTS, 16_000)}
+FORWARDS = {_PORTS[name]: host.replace(":", ".bookstore.svc.cluster.local:") for name, host in _HOSTS.items()}
+_MANIFESTS = STATE / "kubernetes"
+_OVERLAY = _MANIFESTS / "overlays" / "mine"
+_SECRETS = STATE / "authority"
+_OPERATOR = STATE / "operator"
+
+
+def build_images() -> None:
+    """Stands in for `docker push`, because the cluster reaches no registry."""
+    Compose()("build", "secrets", *_IMAGES[1:], timeout_s=BUILD_TIMEOUT_S)
+    unpack_images({f"bookstore-{name}:latest": f"registry.example.org/bookstore-{name}:1" for name in _IMAGES})
+
+
+class Shop:
+    """Provides what the chaos run's Observer needs. `secrets` are variables for `deploy.kubernetes.secrets`."""
+
+    def __init__(self, cluster: Cluster, secrets: Mapping[str, str], settings: Mapping[str, str]) -> None:
+        self._cluster, self._kubectl, self._secrets = cluster, cluster.kubectl, secrets
+        # Every certificate that the operator has had.
+        self.certificates: set[bytes] = set()
+        shutil.copytree(ROOT / "deploy" / "kubernetes", _MANIFESTS)
+        shutil.copytree(_MANIFESTS / "overlays" / "production", _OVERLAY)
+        self._overlay = yaml.safe_load((_OVERLAY / "kustomization.yaml").read_text())
+        lifetime = {
+            "op": "replace",
+            "path": "/spec/template/spec/containers/0/env/0/value",
+            "value": str(CERTIFICATE_HOURS),
+        }
+        self._overlay["patches"].append(
+            {"target": {"kind": "Deployment", "name": "authority"}, "patch": json.dumps([lifetime])}
+        )
+        self._configure(settings)
+
+    def install(self) -> None:
+        self._kubectl("apply", "--filename", _MANIFESTS / "base" / "namespace.yaml")
+        secrets = run(sys.executable, "-m", "deploy.kubernetes.secrets", _SECRETS, **self._secrets)
+        self._kubectl("apply", "--filename=-", stdin=secrets)
+        self._kubectl("apply", "--kustomize", _OVERLAY)
+        self._finish_installation()
+
+    def roll_out(self) -> None:
+        """Changes a setting, which restarts every service as a new image would."""
+        self._configure({"LOG_LEVEL": "INFO"})
+        self._kubectl("apply", "--kustomize", _OVERLAY)
+        self.wait_until_ready()
+
+    def replace_machine(self, worker: str) -> None:
+        """Performs the only manual steps of a run, after `worker` has died for good."""
+        volumes = [it for it in self._cluster.items("persistentvolumes") if it["metadata"]["name"].startswith(worker)]
+        claims = [it["spec"]["claimRef"]["name"] for it in volumes if it["status"]["phase"] == "Bound"]
+        self._kubectl("delete", "persistentvolumeclaims", "--wait=false", *claims)
+        self._kubectl("delete", "pods", "--force", f"--field-selector=spec.nodeName={worker}")
+        self._kubectl("delete", "node", worker)
+        self._cluster.replace(worker)
+        for claim in claims:
+            workload, _, number = claim.removeprefix("data-").rpartition("-")
+            if workload in CLUSTERS:
+                self.command("cluster", "replace", workload.replace("-", "_"), CLUSTERS[workload] + number)
+        if "backups" in claims:
+            self._kubectl("apply", "--kustomize", _OVERLAY)
+        self.wait_until_ready()
+
+    def back_up_and_restore(self) -> None:
+        """Takes a backup off the cluster, deletes the whole shop, and restores it."""
+        backup = STATE / "shop.backup"
+        (pod,) = self.placement()["backups"]
+        assert ".backup" in self._kubectl("exec", pod, "--", "ls"), "the schedule has written no backup"
+        self.command("backup", backup.name, workload="backups")
+        self._kubectl("cp", f"{pod}:/backups/{backup.name}", backup)
+        self._kubectl("delete", "namespace", "bookstore")
+        shutil.rmtree(_SECRETS)
+        restore = (sys.executable, "-m", "deploy.kubernetes.restore", backup, _SECRETS, "--kustomize", _OVERLAY)
+        run(*restore, timeout_s=1_200, **self._secrets, **self._cluster.environment)
+        self._finish_installation()
+
+    def command(self, *arguments: str, workload: str = "operator") -> str:
+        return self._kubectl("exec", f"deployment/{workload}", "--", "bookstore", *arguments)
+
+    def placement(self) -> dict[str, dict[str, str]]:
+        """Returns the ready pods as {workload: {pod: machine}}."""
+        found: dict[str, dict[str, str]] = {}
+        for pod in self._cluster.items("pods"):
+            if is_ready(pod) and "deletionTimestamp" not in pod["metadata"]:
+                found.setdefault(pod["metadata"]["labels"]["app"], {})[pod["metadata"]["name"]] = pod["spec"][
+                    "nodeName"
+                ]
+        return found
+
+    def wait_until_ready(self) -> None:
+        self._wait_for("statefulsets,deployments", (), "")
+
+    def wait_until_moved(self, worker: str) -> None:
+        """Waits until all stateless pods run on other machines. Backups are tied to their volume."""
+        self._wait_for("deployments", ("backups",), worker)
+
+    def renew_certificate(self) -> None:
+        """Copies the operator's current certificate, with which this process calls the clusters."""
+        files = json.loads(self._kubectl("get", "secret", "operator-tls", "--output=json"))["data"]
+        if files[CERTIFICATE] not in self.certificates:
+            self.certificates.add(files[CERTIFICATE])
+            _OPERATOR.mkdir(exist_ok=True)
+            for name, content in files.items():
+                write_file(_OPERATOR / name, base64.b64decode(content), mode=0o600)
+            use_credentials(MutualTls(TlsFiles(_OPERATOR), host="localhost"))
+
+    def address(self, name: str) -> str:
+        return ",".join(f"{CONTROL_ADDRESS}:{_PORTS[node]}" for node in (_PAYMENT_NODES if name == PAYMENT else [name]))
+
+    @property
+    def database_url(self) -> str:
+        return (
+            (_SECRETS / "secrets" / "database_url")
+            .read_text()
+            .strip()
+            .replace("postgres:5432", self.address("postgres"))
+        )
+
+    def logged(self, _name: str) -> tuple[str, ...]:
+        """Kubernetes deletes old logs, so they cannot show the order in which the queue dispatched."""
+        return ()
+
+    def alarms(self) -> Iterator[str]:
+        """Yields the alarms in the logs that the machines still have."""
+        for path in STATE.glob("w*/log/pods/*/*/*.log"):
+            for line in path.read_text(errors="replace").splitlines():
+                if '"event": "alarm: ' in line:
+                    yield line[line.index("{") :]
+
+    def _configure(self, settings: Mapping[str, str]) -> None:
+        generator = next(it for it in self._overlay["configMapGenerator"] if it["name"] == "settings")
+        generator["literals"] += [f"{name}={value}" for name, value in settings.items()]
+        (_OVERLAY / "kustomization.yaml").write_text(yaml.safe_dump(self._overlay))
+
+    def _finish_installation(self) -> None:
+        self._kubectl("create", "secret", "tls", "shop-tls", f"--cert={KEYS / 'all.crt'}", f"--key={KEYS / 'all.key'}")
+        self.wait_until_ready()
+        self._kubectl("apply", "--filename", _MANIFESTS / "joining.yaml")
+        self.renew_certificate()
+
+    def _wait_for(self, kinds: str, exempt: tuple[str, ...], dead_worker: str) -> None:
+        def missing() -> list[str]:
+            placement = self.placement()
+            return [
+                name
+                for workload in self._cluster.items(kinds)
+                if (name := workload["metadata"]["name"]) not in exempt
+                and not _is_complete(workload, [it for it in placement.get(name, {}).values() if it != dead_worker])
+            ]
+
+        eventually(lambda: not missing(), lambda: f"{', '.join(missing())} ready", READY_TIMEOUT_S, pause_s_max=2.0)
+
+
+def _is_complete(workload: Any, machines: list[str]) -> bool:
+    status, wanted = workload["status"], workload["spec"]["replicas"]
+    is_current = status.get("observedGeneration") == workload["metadata"]["generation"]
+    return is_current and status.get("updatedReplicas") == status.get("replicas") == len(machines) == wanted

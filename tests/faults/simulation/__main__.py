@@ -1,0 +1,79 @@
+"""Runs the deterministic simulation of Raft, and its mutation tests.
+
+python -m tests.faults.simulation --seed 7                  run one seed and print its report
+python -m tests.faults.simulation --mutants [NAME ...]      test all or the named mutants, and show what kills each
+python -m tests.faults.simulation --seeds 20000             run until 20000 seeds count, then run scenarios and mutants
+python -m tests.faults.simulation --seeds 200 --new-base    the same for 200 seeds, starting from a random one
+python -m tests.faults.simulation --script lost-vote        tell a scripted run (docs/exercises.md)
+"""
+
+import argparse
+import json
+import secrets
+import sys
+from pathlib import Path
+
+from tests.faults.simulation import campaign, mutation
+from tests.faults.simulation.mutants import MUTANTS
+from tests.faults.simulation.scripts import SCRIPTS, run_script
+from tests.faults.simulation.simulation import Simulation
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(
+        prog="python -m tests.faults.simulation",
+        description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument("--seed", type=int, default=0, help="the seed to run, or the first one with --seeds")
+    parser.add_argument("--seeds", type=int, help="the number of seeds that must have enough activity to count")
+    parser.add_argument("--new-base", action="store_true", help="start from a random seed")
+    parser.add_argument("--mutants", "--planted", nargs="*", metavar="NAME", help="run only mutation tests")
+    parser.add_argument("--script", choices=SCRIPTS, help="tell a scripted run")
+    parser.add_argument("--with", dest="mutant", type=_mutant, metavar="MUTANT", help="run the script with this bug")
+    parser.add_argument("--save", type=Path, metavar="FILE", help="save the script's run as an HTML file")
+    arguments = parser.parse_args()
+    campaign.silence_logs()
+    if arguments.script is not None:
+        return 0 if run_script(arguments.script, arguments.mutant, arguments.save) else 1
+    if arguments.mutant or arguments.save:
+        parser.error("--with and --save need --script")
+    if arguments.mutants is not None:
+        kills = mutation.run_mutants(MUTANTS, arguments.mutants)
+        return 0 if all(kill.is_killed for kill in kills) else 1
+    if arguments.seeds is None and not arguments.new_base:
+        print(Simulation(arguments.seed).run())
+        return 0
+    return _run_all(secrets.randbelow(2**40) if arguments.new_base else arguments.seed, arguments.seeds or 1)
+
+
+def _mutant(name: str) -> mutation.Mutant:
+    for mutant in MUTANTS:
+        if mutant.name == name:
+            return mutant
+    raise argparse.ArgumentTypeError(f"there is no mutant called {name}")
+
+
+def _run_all(first_seed: int, seeds: int) -> int:
+    print(f"base seed {first_seed}", flush=True)
+    findings = campaign.run(first_seed, seeds)
+    for what, count in sorted(findings.totals.items()):
+        print(f"{count:10d} {what}")
+    print(f"{findings}; {findings.tried} seeds run, {findings.cpu_s / findings.tried:.3f} s of CPU each")
+    scenarios = mutation.run_scenarios()
+    kills = mutation.run_mutants(MUTANTS)
+    result = {
+        "seeds": findings.counted,
+        "simulated_hours": round(findings.simulated_s / 3600, 2),
+        "violations": len(findings.failures),
+        "scenarios": scenarios.passed,
+        "planted_bugs": len(kills),
+        "killed": sum(kill.is_killed for kill in kills),
+    }
+    print(json.dumps(result), flush=True)
+    has_passed = not findings.failures and findings.counted >= seeds and not scenarios.failed
+    return 0 if has_passed and all(kill.is_killed for kill in kills) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,97 @@
+"""Runs many seeds on all cores, and prints the progress and every failure."""
+
+import collections
+import dataclasses
+import gc
+import itertools
+import multiprocessing
+import os
+import sys
+import time
+from collections.abc import Iterator
+
+import structlog
+
+from tests.faults.simulation.simulation import Report, Simulation, SimulationFailed
+
+_SEEDS_PER_TASK = 5
+# Workers run without garbage collection, because replacing a worker after a few tasks is a cheaper way to free memory.
+_TASKS_PER_PROCESS = 8
+_PROGRESS_EVERY_S = 10.0
+# A seed with too little activity does not count, so a campaign may need extra seeds. The total is capped at this
+# multiple of the requested number.
+_SEEDS_RUN_PER_COUNTED_MAX = 2
+
+
+@dataclasses.dataclass
+class Findings:
+    counted: int = 0
+    tried: int = 0
+    simulated_s: float = 0.0
+    cpu_s: float = 0.0
+    failures: list[str] = dataclasses.field(default_factory=list)
+    totals: "collections.Counter[str]" = dataclasses.field(default_factory=collections.Counter)
+
+    def add(self, outcome: Report | str) -> None:
+        self.tried += 1
+        if isinstance(outcome, str):
+            self.failures.append(outcome)
+            print(outcome, file=sys.stderr, flush=True)
+            return
+        self.counted += outcome.counts
+        self.simulated_s += outcome.simulated_s
+        self.totals.update(commands=outcome.commands_committed, elections=outcome.elections)
+        self.totals.update(outcome.happened)
+        self.totals.update({f"outcome: {name}": count for name, count in outcome.outcomes.items()})
+        self.totals.update({f"power cut: {name}": count for name, count in outcome.crash_points.items()})
+
+    def __str__(self) -> str:
+        return f"{self.counted} seeds, {self.simulated_s / 3600:.2f} simulated hours, {len(self.failures)} violations"
+
+
+def run(first_seed: int, seeds: int) -> Findings:
+    """Simulates consecutive seeds, starting at `first_seed`, until `seeds` runs have had enough activity to count."""
+    findings = Findings()
+    began = shown = time.monotonic()
+    cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
+    with multiprocessing.Pool(cores, initializer=_prepare_worker, maxtasksperchild=_TASKS_PER_PROCESS) as pool:
+        tasks = itertools.islice(itertools.count(first_seed, _SEEDS_PER_TASK), _tasks_max(seeds))
+        for outcomes, cpu_s in pool.imap_unordered(_run_task, tasks):
+            findings.cpu_s += cpu_s
+            for outcome in outcomes:
+                findings.add(outcome)
+            if time.monotonic() - shown >= _PROGRESS_EVERY_S:
+                shown = time.monotonic()
+                print(f"{shown - began:6.0f} s: {findings}", flush=True)
+            if findings.counted >= seeds:
+                break
+        pool.terminate()
+    return findings
+
+
+def silence_logs() -> None:
+    """Suppresses the nodes' production logs, which would drown out invariant violations."""
+    structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(50))
+
+
+def _prepare_worker() -> None:
+    # On macOS a worker is spawned, not forked, so it inherits no settings.
+    silence_logs()
+    gc.disable()
+
+
+def _tasks_max(seeds: int) -> int:
+    return -(-seeds * _SEEDS_RUN_PER_COUNTED_MAX // _SEEDS_PER_TASK)
+
+
+def _run_task(first_seed: int) -> tuple[list[Report | str], float]:
+    began = time.process_time()
+    return list(_outcomes(first_seed)), time.process_time() - began
+
+
+def _outcomes(first_seed: int) -> Iterator[Report | str]:
+    for seed in range(first_seed, first_seed + _SEEDS_PER_TASK):
+        try:
+            yield Simulation(seed).run()
+        except SimulationFailed as failure:
+            yield str(failure)

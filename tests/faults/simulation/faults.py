@@ -1,0 +1,214 @@
+"""Injects random faults: power failures, restarts, pauses, partitions, unreliable networks and failing disks."""
+
+from collections.abc import Callable, Sequence
+
+from tests.faults.simulation.loop import AFTER_WORK, BEFORE_WORK
+from tests.faults.simulation.network import SimulatedNetwork
+from tests.faults.simulation.node import SimulatedNode, World
+from utils.raft.core.configuration import Remove
+
+_LONGEST_BETWEEN_FAULTS_US = 1_500_000
+_LONGEST_FAULT_US = 1_500_000
+_LONGEST_CONDITIONS_US = 3_000_000
+
+# A power failure can be injected at each disk operation (disk.py), and before and after each storage call.
+CRASH_POINTS = (
+    BEFORE_WORK,
+    AFTER_WORK,
+    *(f"{what} {file}" for what in ("create", "write", "sync", "rename", "remove") for file in ("log", "snapshot")),
+    "sync names",
+)
+
+
+class Faults:
+    def __init__(self, world: World, network: SimulatedNetwork, nodes: Sequence[SimulatedNode]) -> None:
+        self._world = world
+        self._rng = world.rng
+        self._network = network
+        self._nodes = nodes
+        self._is_over = False
+        self._is_any_replaced = False
+        self._injectors = (
+            self._cut_power_of_one,
+            self._cut_power_at_a_point,
+            self._cut_power_at_a_point,
+            self._cut_power_of_all,
+            self._kill_one,
+            self._shut_one_down,
+            self._stop_one,
+            self._stop_one,
+            self._partition,
+            self._partition,
+            self._break_links,
+            self._clog_links,
+            self._fill_a_disk,
+            self._fail_a_sync,
+            self._add_a_node,
+            self._add_a_node,
+            self._remove_a_node,
+            self._replace_a_node,
+            self._suspect_a_leader,
+        )
+
+    def begin(self) -> None:
+        for node in self._nodes:
+            node.went_down = self._went_down
+        self._change_conditions()
+        self._soon(_LONGEST_BETWEEN_FAULTS_US, self._inject)
+
+    def end(self) -> None:
+        """Repairs all faults and injects no more."""
+        self._is_over = True
+        self._network.heal()
+        self._network.loss = self._network.duplication = 0.0
+        self._network.delay_us_max = 1_000
+        for node in self._nodes:
+            node.sync_us_max = 1_000
+            node.files.is_full = False
+            node.files.cuts_at = node.files.fails_at = None
+            self._revive(node)
+
+    def _inject(self) -> None:
+        if self._is_over:
+            return
+        self._rng.choice(self._injectors)()
+        self._soon(_LONGEST_BETWEEN_FAULTS_US, self._inject)
+
+    def _soon(self, longest_us: int, action: Callable[..., None], *args: object) -> None:
+        self._world.loop.schedule(self._rng.randint(1, longest_us), action, *args)
+
+    def _went_down(self, node: SimulatedNode) -> None:
+        """Schedules the node's restart."""
+        self._soon(1_000 if self._is_over else _LONGEST_FAULT_US, self._revive, node)
+
+    def _revive(self, node: SimulatedNode) -> None:
+        if node.is_spare:
+            return
+        if node.process is None:
+            node.start()
+            self._world.happened["restarts"] += 1
+        elif node.process.is_stopped:
+            node.resume()
+
+    def _victim(self) -> SimulatedNode:
+        """Chooses a node for a fault, with a bias towards leaders."""
+        leaders = [node for node in self._nodes if node.leads]
+        return self._rng.choice(leaders if leaders and self._rng.random() < 0.5 else self._nodes)
+
+    def _change_conditions(self) -> None:
+        """Picks new random loss rates and delays. A delay can outlast an election, so nodes receive stale messages."""
+        if self._is_over:
+            return
+        self._network.loss = self._rng.choice((0.0, 0.01, 0.1, 0.3))
+        self._network.duplication = self._rng.choice((0.0, 0.05, 0.5))
+        self._network.delay_us_max = self._rng.choice((1_000, 10_000, 50_000, 200_000))
+        for node in self._nodes:
+            node.sync_us_max = self._rng.choice((1_000, 20_000, 200_000))
+        self._soon(_LONGEST_CONDITIONS_US, self._change_conditions)
+
+    # Node faults
+
+    def _cut_power_of_one(self) -> None:
+        node = self._victim()
+        if node.process is not None:
+            node.cut_power()
+
+    def _cut_power_of_all(self) -> None:
+        for node in self._nodes:
+            if node.process is not None:
+                node.cut_power()
+
+    def _cut_power_at_a_point(self) -> None:
+        """Schedules a power failure that happens when a node reaches a random crash point."""
+        self._victim().files.cuts_at = self._rng.choice(CRASH_POINTS)
+
+    def _kill_one(self) -> None:
+        node = self._victim()
+        if node.process is not None:
+            node.kill()
+
+    def _shut_one_down(self) -> None:
+        node = self._victim()
+        if node.process is not None and not node.process.is_stopped:
+            node.shut_down()
+
+    def _stop_one(self) -> None:
+        node = self._victim()
+        if node.process is not None:
+            node.stop()
+            self._soon(_LONGEST_FAULT_US, self._revive, node)
+
+    # Membership changes
+
+    def _add_a_node(self) -> None:
+        spares = [node for node in self._nodes if node.is_spare]
+        if spares:
+            spares[0].is_spare = False
+            spares[0].start()
+
+    def _remove_a_node(self) -> None:
+        """Removes a random voter if there are more than three.
+
+        The removed node keeps running, and must not disrupt the cluster.
+        """
+        for leader in [node for node in self._nodes if node.leads]:
+            assert leader.core is not None
+            voters = list(leader.core.configuration.voters)
+            if len(voters) > 3:
+                leader.change_membership(Remove(self._rng.choice(voters)), done=lambda: None)
+
+    def _replace_a_node(self) -> None:
+        """Wipes one node's disk.
+
+        This happens at most once per run, because committed data may not survive the loss of several disks.
+        """
+        if not self._is_any_replaced:
+            self._is_any_replaced = True
+            self._rng.choice([node for node in self._nodes if not node.is_spare]).lose_disk()
+            self._world.happened["lost disks"] += 1
+
+    def _suspect_a_leader(self) -> None:
+        """Makes the followers falsely suspect that their leader is down."""
+        for node in self._nodes:
+            if node.raft is not None and node.core is not None and node.core.leader_id is not None:
+                node.raft._owner.tell(lambda core: core.suspect(core.leader_id or ""))
+
+    # Disk faults
+
+    def _fill_a_disk(self) -> None:
+        node = self._victim()
+        node.files.is_full = True
+        self._soon(_LONGEST_FAULT_US, self._empty_a_disk, node)
+
+    def _empty_a_disk(self, node: SimulatedNode) -> None:
+        node.files.is_full = False
+
+    def _fail_a_sync(self) -> None:
+        self._victim().files.fails_at = self._rng.choice(("sync log", "sync snapshot", "sync names"))
+
+    # Network faults
+
+    def _partition(self) -> None:
+        """Partitions the nodes into two groups. Sometimes one node stays connected to both groups."""
+        nodes = [node.node_id for node in self._nodes]
+        self._rng.shuffle(nodes)
+        cut = self._rng.randint(1, len(nodes) - 1)
+        bridge = self._rng.randint(0, 1)
+        self._network.separate(nodes[:cut], nodes[cut + bridge :])
+        self._soon(_LONGEST_FAULT_US, self._network.heal)
+
+    def _break_links(self) -> None:
+        """Creates one-way partitions on random links."""
+        for sender, recipient in self._some_links():
+            self._network.break_link(sender, recipient)
+        self._soon(_LONGEST_FAULT_US, self._network.heal)
+
+    def _clog_links(self) -> None:
+        """Holds back the messages on random links, and later delivers them in a burst."""
+        for sender, recipient in self._some_links():
+            self._network.clog(sender, recipient)
+        self._soon(_LONGEST_FAULT_US, self._network.heal)
+
+    def _some_links(self) -> list[tuple[str, str]]:
+        pairs = [self._rng.sample(self._nodes, 2) for _ in range(self._rng.randint(1, len(self._nodes)))]
+        return [(sender.node_id, recipient.node_id) for sender, recipient in pairs]

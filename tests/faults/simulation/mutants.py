@@ -1,0 +1,12 @@
+"""All mutants of the Raft implementation."""
+
+from tests.faults.simulation import (
+    mutants_elections,
+    mutants_membership,
+    mutants_replication,
+    mutants_runtime,
+    mutants_storage,
+)
+from tests.faults.simulation.mutation import mutants_in
+
+MUTANTS = mutants_in(mutants_elections, mutants_replication, mutants_membership, mutants_storage, mutants_runtime)

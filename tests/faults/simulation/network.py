@@ -1,0 +1,91 @@
+"""A simulated network that drops, duplicates, delays and reorders messages, with one-way and two-way partitions."""
+
+import random
+import zlib
+from collections.abc import Callable, Collection, Sequence
+
+import msgspec
+
+from tests.faults.simulation.loop import SimulatedLoop
+from utils.raft.core.messages import RaftMessage
+from utils.raft.io.addresses import Addresses
+from utils.raft.io.codec import check_message
+
+_encoder = msgspec.msgpack.Encoder()
+
+
+class SimulatedNetwork:
+    def __init__(self, rng: random.Random, loop: SimulatedLoop, deliver: Callable[[RaftMessage], None]) -> None:
+        self._rng = rng
+        self._loop = loop
+        self._deliver = deliver
+        self._broken_links: set[tuple[str, str]] = set()
+        # The messages held back on each clogged link.
+        self._clogged: dict[tuple[str, str], list[RaftMessage]] = {}
+        self.loss = self.duplication = 0.0
+        self.delay_us_max = 1_000
+        # A checksum of all arrivals, with their times and their order.
+        self.trace = 0
+
+    def send(self, message: RaftMessage) -> None:
+        """Raises ValueError for a message that a real node would reject as invalid, which indicates a bug."""
+        check_message(message)
+        copies = 2 if self.duplication and self._rng.random() < self.duplication else 1
+        for _ in range(copies):
+            if self._rng.random() >= self.loss:
+                # A few messages are delayed for so long that an election can happen before they arrive.
+                late = 20 if self._rng.random() < 0.02 else 1
+                self._loop.schedule(int(self._rng.random() * self.delay_us_max * late) + 100, self._arrive, message)
+
+    def break_link(self, sender: str, recipient: str) -> None:
+        self._broken_links.add((sender, recipient))
+
+    def separate(self, one_side: Collection[str], other_side: Collection[str]) -> None:
+        for one in one_side:
+            for other in other_side:
+                self.break_link(one, other)
+                self.break_link(other, one)
+
+    def clog(self, sender: str, recipient: str) -> None:
+        self._clogged.setdefault((sender, recipient), [])
+
+    def heal(self) -> None:
+        """Restores all links, and delivers the messages that were held back."""
+        self._broken_links.clear()
+        clogged, self._clogged = self._clogged, {}
+        for messages in clogged.values():
+            for message in messages:
+                self._arrive(message)
+
+    def _arrive(self, message: RaftMessage) -> None:
+        link = (message.sender, message.recipient)
+        if link in self._broken_links:
+            return
+        if link in self._clogged:
+            self._clogged[link].append(message)
+            return
+        self.trace = zlib.crc32(_encoder.encode((self._loop.now_us, message)), self.trace)
+        self._deliver(message)
+
+
+class SimulatedTransport:
+    """One node's `utils.raft.io.transport.Transport` on the simulated network."""
+
+    def __init__(self, send: Callable[[RaftMessage], None]) -> None:
+        self._send = send
+
+    def start(self, addresses: Addresses) -> None:
+        """The simulated network routes by node id, so it needs no addresses."""
+
+    def send(self, messages: Sequence[RaftMessage]) -> None:
+        for message in messages:
+            self._send(message)
+
+    def heard(self, peer: str) -> None:
+        """The simulated network has no connections that could hang."""
+
+    def keep(self, peers: Collection[str]) -> None:
+        """There are no connections to close."""
+
+    async def close(self) -> None:
+        """There is nothing to close."""

@@ -1,0 +1,437 @@
+"""A real RaftNode that runs as a process in virtual time, on a simulated disk."""
+
+import asyncio
+import contextlib
+import dataclasses
+import errno
+import random
+from collections import Counter
+from collections.abc import Callable, Collection, Coroutine, Sequence
+from pathlib import Path
+from typing import Any
+
+from tests.faults.simulation.chain import HashChain
+from tests.faults.simulation.disk import SimulatedFiles
+from tests.faults.simulation.durable import Witness, WitnessedStorage
+from tests.faults.simulation.invariants import Invariants, require
+from tests.faults.simulation.loop import Handle, Process, SimulatedLoop
+from tests.faults.simulation.machines import Commands, SimulatedMachine
+from tests.faults.simulation.network import SimulatedNetwork, SimulatedTransport
+from utils.raft.config import RaftConfig
+from utils.raft.core.configuration import AddLearner, Change, Remove
+from utils.raft.core.core import RaftCore
+from utils.raft.core.messages import RaftMessage
+from utils.raft.core.ready import RaftRole, Ready
+from utils.raft.core.replication import CoreLimits
+from utils.raft.errors import (
+    LogDamagedError,
+    NotLeaderError,
+    OutcomeUnknownError,
+    ProposalDroppedError,
+    ProposalRefusedError,
+    RaftError,
+    TransferFailedError,
+)
+from utils.raft.io.frames import read_frame, scan
+from utils.raft.io.log_file import StorageFullError
+from utils.raft.io.node import RaftNode
+from utils.raft.io.storage import FileStorage, StoredState
+
+ELECTION_TIMEOUT_MS = 400
+HEARTBEAT_INTERVAL_MS = 120
+# The limits are small, so that simulated runs reach every limit.
+LIMITS = CoreLimits(
+    entries_per_message=8,
+    bytes_per_message=600,
+    messages_in_flight=3,
+    committed_per_ready=10,
+    bytes_per_chunk=700,
+    busy_entries=1,
+    busy_intervals=2,
+)
+_FILE_BYTES_MAX = 4_000
+_SPACE_BYTES = 1_000
+_DIRECTORY = Path("/raft")
+
+
+@dataclasses.dataclass(frozen=True)
+class World:
+    """The state that all nodes of one simulation run share."""
+
+    rng: random.Random
+    loop: SimulatedLoop
+    invariants: Invariants
+    commands: Commands
+    # The initial voters.
+    node_ids: Sequence[str]
+    snapshot_entries: int
+    snapshot_log_bytes: int
+    nodes: "dict[str, SimulatedNode]" = dataclasses.field(default_factory=dict)
+    # Event counts, by event name.
+    happened: Counter[str] = dataclasses.field(default_factory=Counter)
+
+
+@dataclasses.dataclass
+class _Admission:
+    """Tracks the progress of a node that joins the cluster with an empty disk.
+
+    If the node loses its disk again, it starts over.
+    """
+
+    was_removed: bool
+    was_added: bool = False
+
+    def removed(self) -> None:
+        self.was_removed = True
+
+    def added(self) -> None:
+        self.was_added = True
+
+
+class SimulatedNode:
+    """A node that is running, paused (as by SIGSTOP) or down."""
+
+    def __init__(self, node_id: str, world: World) -> None:
+        self.node_id = node_id
+        self.files = SimulatedFiles()
+        self.witness = Witness(node_id, world.invariants.prefix)
+        # The log that was on this node's disk when the disk was lost.
+        self._lost = HashChain()
+        self.sync_us_max = 1_000
+        # A spare node may join later.
+        self.is_spare = node_id not in world.node_ids
+        # True if the node must join: it is not an initial voter, or it has lost its disk.
+        self._joins = self.is_spare
+        self._admission = _Admission(was_removed=True)
+        self.network: SimulatedNetwork | None = None
+        # Called whenever the node's process exits or crashes.
+        self.went_down: Callable[[SimulatedNode], None] = lambda _: None
+        self.process: Process | None = None
+        self.machine: SimulatedMachine | None = None
+        self.raft: RaftNode | None = None
+        self._world = world
+        self._log = HashChain()
+        self._commit_index = 0
+        self._voters: Collection[str] = ()
+        self._led_term = 0
+
+    @property
+    def core(self) -> RaftCore | None:
+        return self.raft._owner.core if self.raft is not None else None
+
+    @property
+    def durable_logs(self) -> tuple[HashChain, HashChain]:
+        """Returns two logs: the one on the node's current disk, and the one on the disk that the node lost.
+
+        Entries that the node acknowledged before it lost the disk still count as durable.
+        """
+        return self.witness.chain, self._lost
+
+    @property
+    def is_joining(self) -> bool:
+        return self._joins and not self.is_spare and not self._admission.was_added
+
+    @property
+    def leads(self) -> bool:
+        is_awake = self.process is not None and not self.process.is_stopped
+        return is_awake and self.raft is not None and self.raft._owner.leads
+
+    def start(self) -> None:
+        assert self.process is None
+        world = self._world
+        self.process = Process(
+            clock_rate=world.rng.choice((0.7, 0.9, 1.0, 1.0, 1.1, 1.4)),
+            disk_delay_us=lambda: world.rng.randint(1, self.sync_us_max),
+            point=self.files.point,
+            power_failed=self.cut_power,
+            ended=self._ended,
+            join=self._join,
+        )
+        self.machine = SimulatedMachine(
+            world.rng, lambda index, machine: world.invariants.applied(self.node_id, index, machine)
+        )
+        config = RaftConfig(
+            node_id=self.node_id,
+            port=1,
+            peers={node_id: f"{node_id}:1" for node_id in (*world.node_ids, self.node_id)},
+            join=("anybody:1",) if self._joins else (),
+            data_dir="",
+            election_timeout_ms=ELECTION_TIMEOUT_MS,
+            heartbeat_interval_ms=HEARTBEAT_INTERVAL_MS,
+            snapshot_entries=world.snapshot_entries,
+            snapshot_log_bytes=world.snapshot_log_bytes,
+        )
+        self.raft = RaftNode(
+            config,
+            self.machine,
+            storage=WitnessedStorage(self._storage(self.files), self.witness),
+            transport=SimulatedTransport(self._send),
+            random_ticks=world.rng.randint,
+            limits=LIMITS,
+        )
+        self._spawn(self._start(self.raft))
+
+    def kill(self) -> None:
+        """Kills the process. Unsynced writes stay in the page cache, and a later power failure may lose them."""
+        self._drop_process()
+        self.files.kill()
+
+    def cut_power(self) -> None:
+        self._drop_process()
+        self.files.cut_power(self._world.rng)
+
+    def lose_disk(self) -> None:
+        """Replaces the node with a new node that has the same id and an empty disk.
+
+        The new node joins the cluster after the old node has been removed.
+        """
+        if self.process is not None:
+            self._drop_process()
+        self._lost = self.witness.chain
+        self._world.invariants.disk_lost(self.node_id)
+        self.files = SimulatedFiles()
+        self.witness = Witness(self.node_id, self._world.invariants.prefix)
+        self._joins = True
+        self._admission = _Admission(was_removed=False)
+
+    def shut_down(self) -> None:
+        """Shuts down gracefully, as on SIGTERM."""
+        assert self.raft is not None
+        self._spawn(self._stop(self.raft))
+
+    def stop(self) -> None:
+        assert self.process is not None
+        self.process.is_stopped = True
+
+    def resume(self) -> None:
+        """Resumes a paused node. The node handles new client requests before its queued messages."""
+        assert self.process is not None
+        self.process.is_stopped = False
+        self.read()
+        if self.leads:
+            self.propose()
+        self._world.loop.resume(self.process)
+
+    def deliver(self, message: RaftMessage) -> None:
+        process, raft = self.process, self.raft
+        if process is None or raft is None:
+            return
+        if process.is_stopped:
+            process.backlog.append(Handle(raft.receive, ([message],), process.context, 0.0))
+        else:
+            process.context.run(raft.receive, [message])
+
+    # Client requests
+
+    def propose(self) -> None:
+        assert self.raft is not None
+        number, command = self._world.commands.next()
+        term = self.raft.status.term if self._world.rng.random() < 0.2 else None
+        self._spawn(self._propose(self.raft, number, command, term))
+
+    def propose_in_another_term(self) -> None:
+        assert self.raft is not None
+        number, command = self._world.commands.next()
+        self._spawn(self._propose(self.raft, number, command, self.raft.status.term - 1))
+
+    def read(self) -> None:
+        assert self.raft is not None
+        self._spawn(self._read(self.raft))
+
+    def transfer_leadership(self, to: str | None) -> None:
+        assert self.raft is not None
+        self._spawn(self._transfer(self.raft, to))
+
+    def change_membership(self, change: Change, *, done: Callable[[], None]) -> None:
+        """Calls `done()` if the change succeeds."""
+        assert self.raft is not None
+        self._spawn(self._change(self.raft, change, done))
+
+    async def _propose(self, raft: RaftNode, number: int, command: bytes, term: int | None) -> None:
+        invariants = self._world.invariants
+        committed_before = invariants.committed_index
+        try:
+            result = await raft.propose(command, term=term, timeout_s=self._world.rng.choice((0.2, 1.0, 5.0)))
+        except (NotLeaderError, ProposalRefusedError):
+            invariants.check_never_applied(number, "refused")
+        except ProposalDroppedError:
+            invariants.check_never_applied(number, "dropped")
+        except OutcomeUnknownError:
+            invariants.outcomes["unknown"] += 1
+        else:
+            invariants.check_result(number, result, committed_before)
+
+    async def _read(self, raft: RaftNode) -> None:
+        invariants = self._world.invariants
+        committed_before, leads = invariants.committed_index, self.leads
+        try:
+            await raft.read_barrier(timeout_s=self._world.rng.choice((0.2, 1.0, 5.0)), allow_follower=True)
+        except (NotLeaderError, OutcomeUnknownError):
+            invariants.outcomes["read refused"] += 1
+        else:
+            assert self.machine is not None
+            invariants.read_done(self.node_id, raft.status.last_applied, committed_before, leads=leads)
+
+    async def _transfer(self, raft: RaftNode, to: str | None) -> None:
+        term = raft.status.term
+        try:
+            await raft.transfer_leadership(to, timeout_s=5.0)
+        except (NotLeaderError, OutcomeUnknownError, TransferFailedError):
+            return
+        status = raft.status
+        leads = status.role is RaftRole.LEADER and status.term == term
+        require(not leads, "a completed transfer ends leadership", f"{self.node_id} still leads in term {term}")
+        self._world.happened["transfers"] += 1
+
+    async def _change(self, raft: RaftNode, change: Change, done: Callable[[], None]) -> None:
+        with contextlib.suppress(RaftError):
+            await raft.change_membership(change, timeout_s=2.0)
+            self._world.happened[f"membership: {type(change).__name__}"] += 1
+            done()
+
+    async def _join(self) -> None:
+        """Simulates `join_cluster`: keeps asking the leaders to add this node as a learner until the node is added.
+
+        If the node has lost its disk, it is first removed from the cluster, as it would be by an operator.
+        """
+        admission = self._admission
+        while not admission.was_added:
+            for leader in [node for node in self._world.nodes.values() if node.leads]:
+                if admission.was_removed:
+                    leader.change_membership(AddLearner(self.node_id, f"{self.node_id}:1"), done=admission.added)
+                else:
+                    leader.change_membership(Remove(self.node_id), done=admission.removed)
+            await asyncio.sleep(0.5)
+
+    # The lifecycle of the process
+
+    async def _start(self, raft: RaftNode) -> None:
+        self._try_damage()
+        try:
+            await raft.start()
+        except (OSError, StorageFullError):
+            # The storage failed, so the process exits. The fault injector restarts the process later.
+            self.cut_power()
+            return
+        core = raft._owner.core
+        assert core is not None
+        base, entries = core._state.log.base.index, core._state.log
+        self._log.begin_at(base, self._world.invariants.prefix(base))
+        self._log.put(entries.entries_between(base + 1, entries.last_index))
+        self._commit_index = core.commit_index
+        self._voters = core.configuration.voters
+        self._led_term = 0
+        take_ready = core.ready
+
+        def ready() -> Ready | None:
+            taken = take_ready()
+            self._observe(core, taken)
+            return taken
+
+        setattr(core, "ready", ready)  # noqa: B010 wraps a method
+        self._world.happened["starts"] += 1
+
+    async def _stop(self, raft: RaftNode) -> None:
+        await raft.stop()
+        self.kill()
+
+    def _ended(self, status: int, error: BaseException) -> None:
+        del status
+        if isinstance(error, OSError) and error.errno == errno.EIO:
+            self._world.happened["failed syncs"] += 1
+            self.cut_power()
+        else:
+            self._world.loop.failure = error
+
+    def _drop_process(self) -> None:
+        assert self.process is not None
+        self.process.is_alive = False
+        self.process = self.raft = self.machine = None
+        self.went_down(self)
+
+    def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        assert self.process is not None
+        self.process.context.run(self._world.loop.create_task, self._guarded(work))
+
+    async def _guarded(self, work: Coroutine[Any, Any, None]) -> None:
+        try:
+            await work
+        except Exception as error:  # noqa: BLE001 a task would swallow it
+            self._world.loop.failure = error
+
+    def _send(self, message: RaftMessage) -> None:
+        assert self.network is not None
+        self._world.invariants.message_sent(message, self.witness.hard_state)
+        self.network.send(message)
+
+    def _observe(self, core: RaftCore, ready: Ready | None) -> None:
+        invariants, log = self._world.invariants, core._state.log
+        if ready is not None:
+            if ready.snapshot is not None:
+                index = ready.snapshot.last_included_index
+                self._log.begin_at(index, invariants.prefix(index))
+                self._world.happened["snapshots installed"] += 1
+            if ready.entries:
+                self._log.put(ready.entries)
+                invariants.entries_taken(self._log, ready.entries)
+        if log.commit_index != self._commit_index:
+            invariants.committed(self._log, self._commit_index, self._voters, core)
+            self._commit_index = log.commit_index
+        self._voters = log.configuration.voters
+        if core.role is RaftRole.LEADER and self._led_term != core.current_term:
+            self._led_term = core.current_term
+            invariants.elected(self.node_id, core.current_term, self._log, core.configuration.voters)
+
+    # Disk corruption
+
+    def _storage(self, files: SimulatedFiles) -> FileStorage:
+        return FileStorage(
+            _DIRECTORY,
+            cluster_id="simulated",
+            node_id=self.node_id,
+            file_bytes_max=_FILE_BYTES_MAX,
+            space_bytes=_SPACE_BYTES,
+            files=files,
+        )
+
+    def _try_damage(self) -> None:
+        """Flips a bit on a copy of the disk. The storage must detect the corruption, or recover the same state."""
+        if self._world.rng.random() >= 0.1:
+            return
+        clean, damaged = self.files.copy(), self.files.copy()
+        contents = damaged.contents()
+        name = self._world.rng.choice(sorted(contents) or [""])
+        bytes_checked = _bytes_checked(name, contents)
+        if not bytes_checked:
+            return
+        contents[name][self._world.rng.randrange(bytes_checked)] ^= 1 << self._world.rng.randrange(8)
+        try:
+            found = _read(self._storage(damaged))
+        except LogDamagedError:
+            self._world.happened["damages refused"] += 1
+            return
+        require(found == _read(self._storage(clean)), "corrupt data is never served", f"{name} of {self.node_id}")
+
+
+def _read(storage: FileStorage) -> StoredState:
+    state = storage.open()
+    storage.close()
+    return state
+
+
+def _bytes_checked(name: str, contents: dict[str, bytearray]) -> int:
+    """Returns how many leading bytes of the file are safe to corrupt.
+
+    Corruption beyond that point could be mistaken for a torn write.
+    """
+    logs = sorted(other for other in contents if other.startswith("log-") and other.endswith(".raft"))
+    if name.endswith(".new") or not name.endswith(".raft"):
+        return 0
+    data = bytes(contents[name])
+    if name.startswith("snapshot-") or name != logs[-1]:
+        return len(data)
+    header = read_frame(data, 0)
+    assert header is not None
+    found = scan(name, data, header.end, int(name[4:-5]))
+    ends = [header.end, *(frame.end for frame in found.frames)]
+    return ends[-2] if len(ends) > 1 else header.end

@@ -1,0 +1,250 @@
+"""Deterministic simulation of a Raft cluster in virtual time. The same seed always gives the same trace.
+
+The safety phase injects faults while clients propose and read. Then all faults are repaired. In the liveness phase, the
+nodes must elect a leader, commit new commands and converge to the same state.
+"""
+
+import contextlib
+import dataclasses
+import gc
+import random
+from collections import Counter
+from collections.abc import Iterator
+from unittest import mock
+
+from tests.faults.simulation.faults import Faults
+from tests.faults.simulation.invariants import Invariants
+from tests.faults.simulation.loop import SimulatedLoop, end_process, join_cluster
+from tests.faults.simulation.machines import Commands
+from tests.faults.simulation.network import SimulatedNetwork
+from tests.faults.simulation.node import ELECTION_TIMEOUT_MS, SimulatedNode, World
+from utils.raft.core.messages import RaftMessage
+from utils.raft.io import (
+    applier as applier_module,
+    node as node_module,
+    owner as owner_module,
+    writer as writer_module,
+)
+
+# The safety phase ends when the run has had enough activity to be meaningful, or when the phase reaches its maximum
+# length.
+SAFETY_PHASE_US = 5_500_000
+SAFETY_PHASE_US_MAX = 15_000_000
+LIVENESS_PHASE_US = 3_000_000
+_JOINING_US_MAX = 10_000_000
+_LONGEST_BETWEEN_REQUESTS_US = 50_000
+
+COMMITTED_MIN = 100
+ELECTIONS_MIN = 2
+RESTARTS_MIN = 1
+
+
+class SimulationFailed(AssertionError):
+    """A failed run. The message has the seed and the command that replays the run."""
+
+    def __init__(self, seed: int, time_us: int, why: BaseException) -> None:
+        super().__init__(
+            f"seed {seed} failed at {time_us / 1e6:.3f} s: {type(why).__name__}: {why}\n"
+            f"replay it with: python -m tests.faults.simulation --seed {seed}"
+        )
+        self.seed = seed
+
+
+@dataclasses.dataclass(frozen=True)
+class Report:
+    """Statistics of a run. All except `trace` and `simulated_s` cover only the safety phase."""
+
+    seed: int
+    nodes: int
+    commands_committed: int
+    elections: int
+    happened: dict[str, int]
+    outcomes: dict[str, int]
+    crash_points: dict[str, int]
+    trace: int = 0
+    simulated_s: float = 0.0
+
+    @property
+    def counts(self) -> bool:
+        """True if the run had enough commits, elections and restarts to be a meaningful test."""
+        return (
+            self.commands_committed >= COMMITTED_MIN
+            and self.elections >= ELECTIONS_MIN
+            and self.happened.get("restarts", 0) >= RESTARTS_MIN
+        )
+
+
+class Simulation:
+    def __init__(self, seed: int) -> None:
+        self._seed = seed
+        self._rng = rng = random.Random(seed)
+        self._loop = SimulatedLoop()
+        self._is_healed = self._is_quiet = False
+        node_ids = [f"node_{number}" for number in range(1, rng.choice((3, 3, 3, 5)) + 1)]
+        self.invariants = Invariants(lambda: {node_id: node.durable_logs for node_id, node in self.nodes.items()})
+        self.world = World(
+            rng,
+            self._loop,
+            self.invariants,
+            Commands(rng),
+            node_ids,
+            snapshot_entries=rng.choice((10, 30, 100)),
+            snapshot_log_bytes=rng.choice((2_000, 100_000)),
+        )
+        self.nodes = self.world.nodes
+        for node_id in (*node_ids, "spare_1", "spare_2"):
+            self.nodes[node_id] = SimulatedNode(node_id, self.world)
+        self._network = SimulatedNetwork(rng, self._loop, self._deliver)
+        self._faults = Faults(self.world, self._network, list(self.nodes.values()))
+
+    def run(self) -> Report:
+        """Runs the simulation, and raises SimulationFailed if the run fails."""
+        try:
+            with without_garbage_collection(), processes_that_can_end():
+                for node in self.nodes.values():
+                    node.network = self._network
+                    if not node.is_spare:
+                        node.start()
+                self._faults.begin()
+                self._keep_requesting()
+                self._run_for(SAFETY_PHASE_US)
+                while not (report := self._report()).counts and self._loop.now_us < SAFETY_PHASE_US_MAX:
+                    self._run_for(SAFETY_PHASE_US // 7)
+                self._is_healed = True
+                self._faults.end()
+                self._live()
+        # Every failure must report the seed, whether an invariant was violated or the core crashed.
+        except Exception as error:
+            raise SimulationFailed(self._seed, self._loop.now_us, error) from error
+        return dataclasses.replace(report, trace=self._network.trace, simulated_s=self._loop.now_us / 1e6)
+
+    def _report(self) -> Report:
+        return Report(
+            seed=self._seed,
+            nodes=len(self.world.node_ids),
+            commands_committed=self.invariants.commands_committed,
+            elections=self.invariants.elections,
+            happened=dict(self.world.happened),
+            outcomes=dict(self.invariants.outcomes),
+            crash_points=dict(sum((node.files.cuts for node in self.nodes.values()), start=Counter())),
+        )
+
+    def _live(self) -> None:
+        """Checks liveness under load: new commands must commit, and every member must catch up."""
+        self._wait_for_joins()
+        outcomes = self.invariants.outcomes
+        before = outcomes["result"], outcomes["read"], outcomes["follower read"]
+        self._run_for(LIVENESS_PHASE_US // 2)
+        half_time_index = self.invariants.committed_index
+        self._run_for(LIVENESS_PHASE_US // 2)
+        assert outcomes["result"] > before[0], "no command was committed after the faults ended"
+        assert outcomes["read"] > before[1], "no read succeeded after the faults ended"
+        assert outcomes["follower read"] > before[2], "no follower served a read after the faults ended"
+        for node in self._members():
+            assert node.raft is not None
+            applied = node.raft.status.last_applied
+            assert applied >= half_time_index, f"{node.node_id} applied {applied} of {half_time_index} entries"
+        self._transfer_leadership()
+        self._converge()
+
+    def _wait_for_joins(self) -> None:
+        end_us = self._loop.now_us + _JOINING_US_MAX
+        while joining := [node.node_id for node in self.nodes.values() if node.is_joining]:
+            assert self._loop.now_us < end_us, f"{joining} could not join after the faults ended"
+            self._run_for(LIVENESS_PHASE_US // 10)
+
+    def _transfer_leadership(self) -> None:
+        """Checks that, without faults, a leadership transfer completes within an election timeout."""
+        leader = self._leader()
+        assert leader.core is not None
+        voters = [node_id for node_id in leader.core.configuration.voters if node_id != leader.node_id]
+        target = self.nodes[self._rng.choice(voters)]
+        leader.transfer_leadership(target.node_id)
+        self._run_for(ELECTION_TIMEOUT_MS * 1_000)
+        assert target.leads, f"{target.node_id} is not the leader after a transfer to it"
+
+    def _leader(self) -> SimulatedNode:
+        [leader] = [node for node in self.nodes.values() if node.raft is not None and node.raft.status.ready]
+        return leader
+
+    def _members(self) -> list[SimulatedNode]:
+        """Returns the members in the leader's configuration."""
+        core = self._leader().core
+        assert core is not None
+        return [self.nodes[node_id] for node_id in core.configuration.members]
+
+    def _converge(self) -> None:
+        """Stops the clients, and checks that all members converge to the same state."""
+        self._is_quiet = True
+        self._run_for(LIVENESS_PHASE_US // 4)
+        for node in self._members():
+            assert node.raft is not None
+            assert node.machine is not None
+            applied = node.raft.status.last_applied
+            assert applied == self.invariants.committed_index, f"{node.node_id} stays at {applied}"
+            self.invariants.compare_state(node.node_id, applied, node.machine)
+
+    def _keep_requesting(self) -> None:
+        if not self._is_quiet:
+            self._request()
+            self._read_at_a_follower()
+            # Once this run has enough commits, send fewer requests, which leaves more CPU time for other runs.
+            many = self._is_healed or self.invariants.commands_committed > 2 * COMMITTED_MIN
+            longest = _LONGEST_BETWEEN_REQUESTS_US * (5 if many else 1)
+            self._loop.schedule(self._rng.randint(1, longest), self._keep_requesting)
+
+    def _request(self) -> None:
+        """Sends a request to a node that considers itself the leader. That node may already have been deposed."""
+        leaders = [node for node in self.nodes.values() if node.leads]
+        if not leaders:
+            return
+        node = self._rng.choice(leaders)
+        choice = self._rng.random()
+        # Clients send few requests in the liveness phase, so each step sends both a read and a proposal.
+        if choice < 0.2 or self._is_healed:
+            node.read()
+        if choice >= 0.26 or self._is_healed:
+            for _ in range(self._rng.randint(1, 4)):
+                node.propose()
+        elif 0.2 <= choice < 0.25:
+            node.propose_in_another_term()
+        elif choice >= 0.25:
+            node.transfer_leadership(self._rng.choice((None, *self.nodes)))
+
+    def _read_at_a_follower(self) -> None:
+        """Sends a read to any node that is awake and does not lead. It may be partitioned, joining or removed."""
+        awake = [node for node in self.nodes.values() if node.process is not None and not node.process.is_stopped]
+        followers = [node for node in awake if not node.leads]
+        if followers and (self._is_healed or self._rng.random() < 0.3):
+            self._rng.choice(followers).read()
+
+    def _deliver(self, message: RaftMessage) -> None:
+        self.nodes[message.recipient].deliver(message)
+
+    def _run_for(self, duration_us: int) -> None:
+        self._loop.run_until(self._loop.now_us + duration_us)
+
+
+@contextlib.contextmanager
+def without_garbage_collection() -> Iterator[None]:
+    """Disables garbage collection, because it is slow and nondeterministic.
+
+    The collector takes a quarter of the run time, and finalizes coroutines at unpredictable moments.
+    """
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if was_enabled:
+            gc.enable()
+
+
+@contextlib.contextmanager
+def processes_that_can_end() -> Iterator[None]:
+    """Patches `end_process` to stop only the simulated process. Patches `join_cluster` to avoid the real network."""
+    with contextlib.ExitStack() as stack:
+        for module in (applier_module, node_module, owner_module, writer_module):
+            stack.enter_context(mock.patch.object(module, "end_process", end_process))
+        stack.enter_context(mock.patch.object(node_module, "join_cluster", join_cluster))
+        yield

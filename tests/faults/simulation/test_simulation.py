@@ -1,0 +1,69 @@
+"""The short simulation that runs with every test suite."""
+
+import subprocess
+import sys
+
+import pytest
+
+from tests.faults.simulation.faults import CRASH_POINTS
+from tests.faults.simulation.node import ELECTION_TIMEOUT_MS
+from tests.faults.simulation.simulation import Report, Simulation, SimulationFailed
+from tests.unit.raft.scenarios.stage import Stage
+
+FIRST_SEED = 100
+SEEDS_THAT_COUNT = 25
+# Some events are rare: only one seed in twenty has a dropped proposal.
+SEEDS_RUN_MAX = 200
+
+
+def test_the_invariants_hold_under_random_faults() -> None:
+    """Runs seeds until enough simulations have been meaningful, and every required kind of event has occurred."""
+    counted: list[Report] = []
+    for seed in range(FIRST_SEED, FIRST_SEED + SEEDS_RUN_MAX):
+        report = Simulation(seed).run()
+        if report.counts:
+            counted.append(report)
+        if len(counted) >= SEEDS_THAT_COUNT and not _missed(counted):
+            return
+    pytest.fail(f"{len(counted)} of {SEEDS_RUN_MAX} seeds count; events that never occurred: {_missed(counted)}")
+
+
+def _missed(reports: list[Report]) -> list[str]:
+    """Returns the required kinds of event that occurred in none of the runs."""
+    events = ("snapshots installed", "transfers", "damages refused", "failed syncs", "lost disks", "membership: Remove")
+    outcomes = ("result", "read", "follower read", "dropped", "unknown", "refused")
+    missed = [event for event in events if not any(report.happened.get(event) for report in reports)]
+    missed += [f"outcome {outcome}" for outcome in outcomes if not any(r.outcomes.get(outcome) for r in reports)]
+    missed += [f"{nodes} nodes" for nodes in (3, 5) if not any(report.nodes == nodes for report in reports)]
+    points = [point for point in CRASH_POINTS if not any(report.crash_points.get(point) for report in reports)]
+    return missed + (points if len(points) >= len(CRASH_POINTS) // 3 else [])
+
+
+def test_the_same_seed_leaves_the_same_trace() -> None:
+    first = Simulation(7).run()
+    assert Simulation(7).run() == first
+    assert Simulation(8).run().trace != first.trace
+    # The trace must also be the same in another process, where string hashes differ.
+    code = "from tests.faults.simulation.simulation import Simulation; print(Simulation(7).run().trace)"
+    other = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=60, check=True)
+    assert int(other.stdout.split()[-1]) == first.trace
+
+
+def test_a_failure_reports_its_seed_and_the_command_that_replays_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("utils.raft.core.log.RaftLog.is_candidate_up_to_date", lambda *_: True)
+    with pytest.raises(SimulationFailed, match=r"replay it with: python -m tests.faults.simulation --seed \d+"):
+        _run_seeds(SEEDS_RUN_MAX)
+
+
+def _run_seeds(seeds: int) -> None:
+    for seed in range(seeds):
+        Simulation(seed).run()
+
+
+def test_a_leader_transfers_leadership_before_it_shuts_down() -> None:
+    stage = Stage()
+    old = stage.leader()
+    old.shut_down()
+    # The wait is shorter than an election timeout, so only a leadership transfer can produce a leader in time.
+    soon_s = ELECTION_TIMEOUT_MS / 2_000
+    stage.run_while(lambda: not any(other.leads for other in stage.others(old)), seconds_max=soon_s)

@@ -1,7 +1,0 @@
-"""Checks each sentence of an experiment against the services' own logs. It never looks at the lab's recording."""
-
-from tests.lab.sentences import commit, services
-from tests.lab.sentences.checker import check_sentences
-
-# Importing `commit` and `services` registers their checks.
-__all__ = ["check_sentences", "commit", "services"]
