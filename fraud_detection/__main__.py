@@ -4,18 +4,21 @@ import asyncio
 import secrets
 import time
 
-from fraud_detection.config import FraudDetectionConfig
-from fraud_detection.detector import Detector
-from fraud_detection.fingerprint import Fingerprints
-from fraud_detection.servicer import FraudDetectionServicer
-from utils.config import from_environment
-from utils.generative_ai.client import open_generative_ai
-from utils.observe.logging import configure_logging
-from utils.pb.fraud_detection_pb2_grpc import add_FraudDetectionServiceServicer_to_server
-from utils.rpc.server import RpcServer
-from utils.rpc.service import run_service
-from utils.verification.events import FRAUD_DETECTION
-from utils.verification.peer import VerificationPeer
+from utils.imports import no_garbage_collection
+
+with no_garbage_collection():
+    from fraud_detection.config import FraudDetectionConfig
+    from fraud_detection.detector import Detector
+    from fraud_detection.fingerprint import Fingerprints
+    from fraud_detection.servicer import FraudDetectionServicer
+    from utils.config import from_environment
+    from utils.generative_ai.client import open_generative_ai
+    from utils.observe.logging import configure_logging
+    from utils.pb.fraud_detection_pb2_grpc import add_FraudDetectionServiceServicer_to_server
+    from utils.rpc.server import RpcServer
+    from utils.rpc.service import run_service
+    from utils.verification.events import FRAUD_DETECTION
+    from utils.verification.peer import VerificationPeer
 
 
 async def main(stopping: asyncio.Event) -> None:

@@ -2,11 +2,14 @@
 
 import asyncio
 
-from frontend.config import FrontendConfig
-from frontend.server import PageServer
-from utils.config import from_environment
-from utils.observe.logging import configure_logging, get_logger
-from utils.rpc.service import run_service
+from utils.imports import no_garbage_collection
+
+with no_garbage_collection():
+    from frontend.config import FrontendConfig
+    from frontend.server import PageServer
+    from utils.config import from_environment
+    from utils.observe.logging import configure_logging, get_logger
+    from utils.rpc.service import run_service
 
 log = get_logger()
 

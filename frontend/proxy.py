@@ -3,10 +3,15 @@
 from pathlib import Path
 from typing import Final
 
-import httpx
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, PlainTextResponse, Response
 from starlette.routing import Route
+
+from utils.imports import hidden
+
+# Without click, httpx skips its own command line.
+with hidden("click"):
+    import httpx
 
 _PATHS: Final = (
     "/",

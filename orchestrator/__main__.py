@@ -4,21 +4,24 @@ import asyncio
 import os
 import threading
 
-from granian.constants import HTTPModes, Interfaces
-from granian.http import HTTP1Settings
-from granian.log import LogLevels
-from granian.server.embed import Server
+from utils.imports import no_garbage_collection
 
-from orchestrator.composition import compose
-from orchestrator.config import OrchestratorConfig
-from orchestrator.deadline import ShutdownDeadline
-from orchestrator.web.edge import Edge
-from orchestrator.web.origins import accept_host_aliases
-from utils import portability
-from utils.config import from_environment
-from utils.observe.logging import configure_logging, get_logger
-from utils.rpc.service import run_service
-from utils.rpc.transport import listen
+with no_garbage_collection():
+    from granian.constants import HTTPModes, Interfaces
+    from granian.http import HTTP1Settings
+    from granian.log import LogLevels
+    from granian.server.embed import Server
+
+    from orchestrator.composition import compose
+    from orchestrator.config import OrchestratorConfig
+    from orchestrator.deadline import ShutdownDeadline
+    from orchestrator.web.edge import Edge
+    from orchestrator.web.origins import accept_host_aliases
+    from utils import portability
+    from utils.config import from_environment
+    from utils.observe.logging import configure_logging, get_logger
+    from utils.rpc.service import run_service
+    from utils.rpc.transport import listen
 
 log = get_logger()
 

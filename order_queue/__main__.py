@@ -2,11 +2,14 @@
 
 import asyncio
 
-from order_queue.config import QueueConfig
-from order_queue.node import QueueNode
-from utils.config import from_environment
-from utils.observe.logging import configure_logging
-from utils.rpc.service import run_service
+from utils.imports import no_garbage_collection
+
+with no_garbage_collection():
+    from order_queue.config import QueueConfig
+    from order_queue.node import QueueNode
+    from utils.config import from_environment
+    from utils.observe.logging import configure_logging
+    from utils.rpc.service import run_service
 
 
 async def main(stopping: asyncio.Event) -> None:

@@ -6,23 +6,26 @@ With RAFT_PEERS, the process is one node of a cluster. Otherwise it runs alone, 
 import asyncio
 from pathlib import Path
 
-from payment.config import PaymentConfig, PaymentNodeConfig, StripeConfig, read_config
-from payment.node import serve_node
-from payment.payments import JOURNAL_FILE, Charge, Payments, open_journal
-from payment.provider_servicer import ProviderServicer
-from payment.rebuild import Rebuild, mark_if_new
-from payment.servicer import PaymentServicer
-from utils.clocks.history import PAYMENT
-from utils.config import from_environment
-from utils.observe.logging import configure_logging
-from utils.pb.billing_pb2_grpc import add_ProviderServiceServicer_to_server
-from utils.pb.payment_pb2_grpc import add_PaymentServiceServicer_to_server
-from utils.raft.io.failure import DISK_FAILED, INVARIANT_BROKEN, end_process
-from utils.rpc.server import RpcServer
-from utils.rpc.service import run_service
-from utils.two_phase_commit.io.journal import JournalledParticipant
-from utils.two_phase_commit.io.process import serve_participant
-from utils.two_phase_commit.participant import Record
+from utils.imports import no_garbage_collection
+
+with no_garbage_collection():
+    from payment.config import PaymentConfig, PaymentNodeConfig, StripeConfig, read_config
+    from payment.node import serve_node
+    from payment.payments import JOURNAL_FILE, Charge, Payments, open_journal
+    from payment.provider_servicer import ProviderServicer
+    from payment.rebuild import Rebuild, mark_if_new
+    from payment.servicer import PaymentServicer
+    from utils.clocks.history import PAYMENT
+    from utils.config import from_environment
+    from utils.observe.logging import configure_logging
+    from utils.pb.billing_pb2_grpc import add_ProviderServiceServicer_to_server
+    from utils.pb.payment_pb2_grpc import add_PaymentServiceServicer_to_server
+    from utils.raft.io.failure import DISK_FAILED, INVARIANT_BROKEN, end_process
+    from utils.rpc.server import RpcServer
+    from utils.rpc.service import run_service
+    from utils.two_phase_commit.io.journal import JournalledParticipant
+    from utils.two_phase_commit.io.process import serve_participant
+    from utils.two_phase_commit.participant import Record
 
 
 async def main(stopping: asyncio.Event) -> None:

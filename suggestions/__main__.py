@@ -4,34 +4,37 @@ import asyncio
 from contextlib import suppress
 from functools import partial
 
-from suggestions.backlog import Backlog
-from suggestions.book_store import BookStore
-from suggestions.book_writer import BookWriter
-from suggestions.catalogue import LiveCatalogue
-from suggestions.chooser import Chooser
-from suggestions.config import SuggestionsConfig
-from suggestions.cover_servicer import CoverServicer
-from suggestions.cover_store import CoverStore
-from suggestions.encoder import MODELS, EncoderError
-from suggestions.indexer import Indexer
-from suggestions.query_encoder import QueryEncoder, find_model, open_encoder
-from suggestions.recommender import Recommender
-from suggestions.searcher import Searcher
-from suggestions.servicer import DiscoveryServicer, SuggestionsServicer
-from suggestions.stock import StockWatcher
-from suggestions.vectoriser import Vectoriser
-from suggestions.vectors import VectorWorker
-from utils.catalogue import sample_books
-from utils.catalogue.covers import ALL_COVERS
-from utils.config import from_environment
-from utils.db_client.client import DatabaseClient
-from utils.generative_ai.client import open_generative_ai
-from utils.observe.logging import configure_logging
-from utils.pb import covers_pb2_grpc, suggestions_pb2_grpc
-from utils.rpc.server import RpcServer
-from utils.rpc.service import run_service
-from utils.verification.events import SUGGESTIONS
-from utils.verification.peer import VerificationPeer
+from utils.imports import no_garbage_collection
+
+with no_garbage_collection():
+    from suggestions.backlog import Backlog
+    from suggestions.book_store import BookStore
+    from suggestions.book_writer import BookWriter
+    from suggestions.catalogue import LiveCatalogue
+    from suggestions.chooser import Chooser
+    from suggestions.config import SuggestionsConfig
+    from suggestions.cover_servicer import CoverServicer
+    from suggestions.cover_store import CoverStore
+    from suggestions.encoder import MODELS, EncoderError
+    from suggestions.indexer import Indexer
+    from suggestions.query_encoder import QueryEncoder, find_model, open_encoder
+    from suggestions.recommender import Recommender
+    from suggestions.searcher import Searcher
+    from suggestions.servicer import DiscoveryServicer, SuggestionsServicer
+    from suggestions.stock import StockWatcher
+    from suggestions.vectoriser import Vectoriser
+    from suggestions.vectors import VectorWorker
+    from utils.catalogue import sample_books
+    from utils.catalogue.covers import ALL_COVERS
+    from utils.config import from_environment
+    from utils.db_client.client import DatabaseClient
+    from utils.generative_ai.client import open_generative_ai
+    from utils.observe.logging import configure_logging
+    from utils.pb import covers_pb2_grpc, suggestions_pb2_grpc
+    from utils.rpc.server import RpcServer
+    from utils.rpc.service import run_service
+    from utils.verification.events import SUGGESTIONS
+    from utils.verification.peer import VerificationPeer
 
 # Semantic search has a separate health-check entry, because orders do not depend on the encoder.
 SEMANTIC_SEARCH = "semantic-search"

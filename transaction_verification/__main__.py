@@ -3,16 +3,19 @@
 import asyncio
 from datetime import UTC, date, datetime
 
-from transaction_verification.config import TransactionVerificationConfig
-from transaction_verification.payment_rules import date_for_cards
-from transaction_verification.servicer import TransactionVerificationServicer
-from utils.config import from_environment
-from utils.observe.logging import configure_logging
-from utils.pb.transaction_verification_pb2_grpc import add_TransactionVerificationServiceServicer_to_server
-from utils.rpc.server import RpcServer
-from utils.rpc.service import run_service
-from utils.verification.events import TRANSACTION_VERIFICATION
-from utils.verification.peer import VerificationPeer
+from utils.imports import no_garbage_collection
+
+with no_garbage_collection():
+    from transaction_verification.config import TransactionVerificationConfig
+    from transaction_verification.payment_rules import date_for_cards
+    from transaction_verification.servicer import TransactionVerificationServicer
+    from utils.config import from_environment
+    from utils.observe.logging import configure_logging
+    from utils.pb.transaction_verification_pb2_grpc import add_TransactionVerificationServiceServicer_to_server
+    from utils.rpc.server import RpcServer
+    from utils.rpc.service import run_service
+    from utils.verification.events import TRANSACTION_VERIFICATION
+    from utils.verification.peer import VerificationPeer
 
 
 def _today() -> date:

@@ -7,18 +7,21 @@ from collections.abc import Callable
 from typing import Final
 from wsgiref.types import WSGIApplication
 
-from granian.constants import HTTPModes, Interfaces
-from granian.http import HTTP1Settings
-from granian.log import LogLevels
-from granian.server.embed import Server
+from utils.imports import no_garbage_collection
 
-from bookstore.back_office.config import BackOfficeConfig
-from bookstore.back_office.gateway import Gateway
-from bookstore.back_office.store import Store
-from utils.config import from_environment
-from utils.observe.logging import configure_logging, get_logger
-from utils.rpc.service import run_service
-from utils.rpc.transport import listen
+with no_garbage_collection():
+    from granian.constants import HTTPModes, Interfaces
+    from granian.http import HTTP1Settings
+    from granian.log import LogLevels
+    from granian.server.embed import Server
+
+    from bookstore.back_office.config import BackOfficeConfig
+    from bookstore.back_office.gateway import Gateway
+    from bookstore.back_office.store import Store
+    from utils.config import from_environment
+    from utils.observe.logging import configure_logging, get_logger
+    from utils.rpc.service import run_service
+    from utils.rpc.transport import listen
 
 log = get_logger()
 

@@ -1,17 +1,17 @@
 """Runs a bookstore on this machine, and manages its books and orders."""
 
 import argparse
-import gc
-import importlib.metadata
+import importlib
 import io
 import os
 import sys
-import tomllib
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from bookstore.cli import hints
 from bookstore.launcher import environment
+from utils.imports import no_garbage_collection
 
 # Each command's module in this package, and its line in --help. Only the chosen module is imported, because importing
 # all of them takes seconds.
@@ -36,13 +36,14 @@ COMMANDS: Final = {
 }
 
 
-def main() -> None:
+def main(words: Sequence[str] | None = None) -> None:
+    """Runs the command in `words`, which are the process's arguments by default."""
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper):
             # Print unencodable characters as question marks instead of failing.
             stream.reconfigure(errors="replace")
-    parser = _command_parser(_chosen_module())
-    arguments, surplus = parser.parse_known_args()
+    parser = _parser()
+    arguments, surplus = parser.parse_known_args(words)
     if surplus:
         parser.error(getattr(arguments, "surplus_message", f"unrecognized arguments: {' '.join(surplus)}"))
     data_directory = arguments.data_dir.resolve()
@@ -69,40 +70,48 @@ def main() -> None:
         sys.exit(f"{error.filename}: {error.strerror}{hint}")
 
 
+class _Commands(argparse._SubParsersAction):  # type: ignore[type-arg]  # noqa: SLF001
+    """Replaces the placeholders that --help lists with the chosen command's real parser."""
+
+    def __call__(self, parser: Any, namespace: Any, values: Any, option_string: str | None = None) -> None:
+        module, _ = COMMANDS[values[0]]
+        environment.prepare()
+        with no_garbage_collection():
+            command = importlib.import_module(f"bookstore.cli.{module}")
+        self.choices.clear()
+        command.add_parser(self)
+        super().__call__(parser, namespace, values, option_string)
+
+
+class _Version(argparse.Action):
+    """Looks up the version only when it is asked for."""
+
+    def __call__(self, parser: argparse.ArgumentParser, *_: Any, **__: Any) -> None:
+        print(f"bookstore {_version()}")
+        parser.exit()
+
+
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog=hints.PROGRAM, description=__doc__)
-    parser.add_argument("--version", action="version", version=f"bookstore {_version()}")
+    parser.add_argument(
+        "--version", action=_Version, nargs=0, default=argparse.SUPPRESS, help="show program's version number and exit"
+    )
     parser.add_argument(
         "--data-dir",
         type=Path,
         default=hints.DATA_DIRECTORY,
         help="where data and logs are (default: %(default)s)",
     )
-    return parser
-
-
-def _chosen_module() -> str:
-    """Parses the arguments up to the command's name."""
-    parser = _parser()
-    commands = parser.add_subparsers(required=True, metavar="command")
-    for name, (module, summary) in COMMANDS.items():
-        commands.add_parser(name, help=summary, add_help=False).set_defaults(module=module)
-    return str(parser.parse_known_args()[0].module)
-
-
-def _command_parser(module: str) -> argparse.ArgumentParser:
-    environment.prepare()
-    # Imports create many objects and almost no garbage, so collecting during them, or at exit, only costs time.
-    gc.disable()
-    command = importlib.import_module(f"bookstore.cli.{module}")
-    gc.freeze()
-    gc.enable()
-    parser = _parser()
-    command.add_parser(parser.add_subparsers(metavar="command"))
+    commands = parser.add_subparsers(action=_Commands, required=True, metavar="command")
+    for name, (_, summary) in COMMANDS.items():
+        commands.add_parser(name, help=summary)
     return parser
 
 
 def _version() -> str:
+    import importlib.metadata  # noqa: PLC0415 - slow, and only --version needs it
+    import tomllib  # noqa: PLC0415
+
     try:
         return importlib.metadata.version("bookstore")
     except importlib.metadata.PackageNotFoundError:

@@ -8,9 +8,7 @@ from pathlib import Path
 from bookstore.launcher.environment import with_own
 from bookstore.launcher.system import PAGE, ProcessSpec
 from utils.config import from_environment, variable
-from utils.identity.authority import Authorities
 from utils.identity.config import TlsConfig
-from utils.identity.distribution import CertificateOwner, distribute
 from utils.identity.permissions import OPERATOR
 from utils.rpc.transport import credentials_from, use_credentials
 
@@ -28,6 +26,8 @@ class Certificates:
     """Stores the certificates and their certificate authority in `directory`."""
 
     def __init__(self, directory: Path, specs: Sequence[ProcessSpec]) -> None:
+        from utils.identity.authority import Authorities  # noqa: PLC0415 - slow, and only TLS needs it
+
         self._directory = directory
         self._authorities = Authorities(directory / "authority")
         self._specs = [spec for spec in specs if spec.probe != "postgres" and spec.name != PAGE]
@@ -39,6 +39,8 @@ class Certificates:
 
     def issue(self) -> None:
         """Issues the certificates that are missing or due for renewal."""
+        from utils.identity.distribution import CertificateOwner, distribute  # noqa: PLC0415
+
         # Each command ends with a Python module name, whose last part is the name of the service.
         names = [f"{spec.command[-1].rpartition('.')[2]}/{spec.name}" for spec in self._specs]
         members = [CertificateOwner.parse(name) for name in (*names, f"{OPERATOR}/{OPERATOR}")]

@@ -21,6 +21,8 @@ RESTART_DELAY_S_MAX = 10.0
 STEADY_AFTER_S = 20.0
 STOP_TIMEOUT_S = 10.0
 PROBE_INTERVAL_S_STARTING = 0.25
+# This applies to a healthy process while others start. Frequent probes would take CPU time from them.
+PROBE_INTERVAL_S_DEGRADED = 2.0
 # An exit or a signal starts a round of probes immediately, so this interval only limits how long a hang goes unnoticed.
 PROBE_INTERVAL_S_STEADY = 10.0
 # This size must be a multiple of the file system's block size, as `cut_beginning` requires.
@@ -175,7 +177,9 @@ class Supervisor:
                 self._on_change()
                 if not healthy:
                     self._probe_now()
-            interval_s = PROBE_INTERVAL_S_STEADY if self.all_healthy else PROBE_INTERVAL_S_STARTING
+            interval_s = PROBE_INTERVAL_S_DEGRADED if healthy else PROBE_INTERVAL_S_STARTING
+            if self.all_healthy:
+                interval_s = PROBE_INTERVAL_S_STEADY
             with contextlib.suppress(TimeoutError):
                 # All probes are due at the same times, so that each process wakes only once for them.
                 async with asyncio.timeout(interval_s - loop.time() % interval_s):

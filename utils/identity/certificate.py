@@ -3,8 +3,6 @@
 from dataclasses import dataclass
 from datetime import datetime
 
-from cryptography import x509
-
 from utils.identity.spiffe import Identity
 
 
@@ -37,6 +35,8 @@ def is_renewal_overdue(not_before: datetime, not_after: datetime, now: datetime)
 
 def read_certificate(pem: bytes) -> Certificate:
     """Parses `pem` without verifying its chain. Raises ValueError if it is malformed or has no valid identity."""
+    from cryptography import x509  # noqa: PLC0415 - slow, and only TLS needs it
+
     certificate = x509.load_pem_x509_certificate(pem)
     try:
         names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value

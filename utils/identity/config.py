@@ -1,9 +1,12 @@
 """Settings for TLS and for the certificate authority."""
 
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from utils.config import ConfigError, variable
-from utils.identity.distribution import CertificateOwner
+
+if TYPE_CHECKING:
+    from utils.identity.distribution import CertificateOwner
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -30,8 +33,10 @@ class AuthorityConfig:
     authority_overlap_hours: float = variable("AUTHORITY_OVERLAP_HOURS", default=1.0, minimum=0, maximum=24 * 30)
 
     @property
-    def owners(self) -> tuple[CertificateOwner, ...]:
+    def owners(self) -> tuple["CertificateOwner", ...]:
         """Raises ConfigError."""
+        from utils.identity.distribution import CertificateOwner  # noqa: PLC0415 - slow, and no service needs it
+
         try:
             return tuple(CertificateOwner.parse(text) for text in self.identities.split())
         except ValueError as error:

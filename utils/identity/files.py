@@ -6,9 +6,6 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 
-from cryptography import x509
-from cryptography.hazmat.primitives.serialization import load_pem_private_key
-
 from utils.config import ConfigError
 from utils.identity.certificate import Certificate, read_certificate
 from utils.observe.logging import get_logger
@@ -74,6 +71,9 @@ class TlsFiles:
         return _stamp(self._trusted), _stamp(self._certificate)
 
     def _read(self) -> TlsMaterial:
+        from cryptography import x509  # noqa: PLC0415 - slow, and only TLS needs it
+        from cryptography.hazmat.primitives.serialization import load_pem_private_key  # noqa: PLC0415
+
         trusted, certificate, key = (self._bytes(name) for name in (TRUSTED, CERTIFICATE, KEY))
         try:
             x509.load_pem_x509_certificates(trusted)

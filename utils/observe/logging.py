@@ -22,12 +22,15 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Any, NamedTuple
 
-import structlog
-
 from utils.config import ConfigError, from_environment, variable
+from utils.imports import hidden
 from utils.observe import log_export, metrics, recording, tracing
 from utils.observe.log_buffer import LogBuffer
 from utils.observe.telemetry import start_telemetry
+
+# Only the console renderer of structlog uses rich.
+with hidden("rich"):
+    import structlog
 
 _MASKED = frozenset({"card", "card_number", "number", "cvv", "iban", "bank_account", "password", "api_key", "secret"})
 _ROUTINE_LEVELS = ("debug", "info")
