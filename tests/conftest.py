@@ -10,6 +10,7 @@ from hypothesis import settings
 
 from bookstore.testing.running import RunningSystem
 from tests.e2e.shop_http import shop_http
+from tests.support.shop import WITHOUT_MODEL
 from tests.support.speed import PATIENCE
 from utils.portability import allow_open_files
 
@@ -70,10 +71,12 @@ def _shares(item: pytest.Item | None, fixture: str) -> bool:
 
 @pytest.fixture(scope="session")
 def system(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Iterator[RunningSystem]:
-    """A bookstore like the one that `make up` starts. A test may kill processes, but orders must work afterwards."""
+    """The bookstore that most tests share. A test may kill processes, but orders must work afterwards."""
     with ExitStack() as running:
         request.config.stash[_RUNNING] = running
-        yield running.enter_context(RunningSystem(tmp_path_factory.mktemp("bookstore"), FIXED_PAYMENT_OUTCOMES))
+        yield running.enter_context(
+            RunningSystem(tmp_path_factory.mktemp("bookstore"), FIXED_PAYMENT_OUTCOMES | WITHOUT_MODEL)
+        )
 
 
 @pytest.fixture(scope="module")

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import os
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -25,6 +26,9 @@ from utils.pb import (
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
 from utils.verification.events import SUGGESTIONS
+
+# Leaves a bookstore with full-text search only. The sample books' vectors would take half of a new shop's CPU time.
+WITHOUT_MODEL = {"EMBEDDER_DIR": os.devnull}
 
 
 def bank_transfer_body(*items: tuple[str, int]) -> dict[str, Any]:
