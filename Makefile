@@ -101,8 +101,17 @@ test-fast: setup ## Runs the tests that start no whole bookstore, for daily work
 check: setup ## Checks style, types, import rules, generated code and the public Python API
 	@$(VENV)/bin/ruff format --check .
 	@$(VENV)/bin/ruff check .
+	@$(MAKE) --no-print-directory -j 3 check-types check-types-macos check-interfaces
+
+.PHONY: check-types check-types-macos check-interfaces
+
+check-types: setup
 	@$(VENV)/bin/mypy
+
+check-types-macos: setup
 	@$(VENV)/bin/mypy --platform darwin --cache-dir .mypy_cache/darwin
+
+check-interfaces: setup
 	@$(VENV)/bin/lint-imports
 	@$(PYTHON) -m utils.pb.generate --check
 	@$(PYTHON) -m tests.support.public_api

@@ -1,5 +1,6 @@
 """Defines the shared fixtures, and sorts and groups the tests for parallel runs."""
 
+import gc
 from collections.abc import Iterator
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
@@ -10,6 +11,7 @@ from hypothesis import settings
 
 from bookstore.testing.running import RunningSystem
 from tests.e2e.shop_http import shop_http
+from tests.support import cheap_apps
 from tests.support.shop import WITHOUT_MODEL
 from tests.support.speed import PATIENCE
 from utils.portability import allow_open_files
@@ -19,6 +21,8 @@ if TYPE_CHECKING:
 
 # Some tests open more connections than macOS's default limit of 256 open files.
 allow_open_files(4_096)
+# With the default of 700 allocations, the garbage collector takes an eighth of the tests' CPU time.
+gc.set_threshold(50_000)
 
 # Makes the simulated payment gateway deterministic: it authorises every card and declines every bank transfer.
 FIXED_PAYMENT_OUTCOMES = {"PAYMENT_CARD_SUCCESS_RATE": "1", "PAYMENT_BANK_SUCCESS_RATE": "0"}
@@ -56,6 +60,11 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
     return (yield)
 
 
+def pytest_collection_finish() -> None:
+    """The test modules live until the end, so the garbage collector need not scan them."""
+    gc.freeze()
+
+
 def _group(item: pytest.Item) -> str:
     if item.nodeid.startswith(FIXED_PORTS):
         return PORTS
@@ -67,6 +76,13 @@ def _shares(item: pytest.Item | None, fixture: str) -> bool:
     if not isinstance(item, pytest.Function) or fixture not in item.fixturenames:
         return False
     return item._fixtureinfo.name2fixturedefs[fixture][-1].baseid == "tests"
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _cheap_apps() -> Iterator[None]:
+    with pytest.MonkeyPatch.context() as patch:
+        cheap_apps.install(patch)
+        yield
 
 
 @pytest.fixture(scope="session")

@@ -6,11 +6,18 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
 
+from axe_playwright_python.base import AXE_SCRIPT
 from playwright.sync_api import Browser, Locator, Page, expect, sync_playwright
 
 from tests.support.needs import needs
 
-_PROGRAMS: Final = ("chromium", "google-chrome", "/Applications/Google Chrome.app/Contents/MacOS/Google Chrome")
+# The headless shell is the same engine without the browser's own interface, and needs half the CPU time.
+_PROGRAMS: Final = (
+    "chromium-headless-shell",
+    "chromium",
+    "google-chrome",
+    "/Applications/Google Chrome.app/Contents/MacOS/Google Chrome",
+)
 CHROMIUM: Final = next(filter(None, map(shutil.which, _PROGRAMS)), None)
 needs_chromium = needs("chromium", is_there=bool(CHROMIUM), otherwise="neither Chromium nor Chrome is installed")
 
@@ -43,6 +50,17 @@ def new_page(browser: Browser, **options: Any) -> Page:
     context = browser.new_context(**options)
     context.set_default_timeout(TIMEOUT_MS)
     return context.new_page()
+
+
+def violations(page: Page, within: str | None = None) -> list[str]:
+    """Returns the rule and location of each accessibility violation that axe finds."""
+    if not page.evaluate("'axe' in window"):
+        page.evaluate(AXE_SCRIPT)
+    return page.evaluate(
+        """async (within) => (await axe.run(within ?? document, { reporter: "no-passes" })).violations
+            .map(({ id, nodes }) => `${id}: ${nodes.flatMap(({ target }) => target).join(", ")}`)""",
+        within,
+    )
 
 
 def hook(page: Page, name: str) -> Locator:

@@ -8,7 +8,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, expect
 
 from bookstore.testing.running import RunningSystem
@@ -19,7 +18,7 @@ from tests.browser.lab.invariants import check_frames
 from tests.browser.lab.logs import Logs
 from tests.browser.lab.saved import frames_of, opened, picture_of, save, steps_of
 from tests.browser.lab.sentences import check_sentences
-from tests.support.chromium import SCREENSHOTS, needs_chromium, new_page
+from tests.support.chromium import SCREENSHOTS, needs_chromium, new_page, violations
 from tests.support.waiting import eventually
 from utils.cluster.topology import NODE_PREFIXES
 
@@ -107,7 +106,7 @@ def test_a_stopped_experiment_says_so_and_its_steps_can_still_be_read(page: Page
     expect(page.locator("#experiment-step")).to_contain_text("are killed")
     expect(page.locator("#order_queue button[data-condition=down]")).to_have_count(2)
     expect(page.locator("#experiment-theory")).to_be_hidden()
-    assert Axe().run(page, context="#experiments").violations_count == 0
+    assert violations(page, "#experiments") == []
     page.get_by_role("button", name="All experiments").click()
     expect(page.locator("#order_queue button[data-condition=up]")).to_have_count(3)
 

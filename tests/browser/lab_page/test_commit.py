@@ -4,12 +4,11 @@ import itertools
 from typing import Any
 
 import pytest
-from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 
 from order_executor.order_clock import COUNTS_PER_EPOCH
 from tests.browser.lab_page.conftest import show_last
-from tests.support.chromium import needs_chromium
+from tests.support.chromium import needs_chromium, violations
 from tests.unit.lab import scenes
 from tests.unit.lab.conftest import CLUSTERS, FakeLab
 from tests.unit.lab.scenes import NEW, OLD, VOTER
@@ -85,7 +84,7 @@ def test_a_projector_shows_one_cluster_with_large_text(page: Page, lab: FakeLab)
     for part in parts:
         expect(page.locator(part)).to_be_in_viewport(ratio=1)
     assert page.locator(f"#{LEADER} .role").evaluate("(role) => parseFloat(getComputedStyle(role).fontSize)") >= 17
-    assert [violation["id"] for violation in Axe().run(page).response["violations"]] == []
+    assert violations(page) == []
     page.get_by_role("button", name="Projector").click()
     expect(page.locator("#clusters > :visible")).to_have_count(3)
 

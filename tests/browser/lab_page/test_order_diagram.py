@@ -3,13 +3,12 @@
 from collections.abc import Iterator
 
 import pytest
-from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, expect
 
 from tests.browser.lab.diagram import check_paths
 from tests.browser.lab_page import order_scenes
 from tests.browser.lab_page.order_scenes import ORDER_ID, Scene
-from tests.support.chromium import SCREENSHOTS, needs_chromium, new_page
+from tests.support.chromium import SCREENSHOTS, needs_chromium, new_page, violations
 from tests.unit.lab.conftest import FakeLab
 
 pytestmark = needs_chromium
@@ -226,7 +225,7 @@ def test_a_selection_marks_the_other_events_by_word_and_shape(page: Page) -> Non
         page.set_viewport_size({"width": width, "height": 900})
         page.screenshot(path=SCREENSHOTS / f"lab-order-{scheme}.png")
         assert page.get_by_role("dialog").evaluate("(dialog) => dialog.scrollWidth <= dialog.clientWidth")
-        assert [violation["id"] for violation in Axe().run(page, "#order-history").response["violations"]] == []
+        assert violations(page, "#order-history") == []
 
     page.get_by_role("button", name="Clear the selection").click()
     expect(relations).to_have_text([""] * len(expected))

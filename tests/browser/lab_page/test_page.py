@@ -1,13 +1,12 @@
 """Tests the lab's page in a real browser, with sample data."""
 
 import pytest
-from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page, expect
 
 from lab.faults.fault import Fault, FaultKind, check, unavailable_faults
 from lab.faults.in_protocols import messages_of
 from tests.browser.lab_page.conftest import SCREENS, go_to, show_last
-from tests.support.chromium import SCREENSHOTS, needs_chromium
+from tests.support.chromium import SCREENSHOTS, needs_chromium, violations
 from tests.support.inside.macos import DARWIN
 from tests.support.waiting import eventually
 from tests.unit.lab import scenes
@@ -58,7 +57,7 @@ def test_every_state_fits_the_screen_and_is_accessible(page: Page, request: pyte
         for scheme in ("light", "dark"):
             page.emulate_media(color_scheme=scheme)
             page.screenshot(path=SCREENSHOTS / f"lab-{reach.__name__}-{screen}-{scheme}.png", full_page=True)
-            assert [violation["id"] for violation in Axe().run(page).response["violations"]] == []
+            assert violations(page) == []
         page.keyboard.press("Escape")
 
 
@@ -86,7 +85,7 @@ def test_faults_that_need_linux_are_shown_as_unavailable(
     expect(disabled.first).to_have_accessible_description("Unavailable: only Linux can drop the packets of a process.")
     SCREENSHOTS.mkdir(parents=True, exist_ok=True)
     page.screenshot(path=SCREENSHOTS / "lab-unavailable-faults.png")
-    assert [violation["id"] for violation in Axe().run(page).response["violations"]] == []
+    assert violations(page) == []
 
 
 def test_everything_works_by_keyboard_and_only_changes_are_drawn(page: Page, lab: FakeLab) -> None:

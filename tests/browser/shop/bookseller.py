@@ -5,8 +5,8 @@ from typing import Final
 
 from playwright.sync_api import Browser, Locator, ViewportSize, expect
 
-from tests.browser.shop.visit import defects_of, violations
-from tests.support.chromium import TIMEOUT_MS, new_page
+from tests.browser.shop.visit import defects_of
+from tests.support.chromium import TIMEOUT_MS, new_page, violations
 from tests.support.waiting import eventually
 
 DESKTOP: Final = ViewportSize(width=1280, height=800)

@@ -21,8 +21,8 @@ from PIL import Image, ImageDraw
 from playwright.sync_api import Browser, Page, expect
 
 from bookstore.testing.running import RunningSystem
-from tests.browser.shop.visit import defects_of, violations
-from tests.support.chromium import TIMEOUT_MS, hook, needs_chromium, new_page, press
+from tests.browser.shop.visit import defects_of
+from tests.support.chromium import TIMEOUT_MS, hook, needs_chromium, new_page, press, violations
 from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer, ReceivedMail
 from tests.support.pseudo_locale import untranslated

@@ -11,8 +11,8 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from bookstore.testing.running import RunningSystem
-from tests.browser.shop.visit import expect_approved, expect_rejected, open_shop, order, shown_total, violations
-from tests.support.chromium import needs_chromium
+from tests.browser.shop.visit import expect_approved, expect_rejected, open_shop, order, shown_total
+from tests.support.chromium import needs_chromium, violations
 
 pytestmark = [pytest.mark.system, needs_chromium]
 

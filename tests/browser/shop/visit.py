@@ -4,7 +4,6 @@ import json
 import re
 from typing import Any, Protocol
 
-from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, Request, expect
 
 from tests.support.chromium import hook, new_page, press
@@ -51,15 +50,6 @@ def defects_of(page: Page) -> list[str]:
     page.on("pageerror", lambda error: defects.append(str(error)))
     page.on("console", lambda message: defects.append(message.text) if "Content Security" in message.text else None)
     return defects
-
-
-def violations(page: Page) -> list[str]:
-    """Returns the rule and location of each accessibility violation that axe finds."""
-    found = Axe().run(page).response["violations"]
-    return [
-        f"{violation['id']}: {', '.join(str(part) for node in violation['nodes'] for part in node['target'])}"
-        for violation in found
-    ]
 
 
 def order(page: Page) -> None:

@@ -5,11 +5,10 @@ from typing import Any
 
 import httpx
 import pytest
-from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, Route, expect
 
 from tests.browser.storefront.visit import opened
-from tests.support.chromium import hook, needs_chromium, new_page
+from tests.support.chromium import hook, needs_chromium, new_page, violations
 from tests.support.logos import logo
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
 from utils.domain.settings import Pause, ShopSettings, Stripe, Texts
@@ -145,7 +144,7 @@ def test_a_shop_s_own_face_fits_and_is_accessible(
     expect(page.get_by_role("banner").get_by_role("link", name=shop.settings.name)).to_be_in_viewport(ratio=1)
     expect(page.get_by_role("link", name="Withdraw from contract here").first).to_be_in_viewport(ratio=1)
     assert page.evaluate("document.documentElement.scrollWidth") <= width
-    assert [violation["id"] for violation in Axe().run(page).response["violations"]] == []
+    assert violations(page) == []
     page.context.close()
 
 

@@ -5,12 +5,11 @@ import json
 
 import msgspec
 import pytest
-from axe_playwright_python.sync_playwright import Axe
 from PIL import Image
 from playwright.sync_api import Browser, Locator, Page, expect
 
 from tests.browser.storefront.visit import opened
-from tests.support.chromium import hook, needs_chromium, new_page, press
+from tests.support.chromium import hook, needs_chromium, new_page, press, violations
 from tests.unit.frontend.fake_catalogue import BOOKS
 from tests.unit.frontend.fake_orchestrator import ORDER_ID, FakeOrchestrator
 from utils.catalogue import CatalogueBook
@@ -107,7 +106,7 @@ def test_a_book_s_page_shares_the_basket_and_follows_the_stock(page: Page, url: 
     expect(page.locator("#in-basket")).to_have_text("1 in your basket")
     page.locator(".editions").get_by_role("button", name="Add Kelp (Paperback, Used) to the basket").click()
     expect(page.locator("#total")).to_have_text("€61.47")
-    assert Axe().run(page).response["violations"] == []
+    assert violations(page) == []
     shop.catalogue = [USED, *BOOKS]
     shop.stock[USED.key] = 1
     expect(page.locator(".buy .stock")).to_have_text("No longer available")

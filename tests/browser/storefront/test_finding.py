@@ -3,12 +3,11 @@
 import re
 import threading
 
-from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Locator, Page, expect
 
 from tests.browser.storefront.test_live_shop import SETTINGS
 from tests.browser.storefront.visit import opened
-from tests.support.chromium import hook, needs_chromium, new_page
+from tests.support.chromium import hook, needs_chromium, new_page, violations
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
 
 pytestmark = needs_chromium
@@ -137,7 +136,7 @@ def test_a_wide_list_has_its_filters_beside_it(browser: Browser, url: str, shop:
     subject.click()
     expect(subject).to_have_attribute("aria-current", "true")
     expect(subject).to_be_focused()
-    assert Axe().run(page).response["violations"] == []
+    assert violations(page) == []
     page.context.close()
 
 

@@ -8,8 +8,8 @@ import pytest
 from msgspec.structs import replace
 from playwright.sync_api import Browser, Page, expect
 
-from tests.browser.shop.visit import defects_of, violations
-from tests.support.chromium import hook, needs_chromium, new_page, press
+from tests.browser.shop.visit import defects_of
+from tests.support.chromium import hook, needs_chromium, new_page, press, violations
 from tests.support.pseudo_locale import pseudo_locale, untranslated
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
 from utils.domain.settings import DeliveryOption, OnCollection, Prepayment, ShopSettings, Stripe

@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 from playwright.sync_api import Browser, Page, Route, expect
 
-from tests.browser.shop.visit import defects_of, violations
+from tests.browser.shop.visit import defects_of
 from tests.browser.storefront.live_shop import (
     DUE,
     PAUSED,
@@ -20,7 +20,7 @@ from tests.browser.storefront.live_shop import (
     live,  # noqa: F401
     order_and_come_back,
 )
-from tests.support.chromium import hook, needs_chromium, new_page, press
+from tests.support.chromium import hook, needs_chromium, new_page, press, violations
 from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator, refusal
 from utils.domain.order import PaymentMethod

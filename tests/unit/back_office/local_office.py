@@ -8,12 +8,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from html.parser import HTMLParser
 from pathlib import Path
-from typing import Any, ClassVar
+from typing import Any
 from unittest import mock
 
-import jinja2
 from flask.testing import FlaskClient
-from jinja2.bccache import Bucket
 from werkzeug.serving import make_server
 from werkzeug.test import TestResponse
 
@@ -92,18 +90,6 @@ class Page(HTMLParser):
         self._words.append(data)
 
 
-class _CompiledTemplates(jinja2.BytecodeCache):
-    """Lets all tests share the compiled templates, because compiling them takes longer than most tests."""
-
-    _code: ClassVar[dict[str, bytes]] = {}
-
-    def load_bytecode(self, bucket: Bucket) -> None:
-        bucket.bytecode_from_string(self._code.get(bucket.key, b""))
-
-    def dump_bytecode(self, bucket: Bucket) -> None:
-        self._code[bucket.key] = bucket.bytecode_to_string()
-
-
 class _Client(FlaskClient):
     def resolve_redirect(self, response: TestResponse, buffered: bool = False) -> TestResponse:
         """A browser sends the form again after a 307. Werkzeug would send only what the view has left unread."""
@@ -124,7 +110,6 @@ class LocalOffice:
             else Store(config.directory, self._clock)
         )
         self.app = create_app(config, shop, self.store)
-        self.app.jinja_env.bytecode_cache = _CompiledTemplates()
         self.app.test_client_class = _Client
         self.client = self.app.test_client()
 
