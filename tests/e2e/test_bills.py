@@ -32,7 +32,7 @@ from bookstore.shop.shop_book import ShopBook
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body
 from tests.support.fake_stripe import FakeStripe, Fault, NotPayable
-from tests.support.shop import executor_leader, leader, stock
+from tests.support.shop import WITHOUT_MODEL, executor_leader, leader, stock
 from tests.support.waiting import eventually
 from utils.domain.bill import REVIEW, Bill, BillState, RefundState
 from utils.domain.order import Address
@@ -173,7 +173,7 @@ def stripe(account: FakeStripe) -> Iterator[FakeStripe]:
 
 @pytest.fixture(scope="module")
 def shop(tmp_path_factory: pytest.TempPathFactory, account: FakeStripe) -> Iterator[LiveShop]:
-    environment = {"BILL_READ_INTERVAL_S": "0.2", "PROVIDER_EVENTS_INTERVAL_S": "0.5"}
+    environment = {"BILL_READ_INTERVAL_S": "0.2", "PROVIDER_EVENTS_INTERVAL_S": "0.5", **WITHOUT_MODEL}
     with (
         RunningSystem(tmp_path_factory.mktemp("live"), environment | account.environment) as system,
         httpx.Client(base_url=system.orchestrator_url, timeout=120, trust_env=False) as http,

@@ -3,8 +3,6 @@
 import io
 import os
 import signal
-import subprocess
-import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -14,6 +12,7 @@ from PIL import Image
 
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body
+from tests.support.command import output_of
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.system
@@ -22,8 +21,7 @@ SHELF = 50
 
 
 def set_cover(system: RunningSystem, *arguments: str) -> str:
-    command = [sys.executable, "-m", "bookstore", "--data-dir", str(system.data_directory), "books", "cover"]
-    return subprocess.check_output([*command, *arguments], text=True, timeout=120)
+    return output_of(system.data_directory, "books", "cover", *arguments)
 
 
 def test_a_shelf_of_covers_loads_and_a_frozen_store_does_not_stop_orders(

@@ -1,10 +1,8 @@
-"""Takes away each outside dependency of a live shop in turn, and reads the cause and the remedy on Today."""
+"""Takes away each outside dependency of a live shop, and reads the cause and the remedy on Today."""
 
 import html
 import re
 import secrets
-import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -13,8 +11,10 @@ import pytest
 
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body
+from tests.support.command import output_of
 from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer
+from tests.support.shop import WITHOUT_MODEL
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.system
@@ -43,10 +43,7 @@ class Owner:
         browser.post(link, data={"csrf_token": token, "password": PASSWORD, "repeated": PASSWORD})
 
     def run(self, *arguments: str, typed: str = "") -> str:
-        command = [sys.executable, "-m", "bookstore", "--data-dir", str(self.system.data_directory), *arguments]
-        done = subprocess.run(command, input=typed, capture_output=True, text=True, check=False, timeout=300)
-        assert done.returncode == 0, done.stderr
-        return done.stdout
+        return output_of(self.system.data_directory, *arguments, typed=typed)
 
     def today(self) -> str:
         section = self.browser.get(self.system.back_office).text.partition('id="attention"')[2]
@@ -54,6 +51,9 @@ class Owner:
 
     def sees(self, *texts: str) -> None:
         eventually(lambda: all(map(self.today().__contains__, texts)), self.today, TIMEOUT_S, pause_s_max=0.5)
+
+    def stops_seeing(self, text: str) -> None:
+        eventually(lambda: text not in self.today(), self.today, TIMEOUT_S, pause_s_max=0.5)
 
     def sees_no_problem(self) -> None:
         self.sees("Nothing needs your attention.")
@@ -93,7 +93,7 @@ def backups(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def owner(tmp_path: Path, stripe: FakeStripe, backups: Path) -> Iterator[Owner]:
-    variables = {"STRIPE_API_BASE": stripe.url, "BACKUP_DIR": str(backups)}
+    variables = {"STRIPE_API_BASE": stripe.url, "BACKUP_DIR": str(backups), "CLUSTER_NODES": "1", **WITHOUT_MODEL}
     with (
         RunningSystem(tmp_path / "shop", variables) as system,
         httpx.Client(timeout=120, trust_env=False) as browser,
@@ -122,25 +122,24 @@ def test_today_names_the_cause_and_the_remedy_of_each_missing_dependency(
     owner.sees("Nothing needs your attention.", "Last backup: ", f", in {backups}/shop-")
     assert owner.unavailable_methods() == []
 
+    # The backup folder is checked only every 10 s, so its outage overlaps the others.
+    backups.rename(unmounted := tmp_path / "unmounted")
     stripe.is_key_revoked = True
     owner.sees("Stripe does not accept the shop's key", "bookstore secrets set STRIPE_SECRET_KEY")
     stripe.heal()
     stripe.is_down = True
     owner.sees("Stripe cannot be reached", "check the server's internet connection")
     stripe.heal()
-    owner.sees_no_problem()
-
-    backups.rename(unmounted := tmp_path / "unmounted")
+    owner.stops_seeing("Stripe")
     owner.sees(f"The backup folder {backups} is missing", "Connect its disk or create it")
     unmounted.rename(backups)
-    owner.sees_no_problem()
 
     mail.stop()
     _, customer = owner.order("prepayment")
     owner.sees("nothing listens at the mail server's host and port", "bookstore secrets set SMTP_URL")
     mail.start()
     mail.wait_for(to=customer, timeout_s=TIMEOUT_S)
-    owner.sees_no_problem()
+    owner.stops_seeing("mail")
 
     owner.run("secrets", "set", "SMTP_URL", typed=mail.url.replace("first-password", "old-password"))
     _, customer = owner.order("prepayment")
@@ -157,5 +156,5 @@ def test_today_names_the_cause_and_the_remedy_of_each_missing_dependency(
     assert stripe.page_refusal in " ".join(mail.wait_for(to=OWNER, subject="attention").text.split())
     eventually(lambda: owner.unavailable_methods() == ["stripe"], "the storefront offers only the transfer")
     stripe.heal()
-    eventually(lambda: "Card payments are unavailable." not in owner.today(), owner.today, TIMEOUT_S, pause_s_max=0.5)
+    owner.stops_seeing("Card payments are unavailable.")
     assert owner.order("stripe")[0].json()["bill"]["url"].startswith(stripe.url)

@@ -4,7 +4,6 @@ import csv
 import os
 import re
 import signal
-import subprocess
 from pathlib import Path
 
 import httpx
@@ -15,7 +14,7 @@ from bookstore.launcher.postgres import database_url
 from bookstore.launcher.system import POSTGRES
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body
-from tests.e2e.test_refunds import command
+from tests.support.command import output_of
 from tests.support.shop import leader
 from tests.support.waiting import eventually
 
@@ -26,9 +25,7 @@ GRACE = {"name": "Grace Hopper", "contact": "grace.hopper@example.com"}
 
 
 def run(system: RunningSystem, *arguments: str, status: int = 0) -> str:
-    done = subprocess.run(command(system, *arguments), capture_output=True, text=True, timeout=120, check=False)
-    assert done.returncode == status, done.stderr
-    return done.stdout
+    return output_of(system.data_directory, "orders", *arguments, status=status)
 
 
 def approved(http: httpx.Client) -> str:

@@ -17,6 +17,7 @@ from bookstore.testing.shop_client import CLUSTERS, order_body
 from tests.e2e.shop_http import shop_http
 from tests.support import inside
 from tests.support.inside import macos
+from tests.support.shop import WITHOUT_MODEL
 from tests.support.waiting import eventually
 from utils import portability
 
@@ -27,7 +28,7 @@ pytestmark = [pytest.mark.system, pytest.mark.skipif(not portability.is_linux(),
 def mac(tmp_path: Path) -> Iterator[RunningSystem]:
     settings = {**inside.SETTINGS, macos.VARIABLE: str(tmp_path / "events"), "PAYMENT_CARD_SUCCESS_RATE": "1"}
     # The supervisor does not forward PYTHONPATH, so the test sets the variable for each process.
-    with RunningSystem(tmp_path / "data", settings, dict.fromkeys(PORTS, inside.SETTINGS)) as system:
+    with RunningSystem(tmp_path / "data", settings | WITHOUT_MODEL, dict.fromkeys(PORTS, inside.SETTINGS)) as system:
         yield system
 
 

@@ -1,8 +1,6 @@
 """A bookseller edits the catalogue while the bookstore is running, and customers still get the books they ordered."""
 
 import csv
-import subprocess
-import sys
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +9,7 @@ import pytest
 
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body
+from tests.support.command import output_of
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.system
@@ -24,8 +23,7 @@ M2,Quiet Mill,Tom Fenwick,,,7.00,5
 
 
 def books(system: RunningSystem, *arguments: str) -> str:
-    command = [sys.executable, "-m", "bookstore", "--data-dir", str(system.data_directory), "books", *arguments]
-    return subprocess.run(command, check=True, capture_output=True, text=True, timeout=60).stdout
+    return output_of(system.data_directory, "books", *arguments)
 
 
 def on_sale(http: httpx.Client, title: str) -> list[dict[str, Any]]:

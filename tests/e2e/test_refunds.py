@@ -15,6 +15,7 @@ from bookstore.launcher.postgres import database_url
 from bookstore.launcher.system import DB_NODES, PAYMENT, POSTGRES
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body
+from tests.support.command import bookstore
 from tests.support.shop import bank_transfer_body, leader, refunds, stock
 from tests.support.waiting import eventually
 
@@ -22,10 +23,12 @@ pytestmark = pytest.mark.system
 
 TITLE = "Harry Potter"
 REASON = "Returned unopened."
+REFUND = ("orders", "refund", "--reason", REASON, "--operator", "ada", "--wait", "120")
 
 
-def command(system: RunningSystem, *arguments: str) -> list[str]:
-    return [sys.executable, "-m", "bookstore", "--data-dir", str(system.data_directory), "orders", *arguments]
+def run_refund(system: RunningSystem, order_id: str, *more: str) -> tuple[int, str, str]:
+    done = bookstore(system.data_directory, *REFUND, order_id, *more)
+    return done.returncode, done.stdout, done.stderr
 
 
 def refund(system: RunningSystem, order_id: str, *more: str) -> "subprocess.Popen[str]":
@@ -34,9 +37,8 @@ def refund(system: RunningSystem, order_id: str, *more: str) -> "subprocess.Pope
     The subprocess gets the default SIGINT handler. If the tests run in the background, it would otherwise ignore
     SIGINT.
     """
-    full = command(system, "refund", order_id, "--reason", REASON, "--operator", "ada", "--wait", "120", *more)
     return subprocess.Popen(
-        full,
+        [sys.executable, "-m", "bookstore", "--data-dir", str(system.data_directory), *REFUND, order_id, *more],
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         text=True,
@@ -99,7 +101,7 @@ def test_a_refund_is_carried_out_once_though_the_executors_leader_dies_twice(
     assert stock(system)[TITLE] == before
     eventually(lambda: bool(row(system, order_id) == ("approved", "ada", code)), "PostgreSQL has the refund")
     # A second refund by another operator has no effect.
-    assert wait_for(refund(system, order_id, "--operator", "bob", "--no-restock")) == (0, output, "")
+    assert run_refund(system, order_id, "--operator", "bob", "--no-restock") == (0, output, "")
     assert (stock(system)[TITLE], refunds(system)[order_id]) == (before, code)
     trace = http.get(f"/v2/orders/{order_id}/trace").json()
     happened = [(each["host"], each["event"]) for each in trace["events"]][-4:]
@@ -127,7 +129,8 @@ def test_a_refund_without_restocking_completes_after_the_command_is_interrupted(
         process.send_signal(signal.SIGINT)
         status, _, stderr = wait_for(process)
         assert (status, stderr) == (1, "Stopped. A requested refund continues in the background.\n")
-        shown = subprocess.run(command(system, "show", order_id), capture_output=True, text=True, check=True)
+        shown = bookstore(system.data_directory, "orders", "show", order_id)
+        assert shown.returncode == 0
         assert "the copies are lost; not done yet" in shown.stdout
         assert "Traceback" not in shown.stderr
     finally:
@@ -144,7 +147,7 @@ def test_a_refused_refund_prints_a_one_line_error(system: RunningSystem, http: h
         ("f" * 32, f"order {'f' * 32} is not known (not_found)\n"),
         ("42", "order_id must be 32 lower-case hexadecimal digits (invalid_argument)\n"),
     ):
-        assert wait_for(refund(system, order_id)) == (1, "", stderr)
+        assert run_refund(system, order_id) == (1, "", stderr)
     assert (stock(system), refunds(system)) == before
 
 

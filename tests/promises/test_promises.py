@@ -20,10 +20,11 @@ from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import CLUSTERS, expiration, order_body, runtime, set_stock
 from tests.conftest import FIXED_PAYMENT_OUTCOMES
 from tests.e2e.customers_log import CustomersLog
-from tests.e2e.secrets.marks import card, report, search
+from tests.e2e.secrets.marks import card, report, search_all
 from tests.e2e.secrets.shopper import CVV
 from tests.e2e.secrets.tables import tables_of
-from tests.support.shop import bank_transfer_body, captures, leader, stock
+from tests.support.impatient import impatient_orchestrator
+from tests.support.shop import WITHOUT_MODEL, bank_transfer_body, captures, leader, stock
 from utils.catalogue import load_catalogue
 from utils.rpc.channel import Channel
 from utils.rpc.errors import PermissionDenied, Unavailable
@@ -39,7 +40,8 @@ LAST_COPIES = int(os.environ.get("LAST_COPY_ROUNDS", "3"))
 @pytest.fixture(scope="module")
 def system(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningSystem]:
     """A bookstore with mutual TLS, as in the container deployment."""
-    with RunningSystem(tmp_path_factory.mktemp("bookstore"), {**FIXED_PAYMENT_OUTCOMES, "MUTUAL_TLS": "on"}) as running:
+    settings = {**FIXED_PAYMENT_OUTCOMES, **WITHOUT_MODEL, "MUTUAL_TLS": "on"}
+    with RunningSystem(tmp_path_factory.mktemp("bookstore"), settings) as running:
         call_as(running.state.tls_dir)
         yield running
         call_as("")
@@ -126,12 +128,11 @@ def test_3_an_order_is_charged_what_it_costs_and_a_rejected_one_nothing(
 
 def test_4_a_server_fault_is_reported_as_such_with_a_way_to_retry(system: RunningSystem, http: httpx.Client) -> None:
     body, headers = order_body(("Book A", 1)), {"Idempotency-Key": str(uuid.uuid4())}
-    with ThreadPoolExecutor(1) as customer, paused(system, PAYMENT):
+    with impatient_orchestrator(system) as checkout, paused(system, PAYMENT):
         assert http.post("/v2/checkout", json=body, headers=headers).json()["status"] == "PENDING"
-        waiting = customer.submit(http.post, "/checkout", json=body, headers=headers)
+        timed_out = http.post(checkout, json=body, headers=headers)
         with paused(system, "transaction_verification"):
-            refused = http.post("/checkout", json=body)
-        timed_out = waiting.result()
+            refused = http.post(checkout, json=body)
     assert (refused.status_code, refused.json()["error"]["code"]) == (503, "unavailable")
     assert "Retry-After" in refused.headers
     assert (timed_out.status_code, timed_out.json()["error"]["code"]) == (504, "order_pending")
@@ -166,7 +167,7 @@ def test_6_no_card_is_left_in_a_log_a_queue_or_on_a_disk(system: RunningSystem, 
     # could leak.
     assert sum(result["orderId"].encode() in data for _, data in kept) > 5
     marks = (card("the card's number", number), CVV)
-    assert not (found := [one for place, data in kept for one in search(data, marks, place)]), report(found)
+    assert not (found := list(search_all(kept, marks))), report(found)
 
 
 def test_7_services_accept_only_authorised_callers(system: RunningSystem) -> None:

@@ -3,7 +3,7 @@
 import base64
 import json
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cache, cached_property
 from urllib.parse import quote
@@ -111,15 +111,22 @@ def card(name: str, number: str) -> Mark:
 
 
 def search(data: bytes, marks: Iterable[Mark | ShortMark], where: str) -> Iterator[Found]:
-    """Yields the first match in `data` of each mark in each encoding.
+    """Yields the first match in `data` of each mark in each encoding."""
+    return search_all([(where, data)], marks)
+
+
+def search_all(places: Sequence[tuple[str, bytes]], marks: Iterable[Mark | ShortMark]) -> Iterator[Found]:
+    """Searches each place, which is a name and its data.
 
     Thousands of regular expressions would take minutes on a data directory. So a pattern runs only if a literal search
-    finds its skeleton, which many forms share.
+    finds its skeleton, which many forms share. One search of all distinct data rules out most skeletons.
     """
-    skeleton = _skeleton(data)
-    may_match = cache(skeleton.__contains__)
-    for mark in marks:
-        for name, form in mark.forms.items():
+    skeletons = {data: _skeleton(data) for _, data in places}
+    is_anywhere = cache(b"".join(skeletons.values()).__contains__)
+    forms = [(mark, name, form) for mark in marks for name, form in mark.forms.items() if is_anywhere(form.skeleton)]
+    for where, data in places:
+        may_match = cache(skeletons[data].__contains__)
+        for mark, name, form in forms:
             if may_match(form.skeleton) and (match := form.pattern.search(data)):
                 around = data[max(0, match.start() - 60) : match.end() + 60]
                 yield Found(mark.name, name, where, around)

@@ -8,7 +8,7 @@ from urllib.parse import quote
 import msgspec
 import pytest
 
-from tests.e2e.secrets.marks import Mark, ShortMark, card, search
+from tests.e2e.secrets.marks import Mark, ShortMark, card, search, search_all
 from tests.e2e.secrets.shopper import CVV, EXPIRY
 
 NUMBER = "4539578763621486"
@@ -59,6 +59,11 @@ def test_the_prefilter_hides_no_secret_in_a_write_ahead_log(leak: bytes) -> None
             name for mark in (CARD, PASSWORD) for name, form in mark.forms.items() if form.pattern.search(segment)
         }
         assert forms_in(segment, CARD, PASSWORD) == matching != set()
+
+
+def test_each_place_with_a_leak_is_named_also_if_its_data_is_a_copy() -> None:
+    places = [("first", LEAKS["plain"]), ("clean", b"4539"), ("copy", LEAKS["plain"]), ("last", LEAKS["quoted"])]
+    assert {found.where for found in search_all(places, [CARD, PASSWORD])} == {"first", "copy", "last"}
 
 
 @pytest.mark.parametrize("encode", [base64.b64encode, base64.urlsafe_b64encode, base64.encodebytes])

@@ -20,10 +20,11 @@ from bookstore.launcher.postgres import database_url
 from bookstore.launcher.system import ORCHESTRATOR, POSTGRES, VERIFICATION_SERVICES
 from bookstore.testing.running import RunningSystem
 from orchestrator.web.edge import BODY_BYTES_MAX
-from tests.e2e.secrets.marks import Mark, ShortMark, card, report, search
+from tests.e2e.secrets.marks import Mark, ShortMark, card, report, search, search_all
 from tests.e2e.secrets.shopper import ADDRESS, CVV, EXPIRY, TIMEOUT_S, USER, Order, Shopper
 from tests.e2e.secrets.tables import tables_of
 from tests.support.fake_generative_ai import FakeGenerativeAi, says
+from tests.support.impatient import impatient_orchestrator
 from tests.support.otlp import OtlpReceiver
 from tests.support.waiting import eventually
 from utils import portability
@@ -151,16 +152,22 @@ def malformed(shop: Shopper) -> None:
 
 def invalid_http(shop: Shopper, page_url: str) -> None:
     """Sends slow, truncated and invalid HTTP requests, as well as requests with a card number in the URL."""
-    for name, head in {
+    heads = {
         "a slow body": "Content-Length: 100000",
         "a body of two lengths": "Content-Length: 5\r\nContent-Length: 6",
         "a body of no length": "Content-Length: x",
         "a large body": "Content-Length: 100000000",
         "chunks of no size": "Transfer-Encoding: chunked",
-    }.items():
+    }
+
+    def send(name: str) -> bytes:
         content = json.dumps(shop.order(f"card in {name}"))
-        received = shop.raw(name, f"POST /checkout HTTP/1.1\r\nHost: shop\r\n{head}\r\n\r\n{content}".encode())
-        assert received.startswith(b"HTTP/1.1 4"), (name, received)
+        return shop.raw(name, f"POST /checkout HTTP/1.1\r\nHost: shop\r\n{heads[name]}\r\n\r\n{content}".encode())
+
+    # Several of these wait for the server's timeout.
+    with ThreadPoolExecutor(len(heads)) as clients:
+        for name, received in zip(heads, clients.map(send, heads), strict=True):
+            assert received.startswith(b"HTTP/1.1 4"), (name, received)
     shop.raw("no HTTP", (shop.card("card instead of a request")["number"] + "\r\n\r\n").encode())
     for path in ("/v2/orders/{}", "/v2/orders/{}/trace", "/{}", "/books/search?limit=x&q={}", "/checkout?card={}"):
         # Neither a response nor a log may repeat the path or the query string.
@@ -173,12 +180,15 @@ def invalid_http(shop: Shopper, page_url: str) -> None:
 def while_services_fail(shop: Shopper, system: RunningSystem) -> None:
     """Places orders while services are paused, killed or crashing."""
     stopped = system.pid("fraud_detection")
-    os.kill(stopped, signal.SIGSTOP)
-    try:
-        response = shop.checkout("an order that takes too long", shop.order("card while a service is stopped"))
-        assert response.status_code == 503
-    finally:
-        os.kill(stopped, signal.SIGCONT)
+    with impatient_orchestrator(system) as checkout:
+        # This order opens the connections, so that the next one's card is sent and its call times out.
+        eventually(lambda: shop.checkout("an order", shop.order("card"), checkout).status_code != 503, "it is verified")
+        os.kill(stopped, signal.SIGSTOP)
+        try:
+            order = shop.order("card while a service is stopped")
+            assert shop.checkout("an order that takes too long", order, checkout).status_code == 503
+        finally:
+            os.kill(stopped, signal.SIGCONT)
     for service, number in (
         (VERIFICATION_SERVICES[0], signal.SIGABRT),
         (VERIFICATION_SERVICES[1], signal.SIGSEGV),
@@ -253,6 +263,7 @@ def test_no_secret_is_left_anywhere(tmp_path: Path) -> None:
         settings = {
             **receiver.settings,
             "LOG_LEVEL": "DEBUG",
+            "BODY_TIMEOUT_S": "2",
             "MUTUAL_TLS": "on",
             "GOOGLE_API_KEY": API_KEY.value,
             "GOOGLE_API_BASE_URL": fake.url,
@@ -294,7 +305,7 @@ def test_no_secret_is_left_anywhere(tmp_path: Path) -> None:
     for expected in PLACES_OF_AN_ORDER:
         seen = (search(data, [order_id], where) for where, data in places if expected in where)
         assert any(map(list, seen)), f"an approved order has left no trace in {expected}: was it searched?"
-    found = [found for where, data in places for found in search(data, shop.marks, where)]
+    found = list(search_all(places, shop.marks))
     assert not found, report(found)
 
 

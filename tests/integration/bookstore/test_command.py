@@ -14,37 +14,24 @@ from bookstore.cli import hints, running
 from bookstore.launcher import state, system
 from bookstore.launcher.environment import with_own, without_others
 from bookstore.launcher.system import HOST, PORTS, free_ports, ports_in_use, processes, secret, usual_ports
+from tests.support.command import bookstore
 from utils.pb import generate
 
 
-def run(*arguments: str, **settings: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(
-        [sys.executable, "-m", "bookstore", *arguments],
-        capture_output=True,
-        text=True,
-        timeout=60,
-        check=False,
-        env={**os.environ, **settings},
-    )
-
-
-def test_help_names_the_commands() -> None:
-    outcome = run("--help")
+def test_help_names_the_commands(tmp_path: Path) -> None:
+    outcome = bookstore(tmp_path, "--help")
     assert outcome.returncode == 0
     for command in ("up", "down", "status", "reset"):
         assert command in outcome.stdout
 
 
 def test_if_nothing_runs_the_message_has_the_command_that_starts_it(tmp_path: Path) -> None:
-    assert run("--data-dir", str(tmp_path), "down").returncode == 0
-    for command in (("status",), ("db", "status")):
-        outcome = run("--data-dir", str(tmp_path), *command)
-        assert outcome.returncode == 1
-        hint = outcome.stderr.split("`")[1]
-        assert f"{tmp_path} up" in hint
-        assert (
-            subprocess.run(f"{hint} --help", shell=True, capture_output=True, timeout=60, check=False).returncode == 0
-        )
+    assert bookstore(tmp_path, "down").returncode == 0
+    outcomes = [bookstore(tmp_path, "status"), bookstore(tmp_path, "db", "status")]
+    assert [outcome.returncode for outcome in outcomes] == [1, 1]
+    (hint,) = {outcome.stderr.split("`")[1] for outcome in outcomes}
+    assert f"{tmp_path} up" in hint
+    assert subprocess.run(f"{hint} --help", shell=True, capture_output=True, timeout=60, check=False).returncode == 0
     assert hints.command(Path(".data").resolve(), "up") == "make up"
 
 
@@ -52,20 +39,20 @@ def test_reset_deletes_the_data(tmp_path: Path) -> None:
     directory = tmp_path / "data"
     secret(directory, "key")
     (directory / state.LOCK_FILE).touch()
-    assert run("--data-dir", str(directory), "reset").returncode == 0
+    assert bookstore(directory, "reset").returncode == 0
     assert not directory.exists()
 
 
 def test_reset_spares_a_folder_without_a_bookstore(tmp_path: Path) -> None:
     (tmp_path / "thesis.txt").touch()
-    assert "There is no bookstore" in run("--data-dir", str(tmp_path), "reset").stdout
+    assert "There is no bookstore" in bookstore(tmp_path, "reset").stdout
     assert (tmp_path / "thesis.txt").exists()
 
 
 def test_a_data_folder_that_cannot_be_used_is_named(tmp_path: Path) -> None:
     file = tmp_path / "file"
     file.touch()
-    outcome = run("--data-dir", str(file), "up")
+    outcome = bookstore(file, "up")
     assert outcome.returncode == 1
     assert outcome.stderr.startswith(f"{file}: File exists: ")
     assert "--data-dir" in outcome.stderr
@@ -75,7 +62,7 @@ def test_a_second_system_in_the_same_directory_is_refused(tmp_path: Path) -> Non
     held = state.lock(tmp_path)
     assert held is not None
     with held:
-        outcome = run("--data-dir", str(tmp_path), "up", "--free-ports")
+        outcome = bookstore(tmp_path, "up", "--free-ports")
     assert outcome.returncode == 1
     assert "already runs" in outcome.stderr
 
@@ -126,7 +113,7 @@ def test_a_port_in_use_is_named() -> None:
 
 @pytest.mark.parametrize("count", ["0", "6", "three", "-1"])
 def test_a_wrong_number_of_nodes_is_refused(tmp_path: Path, count: str) -> None:
-    outcome = run("--data-dir", str(tmp_path), "up", "--free-ports", CLUSTER_NODES=count)
+    outcome = bookstore(tmp_path, "up", "--free-ports", CLUSTER_NODES=count)
     assert outcome.returncode == 1
     assert "CLUSTER_NODES must be from 1 to 5" in outcome.stderr
 
@@ -136,7 +123,7 @@ def test_the_number_of_nodes_cannot_change_later(tmp_path: Path, made_before: st
     (tmp_path / "db-node1").mkdir()
     if made_before == "with this file":
         (tmp_path / "cluster_nodes").write_text("3")
-    outcome = run("--data-dir", str(tmp_path), "up", "--free-ports", CLUSTER_NODES="1")
+    outcome = bookstore(tmp_path, "up", "--free-ports", CLUSTER_NODES="1")
     assert outcome.returncode == 1
     assert "have 3 nodes each, not CLUSTER_NODES=1" in outcome.stderr
 
@@ -153,7 +140,7 @@ def test_wrong_process_settings_are_refused(tmp_path: Path, settings: str | None
     file = tmp_path / "settings.json"
     if settings is not None:
         file.write_text(settings)
-    outcome = run("--data-dir", str(tmp_path), "up", "--free-ports", "--process-settings", str(file))
+    outcome = bookstore(tmp_path, "up", "--free-ports", "--process-settings", str(file))
     assert outcome.returncode == 1
     assert why in outcome.stderr
 

@@ -14,6 +14,8 @@ import pytest
 from bookstore.launcher import postgres, state
 from bookstore.launcher.system import HOST, free_ports, ports_in_use
 from bookstore.testing.running import RunningSystem
+from tests.support.command import bookstore as run
+from tests.support.shop import WITHOUT_MODEL
 from tests.support.waiting import eventually
 
 WAIT_S = 60
@@ -33,7 +35,7 @@ def test_settings_for_other_programs_do_no_harm(tmp_path: Path) -> None:
             "SSLKEYLOGFILE": "/nowhere/x",
         }
         settings |= {"LOG_LEVEL": "info", "TMPDIR": "/nowhere", "LC_ALL": "tr_TR.ISO-8859-9", "DATABASE_URL_FILE": "/x"}
-        with RunningSystem(tmp_path / "Meine Bücher", {"CLUSTER_NODES": "1", **settings}):
+        with RunningSystem(tmp_path / "Meine Bücher", {"CLUSTER_NODES": "1", **WITHOUT_MODEL, **settings}):
             proxy.setblocking(False)
             with pytest.raises(BlockingIOError):
                 proxy.accept()
@@ -48,18 +50,17 @@ def test_a_wrong_setting_is_named_and_the_start_is_abandoned(tmp_path: Path) -> 
 
 
 @pytest.mark.system
-def test_a_damaged_node_is_repaired_by_the_commands_that_it_shows(tmp_path: Path) -> None:
-    with RunningSystem(tmp_path / "data") as system:
-        (log,) = (system.data_directory / "db-node2" / "raft").glob("log-*")
-        with log.open("r+b") as file:
-            file.write(b"not what was written")
-        os.kill(system.pid("db-node2"), signal.SIGKILL)
-        eventually(lambda: "cannot start" in system.state.process("db-node2").problem, "the damage is found", WAIT_S)
-        _, *commands = system.state.process("db-node2").problem.splitlines()
-        for command in commands:
-            subprocess.run(command, shell=True, timeout=WAIT_S, check=True)
-        eventually(lambda: system.state.process("db-node2").healthy, "the node is healthy", WAIT_S)
-        assert not system.state.process("db-node2").problem
+def test_a_damaged_node_is_repaired_by_the_commands_that_it_shows(system: RunningSystem) -> None:
+    log = max((system.data_directory / "db-node2" / "raft").glob("log-*"))
+    with log.open("r+b") as file:
+        file.write(b"not what was written")
+    os.kill(system.pid("db-node2"), signal.SIGKILL)
+    eventually(lambda: "cannot start" in system.state.process("db-node2").problem, "the damage is found", WAIT_S)
+    _, *commands = system.state.process("db-node2").problem.splitlines()
+    for command in commands:
+        subprocess.run(command, shell=True, timeout=WAIT_S, check=True)
+    eventually(lambda: system.state.process("db-node2").healthy, "the node is healthy", WAIT_S)
+    assert not system.state.process("db-node2").problem
 
 
 @contextlib.contextmanager
@@ -93,8 +94,7 @@ def preparing(tmp_path: Path) -> Iterator[tuple[subprocess.Popen[str], list[str]
 def test_a_bookstore_that_prepares_its_start_is_found_and_stopped(tmp_path: Path) -> None:
     with preparing(tmp_path) as (bookstore, command):
         for query in (("status",), ("db", "status")):
-            outcome = subprocess.run([*command, *query], capture_output=True, text=True, timeout=WAIT_S, check=False)
-            assert "The bookstore is starting" in outcome.stderr
+            assert "The bookstore is starting" in run(tmp_path / "data [old]", *query).stderr
         with subprocess.Popen([*command, "down"], stdout=subprocess.PIPE, text=True) as down:
             assert bookstore.wait(WAIT_S / 2) == 1
             assert down.communicate()[0] == "Stopped.\n"

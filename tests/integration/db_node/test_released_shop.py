@@ -2,10 +2,12 @@
 
 import asyncio
 import json
+import os
 import sys
 from pathlib import Path
 
 from tests.integration.db_node.database_cluster import NODE_IDS, DatabaseProcesses, database_processes
+from tests.support.command import bookstore
 from tests.support.released import NEW_CODE, released_code
 from utils.catalogue.details import own_book_id
 
@@ -26,6 +28,11 @@ async def books(code: Path, processes: DatabaseProcesses, *arguments: object) ->
     return (await process.communicate())[0].decode()
 
 
+def new_books(processes: DatabaseProcesses, *arguments: object) -> str:
+    done = bookstore(Path(os.devnull), "books", "--nodes", ",".join(processes.addresses), *arguments)
+    return done.stdout + done.stderr
+
+
 async def test_a_released_shop_opens_whole_and_a_title_in_it_can_be_corrected(tmp_path: Path) -> None:
     (tmp_path / "old").mkdir()
     old = released_code(tmp_path / "old", ".", ":!tests", ":!docs")
@@ -37,15 +44,15 @@ async def test_a_released_shop_opens_whole_and_a_title_in_it_can_be_corrected(tm
         await books(old, processes, "remove", "Kelp")
         await books(old, processes, "export", old_export)
         correction = ("edit", "The Slat Ledger", "--title", "The Salt Ledger")
-        assert "finish upgrading its nodes" in await books(NEW_CODE, processes, *correction)
+        assert "finish upgrading its nodes" in new_books(processes, *correction)
 
         for node_id in NODE_IDS:
             await processes.kill(node_id)
             await processes.start(node_id, NEW_CODE)
         await processes.primary()
-        assert "title The Slat Ledger → The Salt Ledger" in await books(NEW_CODE, processes, *correction)
-        assert "0 new, 0 changed, 4 unchanged" in await books(NEW_CODE, processes, "import", file, "--yes")
-        await books(NEW_CODE, processes, "export", new_export)
+        assert "title The Slat Ledger → The Salt Ledger" in new_books(processes, *correction)
+        assert "0 new, 0 changed, 4 unchanged" in new_books(processes, "import", file, "--yes")
+        new_books(processes, "export", new_export)
 
     before, after = (json.loads(export.read_text()) for export in (old_export, new_export))
     assert [book["Title"] for book in before] == ["Poems", "Poems (W. H. Auden)", "The Slat Ledger"]
