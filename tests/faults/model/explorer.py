@@ -1,6 +1,6 @@
 """Explores all reachable states breadth first, so that the first violation found has a shortest trace."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
 
 from tests.faults.model.invariants import Fault
@@ -42,7 +42,7 @@ Progress = Callable[[int, int, int], None]
 class Explorer:
     """`reduces` enables state-space reduction. `checks_liveness` checks that orders can complete from every state.
 
-    If `only` names a safety guarantee, the search continues past violations of the others.
+    If `only` names safety guarantees, the search continues past violations of the others.
     """
 
     def __init__(
@@ -51,7 +51,7 @@ class Explorer:
         *,
         reduces: bool = True,
         checks_liveness: bool = True,
-        only: str = "",
+        only: Collection[str] = (),
         progress: Progress | None = None,
     ) -> None:
         self._world = world
@@ -74,7 +74,7 @@ class Explorer:
             following: list[State] = []
             for state in frontier:
                 for step, following_state, found in world.steps(state):
-                    fault = self._if_wanted(found)
+                    fault = found and self._if_wanted(found)
                     steps_taken += 1
                     after = self._reduction.reduced(following_state) if self._reduction else following_state
                     if fault is None and after in came_by:
@@ -101,7 +101,7 @@ class Explorer:
         return self._came_by
 
     def _if_wanted(self, fault: Fault | None) -> Fault | None:
-        return fault if fault is not None and self._only in ("", fault.guarantee) else None
+        return fault if fault is not None and (not self._only or fault.guarantee in self._only) else None
 
     def _moves_to(self, state: State) -> list[Move]:
         moves: list[Move] = []

@@ -1,5 +1,6 @@
 """Runs the real code and the model side by side on the same inputs. Any difference in output is a fault."""
 
+import functools
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
@@ -29,12 +30,16 @@ class Pair(NamedTuple):
 
 
 class Lockstep:
-    """Forwards every call to both the real code and the model, each with its own state, and compares the results."""
+    """Forwards every call to both the real code and the model, each with its own state, and compares the results.
+
+    The results depend only on the arguments, so each distinct call runs once.
+    """
 
     def __init__(self, code: Any, model: Any) -> None:
         self._code, self._model = code, model
 
     def __getattr__(self, name: str) -> Callable[..., Any]:
+        @functools.cache
         def ask(*asked: Any, **more: Any) -> Any:
             code = getattr(self._code, name)(*(it.code if isinstance(it, Pair) else it for it in asked), **more)
             model = getattr(self._model, name)(*(it.model if isinstance(it, Pair) else it for it in asked), **more)
@@ -44,6 +49,7 @@ class Lockstep:
                 return Pair(code[0], model[0]), _agreed(asked, code[1], model[1])
             return _agreed(asked, code, model)
 
+        setattr(self, name, ask)
         return ask
 
 

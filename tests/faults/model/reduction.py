@@ -1,7 +1,7 @@
 """State-space reduction: which states the explorer skips, and why skipping them hides no behaviour."""
 
 from tests.faults.model.messages import Acknowledged, Ask, Finished, HandOut, LostDisk, PowerCut
-from tests.faults.model.state import State, bits_of
+from tests.faults.model.state import PLACES, State, bits_of
 from tests.faults.model.world import World
 from utils.two_phase_commit.actions import SendPrepare
 from utils.two_phase_commit.messages import Attempt
@@ -23,14 +23,17 @@ class Reduction:
         self._matter_to: dict[str | int, int] = {}
         # Maps (leaders' states, acknowledgements) to the leaders' states after those acknowledgements are delivered.
         self._acknowledged: dict[tuple[tuple[int, ...], int], tuple[int, ...]] = {}
-        # Caches which messages can still have an effect. The key is (messages, recipient, recipient's state, leaders).
-        self._live: dict[tuple[int, str | int, int, tuple[int, ...]], int] = {}
+        # Caches which messages can still have an effect. The key is (messages, their recipient's state, leaders).
+        self._live: dict[tuple[int, int, tuple[int, ...]], int] = {}
 
     def reduced(self, state: State) -> State:
         """Returns a simplified state that behaves exactly like `state` from here on."""
         for message in range(self._sorted, state.messages.bit_length()):
             self._sort(message)
-        return self._without_obsolete(self._after_acknowledgements(state))
+        if (leaders := self._after_acknowledgements(state)) != state.leaders:
+            state = State(*state[:4], leaders, state.messages)
+        live = self._without_obsolete(state)
+        return state if live == state.messages else State(*state[:4], leaders, live)
 
     def _sort(self, message: int) -> None:
         content = self._world.message(message)
@@ -40,8 +43,8 @@ class Reduction:
         self._matter_to[reader] = self._matter_to.get(reader, 0) | 1 << message
         self._sorted += 1
 
-    def _after_acknowledgements(self, state: State) -> State:
-        """Eagerly delivers the acknowledgements that neither trigger a new message nor disable another step.
+    def _after_acknowledgements(self, state: State) -> tuple[int, ...]:
+        """Returns the leaders after each acknowledgement that neither triggers a message nor disables another step.
 
         Two kinds qualify: the first acknowledgement of a decision, and the log's confirmation that an order is fully
         acknowledged. No invariant can observe their delivery, and it commutes with every other step, so delivering them
@@ -56,10 +59,10 @@ class Reduction:
                     if number != leader and not sent and fault is None:
                         leaders = (*leaders[:at], number, *leaders[at + 1 :])
             self._acknowledged[key] = leaders
-        return state._replace(leaders=leaders)
+        return leaders
 
-    def _without_obsolete(self, state: State) -> State:
-        """Drops obsolete messages, meaning those that can never have an effect again.
+    def _without_obsolete(self, state: State) -> int:
+        """Returns the messages without the obsolete ones, meaning those that can never have an effect again.
 
         This adds no behaviour, because any message may be lost anyway. It hides none either, because a message counts
         as obsolete only if neither it nor its response would change any node.
@@ -69,15 +72,15 @@ class Reduction:
         are a Prepare that found the participant busy and an in-doubt inquiry. Both can get a different response later,
         so they are kept.
         """
-        live = 0
+        live, leaders, in_network = 0, state.leaders, state.messages
         for reader, theirs in self._matter_to.items():
-            if messages := state.messages & theirs:
-                key = (messages, reader, self._world.node_of(state, reader), state.leaders)
+            if messages := in_network & theirs:
+                key = (messages, state[PLACES[reader]] if reader in PLACES else -1, leaders)
                 if (of_use := self._live.get(key)) is None:
                     of_use = sum(1 << message for message in bits_of(messages) if self._is_live(state, message))
                     self._live[key] = of_use
                 live |= of_use
-        return state._replace(messages=live)
+        return live
 
     def _is_live(self, state: State, message: int) -> bool:
         content, addressee = self._world.message(message), self._world.addressee(message)
@@ -90,7 +93,7 @@ class Reduction:
         if addressee == "log" and not self._world.may_commit(state, message):
             return False
         if isinstance(addressee, str) and addressee != "leaders":
-            return self._makes_a_difference(state, addressee, self._world.node_of(state, addressee), message)
+            return self._makes_a_difference(state, addressee, state[PLACES[addressee]], message)
         return any(
             addressee in ("leaders", self._world.leader(leader).epoch)
             and self._makes_a_difference(state, "leader", leader, message)

@@ -127,5 +127,5 @@ def explore_without(rule: Rule, world: World | None = None) -> Explored:
     """Explores the model with `rule` disabled. To read the counterexample's moves, pass `world_without(rule)`."""
     violation, world = VIOLATIONS[rule], world or world_without(rule)
     reduces = not violation.scenario.has_lost_disk
-    only = violation.guarantee if violation.ignores_others else ""
+    only = [violation.guarantee] if violation.ignores_others else []
     return Explorer(world, reduces=reduces, checks_liveness=violation.checks_liveness, only=only).run()

@@ -19,6 +19,10 @@ class State(NamedTuple):
     messages: int
 
 
+# The index in a State of each node that is not a leader.
+PLACES: dict[str | int, int] = {name: place for place, name in enumerate(State._fields[:4])}
+
+
 class Step(NamedTuple):
     """One transition of the world.
 

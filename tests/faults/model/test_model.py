@@ -62,24 +62,21 @@ def test_disabling_a_rule_violates_a_guarantee(rule: Rule) -> None:
 @pytest.mark.parametrize("scenario", [TWO_LEADERS, DECLINED, LAST_COPY], ids=lambda scenario: scenario.name)
 def test_an_answer_given_when_the_decision_is_durable_is_never_contradicted(scenario: Scenario) -> None:
     world = world_of(scenario, without=frozenset({Rule.COMPLETE_AFTER_ACKNOWLEDGED}))
-    explored = Explorer(world, only=FIRST_ANSWER_STANDS).run()
+    explored = Explorer(world, only=[FIRST_ANSWER_STANDS]).run()
     assert explored.is_complete, f"\n{explored.counter_example}"
 
 
 def test_an_answer_given_when_the_decision_is_durable_can_precede_the_capture() -> None:
     world = world_of(ONE_LEADER, without=frozenset({Rule.COMPLETE_AFTER_ACKNOWLEDGED}))
-    example = Explorer(world, only="truthful result").run().counter_example
+    example = Explorer(world, only=["truthful result"]).run().counter_example
     assert example is not None
     assert "payment has not committed" in example.fault.what
 
 
-@pytest.mark.parametrize("guarantee", [FIRST_ANSWER_STANDS, READ_YOUR_PURCHASE])
 @pytest.mark.parametrize("scenario", [TWO_LEADERS, DECLINED, LAST_COPY], ids=lambda scenario: scenario.name)
-def test_an_answer_given_before_the_queue_stores_it_agrees_with_the_outcome_and_the_stock(
-    scenario: Scenario, guarantee: str
-) -> None:
+def test_an_answer_given_before_the_queue_stores_it_agrees_with_the_outcome_and_the_stock(scenario: Scenario) -> None:
     world = world_of(scenario, without=frozenset({Rule.ANSWER_AFTER_STORED}))
-    explored = Explorer(world, only=guarantee).run()
+    explored = Explorer(world, only=[FIRST_ANSWER_STANDS, READ_YOUR_PURCHASE]).run()
     assert explored.is_complete, f"\n{explored.counter_example}"
 
 

@@ -11,7 +11,9 @@ Node states and messages are interned, so a world state is just a few small inte
 computed only once. This makes it feasible to explore millions of states.
 """
 
+import functools
 import itertools
+from collections import defaultdict
 from collections.abc import Hashable, Iterator
 from typing import Any
 
@@ -36,7 +38,7 @@ from tests.faults.model.nodes import Dead, Leader, Nodes, addressee
 from tests.faults.model.parts import Parts
 from tests.faults.model.rules import Rule
 from tests.faults.model.scenario import Scenario
-from tests.faults.model.state import Numbers, State, Step, bits_of
+from tests.faults.model.state import PLACES, Numbers, State, Step, bits_of
 from tests.faults.model.trace import line
 from utils.two_phase_commit.actions import (
     Complete,
@@ -70,7 +72,16 @@ class World:
         self._addressees: list[str | int] = []
         self._states: dict[str | int, Numbers] = {name: Numbers() for name in ("log", "queue", "leader", *PARTICIPANTS)}
         self._outcomes: dict[tuple[str | int, int, int], _Outcome] = {}
-        self._checked: dict[tuple[int, int, int, int, tuple[Complete, ...]], Fault | None] = {}
+        self._checked: dict[tuple[int, int, int, int, int], Fault | None] = {}
+        # For each state of a leader, the messages that are known to have no effect on it.
+        self._ignored: defaultdict[int, int] = defaultdict(int)
+        # Without ANSWER_AFTER_STORED, the customer learns a result as soon as a leader sends it to the queue.
+        self._early_answers = 0
+        # These methods depend only on interned states, and are called for nearly every state of the world.
+        self._standings = functools.cache(self._standings)
+        self._is_finished = functools.cache(self._is_finished)
+        self._reads_the_log = functools.cache(self._reads_the_log)
+        self._applied = functools.cache(self._applied)
 
     # Methods that build and inspect states.
 
@@ -99,41 +110,37 @@ class World:
 
     def is_complete(self, state: State) -> bool:
         """Returns whether every order has a result, is fully acknowledged, and holds no resources."""
-        log = self._states["log"].values[state.log]
         return (
             None not in self._states["queue"].values[state.queue]
-            and all(self._parts.log.is_finished(log, order_id) for order_id in self._order_ids)
-            and not any(standing.held for name in PARTICIPANTS for standing in self._standings(name, state))
+            and all(self._is_finished(state.log, order_id) for order_id in self._order_ids)
+            and not any(it.held for name in PARTICIPANTS for it in self._standings(name, state[PLACES[name]]))
         )
 
     def check(self, state: State) -> Fault | None:
         """Returns the guarantee or auxiliary invariant that this state violates, if any."""
-        early = self._early_answers(state)
-        key = (state.log, state.queue, state.database, state.payment, early)
+        key = (state.log, state.queue, state.database, state.payment, state.messages & self._early_answers)
         if key not in self._checked:
+            early = map(self.message, bits_of(key[-1]))
             log = self._states["log"].values[state.log]
             copies, order_ids, has_lost_disk = self.scenario.copies, self._order_ids, self.scenario.has_lost_disk
             decisions = {order_id: self._parts.log.decision(log, order_id) for order_id in order_ids}
             results = dict(zip(order_ids, self._states["queue"].values[state.queue], strict=True))
-            standings = {name: dict(zip(order_ids, self._standings(name, state), strict=True)) for name in PARTICIPANTS}
+            standings = {
+                name: dict(zip(order_ids, self._standings(name, state[PLACES[name]]), strict=True))
+                for name in PARTICIPANTS
+            }
             # The customer's view comes first, so that no other violation can hide one of its own.
             seen = None if has_lost_disk else check_customers(copies, decisions, results, standings, early)
             self._checked[key] = seen or check_world(
                 copies,
                 decisions,
-                {order_id for order_id in order_ids if self._parts.log.is_finished(log, order_id)},
+                {order_id for order_id in order_ids if self._is_finished(state.log, order_id)},
                 results,
                 standings,
                 has_lost_disk=has_lost_disk,
                 only_guarantees=self._only_guarantees,
             )
         return self._checked[key]
-
-    def _early_answers(self, state: State) -> tuple[Complete, ...]:
-        """Without ANSWER_AFTER_STORED, the customer learns a result as soon as a leader sends it to the queue."""
-        if Rule.ANSWER_AFTER_STORED not in self._without:
-            return ()
-        return tuple(sent for sent in map(self.message, bits_of(state.messages)) if isinstance(sent, Complete))
 
     def outside(self, state: State) -> tuple[Hashable, ...]:
         """Returns the externally visible part of a state: everything except the leaders and the messages."""
@@ -145,33 +152,34 @@ class World:
     def steps(self, state: State) -> Iterator[tuple[Step, State, Fault | None]]:
         """Yields every step that changes the state or causes a violation."""
         yield from self.election_steps(state)
-        remaining = state.messages
+        log, queue, database, payment, leaders, messages = state
+        answers_early = Rule.ONLY_A_READY_LEADER_ANSWERS in self._without
+        ignored = 0 if answers_early else -1
+        for leader in leaders:
+            ignored &= self._ignored[leader]
+        remaining = messages & ~ignored
         while remaining:
             bit = remaining & -remaining
             remaining ^= bit
             message = bit.bit_length() - 1
             reader = self._addressees[message]
-            if reader == DATABASE:
-                number, sent, fault = self.outcome(DATABASE, state.database, message)
-                after = state._replace(database=number, messages=state.messages | sent)
-            elif reader == PAYMENT:
-                number, sent, fault = self.outcome(PAYMENT, state.payment, message)
-                after = state._replace(payment=number, messages=state.messages | sent)
-            elif reader == "queue":
-                number, sent, fault = self.outcome("queue", state.queue, message)
-                after = state._replace(queue=number, messages=state.messages | sent)
-            elif reader == "log":
-                if not self.may_commit(state, message):
-                    continue
-                number, sent, fault = self.outcome("log", state.log, message)
-                after = state._replace(
-                    log=number, leaders=self.after_commit(state, number), messages=state.messages | sent
-                )
-            else:
+            if reader not in PLACES:
                 yield from self._steps_of_leaders(state, message, reader)
-                continue
-            if after != state or fault is not None:
-                yield Step(reader, message), after, fault
+                if answers_early and reader == "leaders":
+                    yield from self._answer_before_ready(state, message)
+            elif reader == "log":
+                if self.may_commit(state, message):
+                    number, sent, fault = self.outcome("log", log, message)
+                    after = State(number, queue, database, payment, self.after_commit(state, number), messages | sent)
+                    if after != state or fault is not None:
+                        yield Step(reader, message), after, fault
+            else:
+                place = PLACES[reader]
+                number, sent, fault = self.outcome(reader, state[place], message)
+                if number != state[place] or sent & ~messages or fault is not None:
+                    nodes = [log, queue, database, payment]
+                    nodes[place] = number
+                    yield Step(reader, message), State(*nodes, leaders, messages | sent), fault
         yield from self.catch_up(state)
 
     def healed_steps(self, state: State) -> Iterator[tuple[Step, State, Fault | None]]:
@@ -222,12 +230,12 @@ class World:
     def catch_up(self, state: State) -> Iterator[tuple[Step, State, Fault | None]]:
         """Yields the steps in which a deposed leader applies the log, as any follower does."""
         for at, leader in enumerate(state.leaders[:-1]):
-            if self._states["leader"].values[leader] == Dead():
+            if isinstance(self._states["leader"].values[leader], Dead):
                 continue
             applied = self._applied(leader, state.log)
             if applied != leader and self._reads_the_log(leader):
                 leaders = (*state.leaders[:at], applied, *state.leaders[at + 1 :])
-                yield Step(EPOCHS[at], -1), state._replace(leaders=leaders), None
+                yield Step(EPOCHS[at], -1), State(*state[:4], leaders, state.messages), None
 
     def _reads_the_log(self, leader: int) -> bool:
         """Returns whether the leader's copy of the log still lacks a decision for some order.
@@ -242,14 +250,13 @@ class World:
     ) -> Iterator[tuple[Step, State, Fault | None]]:
         for at, leader in enumerate(state.leaders):
             epoch = self._states["leader"].values[leader].epoch
-            if reader not in ("leaders", epoch):
-                continue
-            number, sent, fault = self.outcome("leader", leader, message)
+            is_addressed = reader in ("leaders", epoch)
+            number, sent, fault = self.outcome("leader", leader, message) if is_addressed else (leader, 0, None)
             if number != leader or sent & ~state.messages or fault is not None:
                 leaders = (*state.leaders[:at], number, *state.leaders[at + 1 :])
-                yield Step(epoch, message), state._replace(leaders=leaders, messages=state.messages | sent), fault
-        if reader == "leaders" and Rule.ONLY_A_READY_LEADER_ANSWERS in self._without:
-            yield from self._answer_before_ready(state, message)
+                yield Step(epoch, message), State(*state[:4], leaders, state.messages | sent), fault
+            elif not sent:
+                self._ignored[leader] |= 1 << message
 
     def _answer_before_ready(self, state: State, message: int) -> Iterator[tuple[Step, State, Fault | None]]:
         """Yields the step in which a new leader answers an inquiry too early, before its no-op entry is committed."""
@@ -283,21 +290,7 @@ class World:
         return leader
 
     def standing(self, name: str, state: State, order_id: str) -> Standing:
-        return self._standings(name, state)[self._order_ids.index(order_id)]
-
-    def node_of(self, state: State, reader: str | int) -> int:
-        """Returns the interned state of the node named `reader`, or -1 if `reader` refers to the leaders."""
-        match reader:
-            case "database":
-                return state.database
-            case "payment":
-                return state.payment
-            case "queue":
-                return state.queue
-            case "log":
-                return state.log
-            case _:
-                return -1
+        return self._standings(name, state[PLACES[name]])[self._order_ids.index(order_id)]
 
     def new_leader(self, epoch: int, log: Any) -> int:
         return self._states["leader"].number(self._nodes.new_leader(epoch, log))
@@ -308,12 +301,12 @@ class World:
         return self._states["log"].values[state.log]
 
     def _applied(self, leader: int, log: int) -> int:
-        key = ("applied", leader, log)
-        if (outcome := self._outcomes.get(key)) is None:
-            value: Leader = self._states["leader"].values[leader]
-            number = self._states["leader"].number(value._replace(log=self._states["log"].values[log]))
-            outcome = self._outcomes[key] = (number, 0, None)
-        return outcome[0]
+        value: Leader = self._states["leader"].values[leader]
+        return self._states["leader"].number(value._replace(log=self._states["log"].values[log]))
+
+    def _is_finished(self, log: int, order_id: str) -> bool:
+        is_finished: bool = self._parts.log.is_finished(self._states["log"].values[log], order_id)
+        return is_finished
 
     def may_commit(self, state: State, message: int) -> bool:
         content = self._messages.values[message]
@@ -329,11 +322,11 @@ class World:
             number = self._messages.number(message)
             if number == len(self._addressees):
                 self._addressees.append(addressee(message))
+                if isinstance(message, Complete) and Rule.ANSWER_AFTER_STORED in self._without:
+                    self._early_answers |= 1 << number
             bits |= 1 << number
         return bits
 
-    def _standings(self, name: str, state: State) -> tuple[Standing, ...]:
-        standings: tuple[Standing, ...] = self._parts.participants[name].standings(
-            self._states[name].values[self.node_of(state, name)]
-        )
+    def _standings(self, name: str, node: int) -> tuple[Standing, ...]:
+        standings: tuple[Standing, ...] = self._parts.participants[name].standings(self._states[name].values[node])
         return standings

@@ -6,7 +6,6 @@ I/O: each runs atomically after a delay.
 """
 
 import asyncio
-import contextlib
 import contextvars
 import heapq
 import itertools
@@ -197,8 +196,10 @@ class SimulatedLoop:
                 process.backlog.append(handle)
                 return
         # ProcessEnded stops only the simulated process, not the simulation.
-        with contextlib.suppress(ProcessEnded):
+        try:
             handle.context.run(handle.callback, *handle.args)
+        except ProcessEnded:
+            return
 
 
 def end_process(status: int, what: str, error: BaseException) -> NoReturn:
