@@ -1,21 +1,19 @@
 from collections.abc import Iterator
 
-import psycopg
 import pytest
 
 from tests.support.postgres import PostgresServer, running_postgres
 
 
 @pytest.fixture(scope="session")
-def server() -> Iterator[PostgresServer]:
-    with running_postgres() as running:
-        yield running
+def shared_postgres() -> Iterator[PostgresServer]:
+    with running_postgres() as server:
+        yield server
 
 
 @pytest.fixture
-def postgres(server: PostgresServer) -> PostgresServer:
-    """Provides an empty database. The server is shared, so a test that stops it must restart it."""
-    with psycopg.connect(server.dsn, autocommit=True) as connection:
-        connection.execute("DROP SCHEMA public CASCADE")
-        connection.execute("CREATE SCHEMA public")
-    return server
+def postgres(shared_postgres: PostgresServer) -> Iterator[PostgresServer]:
+    """An empty database on this worker's server. A test may stop, kill or pause the server, but not reconfigure it."""
+    shared_postgres.sql("DROP SCHEMA public CASCADE; CREATE SCHEMA public")
+    yield shared_postgres
+    shared_postgres.recover()

@@ -1,4 +1,4 @@
-"""A three-member etcd cluster on loopback. Tests can kill or pause members, and partition nodes from the members."""
+"""An etcd cluster on loopback. Tests can kill or pause members, and partition nodes from the members."""
 
 import asyncio
 import contextlib
@@ -27,15 +27,15 @@ ENGINES = ("raft", pytest.param("etcd", marks=needs_etcd))
 
 
 class EtcdMembers:
-    """Three etcd processes that store their data in `directory`."""
+    """etcd processes that store their data in `directory`."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, count: int = 3) -> None:
         self._directory = directory
-        names = ("etcd_1", "etcd_2", "etcd_3")
-        ports = reserve_ports(6)
+        names = [f"etcd_{number}" for number in range(1, count + 1)]
+        ports = reserve_ports(2 * count)
         # Each member's client address, as host:port.
-        self.endpoints = {name: f"127.0.0.1:{port}" for name, port in zip(names, ports[:3], strict=True)}
-        self._peers = {name: f"http://127.0.0.1:{port}" for name, port in zip(names, ports[3:], strict=True)}
+        self.endpoints = {name: f"127.0.0.1:{port}" for name, port in zip(names, ports[:count], strict=True)}
+        self._peers = {name: f"http://127.0.0.1:{port}" for name, port in zip(names, ports[count:], strict=True)}
         self._processes: dict[str, asyncio.subprocess.Process] = {}
 
     async def start(self, name: str) -> None:
@@ -78,7 +78,8 @@ class EtcdMembers:
     async def _status(self, name: str) -> dict[str, Any]:
         """Returns the member's status, or {} if it does not respond. etcd omits fields whose value is zero."""
         with contextlib.suppress(httpx.HTTPError):
-            async with httpx.AsyncClient(trust_env=False, timeout=1) as http:
+            # The request is in clear text, and loading the trusted certificates would take 50 ms for each poll.
+            async with httpx.AsyncClient(trust_env=False, timeout=1, verify=False) as http:
                 response = await http.post(f"http://{self.endpoints[name]}/v3/maintenance/status", json={})
                 return dict(response.json())
         return {}
@@ -106,8 +107,9 @@ class EtcdMembers:
 
 
 @contextlib.asynccontextmanager
-async def etcd_members(directory: Path) -> AsyncIterator[EtcdMembers]:
-    members = EtcdMembers(directory)
+async def etcd_members(directory: Path, count: int = 3) -> AsyncIterator[EtcdMembers]:
+    """One member starts much faster than three, and is enough for a test in which no member fails."""
+    members = EtcdMembers(directory, count)
     try:
         await members.start_all()
         yield members
@@ -119,7 +121,7 @@ async def etcd_members(directory: Path) -> AsyncIterator[EtcdMembers]:
 async def endpoints_for(engine: str, directory: Path) -> AsyncIterator[tuple[str, ...]]:
     """Runs etcd and yields its endpoints if `engine` is "etcd". Otherwise yields no endpoints."""
     if engine == "etcd":
-        async with etcd_members(directory) as members:
+        async with etcd_members(directory, 1) as members:
             yield tuple(members.endpoints.values())
     else:
         yield ()

@@ -1,5 +1,6 @@
 """Provides the real embedding model, downloaded from the model hub."""
 
+import functools
 from pathlib import Path
 
 from suggestions.encoder import EncoderError
@@ -15,5 +16,6 @@ def model_files() -> Path:
         skip_without("hub", str(error))
 
 
+@functools.cache
 def encoder() -> MiniLmEncoder:
     return MiniLmEncoder(model_files())

@@ -1,6 +1,9 @@
 """A temporary PostgreSQL server for tests. It uses the same binaries as `make up`."""
 
+import atexit
+import functools
 import os
+import shutil
 import signal
 import subprocess
 import tempfile
@@ -22,9 +25,26 @@ _DIRECTORY_BYTES_MAX = 89
 # PostgreSQL refuses to run as root. A user namespace maps root to another uid, without changing file ownership. On
 # Linux, `--pdeathsig` stops the server when its parent dies.
 _AS_ANOTHER_USER = ("unshare", "--user", "--map-user=65534", "--map-group=65534")
+_USER = _AS_ANOTHER_USER if os.geteuid() == 0 else ()
 _WITH_PARENT = ("setpriv", "--pdeathsig", "QUIT") if portability.is_linux() else ()
 _SETTINGS = ("-c", "listen_addresses=", "-c", "fsync=off", "-c", "shared_buffers=16MB")
 _Server = TypeVar("_Server", bound="PostgresServer")
+
+
+@functools.cache
+def _empty_cluster() -> Path:
+    """Runs initdb once per process. A copy of its result takes a sixth of the CPU time."""
+    data = tempfile.mkdtemp(prefix="bookstore-initdb-")
+    atexit.register(shutil.rmtree, data, ignore_errors=True)
+    options = ("--auth=trust", "--username=bookstore", "--encoding=UTF8", "--no-locale", "--no-sync")
+    command = (*_USER, programs() / "initdb", "-D", data, *options)
+    subprocess.run(command, env=_environment(), stdout=subprocess.DEVNULL, check=True)
+    return Path(data)
+
+
+def _environment() -> dict[str, str]:
+    # On macOS the server refuses to start without a valid locale.
+    return {**os.environ, "LC_ALL": "C"}
 
 
 class PostgresServer:
@@ -41,23 +61,13 @@ class PostgresServer:
         """Starts the server, reusing existing data, and waits until it accepts connections. Raises RuntimeError."""
         data = self.directory / "data"
         log = self.directory / "postgres.log"
-        prefix = _AS_ANOTHER_USER if os.geteuid() == 0 else ()
-        # On macOS the server refuses to start without a valid locale.
-        environment = {**os.environ, "LC_ALL": "C"}
+        if not data.exists():
+            shutil.copytree(_empty_cluster(), data, copy_function=shutil.copyfile)
         with log.open("ab") as output:
-            if not data.exists():
-                options = ("--auth=trust", "--username=bookstore", "--encoding=UTF8", "--no-locale", "--no-sync")
-                subprocess.run(
-                    (*prefix, programs() / "initdb", "-D", data, *options),
-                    env=environment,
-                    stdout=output,
-                    stderr=output,
-                    check=True,
-                )
             arguments = ("-D", data, "-k", self.directory, *_SETTINGS, *self.settings)
             self._process = subprocess.Popen(
-                (*prefix, *_WITH_PARENT, programs() / "postgres", *arguments),
-                env=environment,
+                (*_USER, *_WITH_PARENT, programs() / "postgres", *arguments),
+                env=_environment(),
                 stdout=output,
                 stderr=output,
             )
@@ -93,16 +103,26 @@ class PostgresServer:
 
     def pause(self) -> None:
         """Simulates a hung server: connections stay open, but nothing responds."""
-        for pid in self._pids():
-            os.kill(pid, signal.SIGSTOP)
+        self._signal_all(signal.SIGSTOP)
 
     def resume(self) -> None:
-        for pid in self._pids():
-            os.kill(pid, signal.SIGCONT)
+        self._signal_all(signal.SIGCONT)
 
-    def _pids(self) -> list[int]:
+    def recover(self) -> None:
+        """Undoes `stop`, `kill` or `pause`."""
+        if self._process is None:
+            self.start()
+        else:
+            self.resume()
+
+    def _signal_all(self, number: signal.Signals) -> None:
         assert self._process is not None
-        return [self._process.pid, *(child.pid for child in psutil.Process(self._process.pid).children())]
+        server = psutil.Process(self._process.pid)
+        server.send_signal(number)
+        for child in server.children():
+            # A backend exits when its client disconnects.
+            with suppress(psutil.NoSuchProcess):
+                child.send_signal(number)
 
     def _accepts_connections(self) -> bool:
         try:

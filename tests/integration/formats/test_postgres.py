@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-from collections.abc import Iterator
 from typing import Any
 
 import psycopg
@@ -14,26 +13,11 @@ from suggestions import book_writer
 from suggestions.book_writer import BookWriter
 from suggestions.postgres import StoreUnavailableError
 from tests.integration.formats.written import GOLDEN, STEPS, completed_orders, written_rows
-from tests.support.postgres import PostgresServer, running_postgres
+from tests.support.postgres import PostgresServer
 from utils.storage.schema import migrate
 
 # The golden rows, by schema version.
 ROWS = {int(path.stem.rpartition("-")[2]): json.loads(path.read_text()) for path in GOLDEN.glob("order_records-*.json")}
-
-
-@pytest.fixture(scope="module")
-def server() -> Iterator[PostgresServer]:
-    with running_postgres() as server:
-        yield server
-
-
-@pytest.fixture
-def postgres(server: PostgresServer) -> PostgresServer:
-    """An empty database."""
-    with psycopg.connect(server.dsn, autocommit=True) as connection:
-        connection.execute("DROP SCHEMA public CASCADE")
-        connection.execute("CREATE SCHEMA public")
-    return server
 
 
 def versions(postgres: PostgresServer) -> list[Any]:

@@ -69,7 +69,7 @@ def test_a_raft_node_refuses_data_of_a_later_version(tmp_path: Path, prepare: Ca
 @needs_etcd
 async def test_a_node_refuses_an_etcd_where_a_later_version_has_written(tmp_path: Path) -> None:
     (port,) = reserve_ports(1)
-    async with etcd_members(tmp_path) as etcd:
+    async with etcd_members(tmp_path, 1) as etcd:
         endpoints = tuple(etcd.endpoints.values())
         client = EtcdClient(endpoints)
         put = pb.PutRequest(key=b"/bookstore/v10/db_node/now/head", value=LATER)

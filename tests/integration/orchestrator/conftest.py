@@ -58,7 +58,8 @@ class Orchestrator:
     def is_ready(self) -> bool:
         assert self.process.poll() is None, self.log.read_text()
         try:
-            return httpx.get(f"{self.url}/readyz", trust_env=False).is_success
+            # The request is in clear text, and loading the trusted certificates would take 50 ms for each poll.
+            return httpx.get(f"{self.url}/readyz", trust_env=False, verify=False).is_success
         except httpx.TransportError:
             return False
 
@@ -120,5 +121,5 @@ def orchestrator(shared_cluster: Cluster, tmp_path_factory: pytest.TempPathFacto
 
 @pytest.fixture
 def http(orchestrator: Orchestrator) -> Iterator[httpx.Client]:
-    with httpx.Client(base_url=orchestrator.url, timeout=20, trust_env=False) as client:
+    with httpx.Client(base_url=orchestrator.url, timeout=20, trust_env=False, verify=False) as client:
         yield client

@@ -260,7 +260,7 @@ async def elections(
     kind: str, directory: Path, count: int = 3, timeout_ms: int = 300
 ) -> AsyncIterator[ElectionCluster]:
     async with contextlib.AsyncExitStack() as stack:
-        etcd = await stack.enter_async_context(etcd_members(directory)) if kind == "etcd" else None
+        etcd = await stack.enter_async_context(etcd_members(directory, 1)) if kind == "etcd" else None
         cluster = ElectionCluster(kind, directory, count, etcd, timeout_ms)
         await cluster.start_all()
         try:

@@ -1,6 +1,7 @@
 """Runs suggestions as a subprocess, with two in-process peers that stand in for the other verification services."""
 
 import asyncio
+import functools
 import json
 import os
 import sys
@@ -12,6 +13,8 @@ from grpc_health.v1 import health_pb2, health_pb2_grpc
 
 from suggestions.book_rows import text_of
 from suggestions.book_writer import BookWriter
+from suggestions.encoder import EncoderError
+from suggestions.model import fetch
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async
 from utils.catalogue import load_catalogue
@@ -89,6 +92,15 @@ class Service:
         await eventually_async(has_status, f"the health status of {part!r} is {status}")
 
 
+@functools.cache
+def _model_directory() -> str:
+    """Saves each service the subprocess that looks for the model. Some tests also pass without the model."""
+    try:
+        return str(fetch())
+    except EncoderError:
+        return ""
+
+
 @asynccontextmanager
 async def running(
     postgres: PostgresServer, db_nodes: Sequence[str] = (NOWHERE,), **settings: str
@@ -100,6 +112,7 @@ async def running(
         "PORT": "0",
         "DATABASE_URL": postgres.dsn,
         "DB_NODES": ",".join(db_nodes),
+        "EMBEDDER_DIR": _model_directory(),
         "OPENBLAS_NUM_THREADS": "1",
         **settings,
     }

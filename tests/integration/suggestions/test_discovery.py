@@ -51,6 +51,16 @@ async def expect_suggestions(service: Service, customer_hash: str, titles: list[
     await eventually_async(are_suggested, f"{titles} are suggested for Dune")
 
 
+async def semantic_search(service: Service, query: str, limit: int = 5) -> list[str]:
+    """Returns the titles found. The service falls back to full-text search until the query's vector is ready."""
+
+    async def semantic() -> suggestions_pb2.SearchBooksResponse | None:
+        found = await service.search(query, limit)
+        return found if found.ranking == "semantic" else None
+
+    return [book.title for book in (await eventually_async(semantic, f"{query} has a vector")).books]
+
+
 async def test_search_uses_full_text_while_vectors_are_computed(postgres: PostgresServer) -> None:
     async with running(postgres) as service:
         await service.eventually_healthy(SERVING)
@@ -66,10 +76,9 @@ async def test_search_is_semantic_after_indexing_and_again_after_an_outage(
     async with running(postgres) as service:
         await service.eventually_healthy(SERVING, SEMANTIC_SEARCH)
         # The query word occurs nowhere in the catalogue, so only semantic search can find the book.
-        found = await service.search("astronaut")
-        assert (found.ranking, found.books[0].title) == ("semantic", "The Martian")
-        assert (await service.search("vampires", limit=1)).books[0].title == "Dracula"
-        assert list((await service.search("football results")).books) == []
+        assert (await semantic_search(service, "astronaut"))[0] == "The Martian"
+        assert await semantic_search(service, "vampires", limit=1) == ["Dracula"]
+        assert await semantic_search(service, "football results") == []
         postgres.stop()
         await service.eventually_healthy(NOT_SERVING, SEMANTIC_SEARCH)
         with pytest.raises(Unavailable):

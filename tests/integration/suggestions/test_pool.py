@@ -42,12 +42,10 @@ async def test_the_pool_recovers_after_hundreds_of_failed_queries(postgres: Post
 
 
 @pytest.mark.parametrize("fault", ["hangs", "becomes read-only"])
-async def test_the_pool_moves_to_the_next_host(
-    postgres: PostgresServer, fault: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_the_pool_moves_to_the_next_host(fault: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pool_module, "SILENCE_S", 0.3)
     monkeypatch.setattr("utils.storage.postgres.HEAD_START_S", 60)
-    with running_postgres() as second:
+    with running_postgres() as postgres, running_postgres() as second:
         async with pool_of(f"{postgres.dsn} host={postgres.directory},{second.directory}") as pool:
             assert await server_of(pool, 30) == str(postgres.directory)
             monkeypatch.setattr("utils.storage.postgres.HEAD_START_S", 0.01)

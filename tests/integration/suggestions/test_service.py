@@ -48,7 +48,8 @@ async def test_books_come_from_vectors_after_every_other_event(postgres: Postgre
     del stored["Solaris"]
     await store_vectors(postgres, stored)
 
-    async with running(postgres) as service:
+    # This service looks for the model itself.
+    async with running(postgres, EMBEDDER_DIR="") as service:
         await service.eventually_healthy(SERVING)
 
         async def with_the_nearest() -> Any:
