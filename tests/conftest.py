@@ -1,6 +1,7 @@
 """Defines the shared fixtures, and sorts and groups the tests for parallel runs."""
 
 import gc
+from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
@@ -40,6 +41,7 @@ PORTS, BOOKSTORE, IMAGES = "fixed ports", "the bookstore", "tests/deploy/test_im
 # Slow groups start first. Container tests run last, because their load would break timing assertions in other tests.
 RANKS = {IMAGES: 0, BOOKSTORE: 1, PORTS: 3}
 RANK_OF_OTHERS = 2
+SLOW_FOLDER_S = 5
 _RUNNING = pytest.StashKey[ExitStack]()
 _CHROMIUM = pytest.StashKey[tuple[ExitStack, "Browser"]]()
 
@@ -63,6 +65,19 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
 def pytest_collection_finish() -> None:
     """The test modules live until the end, so the garbage collector need not scan them."""
     gc.freeze()
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    """Prints the time of each folder. The times of parallel workers add up."""
+    seconds: Counter[str] = Counter()
+    for reports in terminalreporter.stats.values():
+        for report in reports:
+            if isinstance(report, pytest.TestReport):
+                seconds["/".join(report.nodeid.partition("::")[0].split("/")[:-1][:3])] += report.duration
+    if slow := [(folder, spent_s) for folder, spent_s in seconds.most_common() if spent_s >= SLOW_FOLDER_S]:
+        terminalreporter.section(f"folders that took at least {SLOW_FOLDER_S} s")
+        for folder, spent_s in slow:
+            terminalreporter.write_line(f"{spent_s:6.0f} s  {folder}")
 
 
 def _group(item: pytest.Item) -> str:
