@@ -68,6 +68,12 @@ def hook(page: Page, name: str) -> Locator:
     return page.locator(f"[data-cy={name}]")
 
 
+def follow(link: Locator) -> None:
+    """Clicks a link, and waits for its page. Text that is entered before the styles have loaded can get lost."""
+    link.click()
+    link.page.wait_for_load_state()
+
+
 def press(page: Page) -> None:
     """Clicks the submit button, which places the order."""
     hook(page, "submit-button").click()

@@ -18,7 +18,7 @@ from playwright.sync_api import Browser, FilePayload, expect
 from bookstore.testing.running import RunningSystem
 from tests.browser.shop.bookseller import MARKUP, PHONE, Bookseller, marked
 from tests.browser.shop.visit import open_shop, order
-from tests.support.chromium import TIMEOUT_MS, hook, needs_chromium
+from tests.support.chromium import TIMEOUT_MS, follow, hook, needs_chromium
 from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer
 from tests.support.waiting import eventually
@@ -225,7 +225,7 @@ def buy(
     """Orders on the storefront, and returns the order number."""
     page = open_shop(browser, system, locale="en-GB")
     page.locator("#book-list .book", has_text=title).get_by_role("button").click(click_count=copies)
-    page.get_by_role("link", name=f"Basket {copies}").click()
+    follow(page.get_by_role("link", name=f"Basket {copies}"))
     address = {"Street": f"1 High Street {MARKUP}", "Postal code": "SY1 1SP", "City": "Shrewsbury"}
     for label, value in {"Name": name, "Email or phone": contact, **address}.items():
         page.get_by_label(label, exact=True).fill(value)

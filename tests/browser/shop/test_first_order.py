@@ -17,7 +17,7 @@ from playwright.sync_api import Browser, expect
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.testing.running import RunningSystem
 from tests.browser.shop.visit import defects_of, open_shop, order
-from tests.support.chromium import TIMEOUT_MS, hook, needs_chromium
+from tests.support.chromium import TIMEOUT_MS, follow, hook, needs_chromium
 from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer
 from tests.support.waiting import eventually
@@ -113,7 +113,7 @@ def test_guide_leads_to_a_paid_packed_and_partly_refunded_order(
     emma = page.locator("#book-list .book", has_text="Emma")
     expect(emma.locator(".price")).to_have_text(case.price)
     emma.get_by_role("button").click(click_count=2)
-    page.get_by_role("link", name="Basket 2").click()
+    follow(page.get_by_role("link", name="Basket 2"))
     for label, value in {"Name": "Mary Webb", "Email or phone": CUSTOMER, **case.address}.items():
         page.get_by_label(label, exact=True).fill(value)
     page.get_by_label("Country").select_option(index=1)

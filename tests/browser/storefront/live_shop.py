@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from playwright.sync_api import Browser, Page, expect
 
 from tests.browser.shop.visit import defects_of
-from tests.support.chromium import hook, new_page, press
+from tests.support.chromium import follow, hook, new_page, press
 from tests.unit.frontend.fake_orchestrator import PENDING, FakeOrchestrator
 from utils.domain.settings import DeliveryOption, OnCollection, Pause, Prepayment, ShopSettings, Stripe, Tax, Texts
 
@@ -33,6 +33,7 @@ SETTINGS = ShopSettings(
 )
 PAUSED = replace(SETTINGS, pause=Pause(active=True, message="Back on <b>Monday</b>."))
 PAY_URL = "https://pay.example/session"
+BASKET = {"lines": [{"bookId": "book-a", "title": "Book A", "quantity": 1}]}
 CUSTOMER = {
     "#name": "Mary Webb",
     "#contact": "mary@example.org",
@@ -72,7 +73,10 @@ def checkout_page(browser: Browser, url: str) -> Iterator[Page]:
     page = new_page(browser)
     defects = defects_of(page)
     page.context.route(PAY_URL, lambda route: route.fulfill(body="The payment page"))
-    add(page, url, "book-a")
+    # Adding the book on its own page would double the cost of this fixture.
+    page.goto(f"{url}healthz")
+    page.evaluate("(basket) => localStorage.setItem('bookstore.basket', JSON.stringify(basket))", BASKET)
+    page.goto(f"{url}basket")
     for field, value in CUSTOMER.items():
         page.locator(field).fill(value)
     page.get_by_label("Country").select_option(label="United Kingdom")
@@ -88,7 +92,7 @@ def add(page: Page, url: str, *book_ids: str) -> None:
         page.goto(f"{url}book/{book_id}")
         page.locator(".buy .add-button").click()
         expect(page.locator("#added")).not_to_be_empty()
-    page.locator(".basket-link").click()
+    follow(page.locator(".basket-link"))
 
 
 def order_and_come_back(page: Page) -> None:
