@@ -73,7 +73,7 @@ def costs_of(used: Counter[str], orders: int) -> dict[str, Any]:
     def per_order(amount: float) -> float:
         return round(amount / max(1, orders), 2)
 
-    services, calls = _parts(used, _CPU), _parts(used, _CALL)
+    services, calls = _parts(used, _CPU), calls_of(used)
     return {
         "cpu_ms_per_order": per_order(services.total()),
         "cpu_ms_per_order_by_service": {name: per_order(spent_ms) for name, spent_ms in services.most_common()},
@@ -87,6 +87,11 @@ def costs_of(used: Counter[str], orders: int) -> dict[str, Any]:
         ),
         "verification_cpu_ms_per_order": per_order(sum(services[name] for name in VERIFICATION_SERVICES)),
     }
+
+
+def calls_of(used: Counter[str]) -> Counter[str]:
+    """Returns the gRPC calls in a result of `usage`, by "service/method"."""
+    return _parts(used, _CALL)
 
 
 def _parts(used: Counter[str], prefix: str) -> Counter[str]:

@@ -1,18 +1,22 @@
 """End-to-end checkout: an order is approved, or rejected with a reason for the customer."""
 
+import functools
 import json
+import operator
+from collections import Counter
 from typing import Any
 
 import httpx
 import psycopg
 import pytest
 
+from benchmarks.costs import calls_of, usage
 from bookstore.launcher.postgres import database_url
 from bookstore.launcher.system import POSTGRES
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import expiration, order_body
 from tests.e2e.shop_http import order_with_suggestions
-from tests.support.shop import captures
+from tests.support.shop import captures, settled_log_lengths
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.system
@@ -120,3 +124,30 @@ def test_asynchronous_order_can_be_queried_as_soon_as_it_is_accepted(http: httpx
         return bool(response.json()["status"] == "Order Approved")
 
     eventually(is_approved, "the order is approved")
+
+
+def test_a_lone_order_needs_no_more_calls_and_log_entries(system: RunningSystem, http: httpx.Client) -> None:
+    # The customer waits for these 14 calls and 5 log entries.
+    budget = Counter(VerifyTransaction=1, DetectFraud=1, SuggestBooks=1, Notify=4)
+    budget.update(Enqueue=1, Dequeue=1, Prepare=2, Decide=2, Complete=1, order_queue=2, order_executor=1, db_node=2)
+    # The final clocks, and the marks that the order is fully acknowledged and in PostgreSQL, follow the response.
+    budget.update(Forget=3, order_executor=1, order_queue=1)
+    excesses: list[Counter[str]] = []
+
+    def excess_of_every_order() -> Counter[str]:
+        return functools.reduce(operator.and_, excesses)
+
+    def order_once_more() -> bool:
+        lengths, used = settled_log_lengths(system), usage(system)
+        assert http.post("/checkout", json=order_body(("Harry Potter", 1))).json()["status"] == "Order Approved"
+        cost = Counter[str]()
+        for method, count in calls_of(usage(system) - used).items():
+            cost[method.rpartition("/")[2]] += count
+        cost += settled_log_lengths(system) - lengths
+        del cost["GetCounters"]
+        assert {"Enqueue", "db_node"} <= cost.keys(), "the order was not counted"
+        excesses.append(cost - budget)
+        return not excess_of_every_order()
+
+    # Polls, health checks and retries add to some orders. Only the order's own work adds to all of them.
+    eventually(order_once_more, lambda: f"every order exceeds its budget by {dict(excess_of_every_order())}")

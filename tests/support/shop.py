@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -11,19 +12,22 @@ import psutil
 
 from bookstore.launcher.system import ORCHESTRATOR, PAYMENT
 from bookstore.testing.running import RunningSystem
-from bookstore.testing.shop_client import RPC_TIMEOUT_S, database_of, order_body, runtime, with_channel
+from bookstore.testing.shop_client import CLUSTERS, RPC_TIMEOUT_S, database_of, order_body, runtime, with_channel
 from tests.support.waiting import eventually, eventually_async
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import STOCK_PREFIX
 from utils.pb import (
     order_executor_pb2,
     order_executor_pb2_grpc,
+    order_queue_pb2,
+    order_queue_pb2_grpc,
     payment_pb2,
     payment_pb2_grpc,
     raft_pb2,
     raft_pb2_grpc,
 )
 from utils.rpc.channel import Channel
+from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
 from utils.verification.events import SUGGESTIONS
 
@@ -131,6 +135,32 @@ def executor_leader(system: RunningSystem) -> tuple[str, int]:
 
     epoch, node = _find_leader(system, "order_executor", ask)
     return node, epoch
+
+
+def settled_log_lengths(system: RunningSystem) -> Counter[str]:
+    """Waits until no order has work left, not even in the background. Returns the length of each cluster's log."""
+
+    async def is_executor_idle(channel: Any) -> bool:
+        stub = order_executor_pb2_grpc.OrderExecutorServiceStub(channel)
+        status = await stub.GetExecutorStatus(order_executor_pb2.GetExecutorStatusRequest(), timeout=RPC_TIMEOUT_S)
+        return not status.orders_in_flight
+
+    async def is_queue_idle(channel: Any) -> bool:
+        stub = order_queue_pb2_grpc.OrderQueueServiceStub(channel)
+        stats = await stub.GetQueueStats(order_queue_pb2.GetQueueStatsRequest(), timeout=RPC_TIMEOUT_S)
+        return not (stats.waiting or stats.claimed or stats.unrecorded)
+
+    def wait_until(is_idle: Callable[[Any], Awaitable[bool]], cluster: str) -> None:
+        def wait(channel: Any) -> Awaitable[bool]:
+            return eventually_async(lambda: is_idle(channel), f"{cluster} is idle")
+
+        # A ClusterChannel follows a change of the leader.
+        nodes = [system.address(node) for node in dict.fromkeys((leader(system, cluster), *CLUSTERS[cluster]))]
+        runtime().run(with_channel(lambda: ClusterChannel(nodes), wait))
+
+    wait_until(is_queue_idle, "order_queue")
+    wait_until(is_executor_idle, "order_executor")
+    return Counter({cluster: raft_status(system, leader(system, cluster)).last_log_index for cluster in CLUSTERS})
 
 
 def _find_leader(system: RunningSystem, cluster: str, ask: Callable[[Any], Awaitable[int | None]]) -> tuple[int, str]:
