@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, Protocol
 
+from orchestrator.clients.groups import OrderGroups
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.deadline import Deadline, ShutdownDeadline
 from orchestrator.identity import Client, Identities
@@ -99,13 +100,15 @@ class CheckoutFlow(OrderLookup):
         limits: CheckoutLimits | None = None,
         shutdown: ShutdownDeadline | None = None,
         sleep: Sleep | None = None,
+        groups: OrderGroups | None = None,
     ) -> None:
-        """`read_sale` parses a request's body, or raises a Problem."""
+        """`read_sale` parses a request's body, or raises a Problem. `groups` is that of the verifier and the queue."""
         super().__init__(identities=identities, queue=queue, limits=limits, shutdown=shutdown, sleep=sleep)
         self._read_sale = read_sale
         self._verifier = verifier
         self._sealer = sealer
         self._recent = RecentOrders()
+        self._groups = groups or OrderGroups()
 
     def begin(self, idempotency_key: str | None, *, waits: bool = False, client: Client = _NO_CLIENT) -> Ticket:
         """Assigns the order id and starts the request's deadlines. Raises KeyInvalid."""
@@ -134,14 +137,19 @@ class CheckoutFlow(OrderLookup):
                 return _same_body(earlier, fingerprint)
             raise
         log.info("request received", order_id=ticket.order_id, items=len(sale.request.items), keyed=ticket.keyed)
+
+        def place() -> OrderRecord:
+            with self._groups.in_progress(ticket.order_id):
+                return self._place(ticket, sale, fingerprint)
+
         if not ticket.keyed:
-            return self._place(ticket, sale, fingerprint)
+            return place()
 
         def accept_once() -> OrderRecord:
             earlier = self._earlier(ticket, may_be_stale=True) if self._recent.needs_lookup(ticket.order_id) else None
             if earlier is None:
                 try:
-                    return self._place(ticket, sale, fingerprint)
+                    return place()
                 except _NOTHING_ORDERED:
                     # These errors tell the client that nothing was ordered. That would be wrong if an earlier request
                     # with this idempotency key placed an order, so check before re-raising.

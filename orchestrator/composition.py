@@ -12,6 +12,7 @@ from orchestrator.catalogue.catalogue_follower import CatalogueFollower
 from orchestrator.catalogue.discovery import Discovery
 from orchestrator.checkout import CheckoutLimits
 from orchestrator.clients.database import BlockingDatabase
+from orchestrator.clients.groups import OrderGroups
 from orchestrator.clients.history import HistoryClient
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.clients.probes import ReadinessProber
@@ -53,7 +54,8 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         Service.SUGGESTIONS: config.suggestions,
     }
     clusters = {ORDER_QUEUE: config.order_queue, ORDER_EXECUTOR: config.order_executor, DATABASE: config.db_nodes}
-    verification_client = stack.enter_context(closing(VerificationClient(runtime, verifiers)))
+    groups = OrderGroups()
+    verification_client = stack.enter_context(closing(VerificationClient(runtime, verifiers, groups)))
     suggestions = SuggestionsClient(runtime, config.suggestions)
     database = BlockingDatabase(runtime, config.db_nodes)
     participants = dict(config.participants or {})
@@ -72,7 +74,7 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
     stack.callback(verification.close)
     identities, sealer = Identities(config.order_id_key), Sealer([*config.delivery_key.split(), config.order_id_key])
     billing = Billing(identities, ProviderClient(runtime, config.payment_service), Origins(config.cors_origins))
-    queue = BlockingOrderQueue(runtime, config.order_queue)
+    queue = BlockingOrderQueue(runtime, config.order_queue, groups)
     checkout = ShopCheckout(
         identities=identities,
         books=finder,
@@ -89,6 +91,7 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         billing=billing,
         sends_email=bool(config.smtp_url) and not is_off(config.smtp_url),
         awaits_mail_server=not config.smtp_url,
+        groups=groups,
     )
     mail = start_mailer(
         runtime,

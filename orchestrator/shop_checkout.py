@@ -6,6 +6,7 @@ from typing import Any
 
 from orchestrator.billing import Billing, too_many_unpaid
 from orchestrator.checkout import CheckoutFlow, Verifier
+from orchestrator.clients.groups import OrderGroups
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.deadline import ShutdownDeadline
 from orchestrator.identity import Client, Identities
@@ -37,6 +38,7 @@ class ShopCheckout(CheckoutFlow):
         billing: Billing | None = None,
         sends_email: bool = False,
         awaits_mail_server: bool = False,
+        groups: OrderGroups | None = None,
     ) -> None:
         """`settings` may raise ComponentUnavailable. A live shop needs `billing`.
 
@@ -51,6 +53,7 @@ class ShopCheckout(CheckoutFlow):
             limits=limits,
             shutdown=shutdown,
             sleep=sleep,
+            groups=groups,
         )
         self._settings = settings
         self._billing = billing

@@ -5,6 +5,7 @@ from typing import Any, Final
 
 import msgspec
 
+from orchestrator.clients.groups import OrderGroups
 from utils.clocks.history import EventHistory
 from utils.domain.order import QueuedOrder, Reason, UnpaidLimits
 from utils.domain.order_record import OrderRecord
@@ -22,8 +23,7 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.convert import order_record_from_proto, queued_order_to_proto, reason_to_proto
 from utils.rpc.mirror import fields_of
 
-# Under load, orders leave for the queue in groups. A group stays together through the logs of all three clusters and
-# two-phase commit, so its orders share every message, fsync and wake-up. A lone order is sent immediately.
+# Under load, the requests for orders' results share messages too, although they belong to no group (groups.py).
 LINGER_S: Final = 0.03
 
 
@@ -33,8 +33,9 @@ class BlockingOrderQueue:
     All calls are idempotent, so it is safe if one reaches the cluster more than once.
     """
 
-    def __init__(self, runtime: BlockingRuntime, addresses: Sequence[str]) -> None:
+    def __init__(self, runtime: BlockingRuntime, addresses: Sequence[str], groups: OrderGroups | None = None) -> None:
         self._runtime = runtime
+        self._groups = groups or OrderGroups()
         channel = runtime.open(ClusterChannel, addresses, linger_s=LINGER_S)
         self._stub: Any = order_queue_pb2_grpc.OrderQueueServiceStub(channel)  # type: ignore[arg-type]
         self._bills: Any = billing_pb2_grpc.BillServiceStub(channel)  # type: ignore[arg-type]
@@ -63,7 +64,12 @@ class BlockingOrderQueue:
             wait_ms=int(wait_s * 1_000),
             unpaid_limits=fields_of(unpaid_limits) if unpaid_limits else None,
         )
-        return order_record_from_proto(self._runtime.run(self._stub.Enqueue(request, timeout=timeout_s)).record)
+
+        async def call() -> Any:
+            waited_s = await self._groups.wait(order.order_id, "queue")
+            return await self._stub.Enqueue(request, timeout=timeout_s - waited_s)
+
+        return order_record_from_proto(self._runtime.run(call()).record)
 
     def record_rejection(
         self,

@@ -16,8 +16,9 @@ from concurrent.futures import Future
 from typing import Any, Final
 
 import msgspec
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
+from orchestrator.clients.groups import OrderGroups
 from orchestrator.model.schemas import PricedCheckout
 from utils.clocks.history import HistoryEvent
 from utils.clocks.vector_clock import VectorClock
@@ -53,8 +54,6 @@ _NOTICE_TIMEOUT_S: Final = 2.0
 FORGET_AFTER_S: Final = 0.2
 # Just after a start, a run waits this long for each service's first DNS response.
 _FIRST_LOOKUP_S: Final = 0.5
-# Under load, orders leave in groups, which then share the services' notifications. A lone order is sent immediately.
-LINGER_S: Final = 0.02
 
 
 class Service(enum.StrEnum):
@@ -115,9 +114,12 @@ class VerificationClient:
     The services also call each other. Each request carries the replicas' addresses, so that a run stays on them.
     """
 
-    def __init__(self, runtime: BlockingRuntime, addresses: Mapping[Service, str]) -> None:
+    def __init__(
+        self, runtime: BlockingRuntime, addresses: Mapping[Service, str], groups: OrderGroups | None = None
+    ) -> None:
         """Each value of `addresses` is a comma-separated list of `ReplicaChannel` entries."""
         self._runtime = runtime
+        self._groups = groups or OrderGroups()
         self._addresses = {service: split_addresses(setting) for service, setting in addresses.items()}
         # The Forget requests that have not been sent yet, by service. Any thread appends, and only the loop pops.
         self._unsent: dict[Service, deque[tuple[Channel, verification_pb2.ForgetRequest]]] = {
@@ -127,9 +129,7 @@ class VerificationClient:
         self._scheduled_flush: Future[None] | None = None
         # How many pairs of the required services' replicas have been left since a run last had both results.
         self._pairs_left = 0
-        self._services = {
-            service: runtime.open(ReplicaChannel, each, linger_s=LINGER_S) for service, each in self._addresses.items()
-        }
+        self._services = {service: runtime.open(ReplicaChannel, each) for service, each in self._addresses.items()}
 
     def begin(self, service: Service, order: PricedCheckout, run: VerificationRun) -> "Future[Finding]":
         """Starts one service's part of a run. Cancelling the future cancels the RPC.
@@ -173,6 +173,7 @@ class VerificationClient:
         self._runtime.run(self._flush())
 
     async def _call(self, service: Service, order: PricedCheckout, run: VerificationRun) -> Finding:
+        run = replace(run, timeout_s=run.timeout_s - await self._groups.wait(run.order_id, "verification"))
         if not run.replicas:
             chosen = {each: await self._choose(each) for each in Service}
             # Another call of this run may have chosen while this one waited for DNS.
