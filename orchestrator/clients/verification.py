@@ -10,10 +10,12 @@
 
 import asyncio
 import enum
+import math
+import time
 from collections import deque
 from collections.abc import Collection, Mapping
 from concurrent.futures import Future
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 from msgspec.structs import asdict, replace
@@ -108,6 +110,12 @@ class Finding(msgspec.Struct, frozen=True):
     review_reasons: tuple[Reason, ...] = ()
 
 
+class _Unsent(NamedTuple):
+    channel: Channel
+    request: verification_pb2.ForgetRequest
+    due_at: float
+
+
 class VerificationClient:
     """Calls the three verification services.
 
@@ -122,9 +130,7 @@ class VerificationClient:
         self._groups = groups or OrderGroups()
         self._addresses = {service: split_addresses(setting) for service, setting in addresses.items()}
         # The Forget requests that have not been sent yet, by service. Any thread appends, and only the loop pops.
-        self._unsent: dict[Service, deque[tuple[Channel, verification_pb2.ForgetRequest]]] = {
-            service: deque() for service in Service
-        }
+        self._unsent: dict[Service, deque[_Unsent]] = {service: deque() for service in Service}
         self._is_flush_scheduled = False
         self._scheduled_flush: Future[None] | None = None
         # How many pairs of the required services' replicas have been left since a run last had both results.
@@ -156,7 +162,7 @@ class VerificationClient:
                 # events of the other services.
                 final = clock if service in services else None
                 request = verification_pb2.ForgetRequest(run_id=_run_id(run), final_clock=final)
-                self._unsent[service].append((channel, request))
+                self._unsent[service].append(_Unsent(channel, request, time.monotonic() + FORGET_AFTER_S))
         if not self._is_flush_scheduled:
             self._is_flush_scheduled = True
             self._scheduled_flush = self._runtime.submit(self._flush_later())
@@ -232,14 +238,19 @@ class VerificationClient:
         )
 
     async def _flush_later(self) -> None:
-        await asyncio.sleep(FORGET_AFTER_S)
+        # While orders keep arriving, they take each request before it is due.
+        while (wait_s := self._first_due_at() - time.monotonic()) > 0:  # noqa: ASYNC110 it waits for a time
+            await asyncio.sleep(wait_s)
         self._is_flush_scheduled = False
         await self._flush()
 
+    def _first_due_at(self) -> float:
+        return min((unsent[0].due_at for unsent in self._unsent.values() if unsent), default=-math.inf)
+
     async def _flush(self) -> None:
         """Sends the Forget requests that were not piggybacked on an order. Each is tried once, so none pile up."""
-        rest = [(service, *unsent.popleft()) for service, unsent in self._unsent.items() for _ in range(len(unsent))]
-        await asyncio.gather(*(self._forget(service, channel, request) for service, channel, request in rest))
+        rest = [(service, unsent.popleft()) for service, unsent in self._unsent.items() for _ in range(len(unsent))]
+        await asyncio.gather(*(self._forget(service, one.channel, one.request) for service, one in rest))
 
     async def _forget(self, service: Service, channel: Channel, request: verification_pb2.ForgetRequest) -> None:
         response = await self._notify(service, request.run_id.order_id, _peer(channel).Forget, request)
@@ -250,8 +261,8 @@ class VerificationClient:
         """Removes and returns the oldest requests, as long as they are for this replica."""
         unsent = self._unsent[service]
         taken: list[verification_pb2.ForgetRequest] = []
-        while unsent and unsent[0][0] is channel and len(taken) < wire.OVER_MAX:
-            taken.append(unsent.popleft()[1])
+        while unsent and unsent[0].channel is channel and len(taken) < wire.OVER_MAX:
+            taken.append(unsent.popleft().request)
         return taken
 
     async def _notify(self, service: Service, order_id: str, method: Any, request: Any) -> Any:
