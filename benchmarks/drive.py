@@ -1,8 +1,12 @@
-"""A closed-loop load generator: each client orders one book at a time and records the latency."""
+"""A closed-loop load generator: each client orders one book at a time and records the latency.
+
+Each order has a random one of five titles, and comes from a random one of 50 returning customers who share a card.
+"""
 
 import http.client
 import itertools
 import json
+import random
 import statistics
 import tempfile
 import time
@@ -20,6 +24,13 @@ from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body, set_stock
 
 TITLES = ("Harry Potter", "The Great Gatsby", "To Kill a Mockingbird", "1984", "Pride and Prejudice")
+CUSTOMERS = tuple(
+    {"name": f"{first} {last}", "contact": f"{first}.{last}@example.com".lower()}
+    for first, last in itertools.product(
+        ("Ada", "Alan", "Barbara", "Donald", "Edsger", "Frances", "Grace", "Leslie", "Nancy", "Tony"),
+        ("Allen", "Hopper", "Lamport", "Liskov", "Lynch"),
+    )
+)
 COPIES = 1_000_000
 REQUEST_TIMEOUT_S = 60
 APPROVED = "Order Approved"
@@ -66,12 +77,11 @@ def drive(port: int, clients: int, seconds: float, host: str = HOST) -> LoadPhas
     """Runs `clients` concurrent clients for `seconds`. Each client waits for a response before it orders again."""
     phase = LoadPhase()
     started_at = time.monotonic()
-    numbers = itertools.count()
 
     def client(_: int) -> None:
         connection = http.client.HTTPConnection(host, port, timeout=REQUEST_TIMEOUT_S)
         while (ordered_at := time.monotonic()) < started_at + seconds:
-            body = json.dumps(order_body((TITLES[next(numbers) % len(TITLES)], 1)))
+            body = json.dumps(order_body((random.choice(TITLES), 1), user=random.choice(CUSTOMERS)))
             headers = {"Content-Type": "application/json", "Idempotency-Key": uuid.uuid4().hex}
             try:
                 connection.request("POST", "/checkout", body, headers)
