@@ -95,10 +95,11 @@ async def etcd_cluster(
     *,
     node_ids: Sequence[str] = ("node_1", "node_2", "node_3"),
     add_services: Callable[[Member[_M]], None] = lambda _: None,
+    etcd_count: int = 3,
     **settings: int,
 ) -> AsyncIterator[EtcdCluster[_M]]:
-    """Starts three etcd members and all nodes. `settings` override fields of RaftConfig."""
-    async with etcd_members(directory) as etcd:
+    """Starts `etcd_count` etcd members and all nodes. `settings` override fields of RaftConfig."""
+    async with etcd_members(directory, etcd_count) as etcd:
         cluster = EtcdCluster(directory, machine_factory, node_ids, add_services, etcd)
         async with running(cluster, settings):
             yield cluster
@@ -106,8 +107,9 @@ async def etcd_cluster(
 
 
 def cluster(
-    engine: str, directory: Path, machine_factory: Callable[[], _M], **arguments: Any
+    engine: str, directory: Path, machine_factory: Callable[[], _M], *, etcd_count: int = 3, **arguments: Any
 ) -> contextlib.AbstractAsyncContextManager[RaftCluster[_M]]:
     """Returns a cluster that runs on `engine`, which is "raft" or "etcd"."""
-    make = etcd_cluster if engine == "etcd" else raft_cluster
-    return make(directory, machine_factory, **arguments)
+    if engine == "etcd":
+        return etcd_cluster(directory, machine_factory, etcd_count=etcd_count, **arguments)
+    return raft_cluster(directory, machine_factory, **arguments)

@@ -43,7 +43,9 @@ async def database_cluster(directory: Path, engine: str = "raft") -> AsyncIterat
         database_pb2_grpc.add_DatabaseServiceServicer_to_server(servicer, member.server)
         ParticipantServicer(ReplicatedParticipant(member.node, member.machine)).add_to(member.server)
 
-    async with cluster(engine, directory, DatabaseMachine, node_ids=NODE_IDS, add_services=add_services) as running:
+    async with cluster(
+        engine, directory, DatabaseMachine, etcd_count=1, node_ids=NODE_IDS, add_services=add_services
+    ) as running:
         yield running
 
 
