@@ -12,6 +12,7 @@ from stdnum import isbn
 from suggestions.book_store import BookStore
 from suggestions.encoder import ENGLISH
 from suggestions.query_encoder import EncoderBusyError, QueryEncoder
+from suggestions.topic import topic_of
 from utils.catalogue import placeholders
 from utils.domain.order import Book
 from utils.domain.spelling import code, without_accents
@@ -78,7 +79,7 @@ class Searcher:
             # The extra books take the places of any placeholders.
             wanted = limit + len(placeholders())
             found = await self._by_meaning(text, wanted) or Found(
-                await self._store.by_words(text, wanted, timeout_s=QUERY_TIMEOUT_S), "full-text"
+                await self._store.by_words(topic_of(text), wanted, timeout_s=QUERY_TIMEOUT_S), "full-text"
             )
         count(f"suggestions.search.{found.ranking}")
         similar = (book for book in found.books if book not in placeholders())
@@ -91,8 +92,8 @@ class Searcher:
         return [copy.book for copy in sorted(copies, key=lambda copy: copy.key in sold_out)]
 
     async def _respelt(self, text: str) -> str:
-        """Spell-corrects the longest word against titles and authors: "leo tolstoi" becomes "leo tolstoy"."""
-        word = max(text.split(), key=len, default="")
+        """Spell-corrects the topic's longest word against titles and authors: "leo tolstoi" becomes "leo tolstoy"."""
+        word = max(topic_of(text).split(), key=len, default="")
         plain = without_accents(word)
         if len(plain) < _NAME_LENGTH_MIN or not plain.isalpha():
             return text
@@ -115,7 +116,9 @@ class Searcher:
         if not self._complete:
             if not near:
                 return None
-            others = await self._store.by_words(text, limit, only_without_vector=True, timeout_s=QUERY_TIMEOUT_S)
+            others = await self._store.by_words(
+                topic_of(text), limit, only_without_vector=True, timeout_s=QUERY_TIMEOUT_S
+            )
             # Interleave the two lists, because vector distances and full-text ranks are not comparable.
             near = tuple(book for pair in zip_longest(near, others) for book in pair if book is not None)
         return Found((*named, *near), "semantic")

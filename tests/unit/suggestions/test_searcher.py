@@ -25,6 +25,7 @@ class FakeStore(BookStore):
         self.unavailable = False
         self.has_vectors = True
         self.sku = ""
+        self.words: list[str] = []
         self.near: tuple[Book, ...] = NEAR
 
     async def nearest_to_vector(
@@ -43,10 +44,11 @@ class FakeStore(BookStore):
     async def by_words(
         self, text: str, limit: int, *, only_without_vector: bool = False, timeout_s: float
     ) -> tuple[Book, ...]:
+        self.words.append(text)
         return self._respond((WORDED if only_without_vector else (*WORDED, *self.near))[:limit])
 
     async def names_near(self, word: str, *, timeout_s: float) -> tuple[str, ...]:
-        names = ("Leo Tolstoy, Louise Maude", "J.R.R. Tolkien", "Frankenstein")
+        names = ("Leo Tolstoy, Louise Maude", "J.R.R. Tolkien", "Frankenstein", "Puss in Boots")
         return tuple(name for name in names if word[:3] in name.lower())
 
     def _respond(self, books: tuple[Book, ...]) -> tuple[Book, ...]:
@@ -98,6 +100,16 @@ async def test_books_without_vector_are_found_by_words_beside_the_others(search:
     await search.searcher.set_vectors(True)
     assert await search.searcher.search("whale", 5) == Found(NEAR, "semantic")
     assert search.reported == [False, True]
+
+
+@pytest.mark.parametrize("has_vectors", [False, True])
+@pytest.mark.parametrize(
+    ("typed", "words"), [("Books about war", "war"), ("Bücher über den Krieg", "krieg"), ("a book", "a book")]
+)
+async def test_full_text_looks_only_for_the_topic(search: Search, has_vectors: bool, typed: str, words: str) -> None:
+    search.store.has_vectors = has_vectors
+    await search.searcher.search(typed, 5)
+    assert (search.store.words, search.encoder.texts) == ([words], [typed.lower()])
 
 
 async def test_full_text_is_used_while_the_encoder_is_busy(search: Search) -> None:
@@ -154,6 +166,7 @@ async def test_name_matches_come_first_without_duplicates(search: Search) -> Non
         ("frankenstien", "frankenstein"),
         ("tolerance", "tolerance"),
         ("tol", "tol"),
+        ("books on war", "books on war"),
         ("tolstoi's", "tolstoi's"),
     ],
 )
