@@ -49,7 +49,7 @@ def add_parser(commands: Commands) -> None:
     listing.add_argument("words", nargs="?", default="", help="words in the title, author, ISBN or SKU")
     listing.add_argument("--removed", action="store_true", help="list the removed books instead")
     listing.add_argument(
-        "--low-stock", action="store_true", help=f"list only the books with at most {LOW_STOCK_COPIES} copies"
+        "--low-stock", action="store_true", help=f"list only the new books with at most {LOW_STOCK_COPIES} copies"
     )
     export = actions.add_parser("export", help="write all books on sale to a file, which can be imported again")
     export.add_argument("file", type=Path, help="a name that ends in .csv, .tsv, .xlsx or .json")
@@ -108,7 +108,7 @@ def _act(shop: Shop, arguments: argparse.Namespace) -> None:
         case "list":
             books = catalogue.list_books(shop, include_removed=True)
             books = [book for book in books if book.details.removed == arguments.removed]
-            found = catalogue.search(running_low(books, books) if arguments.low_stock else books, arguments.words)
+            found = catalogue.search(running_low(books) if arguments.low_stock else books, arguments.words)
             print_books(found, len(books), book_stock.levels_or_warn(shop, found[:LISTED_MAX]))
         case "export":
             books = catalogue.list_books(shop)

@@ -1,4 +1,4 @@
-"""Decides whether two titles, authors or books are the same despite differences in spelling."""
+"""Decides whether two titles, authors, conditions or books are the same despite differences in spelling."""
 
 import re
 from typing import Final
@@ -7,6 +7,14 @@ from utils.domain import spelling
 
 _ARTICLE: Final = re.compile(r"\A\s*(the|an?)\s+", re.IGNORECASE)
 _SHARP: Final = re.compile(r"(?<=\w)#")
+_NEW_NAMES: Final = frozenset(
+    "new brandnew neu neuware verlagsneu neuf nuevo nuovo nieuw novo nowa nowy ny uus uusi".split()  # noqa: SIM905
+)
+
+
+def is_one_off(condition: str) -> bool:
+    """Returns whether a book in this condition is a particular copy, which the shop cannot order again."""
+    return bool(condition) and spelling.key(condition) not in _NEW_NAMES
 
 
 def loose_title(title: str) -> str:

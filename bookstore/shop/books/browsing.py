@@ -8,12 +8,11 @@ from typing import Final, Literal
 
 import msgspec
 
-from bookstore.shop.book_lists import names
 from bookstore.shop.books import catalogue_cache, lookup
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotFoundError
 from bookstore.shop.shop_book import ShopBook
-from utils.domain import spelling
+from utils.domain import spelling, works
 
 LOW_STOCK_COPIES: Final = 2
 # Many scanners append the two or five digits of the small barcode beside the ISBN.
@@ -56,7 +55,7 @@ def find_books(
     if selection == "missing":
         books = [book for _, _, book in rows if book.missing]
     elif selection == "low":
-        books = running_low(books, (book for _, _, book in everything))
+        books = running_low(books)
     shown = books[start : start + count]
     return BookPage(shown, len(books), _other_copies(shown, (book for _, _, book in everything)))
 
@@ -65,23 +64,21 @@ def low_stock(shop: Shop, *, copies_max: int = LOW_STOCK_COPIES, count: int = 10
     """Returns the books on sale that are `running_low`, with the fewest copies first."""
     with catalogue_cache.current(shop) as cache:
         on_sale = [book for _, _, book in cache.rows if not book.details.removed]
-    books = running_low(on_sale, on_sale, copies_max)
+    books = running_low(on_sale, copies_max=copies_max)
     shown = heapq.nsmallest(count, books, key=lambda book: book.copies)
     return BookPage(shown, len(books), _other_copies(shown, on_sale))
 
 
 def running_low(
-    books: Iterable[ShopBook], catalogue: Iterable[ShopBook], copies_max: int = LOW_STOCK_COPIES
+    books: Iterable[ShopBook], catalogue: Iterable[ShopBook] = (), copies_max: int = LOW_STOCK_COPIES
 ) -> list[ShopBook]:
-    """Returns the books with few copies or none, except a sold one-off whose title is still in stock."""
-    low = [book for book in books if book.copies <= copies_max]
-    others = _other_copies(filter(is_one_off, low), catalogue)
-    return [book for book in low if not others.get(book.key)]
+    """Returns the books with few copies or none that can be ordered again. `catalogue` is no longer used."""
+    return [book for book in books if book.copies <= copies_max and not is_one_off(book)]
 
 
 def is_one_off(book: ShopBook) -> bool:
     """Returns whether the book has a condition other than new, so that the same item cannot be ordered again."""
-    return bool(book.details.condition and names.condition_key(book.details.condition))
+    return works.is_one_off(book.details.condition)
 
 
 def _other_copies(books: Iterable[ShopBook], catalogue: Iterable[ShopBook]) -> dict[str, int]:

@@ -54,8 +54,7 @@ def test_a_sold_used_copy_is_not_shown_as_a_title_that_is_sold_out(office: Local
     assert f"Momo Ende · Used - Good · SKU 4 {others} €4.00 Sold " in office.get("/office/books", q="4").text
     assert "Sold out" not in office.get("/office/books", q="4").text
     low = office.get("/office/books", show="low").text
-    assert f"€2.00 Sold Momo Ende · Hardback · SKU 9 {others} €9.00 Sold out 2 books" in low
-    assert [book.price_cents for book in catalogue.low_stock(office.shop).books] == [200, 900]
+    assert f"Momo Ende · Hardback · SKU 9 {others} €9.00 Sold out 1 book" in low
 
 
 def test_the_list_is_searched_filtered_and_paged(office: LocalOffice, monkeypatch: pytest.MonkeyPatch) -> None:

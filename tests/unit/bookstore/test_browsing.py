@@ -36,6 +36,12 @@ def test_low_stock_has_the_fewest_copies_first(shop: Shop, capsys: pytest.Captur
     assert "3 of 4 books" in capsys.readouterr().out
 
 
+def test_low_stock_has_only_books_that_can_be_ordered_again(shop: Shop) -> None:
+    for title, condition, copies in (("Used", "Good", "1"), ("Sold", "Wie neu", "0"), ("New", "Neu", "1")):
+        catalogue.add_book(shop, title, price="5", copies=copies, condition=condition)
+    assert titles(catalogue.low_stock(shop)) == titles(browsing.find_books(shop, selection="low")) == ["New"]
+
+
 def test_the_cache_follows_every_change_without_reading_all_books_again(shop: Shop, database: LocalDatabase) -> None:
     add(shop, "Dulse")
     browsing.find_books(shop)
