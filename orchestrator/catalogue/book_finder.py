@@ -10,6 +10,7 @@ from orchestrator.clients.database import BlockingDatabase, Stock
 from orchestrator.model.catalogue import Catalogue, Entry
 from orchestrator.model.problems import BookAmbiguous, BookNotFound, ComponentUnavailable
 from orchestrator.model.schemas import RequestedItem
+from utils.domain import spelling
 from utils.domain.order import TITLE_LENGTH_MAX
 from utils.observe.logging import get_logger
 from utils.rpc.errors import ServiceError
@@ -61,7 +62,7 @@ class BookFinder:
 
         Raises BookNotFound, BookAmbiguous, ComponentUnavailable.
         """
-        if not name.isprintable() or not 0 < len(name) <= TITLE_LENGTH_MAX:
+        if not name or spelling.line_problem(name, TITLE_LENGTH_MAX):
             raise BookNotFound("This is not a valid title.")
         loaded = self._follower.loaded
         matches = _with_id_or_title(loaded.catalogue, name) if loaded else []

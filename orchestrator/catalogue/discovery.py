@@ -10,6 +10,7 @@ from orchestrator.catalogue.part import number_of
 from orchestrator.clients.suggestions import FoundBooks, RecommendedBooks, SuggestionsClient
 from orchestrator.model.book_query import BookQuery
 from orchestrator.model.problems import ComponentUnavailable, QueryInvalid
+from utils.domain import spelling
 from utils.domain.order import ITEMS_MAX, TITLE_LENGTH_MAX
 from utils.observe.logging import get_logger
 from utils.rpc.errors import DeadlineExceeded, ResourceExhausted, Unavailable
@@ -99,4 +100,4 @@ class Discovery:
 
 
 def _is_line(text: str, length_max: int) -> bool:
-    return 0 < len(text) <= length_max and text.isprintable()
+    return bool(text) and not spelling.line_problem(text, length_max)

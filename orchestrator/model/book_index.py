@@ -13,11 +13,12 @@ import numpy as np
 from numpy.typing import NDArray
 
 from orchestrator.model.book_query import BookQuery, Choice, Counts, Sort
-from orchestrator.model.facets import Facet, is_one_off, key_of, values_of
+from orchestrator.model.facets import Facet, key_of, values_of
 from orchestrator.model.postings import Mask, Postings, grown, mask_of
 from orchestrator.model.word_index import WordIndex
 from orchestrator.model.words import folded
 from utils.catalogue import CatalogueBook, placeholders
+from utils.domain.works import is_one_off
 
 # The number of values of a facet that are offered, apart from the chosen ones.
 CHOICES_MAX: Final = 30

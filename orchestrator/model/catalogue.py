@@ -14,14 +14,13 @@ from stdnum import isbn
 
 from orchestrator.model.book_index import BookIndex, Offer
 from orchestrator.model.book_query import BookQuery, Counts
-from orchestrator.model.facets import is_one_off
 from orchestrator.model.name_index import NameIndex
 from utils.catalogue import CatalogueBook
 from utils.catalogue.details import BookDetails, book_of, decode, own_book_id
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.keys import DETAILS_PREFIX, PRICE_PREFIX, STOCK_PREFIX
 from utils.domain.spelling import code
-from utils.domain.works import loose_title, names_of_work
+from utils.domain.works import is_one_off, loose_title, names_of_work
 
 EDITIONS_MAX: Final = 20
 # The search for other editions compares at most this many books with the same ISBN. The same limit applies to books

@@ -2,23 +2,27 @@
 
 import functools
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from enum import StrEnum
 from typing import Final
 
 from babel import Locale
 from babel.core import get_global
 
+from orchestrator.model.authors import authors_of, natural_order
 from orchestrator.model.words import folded
 from utils.catalogue import CatalogueBook
 from utils.domain import spelling
-from utils.domain.works import author_key
+from utils.domain.works import is_one_off
+from utils.i18n.editions import english_term
 
 # The key of the condition of a new book.
 NEW: Final = "new"
-_NEW_NAMES: Final = frozenset(
-    "new brandnew neu neuware verlagsneu neuf nuevo nuovo nieuw novo nowa nowy ny uus uusi".split()  # noqa: SIM905
-)
+# The usual formats and conditions that have several English names.
+_SYNONYMS: Final = {
+    "Softcover": "Paperback", "Hardback": "Hardcover", "As new": "Like new", "Used - Like New": "Like new",
+    "Used - Very Good": "Very good", "Used - Good": "Good", "Used - Acceptable": "Acceptable",
+}  # fmt: skip
 # Languages are recognised by their codes, by their names in these languages, and by the native names below. Loading
 # every language's own data from Babel would take too much memory.
 _NAMING_LANGUAGES: Final = ("en", "de", "fr", "es")
@@ -29,7 +33,6 @@ _NATIVE_NAMES: Final = {
 }  # fmt: skip
 _LANGUAGE_TAG: Final = re.compile(r"([a-z]{2,3})(?:[-_][a-z0-9]+)*")
 _BETWEEN_LANGUAGES: Final = re.compile(r"[,;/]")
-_BETWEEN_AUTHORS: Final = re.compile(r",? (?:and|und|et|&) |, ")
 _PUNCTUATION: Final = re.compile(r"[\s.,:;'’()/_–—-]+")
 
 
@@ -57,27 +60,15 @@ def values_of(book: CatalogueBook) -> dict[Facet, Sequence[str]]:
 @functools.lru_cache(maxsize=4_096)
 def key_of(facet: Facet, value: str) -> str:
     """Returns what all spellings of the value have in common. The key of a recognised language is its code."""
-    key_for: dict[Facet, Callable[[str], str]] = {
-        Facet.AUTHOR: author_key,
-        Facet.LANGUAGE: language_code,
-        Facet.CONDITION: lambda condition: NEW if spelling.key(condition) in _NEW_NAMES else "",
-    }
-    return (key_for[facet](value) if facet in key_for else "") or _PUNCTUATION.sub("", folded(value)) or value
-
-
-def is_one_off(condition: str) -> bool:
-    """Returns whether a book in this condition is a particular copy, which the shop cannot order again."""
-    return bool(condition) and key_of(Facet.CONDITION, condition) != NEW
-
-
-def authors_of(text: str) -> list[str]:
-    """Splits a list of names. "Herbert, Frank" and "Arkady and Boris Strugatsky" are not split."""
-    authors: list[str] = []
-    for part in filter(None, map(str.strip, text.split(";"))):
-        names = [name.strip() for name in _BETWEEN_AUTHORS.split(part)]
-        is_list = all(" " in name and not name.endswith(".") for name in names[1:]) and " " in names[0]
-        authors += names if is_list else [part]
-    return authors
+    if facet is Facet.CONDITION and not is_one_off(value):
+        return NEW
+    if facet is Facet.LANGUAGE and (code := language_code(value)):
+        return code
+    if facet is Facet.AUTHOR:
+        value = natural_order(value)
+    elif facet in (Facet.FORMAT, Facet.CONDITION) and (term := english_term(facet, value)):
+        value = _SYNONYMS.get(term, term)
+    return "".join(filter(str.isprintable, _PUNCTUATION.sub("", folded(value)))) or value
 
 
 def languages_of(text: str) -> list[str]:

@@ -5,7 +5,7 @@ import unicodedata
 from collections.abc import Iterator
 from typing import Final
 
-from utils.domain.spelling import line, without_accents
+from utils.domain.spelling import line, without_accents, without_joiners
 
 # Thai, Lao, Burmese, Khmer, Japanese and Chinese have no spaces between words, and Korean joins particles to them.
 _UNSPACED: Final = (
@@ -36,7 +36,7 @@ def indexed_words(text: str) -> set[str]:
     if plain.isascii() and text.isascii() and plain.replace(" ", "").isalnum():
         return set(plain.split())
     words = {"".join(filter(str.isalnum, joined)) for joined in _JOINED.findall(plain)}
-    for unspaced, word in _WORD.findall(f"{plain} {_transcribed(text)}"):
+    for unspaced, word in _WORD.findall(f"{plain} {without_joiners(plain)} {_transcribed(text)}"):
         words.update((word,) if word else (*unspaced, *_pairs(unspaced)))
     return words
 

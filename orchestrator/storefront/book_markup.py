@@ -4,14 +4,16 @@ The texts are in the current language. Each `book` argument is an entry of GET /
 """
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
-from orchestrator.model.facets import authors_of, language_code, languages_of
+from orchestrator.model.authors import authors_of
+from orchestrator.model.facets import language_code, languages_of
 from utils.catalogue.attributes import ATTRIBUTES, TEXT_FIELDS
 from utils.domain.money import CURRENCY_CODE, format_cents
 from utils.domain.settings import ShopSettings
-from utils.i18n.editions import edition_text, term_text
+from utils.domain.works import is_one_off
+from utils.i18n.editions import edition_text, english_term, term_text
 from utils.i18n.money_text import display_amount
 from utils.i18n.translation import N_, _, names_locale
 
@@ -25,10 +27,6 @@ _FORMATS: Final = (
     (r"\be-?book|\bepub|\bkindle", "EBook"),
     (r"hard ?(cover|back)", "Hardcover"),
     (r"paper ?back|soft ?(cover|back)", "Paperback"),
-)
-_CONDITIONS: Final = (
-    (r"^(brand )?new$", "NewCondition"),
-    (r"used|second.?hand|(like|as) new|fine|good|fair|acceptable|poor", "UsedCondition"),
 )
 # The page lists these attributes in this order. Title, author, subjects and description have places of their own.
 _LISTED: Final = tuple(dict.fromkeys(("format", "condition", "publisher", "year", *TEXT_FIELDS, "isbn")))
@@ -51,7 +49,7 @@ def product(book: Entry, origin: str, currency: str = CURRENCY_CODE) -> dict[str
         "price": format_cents(book["priceCents"], currency),
         "priceCurrency": currency,
         "availability": _SCHEMA + ("InStock" if book["stock"] > 0 else "OutOfStock"),
-        "itemCondition": _term(book["condition"], _CONDITIONS),
+        "itemCondition": _schema_condition(book["condition"]),
     }
     return _known(
         {
@@ -61,21 +59,30 @@ def product(book: Entry, origin: str, currency: str = CURRENCY_CODE) -> dict[str
             "url": url,
             "image": origin + (book["cover"] or f"/covers/generated/{book['bookId']}.png"),
             "description": book["description"],
-            "author": book["author"] and {"@type": "Person", "name": book["author"]},
+            "author": _one_or_all([{"@type": "Person", "name": name} for name in authors_of(book["author"])]),
             "publisher": book["publisher"] and {"@type": "Organization", "name": book["publisher"]},
             "datePublished": book["year"] > 0 and f"{book['year']:04d}",
-            "inLanguage": book["language"],
+            "inLanguage": _one_or_all(list(filter(None, map(language_code, languages_of(book["language"]))))),
             "isbn": book["isbn"],
             "gtin13": book["isbn"],
-            "bookFormat": _term(book["format"], _FORMATS),
+            "bookFormat": _schema_format(book["format"]),
             "genre": list(book["subjects"]),
             "offers": _known(offer),
         }
     )
 
 
-def _term(text: str, terms: tuple[tuple[str, str], ...]) -> str:
-    return next((_SCHEMA + term for pattern, term in terms if re.search(pattern, text, re.IGNORECASE)), "")
+def _schema_format(text: str) -> str:
+    text = english_term("format", text) or text
+    return next((_SCHEMA + term for pattern, term in _FORMATS if re.search(pattern, text, re.IGNORECASE)), "")
+
+
+def _schema_condition(text: str) -> str:
+    return text and _SCHEMA + ("UsedCondition" if is_one_off(text) else "NewCondition")
+
+
+def _one_or_all(values: Sequence[object]) -> object:
+    return values[0] if len(values) == 1 else values
 
 
 def _known(values: Mapping[str, Any]) -> dict[str, Any]:

@@ -97,8 +97,10 @@ class ListAddress(msgspec.Struct, frozen=True):
 
 
 def _line(text: str) -> str:
-    printable = "".join(letter if letter.isprintable() else " " for letter in spelling.line(text[:QUERY_LENGTH_MAX]))
-    return " ".join(printable.split())[:QUERY_LENGTH_MAX]
+    """Replaces control characters with spaces. Joiners stay, because they are part of a word."""
+    letters = spelling.line(text[:QUERY_LENGTH_MAX])
+    words = "".join(" " if spelling.line_problem(letter, 1) else letter for letter in letters).split()
+    return " ".join(words)[:QUERY_LENGTH_MAX]
 
 
 def _cents(text: str, currency: str) -> int | None:

@@ -12,7 +12,7 @@ from orchestrator.model.facets import NEW, Facet, key_of
 from orchestrator.storefront.book_lists import ListPage
 from orchestrator.storefront.book_markup import language_name
 from utils.domain.settings import ShopSettings
-from utils.i18n.editions import term_text
+from utils.i18n.editions import english_term, term_text
 from utils.i18n.money_text import display_amount
 from utils.i18n.translation import _, pgettext
 
@@ -81,7 +81,7 @@ def _label(facet: Facet, value: str) -> str:
     elif facet is Facet.CONDITION and key_of(facet, value) == NEW:
         value = pgettext("book condition", "New")
     elif facet is not Facet.SUBJECT:
-        value = term_text(value)
+        value = term_text(english_term(facet, value) or value)
     # A name such as "iOS" keeps its spelling.
     return value.capitalize() if value.islower() else value
 

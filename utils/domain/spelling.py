@@ -45,6 +45,11 @@ def code(text: str) -> str:
     return "".join(map(_in_ascii, text)).strip()
 
 
+def without_joiners(text: str) -> str:
+    """Removes zero-width joiners and non-joiners, which change only how the letters around them are drawn."""
+    return _JOINERS.sub("", text)
+
+
 def compact(text: str) -> str:
     """Removes the spaces, dashes and full stops that people write between groups of digits."""
     return _SEPARATORS.sub("", text)

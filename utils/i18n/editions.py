@@ -3,11 +3,12 @@
 frontend/page/js/editions.js does the same in the browser. A test compares the two.
 """
 
+import functools
 from collections.abc import Callable, Mapping
 from typing import Final
 
 from utils.domain import spelling
-from utils.i18n.translation import ENGLISH, current_language, pgettext
+from utils.i18n.translation import ENGLISH, LANGUAGES, catalogue, current_language, pgettext
 
 # Each key is the term's `spelling.key`.
 _TERMS: Final[Mapping[str, Callable[[], str]]] = {
@@ -41,6 +42,24 @@ def term_text(text: str) -> str:
     """Returns a format or a condition in the current language. In English, it keeps the bookseller's spelling."""
     translate = _TERMS.get(spelling.key(text))
     return translate() if translate and current_language() != ENGLISH else text
+
+
+def english_term(kind: str, text: str) -> str:
+    """Returns the English name of a usual "format" or "condition" that is written in any language of the catalogues.
+
+    It returns "" for any other text.
+    """
+    return _english_terms().get((f"book {kind}", spelling.key(text)), "")
+
+
+@functools.cache
+def _english_terms() -> dict[tuple[str, str], str]:
+    terms: dict[tuple[str, str], str] = {}
+    for message in (message for language in LANGUAGES for message in catalogue(language)):
+        if message.context in ("book format", "book condition"):
+            for name in (message.id, message.string):
+                terms.setdefault((message.context, spelling.key(str(name))), str(message.id))
+    return terms
 
 
 def edition_text(book_format: str, condition: str) -> str:

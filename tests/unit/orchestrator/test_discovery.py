@@ -27,7 +27,8 @@ def test_a_search_returns_books_and_the_ranking(shop: Shop) -> None:
     response = shop.get(f"{SEARCH}?q=%20white%20whale%20&limit=7", SEARCH)
     assert response.get_json() == {"books": BOOKS, "ranking": "semantic"}
     shop.get(f"{SEARCH}?q={quote('Gödel')}", SEARCH)
-    assert shop.guide.queries == [("white whale", 7), ("Gödel", 20)]
+    shop.get(f"{SEARCH}?q=a%E2%80%8Db", SEARCH)
+    assert shop.guide.queries == [("white whale", 7), ("Gödel", 20), ("a\u200db", 20)]
 
 
 def titles_found(shop: Shop, query: str) -> tuple[list[str], str]:

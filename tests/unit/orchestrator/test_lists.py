@@ -11,11 +11,13 @@ from msgspec.structs import replace
 
 from orchestrator.catalogue import similar_books
 from orchestrator.catalogue.similar_books import WAIT_S
+from orchestrator.model.facets import Facet, key_of
 from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
 from tests.unit.frontend.fake_catalogue import BOOKS, FakeCatalogue
 from utils.catalogue import CatalogueBook
 from utils.domain.settings import ShopSettings
 from utils.i18n import editions
+from utils.i18n.translation import LANGUAGES, catalogue
 
 KELP = CatalogueBook("kelp", "Kelp", "Mari Tamm", 2019, 2400, 9, ("sea",), "", format="Hardcover", language="en")
 MOSS = CatalogueBook(
@@ -87,6 +89,43 @@ def test_every_filter_shows_its_counts(visit: Visit) -> None:
         ["Up to €10.00 1", "Up to €15.00 2"],
         ["In stock 2"],
     ]
+
+
+def books_with(name: str, *values: str) -> Visit:
+    return Visit(*(replace(KELP, book_id=f"k{n}", key=f"k{n}", **{name: value}) for n, value in enumerate(values)))
+
+
+@pytest.mark.parametrize(
+    ("locale", "name", "values", "options"),
+    [
+        ("de", "format", ["Paperback", "Taschenbuch", "Hardback", "Hardcover"], ["Gebunden 2", "Taschenbuch 2"]),
+        ("en", "format", ["Softcover", "Broché", "Taschenbuch", "Scroll"], ["Paperback 3", "Scroll 1"]),
+        ("fr", "condition", ["Used - Good", "Gut", "Neuware", ""], ["Bon état 2", "Neuf 2"]),
+        ("en", "author", ["Lewis, Owen", "Owen Lewis", "Lewis Owen"], ["Owen Lewis 2", "Lewis Owen 1"]),
+        ("en", "author", ["King, Martin L., Jr.", "Martin L. King Jr", "Al Bo"], ["Martin L. King Jr 2", "Al Bo 1"]),
+    ],
+)
+def test_a_filter_has_one_entry_for_one_thing(locale: str, name: str, values: list[str], options: list[str]) -> None:
+    visit = books_with(name, *values)
+    visit.shop.settings = ShopSettings(locale=locale)
+    assert visit.open("/").options(name) == options
+    assert len(visit.open(f"/?{name}={values[0]}").titles()) == int(options[0][-1])
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+@pytest.mark.parametrize("facet", [Facet.FORMAT, Facet.CONDITION])
+def test_no_translation_gives_two_entries_one_name(facet: Facet, language: str) -> None:
+    for message in catalogue(language):
+        if message.context == f"book {facet}":
+            assert key_of(facet, str(message.string)) == key_of(facet, str(message.id))
+
+
+@pytest.mark.parametrize("name", ["author", "format"])
+@pytest.mark.parametrize("value", ["ශ්\u200dරී", "علی\u200cاکبر", "👩\u200d🚀"])
+def test_a_value_with_a_joiner_finds_its_books(name: str, value: str) -> None:
+    visit = books_with(name, value, "Other").open("/").follow(f"{value} 1")
+    assert (visit.status, visit.options(name)) == ("1 title", [f"{value} 1", "Other 1"])
+    assert f'value="{value}"' in visit.page
 
 
 def test_filters_combine_and_are_removed_one_by_one_or_together(visit: Visit) -> None:

@@ -67,6 +67,19 @@ def test_a_search_engine_reads_a_book_with_an_offer() -> None:
     }
 
 
+def test_a_search_engine_reads_standard_terms_whatever_the_bookseller_s_language() -> None:
+    texts = {"language": "Deutsch", "format": "Taschenbuch", "condition": "Einband berieben"}
+    book = msgspec.structs.replace(FULL, author="Mari Tamm, Jon Berg", **texts)
+    product = json_ld(client(book).get("/book/own-1").text)
+    assert product["author"] == [{"@type": "Person", "name": name} for name in ("Mari Tamm", "Jon Berg")]
+    assert (product["inLanguage"], product["bookFormat"]) == ("de", "https://schema.org/Paperback")
+    assert product["offers"]["itemCondition"] == "https://schema.org/UsedCondition"
+    book = msgspec.structs.replace(FULL, language="Latin / Elvish / fre", condition="Neuf")
+    product = json_ld(client(book).get("/book/own-1").text)
+    assert product["inLanguage"] == ["la", "fr"]
+    assert product["offers"]["itemCondition"] == "https://schema.org/NewCondition"
+
+
 def test_unknown_attributes_are_left_out_and_the_cover_is_generated() -> None:
     page = client(BARE).get("/book/own-1").text
     product = json_ld(page)

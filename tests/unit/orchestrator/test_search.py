@@ -7,9 +7,10 @@ import pytest
 from orchestrator.catalogue.catalogue_cache import CatalogueCache, Listing
 from orchestrator.catalogue.catalogue_follower import CatalogueFollower
 from orchestrator.clients.database import Stock
+from orchestrator.model.authors import authors_of
 from orchestrator.model.book_index import BookIndex, Offer
 from orchestrator.model.book_query import BookQuery, Sort
-from orchestrator.model.facets import Facet, authors_of, language_code
+from orchestrator.model.facets import Facet, language_code
 from tests.unit.orchestrator.fakes import FakeDatabase
 from utils.catalogue import CatalogueBook, load_catalogue
 from utils.catalogue.details import own_book_id
@@ -48,6 +49,7 @@ def samples() -> Shop:
     shop.add("红楼梦", author="曹雪芹")
     shop.add("गोदान", author="प्रेमचंद")
     shop.add("Effective C++")
+    shop.add("قصه\u200cهای مجید")
     shop.add("L’Étranger étonné")
     return shop
 
@@ -88,6 +90,8 @@ def test_a_word_is_not_found_inside_another_word(samples: Shop) -> None:
         ("村上 森", "ノルウェイの森", ""),
         ("红楼", "红楼梦", ""),
         ("प्रेमचंद", "गोदान", ""),
+        ("قصه\u200cهای", "قصه\u200cهای مجید", ""),
+        ("قصههای", "قصه\u200cهای مجید", ""),
         ("978-0-340-96019-6", "Die Blechtrommel", ""),
         ("ISBN 0340960191", "Die Blechtrommel", ""),
         ("u-17", "Die Blechtrommel", ""),
@@ -224,6 +228,15 @@ def test_a_stock_change_does_not_wait_for_a_running_query() -> None:
         ("Gene Kim, Kevin Behr and George Spafford", ["Gene Kim", "Kevin Behr", "George Spafford"]),
         ("Herbert, Frank; Le Guin, Ursula K.", ["Herbert, Frank", "Le Guin, Ursula K."]),
         ("Arkady and Boris Strugatsky", ["Arkady and Boris Strugatsky"]),
+        ("Le Guin, Ursula Kroeber", ["Le Guin, Ursula Kroeber"]),
+        ("Saint Exupéry, Antoine de", ["Saint Exupéry, Antoine de"]),
+        ("Vargas Llosa, Mario P", ["Vargas Llosa, Mario P"]),
+        ("Conan Doyle, Sir Arthur", ["Conan Doyle, Sir Arthur"]),
+        ("García Márquez, Gabriel José; Ann Bell", ["García Márquez, Gabriel José", "Ann Bell"]),
+        ("Henry Louis Gates, Jr., Cornel West", ["Henry Louis Gates, Jr.", "Cornel West"]),
+        ("E. B. White, William Strunk Jr.", ["E. B. White", "William Strunk Jr."]),
+        ("Tolkien, J.R.R., Christopher Tolkien", ["Tolkien, J.R.R.", "Christopher Tolkien"]),
+        ("Pratchett, Terry & Gaiman, Neil", ["Pratchett, Terry", "Gaiman, Neil"]),
         ("", []),
     ],
 )
