@@ -12,7 +12,7 @@ from utils.i18n.translation import _, use_locale
 from utils.verification import rules
 from utils.verification.address_rules import address_rules
 
-# The parts of JSON pointers, in the order of the storefront's form.
+# The parts of JSON pointers, in the order of a checkout form.
 _FORM_ORDER: Final = (
     "items", "user", "shippingMethod", "billingAddress", "shippingAddress", "paymentMethod",
     "termsAndConditionsAccepted", "name", "contact", "street", "street2", "zip", "city", "state", "country",

@@ -14,6 +14,8 @@ from utils.domain.settings import ShopSettings
 from utils.i18n.translation import ENGLISH, N_, _, language_of, use_locale
 
 _QUOTED_TITLE: Final = re.compile("“(.+)”")
+# The database has one code for too few copies and for none. Only its message tells them apart.
+_SOLD_OUT: Final = re.compile("“(.+)” is sold out[.]")
 _FRAUD: Final = N_("We cannot accept this order, because we suspect fraud. Please contact the shop.")
 _UNAVAILABLE: Final = N_("The shop is temporarily unavailable. Please try again in a moment.")
 
@@ -82,6 +84,8 @@ def advice(reason: Reason) -> str:
         return _(_FRAUD)
     if reason.code == "field_invalid":
         return _field_advice(reason.field)
+    if reason.code == "out_of_stock" and (title := _SOLD_OUT.fullmatch(reason.message)):
+        return _("“%(title)s” is sold out. Please remove it from your basket.", title=title[1])
     if reason.code in _REASONS_WITH_TITLE and (title := _QUOTED_TITLE.search(reason.message)):
         return _(_REASONS_WITH_TITLE[reason.code], title=title[1])
     if reason.code in _SHIPPING_REASONS and reason.field.startswith("/shippingAddress/"):

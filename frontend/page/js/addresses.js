@@ -1,24 +1,42 @@
 // The billing address and the optional delivery address. The ids of the delivery address's fields start with "ship-".
 
 import { _, language } from "./i18n.js";
-import { $, element } from "./messages.js";
+import { $, element, write } from "./messages.js";
 import { settings } from "./settings.js";
 import { countryName } from "./text.js";
 
 const PARTS = ["street", "street2", "city", "state", "zip", "country"];
 
 const shippingFields = $("shipping-template").content.firstElementChild.cloneNode(true);
+const [billingCountry, shippingCountry] = [$("country"), shippingFields.querySelector("#ship-country")].map((field) => field.parentElement);
+const billingRegion = billingCountry.parentElement;
 
 // Shows the delivery address if the customer wants one, and limits the destination to the countries that are served.
 export function showAddresses() {
   const isElsewhere = $("ship-elsewhere").checked;
-  if (isElsewhere !== shippingFields.isConnected) {
+  const country = destination().value;
+  const isToggled = isElsewhere !== shippingFields.isConnected;
+  if (isToggled) {
     $("shipping-address").replaceChildren(...(isElsewhere ? [shippingFields] : []));
   }
+  askFirst(isElsewhere ? shippingCountry : billingCountry);
   // A customer who sends a gift may live anywhere.
   offerCountries($("country"), isElsewhere ? [] : servedCountries());
   if (isElsewhere) {
     offerCountries($("ship-country"), servedCountries());
+    // The customer has already said where the parcel goes.
+    if (isToggled && settings.live) {
+      $("ship-country").value = country;
+    }
+    write($("ship-country-name"), countryIn($("ship-country")));
+  }
+}
+
+// A live shop asks for the destination's country above the delivery options, which depend on it.
+function askFirst(countryField) {
+  if ($("destination")?.contains(countryField) === false) {
+    billingRegion.append(billingCountry);
+    $("destination").replaceChildren(countryField);
   }
 }
 
@@ -42,12 +60,16 @@ function servedCountries() {
   return [...new Set(codes)].sort((one, other) => isHome(other) - isHome(one) || countryName(one).localeCompare(countryName(other), language));
 }
 
+function countryIn(field) {
+  return field.matches("select") && field.value ? countryName(field.value) : field.value.trim();
+}
+
 // Replaces the field with a list of these countries, or with a text field if there are none. Keeps the country.
 function offerCountries(field, codes) {
   if ((field.dataset.codes ?? "") === codes.join()) {
     return;
   }
-  const country = field.matches("select") && field.value ? countryName(field.value) : field.value.trim();
+  const country = countryIn(field);
   const other = element(codes.length ? "select" : "input");
   for (const { name, value } of field.attributes) {
     other.setAttribute(name, value);

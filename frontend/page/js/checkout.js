@@ -369,20 +369,23 @@ function showProblem(heading, sentence, reasons = [], orderId = null, action = n
     box.append(orderLine(orderId));
   }
   if (reasons.length) {
-    box.append(element("ul", "", ...reasons.map(reasonItem)));
+    const marked = reasons.map((reason) => ({ message: reason.message, field: showError(reason) }));
+    // The list follows the form, whose order depends on the shop and on the destination.
+    const fields = [null, ...document.querySelectorAll("[aria-invalid]")];
+    marked.sort((one, other) => fields.indexOf(one.field) - fields.indexOf(other.field));
+    box.append(element("ul", "", ...marked.map(reasonItem)));
   }
   box.append(element("p", "", sentence), ...(action ? [action] : []));
   $("problem").replaceChildren(box);
   $("problem").focus();
 }
 
-// Shows a reason at its field, and returns a list item that links to the field.
-function reasonItem(reason) {
-  const field = showError(reason);
+// Returns a list item that links to the field, if there is one.
+function reasonItem({ message, field }) {
   if (!field) {
-    return element("li", "", reason.message);
+    return element("li", "", message);
   }
-  const toField = link(reason.message, `#${field.id}`);
+  const toField = link(message, `#${field.id}`);
   toField.addEventListener("click", (event) => {
     event.preventDefault();
     field.focus();

@@ -13,7 +13,7 @@ import { deliveryLabel } from "./text.js";
 
 // The draft is in sessionStorage, so it ends with the tab. It lets the customer return from the payment page.
 const DRAFT_KEY = "bookstore.draft";
-const DRAFTED = "#customer-fold input, #address-fold :is(input:not([type]), select)";
+const DRAFTED = "#customer-fold input, :is(#destination, #address-fold) :is(input:not([type]), select)";
 // A customer should not wait long for a check that the checkout repeats.
 const CHECK_TIMEOUT_MS = 5_000;
 const METHODS = {
@@ -26,6 +26,9 @@ const METHODS = {
 
 // Dispatches "change" when the delivery option or the destination may have changed.
 export class CheckoutForm extends EventTarget {
+  // The delivery option that the customer chose, or else the shop's first. It is selected whenever it serves the country.
+  #preferred = settings.delivery[0]?.name;
+
   constructor() {
     super();
     if (!settings.live) {
@@ -35,7 +38,10 @@ export class CheckoutForm extends EventTarget {
     if (settings.live || performance.getEntriesByType("navigation")[0]?.type === "back_forward") {
       this.#restoreDraft();
     }
-    $("checkout-form").addEventListener("input", () => {
+    $("checkout-form").addEventListener("input", ({ target }) => {
+      if (target.name === "shipping-method") {
+        this.#preferred = target.value;
+      }
       this.#update();
       this.#saveDraft();
     });
@@ -86,6 +92,22 @@ export class CheckoutForm extends EventTarget {
       return (await request("/v2/checkout/check", { ...options, signal: AbortSignal.timeout(CHECK_TIMEOUT_MS) })).reasons;
     } catch {
       return body.termsAndConditionsAccepted ? [] : [{ message: _("Accept the terms and conditions to order."), field: "/termsAndConditionsAccepted" }];
+    }
+  }
+
+  // Offers only the options of a quote, and selects the preferred one or else the cheapest that is sent. If nothing can be
+  // sent, the country is missing or half typed, and that is no reason to select collection.
+  limitDelivery(quoted) {
+    const [cheapest] = quoted.filter((option) => !option.collect).sort((one, other) => one.shippingCents - other.shippingCents);
+    const isQuoted = (name) => quoted.some((option) => option.name === name);
+    const fitting = !cheapest || isQuoted(this.#preferred) ? this.#preferred : cheapest.name;
+    const before = this.shippingMethod;
+    for (const radio of radios("shipping-method")) {
+      radio.disabled = Boolean(cheapest) && !isQuoted(radio.value);
+      radio.checked ||= radio.value === fitting;
+    }
+    if (this.shippingMethod !== before) {
+      this.#update();
     }
   }
 
@@ -140,7 +162,7 @@ export class CheckoutForm extends EventTarget {
 
   #saveDraft() {
     const values = Object.fromEntries(Array.from(document.querySelectorAll(DRAFTED), ({ id, value }) => [id, value]));
-    const choices = Object.fromEntries(["shipping-method", "payment-method"].map((name) => [name, chosen(name)]));
+    const choices = { "shipping-method": this.#preferred, "payment-method": chosen("payment-method") };
     write(DRAFT_KEY, { live: settings.live, isElsewhere: $("ship-elsewhere").checked, values, choices }, "sessionStorage");
   }
 
@@ -158,6 +180,7 @@ export class CheckoutForm extends EventTarget {
     for (const [name, value] of Object.entries(draft.choices)) {
       (radios(name).find((radio) => radio.value === value) ?? {}).checked = true;
     }
+    this.#preferred = this.shippingMethod;
     this.#update();
   }
 }

@@ -9,6 +9,8 @@ import { settings } from "./settings.js";
 import { when } from "./text.js";
 
 const section = document.getElementById("earlier-orders");
+// Settled orders are collapsed instead of deleted, because the browser may have the only link to an order's page.
+const settled = document.getElementById("settled-orders");
 // On a small screen the demonstration's checkout is below the catalogue. Move earlier orders to the top, so that they
 // are seen first.
 if (section.closest("aside") && matchMedia("(max-width: 64rem)").matches) {
@@ -95,6 +97,10 @@ export class EarlierOrders {
       Object.assign(box, { role: "status", tabIndex: -1 }).dataset.cy = "bill";
       let billState;
       const onState = (current) => {
+        const hasNews = current.bill.state !== order.billState || (current.readyAt && !current.collectedAt);
+        if (hasNews && settled.contains(box)) {
+          section.prepend(box);
+        }
         if (!order.key || current.bill.state === billState) {
           return false;
         }
@@ -121,7 +127,6 @@ export class EarlierOrders {
   dismiss(order) {
     removeOrder(order);
     document.getElementById(boxId(order))?.remove();
-    section.hidden = !section.childElementCount;
     if (linkedOrderId() === order.orderId) {
       const url = new URL(location);
       url.hash = "";
@@ -144,11 +149,21 @@ export class EarlierOrders {
     if (!box.isConnected) {
       box.id = boxId(order);
       // /basket starts with the orders, and the newest one matters most.
-      section[settings.live ? "prepend" : "append"](box);
+      if (isSettled(order)) {
+        settled.firstElementChild.after(box);
+      } else if (settings.live) {
+        section.prepend(box);
+      } else {
+        settled.before(box);
+      }
     }
-    section.hidden = false;
     return box;
   }
+}
+
+// Whether the customer has seen the order's outcome before, and has nothing left to do about it.
+function isSettled({ ended, billState }) {
+  return settings.live && ended && !["due", "closing", "refundOwed"].includes(billState);
 }
 
 // Whether the books of a lapsed order belong in the basket. "Change my order" exists only for a card payment, so any

@@ -52,9 +52,9 @@ export class Totals extends EventTarget {
   // Returns the reasons why the page shows no total, in the form of the server's reasons.
   get obstacles() {
     if (this.#quote) {
-      const field = this.#form.countryPointer;
-      const unserved = { message: _("This delivery option is not available for your country."), field: "/shippingMethod" };
-      return [this.#form.hasCountry ? unserved : { message: _("Tell us the country to deliver to."), field }];
+      // The form selects an option that serves the country, and lets the customer type one only if all are served.
+      const unknown = _("We do not recognise this country. Please give its name or its two-letter code.");
+      return [{ message: this.#form.hasCountry ? unknown : _("Tell us the country to deliver to."), field: this.#form.countryPointer }];
     }
     if (this.#error?.isFinal) {
       return [{ message: this.#error.message, field: "" }];
@@ -109,6 +109,9 @@ export class Totals extends EventTarget {
   }
 
   #show() {
+    if (this.#quote) {
+      this.#form.limitDelivery(this.#quote.options);
+    }
     const amount = (cents) => (cents === undefined ? "–" : money(cents));
     const fee = (cents) => (cents === 0 ? pgettext("price", "free") : amount(cents));
     for (const radio of radios("shipping-method")) {
@@ -161,7 +164,7 @@ export class Totals extends EventTarget {
       return "";
     }
     const home = this.#option && settings.homeCountry;
-    return home ? _("Prices are for delivery to %(country)s. Other countries may differ.", { country: countryName(home) }) : _("Prices depend on the country in your address.");
+    return home ? _("Prices are for delivery to %(country)s. Other countries may differ.", { country: countryName(home) }) : _("Prices depend on the country.");
   }
 }
 

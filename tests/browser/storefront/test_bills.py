@@ -43,6 +43,16 @@ def test_back_button_and_other_tabs_lead_to_one_bill_until_it_is_paid(
     expect(page.get_by_label("Name", exact=True)).to_have_value("")
     expect(page.get_by_role("link", name="View your order")).to_have_attribute("href", ORDER_PATH)
 
+    add(page, url, "book-b")
+    expect(hook(page, "bill")).to_contain_text("Thank you!")
+    expect(hook(page, "bill")).to_be_hidden()
+    page.get_by_text("Earlier orders").click()
+    expect(page.get_by_role("link", name="View your order")).to_have_attribute("href", ORDER_PATH)
+    shop.order_states = [PAID | {"readyAt": "2027-07-01T11:30:00+00:00"}]
+    page.reload()
+    expect(page.get_by_text("Ready for collection")).to_be_visible()
+    expect(page.get_by_text("Earlier orders")).to_be_hidden()
+
 
 def test_order_whose_response_was_lost_has_its_page_too(page: Page, shop: FakeOrchestrator) -> None:
     shop.hang_up, shop.order_states = 1, [billed("due", "prepayment")]

@@ -73,6 +73,26 @@ def test_all_mistakes_are_marked_together_and_nothing_is_ordered(
         assert (shop.posted, violations(page)) == ([], [])
 
 
+def test_the_country_comes_first_and_selects_a_delivery_option_that_serves_it(
+    browser: Browser, url: str, shop: FakeOrchestrator
+) -> None:
+    options = DeliveryOption("Inland", ("DE",), 290), DeliveryOption("Welt", (), 1500), SETTINGS.delivery[2]
+    shop.settings = replace(SETTINGS, delivery=(*options, DeliveryOption("Nachbarn", ("AT",), 750)))
+    with basket_page(browser, url) as page:
+        selected = page.locator("#shipping-methods :checked")
+        expect(page.locator("#delivery-fold input").first).to_have_id("country")
+        for country, option in (("Austria", "Nachbarn"), ("Japan", "Welt"), ("Germany", "Inland")):
+            page.get_by_label("Country").fill(country)
+            expect(selected).to_have_value(option)
+        fill(page, {"name": "Ada", "contact": "ada@example.com", **BILLING, "street": "", "country": "Narnia"})
+        hook(page, "terms-accepted").check()
+        press(page)
+        mistakes = hook(page, "alert-error").get_by_role("listitem")
+        expect(mistakes).to_contain_text(["We do not recognise this country.", "Enter the street"])
+        assert marked(page) == ["country", "street"]
+        expect(selected).to_have_value("Inland")
+
+
 def test_without_the_check_only_the_terms_hold_an_order_back(
     browser: Browser, url: str, shop: FakeOrchestrator
 ) -> None:
@@ -117,5 +137,5 @@ def test_the_form_and_its_mistakes_are_translated(browser: Browser, url: str, sh
             shown = page.locator("#folds").aria_snapshot()
             roles = "heading level text textbox paragraph radiogroup radio checked disabled checkbox group combobox"
             data = "Post Abholung Tage Deutschland Frankreich"
-            assert untranslated(shown, roles, "option selected invalid", data) == []
+            assert untranslated(shown, roles, "option selected invalid link url ship country", data) == []
             assert page.evaluate("document.documentElement.scrollWidth") <= 390

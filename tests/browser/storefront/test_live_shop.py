@@ -179,7 +179,9 @@ def test_the_adjustments_of_the_latest_quote_are_listed(page: Page) -> None:
 
 
 def test_gift_is_priced_for_its_destination_and_a_late_quote_is_ignored(page: Page, shop: FakeOrchestrator) -> None:
+    page.get_by_label("Courier").check()
     page.get_by_label("Ship to a different address").check()
+    expect(page.locator("#delivery-fold").get_by_label("Country")).to_have_value("GB")
     expect(page.locator("#country")).to_have_value("United Kingdom")
     page.locator("#country").fill("Canada")
     page.locator("#zip").fill("K1A 0B1")
@@ -187,7 +189,7 @@ def test_gift_is_priced_for_its_destination_and_a_late_quote_is_ignored(page: Pa
         page.locator(f"#ship-{part}").fill(value)
     country = page.locator("#ship-country")
     expect(country.locator("option")).to_have_text(["Choose…", "United Kingdom", "France", "Germany"])
-    expect(page.locator("#total")).to_have_text("£14.90")
+    expect(page.locator("#total")).to_have_text("£21.00")
     held: list[Route] = []
     page.route("**/quote", lambda route: held.append(route), times=1)  # noqa: PLW0108 - Playwright needs a function
     with page.expect_request("**/quote"):
@@ -196,10 +198,8 @@ def test_gift_is_priced_for_its_destination_and_a_late_quote_is_ignored(page: Pa
     country.select_option("DE")
     expect(page.locator("#total-note")).to_have_text("Includes £1.28 tax (7%).")
     held[0].continue_()
-    page.get_by_label("Courier").check()
-    press(page)
-    expect(hook(page, "alert-error")).to_contain_text("This delivery option is not available for your country.")
-    page.get_by_role("radio", name="Post").check()
+    expect(page.get_by_label("Courier")).to_be_disabled()
+    expect(page.get_by_role("radio", name="Post")).to_be_checked()
     expect(page.locator("#total-note")).to_have_text("Includes £1.28 tax (7%).")
     reason = ("field_invalid", "The street is missing.", "/shippingAddress/street")
     shop.checkout_responses = [(400, refusal("request_invalid", "No.", reason))]

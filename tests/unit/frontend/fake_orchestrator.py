@@ -16,6 +16,7 @@ from flask import Flask, Response, request
 from orchestrator.catalogue.part import Part, part_of
 from orchestrator.checkout_check import check_checkout
 from orchestrator.model.problems import ComponentUnavailable, Problem
+from orchestrator.model.schemas import parse_quote
 from orchestrator.order_links import OrderLinks
 from orchestrator.responses import books_response, json_response, problem_response, shop_response
 from orchestrator.storefront.basket import BasketPage
@@ -25,9 +26,8 @@ from orchestrator.storefront.info import Info
 from orchestrator.storefront.pages import Pages
 from orchestrator.storefront.site import Site
 from tests.unit.frontend.fake_catalogue import FakeCatalogue
-from utils.domain.charges import charges_for, items_cents, options_serving
+from utils.domain.charges import charges_for, items_cents
 from utils.domain.order import PaymentMethod, PricedItem
-from utils.i18n.countries import country_code
 from utils.rpc.errors import NotFound
 
 ORDER_ID = "4f1d2c3b4a5968778695a4b3c2d1e0f1"
@@ -135,10 +135,10 @@ class FakeOrchestrator(FakeCatalogue):
     def quote(self, body: dict[str, Any]) -> dict[str, Any]:
         prices = {book.book_id: book.price_cents for book in self.catalogue}
         items = [PricedItem(item["bookId"], item["quantity"], prices[item["bookId"]]) for item in body["items"]]
-        country = country_code(body["country"]) or ""
+        asked = parse_quote(body, self.settings)
         options = []
-        for option in options_serving(self.settings.delivery, country):
-            charges = charges_for(items, option, country, self.settings)
+        for option in asked.options:
+            charges = charges_for(items, option, asked.country, self.settings)
             amounts = {"shippingCents": charges.shipping_cents, "totalCents": charges.total_cents}
             tax = {"taxCents": charges.tax_cents, "taxPercent": charges.tax_percent or "0"}
             terms = {"time": option.time, "freeFromCents": option.free_from_cents}

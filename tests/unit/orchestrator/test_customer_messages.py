@@ -7,14 +7,17 @@ import pytest
 from flask import Response
 from msgspec.structs import replace
 
+from db_node.keyspace import Keyspace, Stored
 from orchestrator.customer_messages import advice
 from orchestrator.verification import Verdict
 from tests.unit.orchestrator.fakes import fail_first
 from tests.unit.orchestrator.shop import FRAUD, PAUSED, SETTINGS, LiveShop
 from utils.clocks.vector_clock import VectorClock
+from utils.db_client.keys import stock_key
 from utils.domain.order import Reason
 from utils.i18n import translation
 from utils.rpc.errors import FailedPrecondition, ResourceExhausted
+from utils.two_phase_commit.messages import Attempt
 
 NO_STREET = Reason("street_missing", "Your billing address has no street.", "/billingAddress/street")
 
@@ -104,6 +107,12 @@ def test_a_programmer_s_mistake_keeps_its_exact_message(shop: LiveShop) -> None:
 def test_a_stored_reason_keeps_its_book_s_title() -> None:
     reason = Reason("out_of_stock", "Only 1 of 2 copies of “100% “Pure”” are left.")
     assert advice(reason).startswith("We do not have enough copies of “100% “Pure””.")
+
+
+def test_a_customer_who_loses_the_last_copy_is_not_told_to_order_fewer() -> None:
+    title = "Only 1 of “Us”"
+    [reason] = Keyspace({stock_key(title): Stored(0, 1)}).hold(Attempt("order", 1, 1), {title: 1}).reasons
+    assert advice(reason) == "“Only 1 of “Us”” is sold out. Please remove it from your basket."
 
 
 def test_a_reason_with_an_unknown_code_is_not_left_in_english() -> None:

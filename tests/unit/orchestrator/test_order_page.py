@@ -128,7 +128,7 @@ def test_a_pending_order_can_be_checked_again_and_may_be_rejected() -> None:
     assert not missing(customer.reads(), "We are processing your order", "Check again", "Total £18.90")
     assert customer.client.post(f"{customer.path}/cancel").location == customer.path
     customer.queue.execute(customer.order_id, Reason("out_of_stock", "“Book A” is sold out."))
-    assert not missing(customer.reads(), "could not accept", "enough copies of “Book A”", "You have not been charged")
+    assert not missing(customer.reads(), "could not accept", "“Book A” is sold out", "You have not been charged")
     assert customer.client.get(f"{customer.path}/withdraw").location == customer.path
 
 
