@@ -3,6 +3,7 @@
 import re
 from collections import Counter
 from collections.abc import Container, Iterable
+from functools import lru_cache
 from typing import Final
 
 from suggestions.listings import Listing
@@ -45,6 +46,8 @@ def arranged(
     return (first + last)[:limit]
 
 
-def _names_of_work(book: Listing) -> list[str]:
+# Normalizing the names took most of a cached suggestion's time.
+@lru_cache(maxsize=4_096)
+def _names_of_work(book: Listing) -> tuple[str, ...]:
     """Falls back to the title alone if the book has neither an author nor an ISBN."""
-    return names_of_work(book.title, book.author, book.isbn) or [book.title]
+    return tuple(names_of_work(book.title, book.author, book.isbn)) or (book.title,)
