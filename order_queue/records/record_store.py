@@ -9,6 +9,7 @@ from typing import Any, Final
 import msgspec
 import psycopg
 from msgspec.structs import asdict
+from psycopg.adapt import PyFormat
 from psycopg.rows import dict_row
 from psycopg.sql import SQL, Identifier, Placeholder
 from psycopg.types.json import Jsonb
@@ -60,7 +61,8 @@ INSERT INTO order_records ({}) VALUES ({}) ON CONFLICT (order_id) DO UPDATE SET 
 WHERE EXCLUDED.changed_index > EXCLUDED.ended_index AND order_records.changed_index < EXCLUDED.changed_index
 """).format(
     SQL(", ").join(map(Identifier, _COLUMNS)),
-    SQL(", ").join(map(Placeholder, _COLUMNS)),
+    # In a text array, psycopg would escape and quote each event of the history.
+    SQL(", ").join(Placeholder(name, PyFormat.BINARY if name == "story" else PyFormat.AUTO) for name in _COLUMNS),
     SQL(", ").join(SQL("{0} = EXCLUDED.{0}").format(Identifier(name)) for name in _CHANGING),
 )
 
