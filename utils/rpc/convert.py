@@ -76,11 +76,17 @@ def payment_method_from_proto(number: order_pb2.PaymentMethod.ValueType) -> Paym
 
 
 def clock_to_proto(clock: dict[str, int]) -> vector_clock_pb2.VectorClock:
-    return vector_clock_pb2.VectorClock(entries=clock)
+    # Here and below, a loop is faster than protobuf's own conversion, which treats the map as a generic Mapping.
+    message = vector_clock_pb2.VectorClock()
+    entries = message.entries
+    for process, count in clock.items():
+        entries[process] = count
+    return message
 
 
 def clock_from_proto(message: vector_clock_pb2.VectorClock) -> dict[str, int]:
-    return dict(message.entries)
+    entries = message.entries
+    return {process: entries[process] for process in entries}
 
 
 def packed_clock_to_proto(clock: PackedClock) -> vector_clock_pb2.VectorClock | None:
