@@ -34,6 +34,8 @@ with hidden("rich"):
 
 _MASKED = frozenset({"card", "card_number", "number", "cvv", "iban", "bank_account", "password", "api_key", "secret"})
 _ROUTINE_LEVELS = ("debug", "info")
+# `json.dumps` would build an encoder for each line.
+_ENCODER = json.JSONEncoder(default=repr, check_circular=False)
 
 
 @dataclass(frozen=True)
@@ -143,7 +145,7 @@ def _completed(service: str, node_id: str, line: _Line) -> dict[str, Any]:
         _, fields["trace_id"], fields["span_id"], _ = line.parents[0].split("-")
     fields["level"] = line.level
     fields["timestamp"] = datetime.fromtimestamp(line.at_s, UTC).isoformat().replace("+00:00", "Z")
-    for name in _MASKED & fields.keys():
+    for name in _MASKED.intersection(fields):
         fields[name] = "***"
     if not line.is_from_library:
         log_export.export(fields)
@@ -152,7 +154,7 @@ def _completed(service: str, node_id: str, line: _Line) -> dict[str, Any]:
 
 def _encoded(fields: dict[str, Any]) -> str:
     try:
-        return json.dumps(fields, default=repr) + "\n"
+        return _ENCODER.encode(fields) + "\n"
     except (TypeError, ValueError, RuntimeError):
         # One value that JSON cannot represent must not cost the whole batch.
         return json.dumps({name: str(value) for name, value in fields.items()}) + "\n"
