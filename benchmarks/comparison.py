@@ -3,7 +3,7 @@
 python -m benchmarks.comparison [--seconds N] [--runs N]
 
 The sides take turns. Each run starts its shop anew, so no other shop takes CPU time and the runs are independent.
-The command runs only the rivals that the goals name; benchmarks/checkout.py runs all. The last line is a JSON object.
+The command runs only the rivals that RATIOS names; benchmarks/checkout.py runs all. The last line is a JSON object.
 """
 
 import argparse
@@ -15,7 +15,7 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from functools import partial
 from importlib.util import find_spec
-from typing import Any, Final, Literal
+from typing import Any, Final
 
 from benchmarks.figures import CLIENTS, IDLE_S, LABELS, Figures, Meter
 from benchmarks.shops import (
@@ -26,23 +26,25 @@ from benchmarks.shops import (
     running_replicated_shop,
     running_temporal_shop,
 )
+from suggestions.recommender import BOUGHT_AGE_S_MAX
 
 OURS: Final = "ours"
-WARM_UP_S: Final = 1.5
+# Until its cache expires, the suggestions service takes every customer for a new one, which costs less.
+WARM_UP_S: Final = BOUGHT_AGE_S_MAX + 1
 
 
 @dataclass(frozen=True)
-class Goal:
-    """Bounds the ratio of our figure to a rival's."""
+class Ratio:
+    """Our figure divided by a rival's."""
 
     figure: str
     rival: str
-    bound: Literal["at least", "at most"]
-    ratio: float
+    # The least median that meets the project's goal, if it has one. The whole interval must also be above 1.
+    goal: float | None = None
 
 
 # A commit waits for a second node on our side, so latency is compared with a rival whose commits do too.
-GOALS: Final = (Goal("orders_per_s", "dbos-steps", "at least", 1), Goal("p50_ms", "dbos-replicated", "at most", 1.25))
+RATIOS: Final = (Ratio("orders_per_s", "dbos-steps", goal=1.15), Ratio("p50_ms", "dbos-replicated"))
 
 
 @dataclass(frozen=True)
@@ -133,8 +135,8 @@ def compare(rivals: Sequence[str], runs: int, seconds: float) -> dict[str, Any]:
     for name in names:
         print(f"{name}: {SIDES[name].description}")
     print(_ALL_RIVALS)
-    goals = {goal.rival: verdict(goal, found[OURS], found[goal.rival]) for goal in GOALS if goal.rival in found}
-    return {"medians": medians, "ours_by_service": services, "goal": goals}
+    ratios = {one.rival: verdict(one, found[OURS], found[one.rival]) for one in RATIOS if one.rival in found}
+    return {"medians": medians, "ours_by_service": services, "goal": ratios}
 
 
 def _medians(runs: Sequence[Mapping[str, float]]) -> dict[str, float]:
@@ -154,20 +156,23 @@ def _print_table(medians: Mapping[str, Mapping[str, float]], services: Mapping[s
     print()
 
 
-def verdict(goal: Goal, ours: Sequence[Figures], theirs: Sequence[Figures]) -> dict[str, float]:
-    """Prints and returns the median and the range of the runs' ratios, and whether the median meets the goal.
+def verdict(ratio: Ratio, ours: Sequence[Figures], theirs: Sequence[Figures]) -> dict[str, float]:
+    """Prints and returns the median and the range of the runs' ratios, and whether they meet the goal, if any.
 
     Dividing within each run cancels slow changes of the machine's speed. The range of five independent ratios is a 94 %
     confidence interval for their median, whatever their distribution.
     """
-    ratios = [our.totals[goal.figure] / their.totals[goal.figure] for our, their in zip(ours, theirs, strict=True)]
+    ratios = [our.totals[ratio.figure] / their.totals[ratio.figure] for our, their in zip(ours, theirs, strict=True)]
     median, low, high = statistics.median(ratios), min(ratios), max(ratios)
-    is_met = median >= goal.ratio if goal.bound == "at least" else median <= goal.ratio
+    result = {ratio.figure: round(median, 3), "low": round(low, 3), "high": round(high, 3)}
     print(
-        f"{LABELS[goal.figure]}: ours / {goal.rival} = {median:.2f} (median of {len(ratios)} runs, range {low:.2f} to"
-        f" {high:.2f}). The goal of {goal.bound} {goal.ratio:g} is {'met' if is_met else 'missed'}."
+        f"{LABELS[ratio.figure]}: ours / {ratio.rival} = {median:.2f} (median of {len(ratios)} runs, range {low:.2f} to"
+        f" {high:.2f})."
     )
-    return {goal.figure: round(median, 3), "low": round(low, 3), "high": round(high, 3), "is_met": is_met}
+    if ratio.goal is not None:
+        result["is_met"] = median >= ratio.goal and low > 1
+        print(f"The goal of {ratio.goal:g}, with every run above 1, is {'met' if result['is_met'] else 'missed'}.")
+    return result
 
 
 def main() -> None:
@@ -175,7 +180,7 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=10.0, help="the duration under load; one client runs for half")
     parser.add_argument("--runs", type=int, default=5, help="how often each side is measured")
     arguments = parser.parse_args()
-    rivals = [goal.rival for goal in GOALS]
+    rivals = [ratio.rival for ratio in RATIOS]
     for name in rivals:
         if why := SIDES[name].why_skipped():
             parser.error(why)

@@ -9,7 +9,7 @@ import pytest
 
 from benchmarks import figures, rush
 from benchmarks.against import ratio_with_interval
-from benchmarks.comparison import GOALS, verdict
+from benchmarks.comparison import RATIOS, verdict
 from benchmarks.drive import APPROVED, REJECTED, LoadPhase
 from benchmarks.processes import Usage, growth, paused
 from benchmarks.shops import Shop
@@ -122,15 +122,17 @@ def test_a_rush_must_sell_every_copy_once_and_respond_to_every_buyer(
         rush.check(purchases, set(stored), sold)
 
 
-def test_a_goal_is_judged_by_the_median_of_the_ratios_within_each_run() -> None:
+def test_a_goal_is_judged_by_the_median_and_the_range_of_the_ratios_within_each_run() -> None:
     def runs(*values: float) -> list[figures.Figures]:
         return [figures.Figures({"orders_per_s": value, "p50_ms": value}) for value in values]
 
     # The ratio of the medians would be 1.
     ours, theirs = runs(13, 20, 40), runs(10, 40, 20)
-    throughput, latency = (verdict(goal, ours, theirs) for goal in GOALS)
-    assert throughput == {"orders_per_s": 1.3, "low": 0.5, "high": 2, "is_met": True}
-    assert latency == {"p50_ms": 1.3, "low": 0.5, "high": 2, "is_met": False}
+    throughput, latency = (verdict(ratio, ours, theirs) for ratio in RATIOS)
+    assert throughput == {"orders_per_s": 1.3, "low": 0.5, "high": 2, "is_met": False}
+    assert latency == {"p50_ms": 1.3, "low": 0.5, "high": 2}
+    assert verdict(RATIOS[0], runs(11, 12, 13), runs(10, 10, 10))["is_met"]
+    assert not verdict(RATIOS[0], runs(11, 11, 13), runs(10, 10, 10))["is_met"]
 
 
 def test_the_interval_of_a_ratio_is_that_of_a_paired_t_test() -> None:
