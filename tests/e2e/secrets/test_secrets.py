@@ -23,6 +23,7 @@ from orchestrator.web.edge import BODY_BYTES_MAX
 from tests.e2e.secrets.marks import Mark, ShortMark, card, report, search, search_all
 from tests.e2e.secrets.shopper import ADDRESS, CVV, EXPIRY, TIMEOUT_S, USER, Order, Shopper
 from tests.e2e.secrets.tables import tables_of
+from tests.support.command import output_of
 from tests.support.fake_generative_ai import FakeGenerativeAi, says
 from tests.support.impatient import impatient_orchestrator
 from tests.support.otlp import OtlpReceiver
@@ -42,6 +43,21 @@ PLACES_OF_AN_ORDER = (
 )  # fmt: skip
 # The only directories that may contain secrets and private keys.
 KEPT_IN = ("secrets", "identity")
+# This shop runs the embedding model, so it has a few books instead of all the samples.
+BOOKS = """Title,Author,Price,Copies,Subjects
+Book A,Ada Archer,12.00,100,sampler
+Book B,Benjamin Birch,15.00,75,sampler
+Book C,Clara Castell,18.00,50,sampler
+Book D,Dora Dale,20.00,50,sampler
+Book E,Edgar Eden,25.00,50,sampler
+Book F,Felix Finch,40.00,1,sampler
+"""
+
+
+def import_books(system: RunningSystem, shop: Shopper, file: Path) -> None:
+    file.write_text(BOOKS)
+    output_of(system.data_directory, "books", "import", file, "--yes")
+    eventually(lambda: len(shop.http.get("/books").json()["books"]) == 6, "the books are on sale")
 
 
 def approved_and_retried(shop: Shopper) -> str:
@@ -273,8 +289,9 @@ def test_no_secret_is_left_anywhere(tmp_path: Path) -> None:
             "SNAPSHOT_ENTRIES": "50",
             "QUEUE_RECORD_INTERVAL_MS": "50",
         }
-        with RunningSystem(tmp_path / "data", settings) as system, contextlib.ExitStack() as clients:
+        with RunningSystem(tmp_path / "data", settings, is_empty=True) as system, contextlib.ExitStack() as clients:
             shop = clients.enter_context(Shopper(system.orchestrator_url))
+            import_books(system, shop, tmp_path / "books.csv")
             shop.marks.append(API_KEY)
             shop.marks += secrets_of(system.data_directory)
             order_id = Mark("order id", approved_and_retried(shop))
