@@ -1,6 +1,8 @@
 """`bookstore books import`: previews a book list, and applies it."""
 
 import argparse
+import contextlib
+import shlex
 import sys
 from collections.abc import Sequence
 from pathlib import Path
@@ -9,14 +11,16 @@ from typing import Final
 from bookstore.cli import book_stock
 from bookstore.cli.book_output import console, describe_change, print_first, progress_bar
 from bookstore.cli.nodes import Commands, addressed_nodes
-from bookstore.shop.book_lists.rows import BookRows
+from bookstore.shop.book_lists.questions import still_open
+from bookstore.shop.book_lists.rows import BookRows, UnclearListError
 from bookstore.shop.books import imports
 from bookstore.shop.connection import Shop
-from bookstore.shop.errors import InvalidInputError
+from bookstore.shop.errors import InvalidInputError, ShopError
 from bookstore.shop.settings import read_settings
 from utils.domain.money import CURRENCY_CODE
 
 SHOWN_MAX: Final = 20
+_HELD: Final = "Orders hold copies of these books, so their quantities could mean either:"
 
 
 def add_action(actions: Commands) -> None:
@@ -53,16 +57,20 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
                 raise
         raise
     with Shop(database_nodes=nodes, queue_nodes=book_stock.queue_nodes(data_directory, arguments)) as shop:
-        rows = _read(arguments, read_settings(shop).currency)
+        try:
+            rows = _read(arguments, read_settings(shop).currency)
+        except UnclearListError as error:
+            sys.exit(_questions(shop, error.guessed, arguments))
         preview = imports.preview_import(
             shop, rows, again=arguments.again, restore=arguments.restore, counts=arguments.counts
         )
         _show_sources(rows)
         _show_preview(preview, None if arguments.all else SHOWN_MAX, is_encoding_guessed=rows.is_encoding_guessed)
+        advice = [book_stock.ANSWERS] if preview.unclear and not preview.needs_again else []
         if preview.problems and not arguments.skip_problems:
-            sys.exit("Nothing was changed. Correct these rows, or skip them with --skip-problems.")
-        if preview.unclear and not preview.needs_again:
-            sys.exit(f"Nothing was changed. {book_stock.ANSWERS}")
+            advice.insert(0, "Correct these rows, or skip them with --skip-problems.")
+        if advice:
+            sys.exit(" ".join(["Nothing was changed.", *advice]))
         imports.check_import(preview, skip_problems=True)
         if arguments.yes:
             with progress_bar(disable=not preview.changes) as bar:
@@ -111,6 +119,25 @@ def _read(arguments: argparse.Namespace, currency: str) -> BookRows:
         sys.exit(f"{arguments.file} cannot be read: {error.strerror}")
 
 
+def _questions(shop: Shop, rows: BookRows, arguments: argparse.Namespace) -> str:
+    """Returns all open questions, with the options that answer them."""
+    unclear: Sequence[str] = ()
+    # The rows are only a guess, so an error may not apply to the answers.
+    with contextlib.suppress(ShopError):
+        unclear = imports.preview_import(shop, rows, again=arguments.again, counts=arguments.counts).unclear
+    _show_lines(_HELD, unclear, "yellow")
+    lines, examples = [], {column.name: column.example for column in rows.columns}
+    for question in still_open(rows.questions, needs_meaning=bool(unclear)):
+        lines.append(f"{question.prompt} {question.explanation}".rstrip())
+        lines += (f"  “{each.name}” has: {examples.get(each.name) or 'nothing'}" for each in question.columns)
+        for answer in question.answers(with_counts=bool(unclear)):
+            flags = [f"--column {field}={shlex.quote(name)}" for field, name in answer.columns.items()]
+            flags += [f"--default {field}={value}" for field, value in answer.defaults.items()]
+            flags += [f"--counts {answer.counts}"] if answer.counts else []
+            lines.append(f"    {' '.join(flags):<40}  {answer.effect}")
+    return "\n".join([*lines, "Nothing was changed. Repeat the command with one answer to each question."])
+
+
 def _show_sources(rows: BookRows) -> None:
     if rows.layout:
         console.print(f"Layout: {rows.layout}")
@@ -136,7 +163,7 @@ def _show_preview(preview: imports.ImportPreview, limit: int | None, *, is_encod
     console.print(preview.counts())
     for warning in preview.warnings:
         console.print(warning, style="yellow")
-    _show_lines("Orders hold copies of these books, so their quantities could mean either:", preview.unclear, "yellow")
+    _show_lines(_HELD, preview.unclear, "yellow")
     if rows := len({problem.row for problem in preview.problems}):
         console.print("1 row has a problem:" if rows == 1 else f"{rows:,} rows have a problem:", style="red")
         print_first(preview.problems, limit, "problems")

@@ -18,7 +18,8 @@ import msgspec
 
 from bookstore.shop.book_lists.counts import Counts
 from bookstore.shop.book_lists.outline import Outline
-from bookstore.shop.book_lists.rows import BookRows
+from bookstore.shop.book_lists.questions import Answer, Question, still_open
+from bookstore.shop.book_lists.rows import BookRows, UnclearListError
 from bookstore.shop.books import imports
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
@@ -49,7 +50,9 @@ class ImportJob:
         self.step: Literal["preview", "apply"] = "preview"
         self.outline = Outline()
         self.rows: BookRows | None = None
+        # While there are questions, the preview is only a guess.
         self.preview: imports.ImportPreview | None = None
+        self.questions: Sequence[tuple[Question, Sequence[Answer]]] = ()
         # These summarise the preview, and outlast it.
         self.counts, self.books_total, self.rows_refused = "", 0, 0
         self.books_changed = 0
@@ -78,20 +81,35 @@ class ImportJob:
         options, file = self.options, io.BytesIO(self.content)
         # A name such as "delivery.csv" tells what the quantities mean.
         file.name = self.name
-        self.rows = imports.read_list(
-            file,
-            sheet=options.sheet,
-            encoding=options.encoding,
-            columns=options.columns,
-            defaults=options.defaults,
-            currency=read_settings(self._shop).currency,
-            on_outline=lambda outline: setattr(self, "outline", outline),
-        )
-        self.preview = imports.preview_import(
-            self._shop, self.rows, again=options.again, restore=options.restore, counts=options.counts
-        )
+        try:
+            self.rows = imports.read_list(
+                file,
+                sheet=options.sheet,
+                encoding=options.encoding,
+                columns=options.columns,
+                defaults=options.defaults,
+                currency=read_settings(self._shop).currency,
+                on_outline=lambda outline: setattr(self, "outline", outline),
+            )
+        except UnclearListError as error:
+            self.rows = error.guessed
+        self.outline = Outline(self.outline.sheets, self.rows.columns)
+        try:
+            self.preview = imports.preview_import(
+                self._shop, self.rows, again=options.again, restore=options.restore, counts=options.counts
+            )
+        except ShopError as error:
+            self._ask(self.rows, needs_meaning=error.argument == "counts")
+            raise
+        is_unclear = bool(self.preview.unclear) and not self.preview.needs_again
+        self._ask(self.rows, needs_meaning=is_unclear or bool(self.preview.totals))
         self.counts, self.books_total = self.preview.counts(), len(self.preview.changes)
         self.rows_refused = len({problem.row for problem in self.preview.problems})
+
+    def _ask(self, rows: BookRows, *, needs_meaning: bool) -> None:
+        """A total never changes an existing book until the user has said what it means."""
+        questions = still_open(rows.questions, needs_meaning=needs_meaning)
+        self.questions = [(question, question.answers(with_counts=needs_meaning)) for question in questions]
 
     def _start(self, work: Callable[[], None]) -> None:
         def run() -> None:

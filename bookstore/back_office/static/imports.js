@@ -2,12 +2,10 @@
 
 const RETRY_MS = 2000;
 
-for (const form of document.querySelectorAll("#mapping, #counts")) {
-  form.addEventListener("input", () => {
-    document.querySelector("#apply button")?.setAttribute("disabled", "");
-    document.getElementById("outdated")?.removeAttribute("hidden");
-  });
-}
+document.getElementById("mapping")?.addEventListener("input", () => {
+  document.querySelector("#apply button")?.setAttribute("disabled", "");
+  document.getElementById("outdated")?.removeAttribute("hidden");
+});
 
 // The server holds each request for a moment while the job runs, so this loop needs no pause.
 for (let shown = document.getElementById("progress"); shown; ) {

@@ -1,31 +1,28 @@
-"""Decides which columns of a table provide each field, and refuses the table if the choice would be a guess."""
+"""Decides which columns of a table provide each field, and asks wherever the choice would be a guess."""
 
 import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import Final
+
+from msgspec.structs import replace
 
 from bookstore.shop.book_lists.cells import FileTable, Row
 from bookstore.shop.book_lists.columns import (
     Column,
     Header,
     find_heading,
+    isbn_column,
     layout_columns,
     meaning_of_column,
-    suggestion,
+    suggestions,
     values_of,
 )
+from bookstore.shop.book_lists.counts import is_recount, may_be_counts
 from bookstore.shop.book_lists.currencies import foreign_currency, shop_currency
 from bookstore.shop.book_lists.headings import Fit, Meaning, currency_of, meaning_of
-from bookstore.shop.book_lists.layouts import (
-    DATA,
-    FIELDS,
-    Layout,
-    field_of,
-    find_layout,
-    is_listed,
-)
-from bookstore.shop.book_lists.statuses import status_role, with_unused_statuses
-from bookstore.shop.errors import InvalidInputError
+from bookstore.shop.book_lists.layouts import DATA, FIELDS, IDENTIFIERS, Layout, field_of, find_layout, is_listed
+from bookstore.shop.book_lists.questions import Answer, Ask, Question, quoted, refuse
+from bookstore.shop.book_lists.statuses import status_question, status_role, with_unused_statuses
 
 # Each of these fields merges the values of all its columns. Any other field uses its first non-empty column.
 _COMBINED: Final = frozenset({"author", "isbn", "subjects", "status", "currency"})
@@ -33,19 +30,31 @@ _COMBINED: Final = frozenset({"author", "isbn", "subjects", "status", "currency"
 # common heading wins.
 _UNIQUE: Final = frozenset({"title", "price", "copies", "received"})
 _QUANTITIES: Final = frozenset({"copies", "received"})
+# A list with one of these fields is a catalogue, and not just a list of counts.
+_OF_A_CATALOGUE: Final = frozenset({"price", "year", "subjects", "description", "publisher"})
 _NOTHING: Final = re.compile(r"[-0.,%€£$¥ ]+")
+
+_Found = Sequence[tuple[Meaning, Column]]
 
 
 def assign_columns(
-    table: FileTable, row: int, headings: Sequence[str], chosen: Mapping[str, str], defaulted: Collection[str]
+    table: FileTable,
+    row: int,
+    headings: Sequence[str],
+    chosen: Mapping[str, str],
+    defaulted: Collection[str],
+    *,
+    ask: Ask = refuse,
 ) -> Header:
-    """`chosen` maps fields to the headings that the user chose for them. Raises InvalidInputError."""
+    """`chosen` maps fields to the headings that the user chose for them."""
     layout, body = find_layout(headings), table.rows[row:]
-    explicit = _chosen_columns(headings, chosen, body)
+    explicit = _chosen_columns(headings, chosen, body, ask)
     taken = {column for each in explicit.values() for column in each}
     # A row states either the total stock or a delivery. If the user chose a column for one, do not detect the other.
     settled = {*chosen, *(_QUANTITIES if explicit.keys() & _QUANTITIES else ())}
-    known = layout_columns(layout, headings, _place(layout, headings, chosen, explicit, body))
+    known = layout_columns(
+        layout, headings, _place(layout, headings, explicit, body, ask, is_settled="copies" in settled)
+    )
     columns = {
         role: free
         for role, each in known.items()
@@ -54,24 +63,24 @@ def assign_columns(
     candidates = _candidates(headings, body, layout, taken.union(*known.values()))
     has_delivery = any(values_of(column, body) for _, column in candidates.get("received", ()))
     for role, found in candidates.items():
-        if field_of(role) in settled:
-            continue
-        if role not in columns:
-            _check_doubts(role, found, body, is_optional=role in defaulted or (role == "copies" and has_delivery))
-        if field_of(role) in _COMBINED:
-            clear = [column for meaning, column in found if meaning.fit < Fit.UNCLEAR]
-            columns[role] = sorted([*columns.get(role, ()), *clear], key=lambda column: column.index)
-        elif role not in columns:
-            columns[role] = _best(role, found, body)
+        if field_of(role) not in settled:
+            is_optional = role in defaulted or (role == "copies" and has_delivery)
+            columns[role] = _choose(role, columns.get(role, []), found, body, ask, is_optional=is_optional)
     if "on_hand" in columns:
         # An export's On hand column has its own role only beside another total. On its own, it is the total.
         columns["on_hand" if columns.get("copies") else "copies"] = columns.pop("on_hand")
-    if "price" in columns and "price" not in chosen and "currency" not in columns:
+    if columns.get("price") and "currency" not in columns:
         columns["currency"] = _unnamed_currency(columns["price"][0], headings, body)
     header = Header(row, headings, {role: each for role, each in (columns | explicit).items() if each}, layout)
     for column in (*header.columns.get("price", ()), *header.columns.get("sale_price", ())):
-        _check_currency(column)
-    return with_unused_statuses(header, body, chosen)
+        if objection := _foreign(column):
+            ask(Question("price", objection))
+    header = _with_identifier(header, body, ask)
+    if "copies" not in settled and "received" not in header.columns:
+        named = (meaning.role for meaning in map(meaning_of, headings) if meaning)
+        fields = {*map(field_of, (*header.columns, *named)), *chosen}
+        header = _with_numbers(header, body, fields, defaulted, ask)
+    return with_unused_statuses(header, body, chosen, ask)
 
 
 def _candidates(
@@ -86,14 +95,16 @@ def _candidates(
     return candidates
 
 
-def _chosen_columns(headings: Sequence[str], chosen: Mapping[str, str], body: Sequence[Row]) -> dict[str, list[Column]]:
+def _chosen_columns(
+    headings: Sequence[str], chosen: Mapping[str, str], body: Sequence[Row], ask: Ask
+) -> dict[str, list[Column]]:
     columns = {}
     for field, name in chosen.items():
         if (index := find_heading(headings, name)) is not None:
             column = Column(index, headings[index] or name)
             if headings.count(name) > 1:
                 same = [Column(at, name) for at, heading in enumerate(headings) if heading == name]
-                raise _question(f"several columns are called “{name}”: choose one by position", field, same, body)
+                ask(Question(field, f"several columns are called “{name}”", suggestions(field, same, body)))
             # The heading matters even if the user chose the column: it determines whether "yes" means sold or for sale,
             # and whether a code must be an ISBN.
             meaning = meaning_of(column.name)
@@ -105,9 +116,11 @@ def _chosen_columns(headings: Sequence[str], chosen: Mapping[str, str], body: Se
 def _place(
     layout: Layout,
     headings: Sequence[str],
-    chosen: Mapping[str, str],
-    explicit: Mapping[str, Sequence[Column]],
+    explicit: Mapping[str, list[Column]],
     body: Sequence[Row],
+    ask: Ask,
+    *,
+    is_settled: bool,
 ) -> str:
     """Returns the stock location to import, if the layout has separate columns for each location."""
     prefix = f"{layout.places} "
@@ -115,42 +128,51 @@ def _place(
     places = [column.name[len(prefix) :] for column in stocks]
     if len(places) < 2:
         return "".join(places)
-    if "copies" not in chosen:
-        raise _question(
-            f"the file has stock for several locations ({', '.join(places)}): choose one", "copies", stocks, body
-        )
-    names = [column.name for column in explicit.get("copies", ())]
+    names = [column.name for role in _QUANTITIES for column in explicit.get(role, ())]
+    if not is_settled:
+        stocks = [column for column in stocks if values_of(column, body)] or stocks
+        ask(Question("copies", f"the file has stock for several locations ({', '.join(places)})", stocks))
+        names = [stocks[0].name]
     return max((place for place in places for name in names if name.endswith(place)), key=len, default="")
 
 
-def _check_doubts(
-    role: str, found: Sequence[tuple[Meaning, Column]], body: Sequence[Row], *, is_optional: bool
-) -> None:
-    """Refuses a column whose heading has an unknown qualifier.
+def _choose(
+    role: str, known: list[Column], found: _Found, body: Sequence[Row], ask: Ask, *, is_optional: bool
+) -> list[Column]:
+    """Returns the role's columns. `known` are those that the layout gives it, and they compete like any other.
 
-    Also refuses the table if the best column for a required field holds only a related value, such as "Net price".
+    A heading with an unknown qualifier is a question. So is a related value, such as "Net price", if a required field
+    has nothing better.
     """
-    clear = [column for meaning, column in found if meaning.fit < Fit.UNCLEAR]
-    for meaning, column in sorted(found, key=lambda each: each[0].fit):
-        is_doubtful = meaning.fit == Fit.UNCLEAR or (meaning.fit == Fit.OTHER and not clear and not is_optional)
-        if not is_doubtful or all(map(_NOTHING.fullmatch, values_of(column, body))):
-            continue
-        if role == "price" and not clear:
-            _check_currency(column)
-        if clear:
-            text = f"the column “{column.name}” may change the {role}: choose the column to use"
-            # Choosing a doubtful status keeps the other statuses, so no book goes on sale by mistake.
-            raise _question(text, role, clear if role != "status" and suggestion(role, clear, body) else [column], body)
-        delivery = f', received="{column.name}" if it is a delivery' if role == "copies" else ""
-        choice = f'{role}="{column.name}" if it does{delivery}'
-        raise InvalidInputError(
-            f"the column “{column.name}” may not hold the {role} for the shop: choose "
-            f'{choice if suggestion(role, [column], body) else "the column that does"}, or {role}="" to ignore it',
-            argument="column",
-        )
+    if field_of(role) in _COMBINED:
+        clear = sorted([*known, *(each for meaning, each in found if meaning.fit < Fit.UNCLEAR)], key=lambda c: c.index)
+    else:
+        own = sorted(known, key=lambda column: not values_of(column, body))[:1]
+        clear = _best(role, [*((Meaning(role, rank=-1), column) for column in own), *found], body)
+    doubted = (Fit.UNCLEAR,) if clear or is_optional else (Fit.UNCLEAR, Fit.OTHER)
+    doubtful = [
+        column
+        for meaning, column in found
+        if meaning.fit in doubted and not all(map(_NOTHING.fullmatch, values_of(column, body)))
+    ]
+    reasons = [f"the columns {quoted(clear)} both look like the {role}"] if role in _UNIQUE and len(clear) > 1 else []
+    foreign = {column: text for column in doubtful if role == "price" and (text := _foreign(column))}
+    if doubtful := [column for column in doubtful if column not in foreign]:
+        doubtful = suggestions(role, doubtful, body) or doubtful
+        reasons.append(f"{quoted(doubtful)} may {'change' if clear else 'not hold'} the {role}")
+    if not (reasons := [*reasons, *foreign.values()]):
+        return known if known and field_of(role) not in _COMBINED and clear[0] in known else clear
+    if role == "status":
+        # Choosing a doubtful status keeps the other statuses, so no book goes on sale by mistake.
+        ask(status_question(reasons[0], doubtful, {role: clear}))
+        return clear
+    offered = [*suggestions(role, clear, body), *suggestions(role, doubtful, body)]
+    ask(Question("copies" if role in _QUANTITIES else role, "; ".join(reasons), offered))
+    return offered[:1]
 
 
-def _best(role: str, found: Sequence[tuple[Meaning, Column]], body: Sequence[Row]) -> list[Column]:
+def _best(role: str, found: _Found, body: Sequence[Row]) -> list[Column]:
+    """Returns several columns if they fit a unique role equally well."""
     usable = [(meaning, column) for meaning, column in found if meaning.fit < Fit.UNCLEAR]
     usable.sort(key=lambda each: (each[0].fit, each[0].rank))
     if role not in _UNIQUE or len(usable) < 2:
@@ -158,11 +180,40 @@ def _best(role: str, found: Sequence[tuple[Meaning, Column]], body: Sequence[Row
     filled = [(meaning, column) for meaning, column in usable if values_of(column, body)] or usable[:1]
     best = [column for meaning, column in filled if meaning.fit == filled[0][0].fit]
     if (words := DATA.qualifiers.get(role)) and any(is_listed(column.name, words.preferred) for column in best):
-        best = [column for column in best if not is_listed(column.name, words.superseded)]
-    if len(best) > 1:
-        text = f"the columns “{best[0].name}” and “{best[1].name}” both look like the {role}: choose one"
-        raise _question(text, role, best, body)
+        return [column for column in best if not is_listed(column.name, words.superseded)]
     return best
+
+
+def _with_identifier(header: Header, body: Sequence[Row], ask: Ask) -> Header:
+    """If no heading identifies the books, a column of ISBNs does."""
+    if not IDENTIFIERS.isdisjoint(map(field_of, header.columns)):
+        return header
+    if column := isbn_column(header.unused(), body):
+        return replace(header, columns={**header.columns, "isbn": [column]})
+    titles = suggestions("title", header.unused(), body)[:3]
+    ask(Question("title", "no header row names a column of titles, ISBNs or SKUs", titles, others=()))
+    return replace(header, columns={**header.columns, "title": titles[:1]}) if titles else header
+
+
+def _with_numbers(
+    header: Header, body: Sequence[Row], fields: set[str], defaulted: Collection[str], ask: Ask
+) -> Header:
+    """Asks about the unknown columns that may hold the copies, judging by their values."""
+    copies, is_bare = header.columns.get("copies", ()), len(fields) < 2 and not defaulted
+    if not copies and any(header.headings) and not is_bare:
+        return header
+    numbers = [each for each in header.unused() if not header.layout.ignores(each.name) and may_be_counts(each, body)]
+    if copies and not _OF_A_CATALOGUE.isdisjoint({*fields, *defaulted}):
+        # A catalogue has many other numbers, such as weights and ratings.
+        numbers = [column for column in numbers if is_recount(column, copies[0], body)]
+    if numbers:
+        reason = f"the whole numbers in {quoted(numbers)} may be the copies"
+        ask(Question("copies", f"{reason}, instead of {quoted(copies[:1])}" if copies else reason, [*copies, *numbers]))
+        return replace(header, columns={**header.columns, "copies": copies or numbers[:1]})
+    if is_bare and header.columns:
+        scans = Answer("add one copy for each row", defaults={"received": "1"})
+        ask(Question("copies", "the list has no column of quantities or prices", others=[scans]))
+    return header
 
 
 def _unnamed_currency(price: Column, headings: Sequence[str], body: Sequence[Row]) -> list[Column]:
@@ -178,18 +229,9 @@ def _unnamed_currency(price: Column, headings: Sequence[str], body: Sequence[Row
     return []
 
 
-def _check_currency(column: Column) -> None:
-    if currency := currency_of(column.name):
-        raise InvalidInputError(
-            f"{column.name}: the shop's prices are in {shop_currency().name}, not in {currency}. Convert the prices, "
-            'or choose price="" to import the file without them',
-            argument="column",
-        )
-
-
-def _question(text: str, field: str, columns: Sequence[Column], body: Sequence[Row]) -> InvalidInputError:
-    """Gives one of the columns as an example, if its values suit the field."""
-    if column := suggestion(field, columns, body):
-        name = column.name if sum(each.name == column.name for each in columns) == 1 else f"#{column.index + 1}"
-        text += f', as in {field}="{name}"'
-    return InvalidInputError(text, argument="column")
+def _foreign(column: Column) -> str:
+    """Returns the objection to a price column in another currency, or ""."""
+    other = currency_of(column.name)
+    return (
+        other and f"the shop's prices are in {shop_currency().name}, not in {other}, so convert “{column.name}” first"
+    )

@@ -65,6 +65,8 @@ class Comparison:
         self.needs_committed: dict[str, ShopBook] = {}
         # These plain quantities are not applied, because they could mean either.
         self.unclear: dict[str, int] = {}
+        # The existing books for which the list has a total, with that total. An export's On hand cells are left out.
+        self.totals: list[tuple[ShopBook, int]] = []
         # How to record each change of stock. A new book with a plain quantity has no entry.
         self.kinds: dict[str, MovementKind] = {}
         # Rows that are not for sale are processed last. Otherwise the row of a sold copy could withdraw a similar copy
@@ -95,7 +97,7 @@ class Comparison:
                 return None
             after = before.with_details(removed=True)
         elif earlier is not None:
-            raise MatchError(f"is the same book as row {earlier}: keep one row for it, or give each row its own SKU")
+            raise MatchError(f"is the same book as row {earlier}: add them up in one row, or give each its own SKU")
         else:
             after = self._updated(_without_needless_defaults(row, before), before) if before else self._new(row)
         self._rows_by_key[after.key] = row.row
@@ -168,6 +170,8 @@ class Comparison:
         has_count = row.copies_on_hand is not None or (knows_orders and row.counts is Counts.ON_HAND)
         if total is None or (total == row.copies_exported and not has_count):
             return after
+        if row.copies_on_hand is None:
+            self.totals.append((book, total))
         committed = (self._committed or {}).get(book.key, 0)
         if counts is Counts.ON_HAND and knows_orders:
             self.needs_committed[book.key] = book

@@ -8,16 +8,9 @@ import msgspec
 
 from bookstore.shop.book_lists import texts
 from bookstore.shop.book_lists.cells import Row
-from bookstore.shop.book_lists.headings import Fit, Meaning, has_phrase, meaning_of, words_of
-from bookstore.shop.book_lists.layouts import (
-    DATA,
-    Layout,
-    has_name,
-    is_listed,
-    listed,
-    name_key,
-    status_of,
-)
+from bookstore.shop.book_lists.headings import Fit, Meaning, has_phrase, is_certain, meaning_of, words_of
+from bookstore.shop.book_lists.identifiers import is_isbn
+from bookstore.shop.book_lists.layouts import DATA, Layout, has_name, is_listed, listed, name_key, status_of
 from utils.catalogue import load_catalogue
 
 _POSITION: Final = re.compile(r"#(\d{1,4})")
@@ -32,7 +25,10 @@ class Column(msgspec.Struct, frozen=True, gc=False):
 
 
 class Header(msgspec.Struct, frozen=True):
-    """`row` is 1-based. `columns` maps each role to its columns, best first."""
+    """The books start after `row`, which is 1-based. `columns` maps each role to its columns, best first.
+
+    If the table has no header, all headings are empty.
+    """
 
     row: int
     headings: Sequence[str]
@@ -40,6 +36,10 @@ class Header(msgspec.Struct, frozen=True):
     layout: Layout = Layout()
     # These columns may say that a book is not for sale, but the user's choice of the status leaves them out.
     overruled: Sequence[Column] = ()
+
+    def unused(self) -> list[Column]:
+        used = {column.index for columns in self.columns.values() for column in columns}
+        return [Column(index, name or f"#{index + 1}") for index, name in enumerate(self.headings) if index not in used]
 
 
 def find_heading(headings: Sequence[str], name: str) -> int | None:
@@ -50,6 +50,12 @@ def find_heading(headings: Sequence[str], name: str) -> int | None:
         if key(name) and key(name) in (keys := list(map(key, headings))):
             return keys.index(key(name))
     return None
+
+
+def selector(headings: Sequence[str], index: int) -> str:
+    """Returns the name by which a user chooses the column: its heading if that is unique, or else its position."""
+    heading = headings[index]
+    return heading if headings.count(heading) == 1 and find_heading(headings, heading) == index else f"#{index + 1}"
 
 
 def layout_columns(layout: Layout, headings: Sequence[str], place: str = "") -> dict[str, list[Column]]:
@@ -70,10 +76,30 @@ def values_of(column: Column, body: Sequence[Row]) -> set[str]:
     return {texts.plain(cell).strip() for cell in cells} - {""}
 
 
+def texts_of(column: Column, body: Sequence[Row]) -> list[str]:
+    """Returns the column's text in each row."""
+    return [texts.plain(row[column.index]).strip() if column.index < len(row) else "" for row in body]
+
+
+def isbn_column(columns: Iterable[Column], body: Sequence[Row]) -> Column | None:
+    """Returns the first column in which at least half of the first values are ISBNs."""
+    values = {column: values_of(column, body[:100]) for column in columns}
+    return next((column for column, each in values.items() if each and 2 * sum(map(is_isbn, each)) >= len(each)), None)
+
+
+def suggestions(field: str, columns: Iterable[Column], body: Sequence[Row]) -> list[Column]:
+    """Returns the columns whose values suit the field, best first."""
+    scores = {
+        column: (score, sum(map(bool, texts_of(column, body))), is_certain(column.name))
+        for column in columns
+        if (score := _suitability(field, values_of(column, body)))
+    }
+    return sorted(scores, key=scores.__getitem__, reverse=True)
+
+
 def suggestion(field: str, columns: Iterable[Column], body: Sequence[Row]) -> Column | None:
-    """Returns the column whose values suit the field best, or None if the values of no column suit it."""
-    scores = {column: _suitability(field, values_of(column, body)) for column in columns}
-    return max((column for column, score in scores.items() if score), key=scores.__getitem__, default=None)
+    """The released form of `suggestions`."""
+    return next(iter(suggestions(field, columns, body)), None)
 
 
 def _suitability(field: str, values: set[str]) -> float:

@@ -1,13 +1,16 @@
-"""Finds the table of books in a file, and its header row."""
+"""Finds the table of books in a file, and its header row if it has one."""
 
+import re
 from collections.abc import Mapping, Sequence
 from typing import Final
 
 from bookstore.shop.book_lists.assignment import assign_columns
 from bookstore.shop.book_lists.cells import FileTable, Row
-from bookstore.shop.book_lists.columns import Column, Header, find_heading, layout_columns, suggestion
+from bookstore.shop.book_lists.columns import Header, find_heading, isbn_column, layout_columns
 from bookstore.shop.book_lists.headings import meaning_of
-from bookstore.shop.book_lists.layouts import field_of, find_layout
+from bookstore.shop.book_lists.identifiers import is_isbn
+from bookstore.shop.book_lists.layouts import IDENTIFIERS, field_of, find_layout
+from bookstore.shop.book_lists.questions import Ask, refuse
 from bookstore.shop.book_lists.texts import repair_mojibake
 from bookstore.shop.errors import InvalidInputError
 from utils.domain import spelling
@@ -16,49 +19,72 @@ from utils.domain import spelling
 ROWS_SEARCHED: Final = 30
 _HEADING_LENGTH_MAX: Final = 120
 _HEADINGS_SHOWN: Final = 80
-_IDENTIFIERS: Final = frozenset({"title", "isbn", "sku", "id"})
+# Matches an amount or a code, even a damaged ISBN. A year or a date may be a heading.
+_NUMBER: Final = re.compile(r"(?!(19|20)\d\d\b|\d\d?[./]\d\d?[./]\d)[^\w#]{0,2}\d[\d.,+ EX-]*\W{0,2}|.*\d{10}.*")
 
 
 def find_table(
-    tables: Sequence[FileTable], sheet: str | None, chosen: Mapping[str, str], defaults: Mapping[str, str]
+    tables: Sequence[FileTable],
+    sheet: str | None,
+    chosen: Mapping[str, str],
+    defaults: Mapping[str, str],
+    ask: Ask = refuse,
 ) -> tuple[FileTable, Header]:
     """Returns the table that contains the books, and its header. Raises InvalidInputError."""
     if sheet is not None:
         tables = [table for table in tables if table.name.casefold() == sheet.casefold()]
         if not tables:
             raise InvalidInputError(f"there is no sheet {sheet!r}")
-    found: list[tuple[int, int, FileTable]] = []
-    seen: list[list[list[str]]] = []
-    failure: InvalidInputError | None = None
+    found, failure = [], None
     for table in tables:
         try:
-            rows = [_headings(row) for row in table.rows[:ROWS_SEARCHED]]
+            found.append((*likely_header(table, chosen), table))
         except InvalidInputError as error:
             failure = error
-            continue
-        seen.append(rows)
-        counts = [len(fields) if (fields := _fields(row, chosen)) & _IDENTIFIERS else 0 for row in rows]
-        # If the user gave defaults for other fields, one recognised column is enough, as in a list of scanned ISBNs.
-        if (count := max(counts, default=0)) >= (1 if defaults else 2):
-            found.append((count, counts.index(count), table))
-    if not found:
-        raise failure or _no_header(seen, chosen)
-    if found[0][2].name and len(found) > 1:
-        names = ", ".join(table.name for _, _, table in found)
+    # A sheet with two known headings beats the others. One is enough if the user has supplied another field.
+    least = 2 if defaults or any(chosen.values()) else 4
+    tiers = ([each for each in found if each[0] >= (score, 1)] for score in (least, 1, 0))
+    if not (best := next(filter(None, tiers), [])):
+        raise failure or InvalidInputError("no header row found: the file is empty")
+    (score, width), index, headings, table = max(best, key=lambda each: each[0])
+    if failure and not score and width == 1:
+        raise failure
+    if table.name and len(best) > 1:
+        names = ", ".join(table.name for *_, table in best)
         raise InvalidInputError(f"several sheets have books ({names}): choose one", argument="sheet")
-    _, index, table = max(found, key=lambda each: each[0])
-    return table, assign_columns(table, index + 1, _headings(table.rows[index]), chosen, defaults.keys())
+    if missing := [name for name in chosen.values() if name and find_heading(headings, name) is None]:
+        names = ", ".join(f"“{name or f'#{at}'}”" for at, name in enumerate(headings[:_HEADINGS_SHOWN], 1))
+        raise InvalidInputError(f"there is no column “{missing[0]}”: the columns are {names}", argument="column")
+    return table, assign_columns(table, index + 1, headings, chosen, defaults.keys(), ask=ask)
 
 
-def likely_header(table: FileTable) -> tuple[tuple[int, int], int, list[str]]:
-    """Returns the score, the index and the headings of the row that looks most like a header, even an unusable one."""
+def likely_header(table: FileTable, chosen: Mapping[str, str] = {}) -> tuple[tuple[int, int], int, list[str]]:
+    """Returns the score, the index and the headings of the row that looks most like a header, even an unusable one.
+
+    If the table has no header, the headings are empty, and the index is that of the row before the first book. The
+    score is 2 for each known heading or else 1 for a column of ISBNs, and then the table's width.
+    """
     rows = [_headings(row) for row in table.rows[:ROWS_SEARCHED]] or [[]]
-    likely = max(rows, key=_likeness)
-    return _likeness(likely), rows.index(likely), likely
-
-
-def _likeness(row: Sequence[str]) -> tuple[int, int]:
-    return len(_fields(row, {})), sum(map(bool, row))
+    # A position such as "#1" fits every row, so it cannot show which one is the header.
+    named = {field: name for field, name in chosen.items() if not re.fullmatch(r"#\d+", name)}
+    has_isbn = [any(map(is_isbn, row)) for row in rows]
+    is_data = [found or any(map(_NUMBER.fullmatch, row)) for row, found in zip(rows, has_isbn, strict=True)]
+    fields = [set() if found else _fields(row, named) for row, found in zip(rows, has_isbn, strict=True)]
+    # Among books, one known word such as "Book" is just a value.
+    known = [
+        len(each) if each & IDENTIFIERS and (len(each) > 1 or named or not (is_data[at] or any(has_isbn[:at]))) else 0
+        for at, each in enumerate(fields)
+    ]
+    widths = [sum(map(bool, row)) for row in rows]
+    if any(known):
+        index = known.index(max(known))
+        return (2 * known[index], widths[index]), index, rows[index]
+    # A line with few cells is a title or a note.
+    starts = [index for index, width in enumerate(widths) if is_data[index] or 2 * width > max(widths)] or [0]
+    index = max(starts, key=lambda at: not is_data[at] and len(fields[at]) > 1)
+    index, headings = (index - 1, [""] * max(map(len, rows))) if is_data[index] else (index, rows[index])
+    isbns = isbn_column(Header(0, headings, {}).unused(), rows[index + 1 :])
+    return (int(isbns is not None), max(widths)), index, headings
 
 
 def _headings(row: Row) -> list[str]:
@@ -75,24 +101,3 @@ def _fields(headings: Sequence[str], chosen: Mapping[str, str]) -> set[str]:
     roles = {meaning.role for heading in headings if (meaning := meaning_of(heading))}
     roles.update(layout_columns(find_layout(headings), headings))
     return set(map(field_of, roles)) | {field for field, name in chosen.items() if name}
-
-
-def _no_header(tables: Sequence[Sequence[Sequence[str]]], chosen: Mapping[str, str]) -> InvalidInputError:
-    """`tables` holds the first rows of each table."""
-    starts = (rows[index:] for rows in tables for index in range(len(rows)))
-    likely, *body = max(starts, key=lambda rows: _likeness(rows[0]), default=[[]])
-    names = [f"“{name}”" for name in likely if name]
-    shown = ", ".join(names[:_HEADINGS_SHOWN])
-    if len(names) > _HEADINGS_SHOWN:
-        shown += f" and {len(names) - _HEADINGS_SHOWN:,} more"
-    if not names:
-        return InvalidInputError("no header row found: the file is empty")
-    if missing := [name for name in chosen.values() if name and find_heading(likely, name) is None]:
-        return InvalidInputError(f"there is no column “{missing[0]}”: the columns are {shown}", argument="column")
-    title = suggestion("title", (Column(index, name) for index, name in enumerate(likely) if name), body)
-    example = f', as in title="{title.name}"' if title else ""
-    return InvalidInputError(
-        "no header row found: a list needs a column of titles, ISBNs or SKUs, and one more column such as price or "
-        f"copies. If {shown} is the header, name its columns{example}",
-        argument="column",
-    )

@@ -80,6 +80,11 @@ def is_in_cents(heading: str) -> bool:
     return has_phrase(words_of(heading), _CENTS)
 
 
+def is_certain(heading: str) -> bool:
+    """Returns whether the heading says that its column holds the stock or the selling price."""
+    return has_phrase(words_of(heading), DATA.documents.certain)
+
+
 def words_of(text: str) -> str:
     """Returns the text as lower-case words without accents, separated by single spaces."""
     text = spelling.without_accents(_CAMEL_CASE.sub(" ", text))

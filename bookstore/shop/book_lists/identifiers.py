@@ -52,6 +52,14 @@ def read_barcode(cell: Cell) -> str:
         raise NoIsbnError("is not an ISBN") from None
 
 
+def is_isbn(text: str) -> bool:
+    """Returns whether the text is a valid ISBN or another EAN. A shorter number may have lost zeros, or be no code."""
+    try:
+        return len(text) >= 10 and bool(read_barcode(text))
+    except CellError:
+        return False
+
+
 def read_sku(cell: Cell) -> str:
     sku = texts.line(cell)
     if _ROUNDED_SKU.fullmatch(sku):

@@ -20,6 +20,7 @@ FIELDS: Final = (
     "title", "author", "isbn", "price", "copies", "received", "year", "subjects", "description", "sku", *TEXT_FIELDS,
     "status", "id",
 )  # fmt: skip
+IDENTIFIERS: Final = frozenset({"title", "isbn", "sku", "id"})
 _FIELD_OF_ROLE: Final = {
     "barcode": "isbn", "barcode_kind": "isbn", "sale_price": "price", "sale_starts": "price", "sale_ends": "price",
     "tracker": "copies", "withdrawn": "status", "in_stock": "status", "sold_on": "status", "remarks": "status",
@@ -36,7 +37,7 @@ class Layout(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     # Maps each role to its headers, best first. `*` matches any text, and `{place}` stands for the chosen stock
     # location.
     columns: Mapping[str, str] = {}
-    # These headers are ignored, because they mean something else in this layout than in other files.
+    # The system's own headers that hold no field. In other files they would be read, or be a question.
     ignored: str = ""
     # In headers, this prefix comes before the name of a stock location.
     places: str = ""
@@ -142,7 +143,9 @@ def find_layout(headings: Collection[str]) -> Layout:
 
 
 def has_name(heading: str, name: str) -> bool:
-    """Returns whether the heading matches a name from a layout's `columns`."""
+    """Returns whether the heading matches a name from a layout. A slash is the only punctuation that matters."""
+    if "/" in name and "/" not in heading:
+        return False
     if "*" not in name:
         return name_key(name) == name_key(heading)
     return re.fullmatch(".*".join(re.escape(name_key(part)) for part in name.split("*")), name_key(heading)) is not None

@@ -65,6 +65,10 @@ class OfferReader:
         self._today = dt.datetime.now().astimezone().date()
 
     def read(self, record: Record) -> Offer:
+        text = "" if record.is_strict else record.text("copies")
+        if text[:1].isalpha() and status_of(text) in ("in stock", "out of stock"):
+            # Some lists have a number for the counted books, and such a word for the others.
+            record.cells.setdefault("in_stock", []).append(record.cells.pop("copies")[0])
         statuses = _statuses(record)
         problems = len(record.problems)
         price_cents = self._price_cents(record)
@@ -170,7 +174,7 @@ def _statuses(record: Record) -> dict[str, Entry]:
 def _status(cell: Cell) -> str:
     if status := status_of(texts.line(cell)):
         return status
-    raise CellError('is not a known status: write "for sale" or "not for sale", or ignore the column with status=""')
+    raise CellError('is not a known status: write "for sale" or "not for sale", or ignore the column (status="")')
 
 
 def _own_currency(cell: Cell) -> bool:

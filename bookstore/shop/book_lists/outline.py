@@ -2,22 +2,29 @@
 
 import contextlib
 from collections.abc import Sequence
+from typing import Final
 
 import msgspec
 
-from bookstore.shop.book_lists import texts
-from bookstore.shop.book_lists.cells import FileTables
-from bookstore.shop.book_lists.columns import find_heading
+from bookstore.shop.book_lists.cells import FileTables, Row
+from bookstore.shop.book_lists.columns import Column, Header, selector, texts_of
 from bookstore.shop.book_lists.headers import ROWS_SEARCHED, likely_header
+from bookstore.shop.book_lists.layouts import field_of
 from bookstore.shop.errors import InvalidInputError
+
+_ROWS_SAMPLED: Final = 1_000
+# These roles belong to a field, but do not hold its value.
+_HELPERS: Final = ("tracker", "barcode_kind", "sale_starts", "sale_ends")
 
 
 class OutlineColumn(msgspec.Struct, frozen=True):
-    """`name` selects the column in `imports.read_list`. `example` is one of its first values."""
+    """`name` selects the column in `imports.read_list`. `example` has its first values, with " · " between them."""
 
     name: str
     heading: str
     example: str
+    # The field or other role that the column is read as: "" if it is unused, and None if the file is refused.
+    field: str | None = None
 
 
 class Outline(msgspec.Struct, frozen=True):
@@ -35,10 +42,20 @@ def outline_of(tables: FileTables, sheet: str | None) -> Outline:
                 score, index, headings = likely_header(table)
                 found.append((score, headings, table.rows[index + 1 : ROWS_SEARCHED]))
     _, headings, body = max(found, key=lambda each: each[0], default=((0, 0), [], []))
-    columns = []
-    for index, heading in enumerate(headings):
-        example = next(filter(None, (texts.plain(row[index]).strip() for row in body if index < len(row))), "")
-        is_unique = headings.count(heading) == 1 and find_heading(headings, heading) == index
+    return Outline([table.name for table in tables.tables if table.name], describe(Header(0, headings, {}), body))
+
+
+def describe(header: Header, rows: Sequence[Row]) -> list[OutlineColumn]:
+    fields = {
+        column.index: role if role in _HELPERS else field_of(role)
+        for role, each in reversed([*header.columns.items()])
+        for column in each
+    }
+    body, columns = rows[header.row : header.row + _ROWS_SAMPLED], []
+    for index, heading in enumerate(header.headings):
+        values = list(dict.fromkeys(filter(None, texts_of(Column(index, heading), body))))
+        example = " · ".join(value if len(value) <= 30 else f"{value[:29]}…" for value in values[:3])
         if heading or example:
-            columns.append(OutlineColumn(heading if is_unique else f"#{index + 1}", heading, example))
-    return Outline([table.name for table in tables.tables if table.name], columns)
+            field = fields.get(index, "") if header.columns else None
+            columns.append(OutlineColumn(selector(header.headings, index), heading, example, field))
+    return columns

@@ -1,12 +1,12 @@
 """Parses and validates the rows of a book list."""
 
 import re
-from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from decimal import Decimal
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from bookstore.shop.book_lists import attributes, texts
 from bookstore.shop.book_lists.cells import ROWS_MAX, FileTable, FileTables, Row, is_empty
@@ -14,11 +14,14 @@ from bookstore.shop.book_lists.columns import Column, Header
 from bookstore.shop.book_lists.counts import Counts
 from bookstore.shop.book_lists.currencies import shop_currency
 from bookstore.shop.book_lists.headers import find_table
+from bookstore.shop.book_lists.headings import meaning_of
 from bookstore.shop.book_lists.identifiers import read_isbn
-from bookstore.shop.book_lists.layouts import FIELDS, field_of
+from bookstore.shop.book_lists.layouts import FIELDS, IDENTIFIERS, field_of
 from bookstore.shop.book_lists.numbers import decimal_mark
 from bookstore.shop.book_lists.offers import OfferReader
+from bookstore.shop.book_lists.outline import OutlineColumn, describe
 from bookstore.shop.book_lists.problems import FieldsError, Notes, RowProblem
+from bookstore.shop.book_lists.questions import Question, merged, still_open
 from bookstore.shop.book_lists.records import Record, RecordMaker
 from bookstore.shop.book_lists.surroundings import check_surroundings
 from bookstore.shop.book_lists.variants import Variants
@@ -30,7 +33,6 @@ from utils.domain.order import QUANTITY_MAX
 
 __all__ = ["BookRow", "BookRows", "read_fields", "read_isbn", "read_rows"]
 
-_IDENTIFIERS: Final = ("title", "isbn", "sku", "id")
 _TOTALS: Final = frozenset({"total", "totals", "subtotal", "grandtotal", "sum", "summe", "gesamt", "kokku"})
 # Matches two adjacent cells that may be the halves of a price such as 12,50 that was written without quotes.
 _SPLIT_PRICE: Final = re.compile(r"\D{0,4}\d+(\.\d{3})*,\d\d\D{0,4}")
@@ -83,6 +85,25 @@ class BookRows(msgspec.Struct, frozen=True):
     layout: str = ""
     # The currency in which the prices were read.
     currency: str = CURRENCY_CODE
+    columns: Sequence[OutlineColumn] = ()
+    # Unless they are all conditional, `read_rows` raises UnclearListError.
+    questions: Sequence[Question] = ()
+
+
+class UnclearListError(InvalidInputError):
+    """The list leaves questions open. `guessed` has them, and the rows as the likeliest answers would give them."""
+
+    def __init__(self, guessed: BookRows) -> None:
+        super().__init__("\n".join(map(str, still_open(guessed.questions))), argument="column")
+        self.guessed = guessed
+
+
+class _Part(msgspec.Struct, frozen=True, gc=False):
+    """One of the rows that differ only in their quantity and their place."""
+
+    book: BookRow
+    place: str
+    is_valid: bool
 
 
 def read_rows(
@@ -95,8 +116,9 @@ def read_rows(
     """
     _check_fields(columns, FIELDS, "column")
     default_values = _default_values(defaults)
-    table, header = find_table(tables.tables, sheet, columns, defaults)
-    check_surroundings(table, header, tables.file_name, columns.keys())
+    questions: list[Question] = []
+    table, header = find_table(tables.tables, sheet, columns, defaults, questions.append)
+    check_surroundings(table, header, tables.file_name, columns.keys(), questions.append)
     if len(table.rows) - header.row > ROWS_MAX:
         raise InvalidInputError(f"the file has more than {ROWS_MAX:,} rows: import it in parts")
     notes = Notes()
@@ -105,24 +127,31 @@ def read_rows(
     mark = decimal_mark(row[index] for _, row in body for index in numeric if index < len(row))
     offers = OfferReader(header, mark, ignores_copies=columns.get("copies") == "")
     variants = Variants(header, RecordMaker(header, notes), columns.keys())
-    rows = []
-    books = ((record, _book(record, header, offers)) for record in variants.records(body))
-    for record, book in _merged_places(books) if "place" in header.columns else books:
-        if record.problems:
-            problems += record.problems
-        elif book.title or book.isbn or book.sku or book.book_id:
-            rows.append(_with_defaults(book, default_values) if default_values else book)
-        else:
-            problems.append(RowProblem(book.row, "", "has no title, ISBN or SKU: add one, or delete the row"))
-    return BookRows(
-        _merged_deliveries(rows, notes),
+    items: dict[object, list[_Part]] = {}
+    for record in variants.records(body):
+        book = _book(record, header, offers)
+        book = _with_defaults(book, default_values) if default_values else book
+        if not (record.problems or book.title or book.isbn or book.sku or book.book_id):
+            record.problems.append(RowProblem(book.row, "", "has no title, ISBN or SKU: add one, or delete the row"))
+        problems += record.problems
+        item = replace(book, row=0, copies=None, copies_added=None, counts=None, location="", defaulted=())
+        part = _Part(book, record.text("place") or book.location, not record.problems)
+        items.setdefault((record.text("key"), item), []).append(part)
+    rows = [row for parts in items.values() for row in _added_up(parts, "received" in header.columns, notes, problems)]
+    found = BookRows(
+        sorted(rows, key=lambda book: book.row),
         sorted(problems, key=lambda problem: problem.row),
         [*filter(None, [tables.warning]), *tables.notes, *_header_notes(header), *notes.summary()],
         bool(tables.warning),
         _sources(header, variants.sources, defaults),
         tables.layout or header.layout.name,
         shop_currency().code,
+        describe(header, table.rows),
+        merged(questions, header),
     )
+    if still_open(found.questions):
+        raise UnclearListError(found)
+    return found
 
 
 def read_fields(fields: Mapping[str, object]) -> BookRow:
@@ -171,7 +200,7 @@ def _check_fields(names: Iterable[str], valid: Sequence[str], argument: str) -> 
 
 def _default_values(defaults: Mapping[str, str]) -> dict[str, object]:
     """Returns the parsed default values, keyed by the attribute names of BookRow."""
-    _check_fields(defaults, [field for field in FIELDS if field not in _IDENTIFIERS], "default")
+    _check_fields(defaults, [field for field in FIELDS if field not in IDENTIFIERS], "default")
     try:
         book = read_fields(defaults)
     except InvalidInputError as error:
@@ -185,46 +214,39 @@ def _with_defaults(book: BookRow, values: Mapping[str, object]) -> BookRow:
     if (book.copies, book.copies_added, book.copies_on_hand) != (None, None, None):
         missing.pop("copies", None)
         missing.pop("copies_added", None)
-    return msgspec.structs.replace(book, **missing, defaulted=tuple(sorted(missing)))
+    return replace(book, **missing, defaulted=tuple(sorted(missing)))
 
 
-def _merged_places(books: Iterable[tuple[Record, BookRow]]) -> list[tuple[Record, BookRow]]:
-    """Merges the rows that give one item's stock at different locations. A problem in one row rejects the item."""
-    merged: dict[object, tuple[Record, BookRow]] = {}
-    repeats: Counter[object] = Counter()
-    for record, book in books:
-        item = record.text("key"), book.sku, book.format, book.condition
-        # Two rows for the same location are not added up.
-        repeats[item, record.text("place")] += 1
-        key = item, repeats[item, record.text("place")]
-        first, total = merged.setdefault(key, (record, book))
-        if first is record:
-            continue
-        first.problems += record.problems
-        copies, added = _sum(total.copies, book.copies), _sum(total.copies_added, book.copies_added)
-        if (copies or 0) > QUANTITY_MAX:
-            first.problems.append(RowProblem(book.row, "", f"brings the stock to more than {QUANTITY_MAX:,} copies"))
-        meanings = {each.counts for each in (total, book) if each.copies is not None}
-        counts = meanings.pop() if len(meanings) == 1 else None
-        merged[key] = first, msgspec.structs.replace(total, copies=copies, copies_added=added, counts=counts)
-        places = f"“{record.text('place')}” is added to the stock at “{first.text('place')}”"
-        record.notes.add(book.row, f"the stock at {places} in row {total.row}", kind=places)
-    return list(merged.values())
-
-
-def _sum(first: int | None, second: int | None) -> int | None:
-    return first if second is None else (first or 0) + second
-
-
-def _merged_deliveries(rows: Iterable[BookRow], notes: Notes) -> list[BookRow]:
-    """Merges delivery rows that differ only in quantity, such as two scans of one ISBN, and sums the quantities."""
-    merged: dict[BookRow | int, BookRow] = {}
-    for row in rows:
-        key = row.row if row.copies_added is None else msgspec.structs.replace(row, row=0, copies_added=0)
-        if (first := merged.setdefault(key, row)) is not row:
-            merged[key] = msgspec.structs.replace(first, copies_added=_sum(first.copies_added, row.copies_added))
-            notes.add(row.row, f"the delivery is added to the same book in row {first.row}", kind="repeated delivery")
-    return list(merged.values())
+def _added_up(parts: Sequence[_Part], is_delivery: bool, notes: Notes, problems: list[RowProblem]) -> list[BookRow]:
+    """Merges the rows of one item, such as two scans of an ISBN, or its stock on two shelves. Adds to `problems`."""
+    books = [part.book for part in parts if part.is_valid]
+    if len(parts) == 1 or not books:
+        return books
+    first, totals = books[0], [book for book in books if book.copies is not None]
+    copies = sum(book.copies or 0 for book in totals) if totals else None
+    added = [book.copies_added for book in books if book.copies_added is not None]
+    meanings = {book.counts for book in totals}
+    if added and totals:
+        return books
+    if not added and len(books) < len(parts) and not is_delivery:
+        notes.add(first.row, "the row is left out, because another row of the same book has a problem")
+        return []
+    if not added and len({part.place for part in parts}) < len(parts):
+        # A repeated row of a catalogue is imported once. Any other single row would give the wrong stock.
+        if first.for_sale is False or (len({book.copies for book in totals}) < 2 and Counts.ON_HAND not in meanings):
+            return books
+        advice = "is one of several totals for the same book: add them up in one row"
+        problems += (RowProblem(book.row, "", advice) for book in books)
+        return []
+    if (copies or 0) > QUANTITY_MAX:
+        problems.append(RowProblem(books[-1].row, "", f"brings the stock to more than {QUANTITY_MAX:,} copies"))
+        return []
+    for book in books[1:]:
+        notes.add(book.row, f"the copies are added to the same book in row {first.row}", kind="added up")
+    location = ", ".join(dict.fromkeys(book.location for book in books if book.location))
+    location = location if len(location) <= texts.LENGTHS_MAX["location"] else first.location
+    counts = meanings.pop() if len(meanings) == 1 else None
+    return [replace(first, copies=copies, copies_added=sum(added) if added else None, counts=counts, location=location)]
 
 
 def _is_set(value: object) -> bool:
@@ -234,9 +256,9 @@ def _is_set(value: object) -> bool:
 def _body(table: FileTable, header: Header, notes: Notes) -> tuple[list[tuple[int, Row]], list[RowProblem]]:
     """Returns (row number, row) for each row that may be a book. Also returns a problem for each misaligned row."""
     body, problems = [], []
-    header_cells = table.rows[header.row - 1]
+    header_cells = table.rows[header.row - 1] if any(header.headings) else None
     used = {column.index for columns in header.columns.values() for column in columns}
-    named = 1 + max(index for index, heading in enumerate(header.headings) if heading or index in used)
+    named = 1 + max((index for index, heading in enumerate(header.headings) if heading or index in used), default=0)
     for number, row in enumerate(table.rows[header.row :], header.row + 1):
         if is_empty(row) or row == header_cells:
             continue
@@ -276,9 +298,10 @@ def _is_total(row: Row, header: Header) -> bool:
 
 
 def _header_notes(header: Header) -> list[str]:
-    used = {column.index for columns in header.columns.values() for column in columns}
-    unused = [heading for index, heading in enumerate(header.headings) if heading and index not in used]
+    unused = [column.name for column in header.unused() if header.headings[column.index]]
     notes = [f"These columns are not used: {', '.join(unused)}."] if unused else []
+    if any(header.headings) and not any(map(meaning_of, header.headings)):
+        notes.append(f"Row {header.row} is read as the header, and not as a book.")
     notes += (
         f"The column “{each.name}” may say that a book is not for sale, but it is ignored." for each in header.overruled
     )

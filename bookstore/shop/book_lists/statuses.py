@@ -5,35 +5,28 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from bookstore.shop.book_lists import texts
 from bookstore.shop.book_lists.cells import Row
-from bookstore.shop.book_lists.columns import Column, Header, layout_columns, values_of
+from bookstore.shop.book_lists.columns import Column, Header, layout_columns, texts_of, values_of
 from bookstore.shop.book_lists.headings import Fit, has_phrase, meaning_of, words_of
 from bookstore.shop.book_lists.layouts import DATA, field_of, status_of
-from bookstore.shop.errors import InvalidInputError
+from bookstore.shop.book_lists.questions import Answer, Ask, Question, refuse
 
 # A column with more distinct values is not a status.
 _VALUES_MAX: Final = 20
 
 
-def with_unused_statuses(header: Header, body: Sequence[Row], chosen: Mapping[str, str]) -> Header:
-    """Raises InvalidInputError if an unused column may withdraw a book, unless the user chose the status.
+def with_unused_statuses(header: Header, body: Sequence[Row], chosen: Mapping[str, str], ask: Ask = refuse) -> Header:
+    """Asks if an unused column may withdraw a book, unless the user chose the status.
 
     A user can choose only one column. Choosing one that was in doubt therefore confirms all the others too.
     """
-    used = {column.index for columns in header.columns.values() for column in columns}
-    unused = (Column(index, name or f"#{index + 1}") for index, name in enumerate(header.headings) if index not in used)
-    found = {column: value for column in unused if (value := _withdrawing_value(column, body, header))}
+    found = {column: value for column in header.unused() if (value := _withdrawing_value(column, body, header))}
     if not found:
         return header
     if "status" not in chosen:
         names = " and ".join(f"“{value}” in the column “{column.name}”" for column, value in found.items())
-        known = [each.name for role in ("status", "withdrawn") for each in header.columns.get(role, ())]
-        raise InvalidInputError(
-            f'{names} may mean that a book is not for sale: choose status="{next(iter(found)).name}" if so, or else '
-            f'status="{next(iter(known), "")}"',
-            argument="column",
-        )
+        ask(status_question(f"{names} may mean that a book is not for sale", list(found)[:1], header.columns))
+        return header
     name = chosen["status"]
     meaning = meaning_of(name)
     if not name or (meaning and meaning.fit < Fit.UNCLEAR) or "status" in layout_columns(header.layout, [name]):
@@ -43,6 +36,13 @@ def with_unused_statuses(header: Header, body: Sequence[Row], chosen: Mapping[st
         role = status_role(column.name)
         columns[role] = [*columns.get(role, ()), column]
     return replace(header, columns=columns)
+
+
+def status_question(reason: str, doubtful: Sequence[Column], columns: Mapping[str, Sequence[Column]]) -> Question:
+    """The user declines the doubtful columns by choosing a clear one, whose withdrawn books thus stay off sale."""
+    known = [each.name for role in ("status", "withdrawn") for each in columns.get(role, ())]
+    others = [Answer(f"go by “{known[0]}” alone", {"status": known[0]})] if known else None
+    return Question("status", reason, doubtful, others=others)
 
 
 def status_role(heading: str) -> str:
@@ -72,8 +72,7 @@ def _withdrawing_value(column: Column, body: Sequence[Row], header: Header) -> s
     statuses = {value: status_of(value) for value in sorted(values)} if len(values) <= _VALUES_MAX else {}
     if 2 * sum(map(bool, statuses.values())) < len(statuses):
         return ""
-    # A layout knows its own flags, such as WooCommerce's "Attribute 1 visible".
-    is_hinted = not header.layout.is_foreign and has_phrase(words, f"{DATA.flags.offering}, {DATA.flags.withdrawing}")
+    is_hinted = has_phrase(words, f"{DATA.flags.offering}, {DATA.flags.withdrawing}")
     is_flag = (is_hinted or _clear_role(column.name)) and all(statuses.values()) and role in ("status", "withdrawn")
     for value, status in statuses.items():
         if is_flag and status == ("yes" if role == "withdrawn" else "no"):
@@ -85,5 +84,5 @@ def _withdrawing_value(column: Column, body: Sequence[Row], header: Header) -> s
 
 
 def _is_mostly_one(column: Column, body: Sequence[Row]) -> bool:
-    cells = [text for row in body if column.index < len(row) and (text := texts.plain(row[column.index]).strip())]
+    cells = list(filter(None, texts_of(column, body)))
     return set(cells) <= {"1", "0", "-1"} and 2 * cells.count("1") >= len(cells)

@@ -1,15 +1,15 @@
-"""Checks the text around a table, and refuses the table if that text casts doubt on its prices or quantities."""
+"""Checks the text around a table, and asks if that text casts doubt on its prices or quantities."""
 
 import re
 from collections.abc import Collection, Iterator
 from typing import Final
 
 from bookstore.shop.book_lists.cells import FileTable, is_empty
-from bookstore.shop.book_lists.columns import Header
+from bookstore.shop.book_lists.columns import Header, values_of
 from bookstore.shop.book_lists.currencies import foreign_currency, shop_currency
-from bookstore.shop.book_lists.headings import has_phrase, words_of
+from bookstore.shop.book_lists.headings import has_phrase, is_certain, words_of
 from bookstore.shop.book_lists.layouts import DATA, is_listed, listed
-from bookstore.shop.errors import InvalidInputError
+from bookstore.shop.book_lists.questions import Ask, Question, refuse
 from utils.domain.money import CURRENCY_CODE
 
 # These currency codes usually mean something else in a shop's name or address, as in "RON'S BOOKS, Paris FR".
@@ -17,25 +17,34 @@ _WORD_LIKE: Final = re.compile(r"(?<![A-Z(])(?:BAM|COP|FR|FT|GEL|MAD|PEN|RON|RUB
 _ABOUT_MONEY: Final = re.compile(r"price|currenc|preis|prix|\bin [A-Z]{3}\b", re.IGNORECASE)
 
 
-def check_surroundings(table: FileTable, header: Header, file_name: str, chosen: Collection[str]) -> None:
-    """`chosen` holds the fields whose columns the user chose. Raises InvalidInputError."""
-    above = [" ".join(map(str, row)).strip() for row in table.rows[: header.row - 1] if not is_empty(row)]
+def check_surroundings(
+    table: FileTable, header: Header, file_name: str, chosen: Collection[str], ask: Ask = refuse
+) -> None:
+    """`chosen` holds the fields whose columns the user chose."""
+    lines = table.rows[: header.row - 1 if any(header.headings) else header.row]
+    above = [" ".join(map(str, row)).strip() for row in lines if not is_empty(row)]
     texts = {line: f"the table is headed “{line[:80]}”" for line in (table.name, *above)}
     names = {table.name: f"the sheet is called “{table.name}”", file_name: f"the file is called “{file_name}”"}
-    document = "" if header.layout.name else next(_signs_of_document(header, texts, names), "")
-    if "copies" in header.columns and "copies" not in chosen and "received" not in chosen:
-        name = header.columns["copies"][0].name
-        if document and not has_phrase(words_of(name), DATA.documents.certain):
-            choices = f'received="{name}" to add the copies, copies="{name}" to replace the stock, or copies=""'
-            raise InvalidInputError(f"{document}: choose {choices} to keep the stock", argument="column")
+    document = next(_signs_of_document(header, texts, names), "")
+    copies = header.columns.get("copies", ())
+    if copies:
+        # Without a doubt, this question is conditional: a caller may still want to know what the quantities mean.
+        column = next((each for each in copies[:-1] if values_of(each, table.rows[header.row :])), copies[-1])
+        is_doubtful = bool(document) and not is_certain(column.name) and not {"copies", "received"} & {*chosen}
+        # Adding an export's copies would double the stock of every book.
+        may_add = not header.columns.keys() & {"exported", "received"}
+        reason = f"{document}, so “{column.name}” may not be the stock" if is_doubtful else ""
+        ask(Question("copies", reason, [column], is_conditional=not is_doubtful, may_add=may_add))
     if "price" in header.columns and "price" not in chosen:
-        name = header.columns["price"][0].name
-        if doubt := next(_price_doubts(header, name, texts | names, document), ""):
-            raise InvalidInputError(
-                f'{doubt}: choose price="{name}" if the column holds your selling prices in {shop_currency().name}, or '
-                'price="" to ignore the column',
-                argument="column",
-            )
+        price = header.columns["price"][:1]
+        for doubt in _price_doubts(header, price[0].name, texts | names):
+            ask(Question("price", doubt, price))
+        if document and not is_certain(price[0].name):
+            reason = f"{document}, so “{price[0].name}” may not be your selling price"
+            ask(Question("price", reason, price, is_conditional=any(is_certain(each.name) for each in copies)))
+        if header.columns.keys() & {"copies", "received"} and is_listed(price[0].name, DATA.qualifiers["price"].billed):
+            reason = f"in a delivery, “{price[0].name}” may be the price that you paid"
+            ask(Question("price", reason, price, is_conditional="received" not in header.columns))
 
 
 def _signs_of_document(header: Header, texts: dict[str, str], names: dict[str, str]) -> Iterator[str]:
@@ -52,8 +61,7 @@ def _signs_of_document(header: Header, texts: dict[str, str], names: dict[str, s
             yield f"the table has a column “{name}”"
 
 
-def _price_doubts(header: Header, name: str, texts: dict[str, str], document: str) -> Iterator[str]:
-    qualifiers = DATA.qualifiers["price"]
+def _price_doubts(header: Header, name: str, texts: dict[str, str]) -> Iterator[str]:
     may_be_foreign = "currency" not in header.columns and not shop_currency().pattern.search(name)
     if may_be_foreign and "exported" in header.columns and shop_currency().code != CURRENCY_CODE:
         # Exports in any other currency have a currency column.
@@ -63,10 +71,5 @@ def _price_doubts(header: Header, name: str, texts: dict[str, str], document: st
         searched = text if _ABOUT_MONEY.search(text) else _WORD_LIKE.sub("", text)
         currency = foreign_currency(searched) if may_be_foreign else ""
         is_foreign = currency and (currency == currency.upper() or "price" in text.casefold())
-        if is_foreign or has_phrase(words_of(text), qualifiers.above):
-            yield sign
-    is_stock = any(has_phrase(words_of(each.name), DATA.documents.certain) for each in header.columns.get("copies", ()))
-    if document and not is_stock and not has_phrase(words_of(name), DATA.documents.certain):
-        yield document
-    if "received" in header.columns and is_listed(name, qualifiers.billed):
-        yield f"in a delivery, “{name}” may be the price that you paid"
+        if is_foreign or has_phrase(words_of(text), DATA.qualifiers["price"].above):
+            yield f"{sign}, so “{name}” may not be your selling price in {shop_currency().name}"

@@ -89,6 +89,9 @@ class ImportPreview(msgspec.Struct, frozen=True):
     on_hand: Mapping[str, tuple[int, int]] = {}
     # Names the orders that cannot be filled after the import.
     shortages: Sequence[str] = ()
+    # The existing books for which the list has a total, with that total. It is empty if `counts` is given, or if an
+    # earlier import of the list has settled what the totals mean.
+    totals: Sequence[tuple[ShopBook, int]] = ()
 
     def counts(self) -> str:
         """Returns a summary such as "2 new, 1 changed, 0 unchanged."."""
@@ -109,6 +112,8 @@ def read_list(
     on_outline: Callable[[Outline], None] | None = None,
 ) -> BookRows:
     """Parses a CSV, TSV, Excel, JSON or ONIX file. Raises InvalidInputError if the file as a whole is unusable.
+
+    If the list is unclear, that error is an UnclearListError, which has all the open questions.
 
     `columns` maps a field to the header to use, and `defaults` maps a field to the text for its empty cells. `currency`
     must be the shop's: `read_settings(shop).currency`. `on_outline` receives the file's sheets and columns, even if
@@ -225,6 +230,7 @@ def preview_import(
         totals.describe_unclear(shop, unclear, compared.unclear, levels),
         _on_hand(compared, levels),
         totals.describe_shortages(shop, counted),
+        () if counts or is_repeat or progress.rows_done else compared.totals,
     )
 
 

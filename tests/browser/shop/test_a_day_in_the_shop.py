@@ -148,7 +148,7 @@ def add_books(owner: Bookseller) -> None:
     file = FilePayload(name="<u data-typed>.csv", mimeType="text/csv", buffer=BOOK_LIST.encode())
     page.get_by_label("File").set_input_files(file)
     owner.press("Upload and preview", "£4.00, 3 copies")
-    page.get_by_label("Price", exact=True).select_option(label="Ticket (9.00)")
+    page.get_by_label("Ticket", exact=True).select_option(label="Price")
     owner.press("Update preview", "£9.00, 3 copies")
     owner.look("import-preview")
     owner.press("Import 2 changes", "Import finished")

@@ -2,6 +2,7 @@
 
 import asyncio
 import io
+import re
 import threading
 from collections.abc import Awaitable, Callable
 from typing import Any
@@ -37,12 +38,20 @@ def inventory(office: LocalOffice) -> dict[str, tuple[int, int]]:
     return {book.title: (book.price_cents, book.copies) for book in catalogue.list_books(office.shop)}
 
 
+def answer(office: LocalOffice, page: Page, *labels: str, **typed: str) -> Page:
+    """Ticks the answers whose labels start with these texts."""
+    for label in labels:
+        ((name, value),) = re.findall(rf'name="(answer_\w+)" value="(\d+)"[^>]*>\s*<span>{re.escape(label)}', page.html)
+        typed[name] = value
+    return office.submit(page, "Preview the changes", **typed)
+
+
 def test_unclear_columns_are_corrected_in_the_preview(office: LocalOffice) -> None:
     page = upload(office, "Stock list\nTitle;Price;RRP\n<b>Kelp;5;7\n")
-    assert "both look like the price: choose one, as in “Price” for Price." in page.text
-    assert "RRP (7)" in page.text
+    assert "The columns “Price” and “RRP” both look like the price." in page.text
     assert "<b>" not in page.html
-    page = office.submit(page, "Update preview", column_price="=RRP", default_copies="3")
+    page = answer(office, page, "Sell at the prices in “RRP”", default_copies="3")
+    assert [page.value(f"column_{number}") for number in range(3)] == ["title", "none", "price"]
     assert ("€7.00, 3 copies" in page.text, inventory(office)) == (True, {})
     assert "Import finished 1 new, 0 changed" in office.submit(page, "Import 1 change").text
     assert list(inventory(office).values()) == [(700, 3)]
@@ -51,10 +60,55 @@ def test_unclear_columns_are_corrected_in_the_preview(office: LocalOffice) -> No
 
 def test_a_question_about_the_status_is_answered_in_the_preview(office: LocalOffice) -> None:
     page = upload(office, "Title,Price,Copies,Stage\nKelp,5,1,live\nDulse,6,2,draft\n")
-    assert "choose “Stage” for Status if so" in page.text
-    assert page.html.index('name="column_status"') < page.html.index("More columns")
-    office.submit(office.submit(page, "Update preview", column_status="=Stage"), "Import 1 change")
+    assert "live · draft" in page.text
+    office.submit(answer(office, page, "Let “Stage” take books off sale"), "Import 1 change")
     assert inventory(office) == {"Kelp": (500, 1)}
+
+
+def test_a_delivery_note_needs_one_screen_of_questions(office: LocalOffice) -> None:
+    catalogue.add_book(office.shop, "Marl", price="12", copies="9", sku="S2")
+    page = upload(office, "Date,From,To,SKU,Qty,Unit price\n2026-03-02,Store room,Shop,S2,2,10.00")
+    assert "2 questions about this list" in page.text
+    office.submit(answer(office, page, "Add “Qty”", "Import no prices"), "Import 1 change")
+    assert inventory(office) == {"Marl": (1_200, 11)}
+
+
+@pytest.mark.parametrize(
+    ("label", "cell", "copies", "kind"),
+    [("Add", 5, 29, "delivery"), ("Add", 24, 48, "delivery"), ("Take", 5, 5, "count"), ("Replace", 5, 5, "correction")],
+)
+def test_a_quantity_for_an_existing_book_needs_its_meaning(
+    office: LocalOffice, label: str, cell: int, copies: int, kind: str
+) -> None:
+    catalogue.add_book(office.shop, "Kelp", price="5", copies="24", isbn="9781999901028")
+    page = upload(office, f"EAN;Titel;Menge;Ladenpreis\n9781999901028;Kelp;{cell};5,00")
+    assert f"“Kelp” has 24 copies available, and “Menge” says {cell}." in page.text
+    assert "What do the quantities mean?" in office.post(f"{page.path}/apply").text
+    page = answer(office, answer(office, page), f"{label} “Menge”" if label != "Replace" else label)
+    # Another option does not undo the answer.
+    office.submit(office.submit(page, "Update preview", restore="on"), "Import 1 change")
+    assert (inventory(office), latest(office)[0]) == ({"Kelp": (500, copies)}, kind)
+
+
+def test_the_meaning_of_each_column_can_be_changed(office: LocalOffice) -> None:
+    catalogue.add_book(office.shop, "Kelp", price="5", copies="9")
+    page = upload(office, "Title,Price,Ticket,Received,Genre,Tags\nKelp,6,7,2,Sea,Junk")
+    assert (
+        "Choose only one column for “SKU”" in office.submit(page, "Update preview", column_1="sku", column_2="sku").text
+    )
+    page = office.submit(page, "Update preview", column_2="price", column_3="available", column_5="none")
+    assert "Subjects: none → Sea Price: 5.00 → 7.00 Copies: 9 → 2" in page.text
+    assert "Copies: 9 → 11" in office.submit(page, "Update preview", column_3="received").text
+
+
+def test_a_count_cannot_be_declared_available(office: LocalOffice) -> None:
+    page = office.submit(upload(office, "Title,Price,On hand\nKelp,5,1"), "Update preview", column_2="available")
+    assert (page.status, "“On hand” means copies on hand" in page.text) == (422, True)
+
+
+def test_a_list_of_scans_is_a_delivery_on_request(office: LocalOffice) -> None:
+    catalogue.add_book(office.shop, "Kelp", price="5", copies="9", isbn="9781999901028")
+    assert "Copies: 9 → 11" in answer(office, upload(office, "9781999901028\n" * 2), "Add one copy for each row").text
 
 
 def test_a_sheet_is_chosen(office: LocalOffice) -> None:
@@ -138,8 +192,7 @@ def test_a_quantity_that_could_mean_either_is_a_question_without_a_default(offic
     page = upload(office, "Title,Copies\nKelp,0")
     assert f"Copies are committed to order {number}." in page.text
     assert "Finish without changes" not in page.text
-    assert "Choose what the quantities mean." in office.submit(page, "Preview with this answer").text
-    page = office.submit(page, "Preview with this answer", counts="on-hand")
+    page = answer(office, page, "Take “Copies” as a count")
     shortage = f"order {number} cannot be filled"
     assert ("On hand: 1 → 0" in page.text, shortage in page.text) == (True, True)
     assert shortage in office.submit(page, "Import 1 change").text
@@ -153,5 +206,5 @@ def test_available_copies_are_imported_while_the_queue_is_down(
     stop_queue(office, monkeypatch)
     page = upload(office, "Title,Copies\nKelp,2")
     assert "cannot tell right now which copies" in page.text
-    office.submit(office.submit(page, "Preview with this answer", counts="available"), "Import 1 change")
+    office.submit(answer(office, page, "Replace the available copies"), "Import 1 change")
     assert inventory(office) == {"Kelp": (500, 2)}

@@ -8,7 +8,7 @@ import re
 import pytest
 
 from bookstore.shop.errors import InvalidInputError
-from tests.unit.book_lists.reading import read, values
+from tests.unit.book_lists.reading import asked, read, values
 
 
 @pytest.mark.parametrize(
@@ -69,30 +69,30 @@ def test_a_book_that_is_not_for_sale_needs_no_valid_price() -> None:
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("Title,Price (cost)\nKelp,6", 'price="Price (cost)" if it does, or price="" to ignore it'),
+        ("Title,Price (cost)\nKelp,6", 'may not hold the price: choose price="Price (cost)" to sell'),
         ("Title,Price excl. VAT\nKelp,6", "“Price excl. VAT” may not hold the price"),
         ("Titel,Nettopreis\nKelp,6", "“Nettopreis” may not hold the price"),
         ("Title,Price (members)\nKelp,6", "“Price (members)” may not hold the price"),
         ("Title,Price %\nKelp,6", "“Price %” may not hold the price"),
-        ("Title,Price,New price\nKelp,6,7", 'may change the price: choose the column to use, as in price="Price"'),
+        ("Title,Price,New price\nKelp,6,7", 'may change the price: choose price="Price"'),
         ("Title,Price,Discount\nKelp,6,10%", "“Discount” may change the price"),
-        ("Title,Price,Price\nKelp,6,7", 'as in price="#2"'),
+        ("Title,Price,Price\nKelp,6,7", 'choose price="#2"'),
         ("Title,Price (CAD)\nKelp,6", "not in CAD"),
         ("title,priceGBP\nKelp,6", "not in GBP"),
         ("Title,Price in dollars\nKelp,6", "not in dollars"),
         ("All prices in USD\nTitle,Price\nKelp,6", "headed “All prices in USD”"),
         ("Prices excl. VAT\nTitle,Price\nKelp,6", "headed “Prices excl. VAT”"),
-        ("Delivery note 17\nTitle,Qty\nKelp,6", 'received="Qty" to add the copies'),
+        ("Delivery note 17\nTitle,Qty\nKelp,6", 'received="Qty" to add “Qty” to the stock'),
         ("Title,Qty (sold)\nKelp,6", "“Qty (sold)” may not hold the copies"),
         ("Title,Count (boxes)\nKelp,6", "“Count (boxes)” may not hold the copies"),
-        ("Title,Qty +/-\nKelp,6", 'received="Qty +/-" if it is a delivery'),
+        ("Title,Qty +/-\nKelp,6", 'received="Qty +/-" to add'),
         ("Title,Qty,Qty reserved\nKelp,6,2", "“Qty reserved” may change the copies"),
         ("Title,Qty,Sold\nKelp,6,1", "“Sold” may not hold the status"),
         ("Title,Qty,Web status\nKelp,6,off", "“Web status” may not hold the status"),
-        ("Title,Qty,Net sales\nKelp,6,70", 'a column “Net sales”: choose received="Qty" to add the copies'),
+        ("Title,Qty,Net sales\nKelp,6,70", 'a column “Net sales”, so “Qty” may not be the stock'),
         ("Title,Qty,Sales (€)\nKelp,6,70", "a column “Sales (€)”"),
         ("Artikelname,Menge,Umsatz Netto\nKelp,6,70", "a column “Umsatz Netto”"),
-        ("Werk,Betrag\nKelp,6", 'If “Werk”, “Betrag” is the header, name its columns, as in title="Werk"'),
+        ("Werk,Betrag\nKelp,6", 'a column of titles, ISBNs or SKUs: choose title="Werk"'),
     ],
 )  # fmt: skip
 def test_an_unclear_column_is_refused_with_the_choice_that_settles_it(text: str, message: str) -> None:
@@ -155,6 +155,10 @@ def test_defaults_stand_in_for_missing_columns_and_empty_cells() -> None:
     assert (found.sources["copies"], found.sources["price"]) == ("Qty, default “1”", "default “4,50”")
 
 
+def test_a_default_price_settles_the_doubt_about_a_net_price() -> None:
+    assert values(read("Title,Net price", "Kelp,6", defaults={"price": "9"}), "price_cents") == [(900,)]
+
+
 def test_a_default_makes_a_single_column_a_list() -> None:
     found = read("ISBN", "9781999900113", defaults={"received": "1"})
     assert values(found, "isbn", "copies_added") == [("9781999900113", 1)]
@@ -177,22 +181,26 @@ def test_an_invalid_choice_or_default_is_explained(argument: str, given: dict[st
 
 
 @pytest.mark.parametrize(
-    ("text", "ending"),
+    ("text", "field", "offered"),
     [
-        ("Title,In stock,Qty\nKelp,1,45\nBees,0,0", 'as in copies="Qty"'),
-        ("Title,In stock,Qty\nKelp,1,45", 'as in copies="Qty"'),
-        ("Title,Price,RRP\nKelp,on request,7", 'as in price="RRP"'),
-        ("Title,Price,Price\nKelp,ask,7", 'as in price="#3"'),
-        ("Title,Price,New price\nKelp,,7", 'as in price="New price"'),
-        ("Title,Price,RRP\nKelp,ask,ask", "both look like the price: choose one"),
-        ("Title,Stock flag\nKelp,1\nBees,0", 'choose the column that does, or copies="" to ignore it'),
-        ("Nr,Art,Werk\n1,simple,Kelp Harvest\n2,simple,Bees", 'as in title="Werk"'),
-        ("Token,Item Name,Current Quantity A,Current Quantity B\nT,Kelp,,4", 'as in copies="Current Quantity B"'),
+        ("Title,In stock,Qty\nKelp,1,45\nBees,0,0", "copies", ["Qty"]),
+        ("Title,In stock,Qty\nKelp,1,45", "copies", ["Qty", "In stock"]),
+        ("Title,Price,RRP\nKelp,on request,7", "price", ["RRP"]),
+        ("Title,Price,Price\nKelp,ask,7", "price", ["#3"]),
+        ("Title,Price,New price\nKelp,,7", "price", ["New price"]),
+        ("Title,Price,RRP\nKelp,ask,ask", "price", []),
+        ("Title,Stock flag\nKelp,1\nBees,0", "copies", []),
+        ("Nr,Art,Werk\n1,simple,Kelp Harvest\n2,simple,Bees", "title", ["Werk", "Art"]),
+        ("Token,Item Name,Current Quantity A,Current Quantity B\nT,Kelp,,4", "copies", ["Current Quantity B"]),
+        (
+            "sku,composite_quantity,name,retail_price,inventory_Main\nR1,,Reed Beds,9.00,3\nB1,2,Gift set,20.00,",
+            "copies",
+            ["inventory_Main", "composite_quantity"],
+        ),
     ],
 )
-def test_a_column_is_suggested_only_if_its_values_fit(text: str, ending: str) -> None:
-    with pytest.raises(InvalidInputError, match=f"{re.escape(ending)}$"):
-        read(text)
+def test_a_column_is_suggested_only_if_its_values_fit(text: str, field: str, offered: list[str]) -> None:
+    assert asked(text)[field] == offered
 
 
 @pytest.mark.parametrize(
@@ -204,7 +212,7 @@ def test_a_column_is_suggested_only_if_its_values_fit(text: str, ending: str) ->
 )  # fmt: skip
 def test_an_unknown_column_that_may_withdraw_a_book_is_a_question(heading: str, offered: str, withdrawn: str) -> None:
     lines = (f"Title,Price,{heading}", f"Kelp,9,{offered}", f"Bees,8,{withdrawn}")
-    with pytest.raises(InvalidInputError, match=f'“{withdrawn}” in the column .* status="{heading}" if so'):
+    with pytest.raises(InvalidInputError, match=f'“{withdrawn}” in the column .* status="{heading}" to let'):
         read(*lines)
     assert [row.title for row in read(*lines, columns={"status": heading}).rows if row.for_sale is False] == ["Bees"]
     ignored = read(*lines, columns={"status": ""})
@@ -214,7 +222,7 @@ def test_an_unknown_column_that_may_withdraw_a_book_is_a_question(heading: str, 
 
 def test_a_doubtful_status_can_be_declined_without_losing_the_known_one() -> None:
     lines = ("Title,Published,Jacket", "A,1,removed", "B,0,")
-    with pytest.raises(InvalidInputError, match='status="Jacket" if so, or else status="Published"'):
+    with pytest.raises(InvalidInputError, match=r'status="Jacket" to let .* or status="Published"'):
         read(*lines)
     assert values(read(*lines, columns={"status": "Published"}), "for_sale") == [(True,), (False,)]
 

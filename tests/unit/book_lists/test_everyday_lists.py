@@ -43,12 +43,12 @@ def test_a_book_is_withdrawn_outside_a_status_column(heading: str, cell: str, fo
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("Lieferschein-Nr.;Titel;Menge\n17;Kelp;5", 'has a column “Lieferschein-Nr.”: choose received="Menge"'),
+        ("Lieferschein-Nr.;Titel;Menge\n17;Kelp;5", "has a column “Lieferschein-Nr.”, so “Menge” may not be the stock"),
         ("Order date,Title,Quantity\n2024-05-01,Kelp,1", "has a column “Order date”"),
-        ("Returns note\nTitle,Qty\nKelp,2", 'copies="" to keep the stock'),
-        ("Invoice 17\nTitle,Received,Price\nKelp,5,7.50", "if the column holds your selling prices"),
+        ("Returns note\nTitle,Qty\nKelp,2", 'copies="" to import no quantities'),
+        ("Invoice 17\nTitle,Received,Price\nKelp,5,7.50", "“Price” may not be your selling price"),
         ("Title,Delivered,Unit price\nKelp,5,7.50", "“Unit price” may be the price that you paid"),
-        ("Title,Qty Ordered,Qty Shipped\nKelp,6,5", 'received="Qty Shipped" if it is a delivery'),
+        ("Title,Qty Ordered,Qty Shipped\nKelp,6,5", 'received="Qty Shipped" to add'),
         ("Title,Price,Special offer\nKelp,15,12", "“Special offer” may change the price"),
         ("Title,Price,% off\nKelp,15,20", "“% off” may change the price"),
         ("Title,Price,VAT included\nKelp,15,no", "“VAT included” may change the price"),
@@ -66,7 +66,9 @@ def test_a_list_that_may_mean_something_else_causes_a_question(text: str, messag
 def test_the_name_of_a_file_can_mark_a_delivery(tmp_path: Path) -> None:
     file = tmp_path / "delivery-2024-05.csv"
     file.write_text("Title,Qty,RRP\nKelp,5,12.50")
-    with pytest.raises(InvalidInputError, match=re.escape('called “delivery-2024-05.csv”: choose received="Qty"')):
+    with pytest.raises(
+        InvalidInputError, match=re.escape("called “delivery-2024-05.csv”, so “Qty” may not be the stock")
+    ):
         read_rows(read_tables(file))
     found = read_rows(read_tables(file), columns={"received": "Qty"})
     assert values(found, "copies_added", "price_cents") == [(5, 1250)]

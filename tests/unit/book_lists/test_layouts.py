@@ -287,7 +287,7 @@ def test_shopify_stock_is_added_up_over_locations() -> None:
         "kelp,Kelp,Hard,,Mill,2",
     )
     assert values(found, "format", "copies", "location") == [("Soft", 10, ""), ("Hard", 2, "")]
-    assert "Row 4: the stock at “Mill” is added to the stock at “Quay” in row 2." in found.notes[0]
+    assert "Row 4: the copies are added to the same book in row 2." in found.notes[0]
 
 
 @pytest.mark.parametrize(("count", "problem"), [("many", "is not a number"), ("10000", "more than 10,000 copies")])

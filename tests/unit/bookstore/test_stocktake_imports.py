@@ -2,6 +2,7 @@
 
 import getpass
 import io
+import shlex
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -287,6 +288,20 @@ def test_the_import_command_asks(office: LocalOffice, tmp_path: Path, capsys: py
         assert "changed: “Dulse”: on hand 3 → 2\n" in printed
         assert f"order {number} cannot be filled" in printed
     assert latest(office) == ("count", -1, getpass.getuser())
+
+
+def test_the_import_command_asks_all_its_questions_together(office: LocalOffice, tmp_path: Path) -> None:
+    hold(office)
+    (file := tmp_path / "list.csv").write_text("Title,Qty,Price,New price,Stage\nKelp,3,5,6,live\nDulse,3,5,6,draft")
+    with pytest.raises(SystemExit) as raised:
+        books("import", file, "--yes")
+    answers = ("--column price='New price'", "--column status=Stage", "--counts on-hand")
+    assert [each for each in answers if each not in str(raised.value)] == []
+    assert level(office) == Level(0, 1)
+    books("import", file, "--yes", *shlex.split(" ".join(answers)))
+    assert [(book.title, book.price_cents, book.copies) for book in catalogue.list_books(office.shop)] == [
+        ("Kelp", 600, 2)
+    ]
 
 
 def test_the_edit_command_asks(office: LocalOffice) -> None:
