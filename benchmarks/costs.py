@@ -32,14 +32,21 @@ def usage(system: RunningSystem) -> Counter[str]:
     The result also has the CPU time of each service, summed over its nodes, and the log entries of each cluster.
     """
     used = Counter({_CPU + service: spent_ms for service, spent_ms in _cpu_ms(system).items()})
-    without_grpc = (PAGE, ORCHESTRATOR, BACK_OFFICE, POSTGRES)
-    names = [process.name for process in system.state.processes if process.name not in without_grpc]
-    counters = runtime().run(_counters(system, names))
-    for name in names:
-        used.update(counters[name])
+    counters = runtime().run(_counters(system))
+    for counted in counters.values():
+        used.update(counted)
     for cluster in CLUSTERS:
         used[_ENTRIES + cluster] = max(counters[node]["raft.entries_applied"] for node in system.state.nodes(cluster))
     return used
+
+
+def calls_served(system: RunningSystem) -> Counter[str]:
+    """Returns the cumulative number of gRPC calls, by the name of the method."""
+    calls: Counter[str] = Counter()
+    for counted in runtime().run(_counters(system)).values():
+        for method, count in _parts(counted, _CALL).items():
+            calls[method.rpartition("/")[2]] += count
+    return calls
 
 
 def service_of(process: str) -> str:
@@ -54,7 +61,10 @@ def _cpu_ms(system: RunningSystem) -> Counter[str]:
     return spent
 
 
-async def _counters(system: RunningSystem, names: list[str]) -> dict[str, Counter[str]]:
+async def _counters(system: RunningSystem) -> dict[str, Counter[str]]:
+    without_grpc = (PAGE, ORCHESTRATOR, BACK_OFFICE, POSTGRES)
+    names = [process.name for process in system.state.processes if process.name not in without_grpc]
+
     async def fetch(name: str) -> Counter[str]:
         async with contextlib.aclosing(Channel(system.address(name))) as channel:
             stub = introspection_pb2_grpc.IntrospectionServiceStub(channel)  # type: ignore[arg-type]
@@ -73,7 +83,7 @@ def costs_of(used: Counter[str], orders: int) -> dict[str, Any]:
     def per_order(amount: float) -> float:
         return round(amount / max(1, orders), 2)
 
-    services, calls = _parts(used, _CPU), calls_of(used)
+    services, calls = _parts(used, _CPU), _parts(used, _CALL)
     return {
         "cpu_ms_per_order": per_order(services.total()),
         "cpu_ms_per_order_by_service": {name: per_order(spent_ms) for name, spent_ms in services.most_common()},
@@ -87,11 +97,6 @@ def costs_of(used: Counter[str], orders: int) -> dict[str, Any]:
         ),
         "verification_cpu_ms_per_order": per_order(sum(services[name] for name in VERIFICATION_SERVICES)),
     }
-
-
-def calls_of(used: Counter[str]) -> Counter[str]:
-    """Returns the gRPC calls in a result of `usage`, by "service/method"."""
-    return _parts(used, _CALL)
 
 
 def _parts(used: Counter[str], prefix: str) -> Counter[str]:

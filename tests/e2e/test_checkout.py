@@ -10,7 +10,7 @@ import httpx
 import psycopg
 import pytest
 
-from benchmarks.costs import calls_of, usage
+from benchmarks.costs import calls_served
 from bookstore.launcher.postgres import database_url
 from bookstore.launcher.system import POSTGRES
 from bookstore.testing.running import RunningSystem
@@ -132,22 +132,22 @@ def test_a_lone_order_needs_no_more_calls_and_log_entries(system: RunningSystem,
     budget.update(Enqueue=1, Dequeue=1, Prepare=2, Decide=2, Complete=1, order_queue=2, order_executor=1, db_node=2)
     # The final clocks, and the marks that the order is fully acknowledged and in PostgreSQL, follow the response.
     budget.update(Forget=3, order_executor=1, order_queue=1)
+    # The test's own calls, and the polls that are so frequent that on a slow machine every order would meet one.
+    unrelated = ("GetCounters", "Check", "GetDatabaseStatus", "GetRaftStatus", "ReadAll", "ReadChanges")
     excesses: list[Counter[str]] = []
 
     def excess_of_every_order() -> Counter[str]:
         return functools.reduce(operator.and_, excesses)
 
     def order_once_more() -> bool:
-        lengths, used = settled_log_lengths(system), usage(system)
+        lengths, calls = settled_log_lengths(system), calls_served(system)
         assert http.post("/checkout", json=order_body(("Harry Potter", 1))).json()["status"] == "Order Approved"
-        cost = Counter[str]()
-        for method, count in calls_of(usage(system) - used).items():
-            cost[method.rpartition("/")[2]] += count
-        cost += settled_log_lengths(system) - lengths
-        del cost["GetCounters"]
+        cost = (calls_served(system) - calls) + (settled_log_lengths(system) - lengths)
+        for method in unrelated:
+            del cost[method]
         assert {"Enqueue", "db_node"} <= cost.keys(), "the order was not counted"
         excesses.append(cost - budget)
         return not excess_of_every_order()
 
-    # Polls, health checks and retries add to some orders. Only the order's own work adds to all of them.
+    # Other polls and retries add to some orders. Only the order's own work adds to all of them.
     eventually(order_once_more, lambda: f"every order exceeds its budget by {dict(excess_of_every_order())}")
