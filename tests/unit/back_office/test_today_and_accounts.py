@@ -63,6 +63,7 @@ def test_today_shows_the_work_of_the_day(office: LocalOffice, monkeypatch: pytes
     late = queue.order(notify=True, accepted_at_ms=now_ms() - DAY_MS)
     queue.order(notify=True, accepted_at_ms=now_ms())
     catalogue.add_book(office.shop, "Persuasion", price="9", copies="1", condition="Used - Good")
+    catalogue.add_book(office.shop, "Sanditon", price="9", copies="1", format="Paperback")
     catalogue.add_book(office.shop, "Middlemarch", price="9", copies="30")
     monkeypatch.setattr(health, "problems", lambda *_: [health.Problem("backup", "The last backup is 9 days old.")])
     text = office.get("/office/").text
@@ -74,7 +75,8 @@ def test_today_shows_the_work_of_the_day(office: LocalOffice, monkeypatch: pytes
     assert f"Email about 1 order has waited for more than 15 minutes. Check your mail server: {late}." in text
     assert "The last backup is 9 days old." in text
     assert "€27.90 from 1 paid order in the last 30 days" in text
-    assert text.endswith("Persuasion Used - Good 1 left")
+    assert text.endswith("Sanditon Paperback 1 left")
+    assert "Persuasion" not in text
 
 
 def test_the_chart_follows_a_change_of_currency(office: LocalOffice, monkeypatch: pytest.MonkeyPatch) -> None:
