@@ -51,6 +51,8 @@ def install() -> None:
             vars(module).pop(name, None)
             if name in getattr(module, "__all__", ()):
                 module.__all__.remove(name)
+    # From Python 3.13 on, Linux's version of this function calls sched_getaffinity.
+    os.process_cpu_count = os.cpu_count
     resource.setrlimit(resource.RLIMIT_NOFILE, (_OPEN_FILES, resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
     _replace_syncs()
     sys.addaudithook(_refuse_linux)
