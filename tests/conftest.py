@@ -1,6 +1,5 @@
 """Defines the shared fixtures, and sorts and groups the tests for parallel runs."""
 
-import gc
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -22,8 +21,6 @@ if TYPE_CHECKING:
 
 # Some tests open more connections than macOS's default limit of 256 open files.
 allow_open_files(4_096)
-# With the default of 700 allocations, the garbage collector takes an eighth of the tests' CPU time.
-gc.set_threshold(50_000)
 
 # Makes the simulated payment gateway deterministic: it authorises every card and declines every bank transfer.
 FIXED_PAYMENT_OUTCOMES = {"PAYMENT_CARD_SUCCESS_RATE": "1", "PAYMENT_BANK_SUCCESS_RATE": "0"}
@@ -60,11 +57,6 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
         limit_s = own_limit.args[0] if own_limit else float(item.config.getini("timeout"))
         item.add_marker(pytest.mark.timeout(limit_s * PATIENCE), append=False)
     return (yield)
-
-
-def pytest_collection_finish() -> None:
-    """The test modules live until the end, so the garbage collector need not scan them."""
-    gc.freeze()
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
