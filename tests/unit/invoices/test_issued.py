@@ -1,0 +1,31 @@
+"""Documents keep their text. The file has records and documents as release 34aec63 wrote them, so never edit it."""
+
+import re
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from tests.unit.bookstore.local_queue import ADA
+from utils.domain.order_record import OrderRecord
+from utils.invoices.document import document_of
+from utils.invoices.rendering import render_documents
+
+
+class Sample(msgspec.Struct):
+    name: str
+    record: OrderRecord
+    documents: list[str]
+
+
+SAMPLES = msgspec.json.Decoder(Sample).decode_lines(Path(__file__).with_name("issued_by_34aec63.jsonl").read_bytes())
+
+
+def texts(record: OrderRecord) -> list[str]:
+    documents = (document_of(record, number, ADA) for number, it in enumerate(record.entries, 1) if it.document)
+    return [" ".join(re.sub("<[^>]+>", " ", render_documents([document])).split()) for document in documents]
+
+
+@pytest.mark.parametrize("sample", SAMPLES, ids=lambda sample: sample.name)
+def test_a_document_of_an_earlier_release_keeps_its_text(sample: Sample) -> None:
+    assert texts(sample.record) == sample.documents
