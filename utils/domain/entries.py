@@ -96,6 +96,11 @@ def receipt_correction(entries: Sequence[Entry]) -> Entry | None:
     )
 
 
+def total_cents(entries: Iterable[Entry], *kinds: EntryKind) -> int:
+    """Adds up the entries of these kinds. A reversal counts under the kind that it reverses."""
+    return sum(entry.amount_cents for entry in entries if entry.kind in kinds)
+
+
 def balance_cents(entries: Iterable[Entry]) -> int:
     """The money received less the sales, which is what the shop holds for the customer. It is 0 once it is settled."""
     return sum(entry.amount_cents if entry.kind.is_money else -entry.amount_cents for entry in entries)

@@ -6,7 +6,7 @@ own, and none can be forgotten.
 These functions are part of the queue's state machine. Their results for existing data must never change.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 import msgspec
@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from utils.domain.bill import RETURNED, Bill, BillRefund, DisputeState, RefundState
 from utils.domain.entries import BY_HAND, Entry, EntryKind, EntrySum, standing
 from utils.domain.lab_orders import is_lab_order
-from utils.domain.order import QueuedOrder
+from utils.domain.order import PaymentMethod, QueuedOrder, Tender
 from utils.domain.order_record import OrderRecord, OrderState
 
 # The reference of the write-off that a lost dispute causes.
@@ -65,6 +65,17 @@ def country_of(record: OrderRecord) -> str:
     return record.order.terms.country if record.order and record.order.terms else ""
 
 
+def paid_by(record: OrderRecord) -> str:
+    """Returns the method of the order's largest payment. Without a payment, it is the method that was planned."""
+    return _main_method(record.order, standing(entries_of(record)).values()) if record.order else ""
+
+
+def refund_tender(record: OrderRecord) -> Tender:
+    """Returns how the owner is likely to return money by hand."""
+    otherwise = Tender.CASH if (method := paid_by(record)) == PaymentMethod.ON_COLLECTION else Tender.TRANSFER
+    return next((tender for tender in Tender if tender == method), otherwise)
+
+
 def sum_of(record: OrderRecord, entry: Entry, period: int = 0) -> EntrySum:
     assert record.order is not None, "an order with entries has its content"
     group = (record.currency, is_simulated(record), entry.method, record.order.tax_percent, country_of(record))
@@ -107,6 +118,14 @@ def _with_differences(order: QueuedOrder, bill: Bill, before: tuple[Entry, ...],
             tax_cents = 0 if kind.is_money else _tax_cents(order, entries, amount_cents)
             entries.append(replace(totals[group], amount_cents=amount_cents, tax_cents=tax_cents, **stamp))
     return tuple(entries)
+
+
+def _main_method(order: QueuedOrder, entries: Iterable[Entry]) -> str:
+    """Among equal payments, the latest counts."""
+    payments = [entry for entry in entries if entry.kind is EntryKind.PAYMENT and entry.amount_cents > 0]
+    if not payments:
+        return ((order.terms.tender if order.terms else None) or order.instrument.method).value
+    return max(reversed(payments), key=lambda payment: payment.amount_cents).method
 
 
 def _group(entry: Entry) -> tuple[EntryKind, str]:
