@@ -76,6 +76,7 @@ MOVED_NAMES: Final = {
     "utils.clocks.story:Story": "utils.clocks.history:EventHistory",
     "utils.clocks.story:StoryEvent": "utils.clocks.history:HistoryEvent",
     "utils.clocks.story:tell": "utils.clocks.history:append_event",
+    "utils.domain.bill:UNREPORTED_DISPUTE": "utils.domain.disputes:UNREPORTED_DISPUTE",
     "utils.identity.files:write_file": "utils.storage.durable_files:write_file",
     "utils.pb.convert:packed_story_from_proto": "utils.rpc.convert:packed_history_from_proto",
     "utils.pb.convert:story_from_proto": "utils.rpc.convert:history_from_proto",

@@ -8,10 +8,11 @@ from msgspec.structs import replace
 
 from order_queue import commands
 from utils.domain import bill_events, bookings
-from utils.domain.bill import Bill, DisputeState
+from utils.domain.bill import Bill
 from utils.domain.entries import Entry, EntryKind, document_number
 from utils.domain.ledger import Posting, entries_of, is_simulated, posted
 from utils.domain.order_record import OrderRecord
+from utils.domain.released.disputes import newly_lost
 
 
 class LedgerState(msgspec.Struct):
@@ -58,9 +59,7 @@ def _posting(before: OrderRecord, after: OrderRecord, command: commands.Command)
         case commands.CompleteRefund():
             return Posting(command.at_ms, after.refund.operator if after.refund else "")
         case commands.ChangeBill(event=bill_events.Disputed() as event):
-            known, bill = (before.bill or Bill()).disputes, after.bill or Bill()
-            lost = sorted(key for key, state in bill.disputes.items() - known.items() if state is DisputeState.LOST)
-            chargebacks = dict.fromkeys(lost, event.amount_cents or bill.received_cents)
+            chargebacks = newly_lost(before.bill or Bill(), after.bill or Bill(), event)
             return Posting(command.at_ms, "Stripe", chargebacks=chargebacks)
         case commands.ChangeBill():
             return Posting(command.at_ms, command.operator or ("Stripe" if after.bill and after.bill.url else ""))

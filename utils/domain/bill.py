@@ -8,10 +8,13 @@ facts change. Only the owner's reversal of a mistaken entry goes against the arr
 """
 
 import enum
-import re
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
+
+from utils.domain.disputes import BY_URGENCY, Dispute, DisputeState as DisputeState, DisputeStatus  # noqa: PLC0414
+from utils.domain.released.dispute_keys import with_noticed
 
 
 class BillState(enum.StrEnum):
@@ -95,22 +98,6 @@ class Notice(msgspec.Struct, frozen=True, omit_defaults=True):
         return self.key.startswith(WITHDRAWAL)
 
 
-class DisputeState(enum.StrEnum):
-    """A dispute only moves down this list, so reports may be repeated, delayed or reordered."""
-
-    OPEN = "open"
-    LOST = "lost"
-    # The shop keeps the payment. A bank can return it even after a loss.
-    WON = "won"
-
-
-# A dispute's notices are its only record. The key is Stripe's id of the dispute and, once it is closed, its outcome.
-_DISPUTE_KEY: Final = re.compile(r"(d[up]_.*?)(?: (lost|won))?")
-# The id of a dispute that is known only because it has stopped a refund starts with this. The next reported
-# dispute takes its place.
-UNREPORTED_DISPUTE: Final = "du_unreported"
-
-
 class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
     amount_cents: int = 0
     # The customer is told to pay by this time. The clock alone never closes a bill.
@@ -139,6 +126,8 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
     closed_by: str = ""
     # The part of the refunds that needs no money, because the owner has since reversed the payment for it.
     uncollected_cents: int = 0
+    # Read them with `all_disputes`, because an order from an earlier version stores none.
+    stored_disputes: tuple[Dispute, ...] = ()
 
     @property
     def state(self) -> BillState:
@@ -190,7 +179,7 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def suspended_cents(self) -> int:
         """The money that is owed if the open dispute is won. The shop may have missed the dispute's closing event."""
-        return self.unreturned_cents if self.notices and self.dispute is DisputeState.OPEN else 0
+        return self.unreturned_cents if self.dispute_status is DisputeStatus.OPEN else 0
 
     @property
     def unreturned_cents(self) -> int:
@@ -205,24 +194,50 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
         return max(0, self.received_cents - sum(refund.amount_cents for refund in self.refunds))
 
     @property
-    def disputes(self) -> dict[str, DisputeState]:
-        """The state of each dispute, by its id."""
-        states: dict[str, DisputeState] = {}
-        for key in filter(None, (_DISPUTE_KEY.fullmatch(notice.key) for notice in self.notices)):
-            states = {known: state for known, state in states.items() if not known.startswith(UNREPORTED_DISPUTE)}
-            state = DisputeState(key[2] or DisputeState.OPEN)
-            states[key[1]] = max(state, states.get(key[1], state), key=list(DisputeState).index)
-        return states
+    def provider_refunded_cents(self) -> int:
+        """The money that went back to the customer's card."""
+        return sum(refund.amount_cents for refund in self.refunds if refund.state is RefundState.SUCCEEDED)
 
     @property
-    def dispute(self) -> DisputeState | None:
-        """The state of the payment's disputes together: open if any is open, or else lost if any is lost."""
-        return min(self.disputes.values(), key=list(DisputeState).index, default=None)
+    def is_refunded_by_provider(self) -> bool:
+        return 0 < self.received_cents <= self.provider_refunded_cents
+
+    @property
+    def all_disputes(self) -> tuple[Dispute, ...]:
+        return with_noticed(self.stored_disputes, (notice.key for notice in self.notices)) if self.notices else ()
+
+    @property
+    def dispute_status(self) -> DisputeStatus | None:
+        """The status of the payment's most urgent dispute. A full refund closes an inquiry."""
+        status = min((dispute.status for dispute in self.all_disputes), key=BY_URGENCY.index, default=None)
+        return DisputeStatus.CLOSED if status is DisputeStatus.INQUIRY and self.is_refunded_by_provider else status
 
     @property
     def is_disputed(self) -> bool:
-        """Whether the customer's bank has taken money back, or still may. Nobody must return money meanwhile."""
-        return bool(self.notices) and self.dispute in (DisputeState.OPEN, DisputeState.LOST)
+        """Whether a dispute has taken money back, for now or for good. Nobody must return money meanwhile."""
+        return any(dispute.status.takes_money for dispute in self.all_disputes)
+
+    @property
+    def chargebacks(self) -> dict[str, int]:
+        """The part of the payment that each dispute has returned to the customer for good, by the dispute's id."""
+        final = (one for one in self.stored_disputes if one.status.state is DisputeState.LOST)
+        return {one.dispute_id: one.share_cents(self.received_cents, self.provider_refunded_cents) for one in final}
+
+    @property
+    def uncovered_cents(self) -> int:
+        """What lost partial disputes leave of the refunds that the provider has not made."""
+        returned_cents = sum(self.chargebacks.values())
+        return max(0, self.unreturned_cents - returned_cents) if returned_cents else 0
+
+    @property
+    def disputes(self) -> dict[str, DisputeState]:
+        """A summary of `all_disputes`, by id."""
+        return {dispute.dispute_id: dispute.status.state for dispute in self.all_disputes}
+
+    @property
+    def dispute(self) -> DisputeState | None:
+        """A summary of `dispute_status`."""
+        return status.state if (status := self.dispute_status) else None
 
     @property
     def is_sandbox(self) -> bool:
@@ -236,6 +251,9 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def open_notices(self) -> tuple[Notice, ...]:
         return tuple(notice for notice in self.notices if not notice.released)
+
+    def with_released(self, *keys: str) -> "Bill":
+        return replace(self, notices=tuple(replace(n, released=True) if n.key in keys else n for n in self.notices))
 
     def refunded_copies(self, key: str) -> int:
         return sum(refund.copies.get(key, 0) for refund in self.refunds)

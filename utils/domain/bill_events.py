@@ -11,19 +11,11 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from utils.domain.bill import (
-    OWED,
-    REVIEW,
-    UNREPORTED_DISPUTE,
-    Bill,
-    BillRefund,
-    Closing,
-    DisputeState,
-    Notice,
-    RefundState,
-)
+from utils.domain import dispute_rules
+from utils.domain.bill import OWED, REVIEW, Bill, BillRefund, Closing, Notice, RefundState
+from utils.domain.disputes import Disputed as Disputed  # noqa: PLC0414 - one of this module's events
 from utils.domain.money import format_cents
-from utils.domain.order import PaymentMethod, QueuedOrder
+from utils.domain.order import QUEUE_VERSION, PaymentMethod, QueuedOrder
 
 # These limits bound the size of an order's record.
 REFUNDS_MAX: Final = 50
@@ -32,11 +24,6 @@ NOTICES_MAX: Final = 50
 WHOLE: Final = "whole"
 _NO_PAGE: Final = "no page"
 _PROGRESS: Final = list(RefundState)
-_DISPUTE_TEXTS: Final = {
-    DisputeState.OPEN: "The customer's bank disputes {}. Respond in Stripe's dashboard. Return no money meanwhile.",
-    DisputeState.LOST: "You lost the dispute about {}, so the bank has repaid the customer. Do not refund it.",
-    DisputeState.WON: "The dispute about {} was closed in your favour, so the payment stands.",
-}
 _REVIEW_NOTICE: Final = Notice(REVIEW, "This order has a high risk of fraud. Review it before you ship it.")
 
 
@@ -93,14 +80,6 @@ class RefundReported(msgspec.Struct, frozen=True, tag="refund_reported"):
     # The refunded payment, if the report comes from the provider's events. The queue checks it, and never stores it.
     payment_id: str | msgspec.UnsetType = msgspec.UNSET
     obstacle: Obstacle | msgspec.UnsetType = msgspec.UNSET
-
-
-class Disputed(msgspec.Struct, frozen=True, tag="disputed"):
-    """The customer's bank disputes all or part of the payment, or has decided such a dispute."""
-
-    dispute_id: str
-    state: DisputeState
-    amount_cents: int = 0
 
 
 class Restocked(msgspec.Struct, frozen=True, tag="restocked"):
@@ -194,7 +173,9 @@ def refund_id_of(order_id: str, key: str) -> str:
     return hashlib.sha256(f"{order_id} {key}".encode()).hexdigest()[:32]
 
 
-def apply(order: QueuedOrder, bill: Bill, event: BillEvent, at_ms: int) -> Bill:  # noqa: C901 - one case per event
+def apply(  # noqa: C901 - one case per event
+    order: QueuedOrder, bill: Bill, event: BillEvent, at_ms: int, format_version: int = QUEUE_VERSION
+) -> Bill:
     """Returns the changed bill, which equals `bill` if the event has no effect. Raises BillRefusedError."""
     match event:
         case Opened(session_id, url, due_at_ms):
@@ -220,9 +201,9 @@ def apply(order: QueuedOrder, bill: Bill, event: BillEvent, at_ms: int) -> Bill:
         case Refund():
             return _refund(order, bill, event, at_ms)
         case RefundReported():
-            return _refund_reported(order, bill, event, at_ms)
+            return dispute_rules.with_inquiries_settled(_refund_reported(order, bill, event, at_ms, format_version))
         case Disputed():
-            return _disputed(order, bill, event)
+            return dispute_rules.reported(order.currency, bill, event, format_version)
         case Restocked(""):
             return replace(bill, restocked=True) if bill.closing else bill
         case Restocked(refund_id):
@@ -233,7 +214,7 @@ def apply(order: QueuedOrder, bill: Bill, event: BillEvent, at_ms: int) -> Bill:
         case Noticed(key, text):
             return _noticed(bill, key, text)
         case Release(keys):
-            return _released(bill, *keys)
+            return bill.with_released(*keys)
     raise AssertionError(event)
 
 
@@ -242,7 +223,7 @@ def _not_opened(bill: Bill, event: NotOpened) -> Bill:
         return bill
     if event.reason and not bill.closing:
         bill = _noticed(bill, _NO_PAGE, f"The customer could not pay. {event.reason}")
-        bill = _released(bill, _NO_PAGE) if event.is_repeat else bill
+        bill = bill.with_released(_NO_PAGE) if event.is_repeat else bill
     return replace(bill, closing=bill.closing or Closing.NOT_OPENED)
 
 
@@ -357,7 +338,7 @@ def _part(order: QueuedOrder, bill: Bill, request: Refund, left: dict[str, int])
     return copies, amount_cents
 
 
-def _refund_reported(order: QueuedOrder, bill: Bill, report: RefundReported, at_ms: int) -> Bill:
+def _refund_reported(order: QueuedOrder, bill: Bill, report: RefundReported, at_ms: int, format_version: int) -> Bill:
     # A restored shop can hear of a payment on a page that it does not know. That money was never the bill's.
     may_be_unrecorded = bill.session_id and not bill.payment_id
     if report.payment_id and report.payment_id != bill.payment_id and not may_be_unrecorded:
@@ -372,23 +353,21 @@ def _refund_reported(order: QueuedOrder, bill: Bill, report: RefundReported, at_
             bill = _with_unrequested(order, bill, report, refund_id, at_ms)
         known = _refund_with(bill, refund_id)
         assert known is not None
-    bill = _with_obstacle(order, bill, known, report)
+    if report.obstacle is Obstacle.DISPUTE:
+        bill = dispute_rules.refund_stopped(order.currency, bill, known, report.state, format_version)
+    bill = _with_funds_notice(order, bill, known, report)
     if _PROGRESS.index(report.state) <= _PROGRESS.index(known.state):
         return bill
     bill = _with(bill, replace(known, state=report.state, provider_id=report.provider_id, detail=report.detail))
     if report.state is not RefundState.PENDING:
-        bill = _released(bill, f"{known.refund_id} waits")
+        bill = bill.with_released(f"{known.refund_id} waits")
     if report.state is RefundState.FAILED and not (report.obstacle is Obstacle.DISPUTE and bill.is_disputed):
         text = f"The refund of {amount_text(order, known.amount_cents)} failed: {report.detail}"
         return _noticed(bill, f"{known.refund_id} failed", text)
     return bill
 
 
-def _with_obstacle(order: QueuedOrder, bill: Bill, refund: BillRefund, report: RefundReported) -> Bill:
-    if report.obstacle is Obstacle.DISPUTE and _reveals_dispute(bill, refund, report):
-        # The dispute's own event can come an hour later, and the refund must not be owed until then.
-        dispute_id = f"{UNREPORTED_DISPUTE}_{refund.refund_id}" if bill.disputes else UNREPORTED_DISPUTE
-        return _disputed(order, bill, Disputed(dispute_id, DisputeState.OPEN))
+def _with_funds_notice(order: QueuedOrder, bill: Bill, refund: BillRefund, report: RefundReported) -> Bill:
     if report.obstacle is Obstacle.FUNDS and _PROGRESS.index(refund.state) <= _PROGRESS.index(RefundState.PENDING):
         text = (
             f"The refund of {amount_text(order, refund.amount_cents)} waits, because your balance at Stripe is too low."
@@ -396,42 +375,6 @@ def _with_obstacle(order: QueuedOrder, bill: Bill, refund: BillRefund, report: R
         )
         return _noticed(bill, f"{refund.refund_id} waits", text)
     return bill
-
-
-def _reveals_dispute(bill: Bill, refund: BillRefund, report: RefundReported) -> bool:
-    """Whether no known dispute can have stopped the refund. A report can arrive after its dispute was won."""
-    if bill.dispute is not DisputeState.WON:
-        return bill.dispute is None
-    is_refusal = report.state is RefundState.OWED and refund.state is RefundState.REQUESTED
-    return is_refusal and refund in bill.refunds[bill.refunds_before_win :]
-
-
-def _disputed(order: QueuedOrder, bill: Bill, event: Disputed) -> Bill:
-    # The prefix marks the notice as a dispute's, and Stripe may change the form of its ids.
-    dispute_id = event.dispute_id if event.dispute_id.startswith(("du_", "dp_")) else f"du_{event.dispute_id}"
-    state, states = event.state, list(DisputeState)
-    if dispute_id in bill.disputes and states.index(state) <= states.index(bill.disputes[dispute_id]):
-        return bill
-    key = dispute_id if state is DisputeState.OPEN else f"{dispute_id} {state}"
-    notice = Notice(key, _dispute_text(order, bill, event))
-    unreported = (known for known in bill.disputes if known.startswith(UNREPORTED_DISPUTE))
-    bill = _released(bill, *unreported, dispute_id, f"{dispute_id} {DisputeState.LOST}")
-    if state is DisputeState.WON:
-        bill = replace(bill, refunds_before_win=len(bill.refunds))
-    # These notices decide what is owed, so NOTICES_MAX never drops one. A payment has few disputes.
-    return replace(bill, notices=(*bill.notices, notice))
-
-
-def _dispute_text(order: QueuedOrder, bill: Bill, event: Disputed) -> str:
-    amount = amount_text(order, event.amount_cents) if event.amount_cents else "the payment"
-    if event.state is not DisputeState.LOST or not 0 < event.amount_cents < bill.received_cents:
-        return _DISPUTE_TEXTS[event.state].format(amount)
-    text = f"You lost the dispute about {amount}, so the bank has repaid that part. Do not refund that part."
-    if (rest_cents := bill.unreturned_cents - event.amount_cents) > 0:
-        rest = f"It leaves {amount_text(order, rest_cents)} of a refund that Stripe has not made."
-        return f"{text} {rest} Check the payment in Stripe's dashboard, and refund the rest there."
-    rest = amount_text(order, bill.received_cents - event.amount_cents)
-    return f"{text} It does not cover the other {rest} of the payment. Make any refund of that in Stripe's dashboard."
 
 
 def _is_another(known: BillRefund, report: RefundReported) -> bool:
@@ -452,7 +395,9 @@ def _with_unrequested(order: QueuedOrder, bill: Bill, report: RefundReported, re
         owed = [refund for refund in bill.refunds if refund.state in OWED]
         repaid = [refund for refund in bill.refunds if refund.state is RefundState.REPAID]
         groups = (owed, *([refund] for refund in (*owed, *repaid)), repaid)
-        for refund in next((one for one in groups if sum(r.amount_cents for r in one) == report.amount_cents), ()):
+        replaced = next((one for one in groups if sum(r.amount_cents for r in one) == report.amount_cents), ())
+        bill = bill if replaced else dispute_rules.with_rest_refunded(bill, report.amount_cents)
+        for refund in replaced:
             bill = _with(bill, replace(refund, state=RefundState.REPAID, amount_cents=0))
     refund = BillRefund(refund_id, report.amount_cents, operator="Stripe dashboard", requested_at_ms=at_ms)
     return _noticed(replace(bill, refunds=(*bill.refunds, refund)), refund_id, text)
@@ -479,10 +424,6 @@ def _noticed(bill: Bill, key: str, text: str) -> Bill:
     if len(bill.notices) >= NOTICES_MAX or any(notice.key == key for notice in bill.notices):
         return bill
     return replace(bill, notices=(*bill.notices, Notice(key, text)))
-
-
-def _released(bill: Bill, *keys: str) -> Bill:
-    return replace(bill, notices=tuple(replace(n, released=True) if n.key in keys else n for n in bill.notices))
 
 
 def amount_text(order: QueuedOrder, amount_cents: int) -> str:

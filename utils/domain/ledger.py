@@ -12,11 +12,12 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from utils.domain.bill import RETURNED, Bill, BillRefund, DisputeState, RefundState
+from utils.domain.bill import RETURNED, Bill, BillRefund, RefundState
 from utils.domain.entries import BY_HAND, Entry, EntryKind, EntrySum, standing
 from utils.domain.lab_orders import is_lab_order
 from utils.domain.order import PaymentMethod, QueuedOrder, Tender
 from utils.domain.order_record import OrderRecord, OrderState
+from utils.domain.released import disputes as released_disputes
 
 # The reference of the write-off that a lost dispute causes.
 LOST_DISPUTE: Final = "lost dispute"
@@ -31,7 +32,7 @@ class Posting(msgspec.Struct, frozen=True):
     payment_method: str = ""
     # The number of the entry that the owner reverses.
     reverses: int = 0
-    # The amount of each dispute that has just been lost, by its id.
+    # See `released.disputes.newly_lost`.
     chargebacks: dict[str, int] = {}
 
 
@@ -145,11 +146,7 @@ def _totals(order: QueuedOrder, bill: Bill, current: list[Entry], posting: Posti
     def total(kind: EntryKind, amount_cents: int, reference: str = "", how: str = method) -> Entry:
         return Entry(kind, amount_cents=amount_cents, method=how, reference=reference)
 
-    chargebacks = posting.chargebacks | {
-        entry.reference: -entry.amount_cents
-        for entry in current
-        if entry.kind is EntryKind.CHARGEBACK and bill.disputes.get(entry.reference) is DisputeState.LOST
-    }
+    chargebacks = released_disputes.chargebacks(bill, current, posting.chargebacks)
     yield total(EntryKind.PAYMENT, bill.received_cents, posting.payment_key or bill.payment_id, new_method)
     for dispute_id, amount_cents in chargebacks.items():
         yield total(EntryKind.CHARGEBACK, -amount_cents, dispute_id)

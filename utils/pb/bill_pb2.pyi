@@ -493,19 +493,26 @@ class BillEvent(_message.Message):
         DISPUTE_ID_FIELD_NUMBER: _builtins.int
         STATE_FIELD_NUMBER: _builtins.int
         AMOUNT_CENTS_FIELD_NUMBER: _builtins.int
+        CASE_FIELD_NUMBER: _builtins.int
+        IS_CONVERTED_FIELD_NUMBER: _builtins.int
         dispute_id: _builtins.str
         state: _builtins.str
         amount_cents: _builtins.int
+        case: _builtins.str
+        """Versions up to format 13 ignore these, and act on `state` alone."""
+        is_converted: _builtins.bool
         def __init__(
             self,
             *,
             dispute_id: _builtins.str = ...,
             state: _builtins.str = ...,
             amount_cents: _builtins.int = ...,
+            case: _builtins.str = ...,
+            is_converted: _builtins.bool = ...,
         ) -> None: ...
         _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
         def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-        _ClearFieldArgType: _TypeAlias = _typing.Literal["amount_cents", b"amount_cents", "dispute_id", b"dispute_id", "state", b"state"]  # noqa: Y015
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["amount_cents", b"amount_cents", "case", b"case", "dispute_id", b"dispute_id", "is_converted", b"is_converted", "state", b"state"]  # noqa: Y015
         def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
         def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -1,0 +1,123 @@
+"""What the provider's reports about a dispute do to a bill, and what the owner is told (docs/payments.md).
+
+Each new status adds a notice, which holds the order even if the owner has released the previous one.
+"""
+
+from collections.abc import Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from utils.domain.bill import OWED, Bill, BillRefund, Notice, RefundState
+from utils.domain.disputes import UNREPORTED_DISPUTE, Case, Dispute, Disputed, DisputeState, DisputeStatus
+from utils.domain.money import format_cents
+from utils.domain.released import disputes as released
+from utils.domain.released.dispute_keys import key_of, marked
+
+_WINS: Final = (DisputeStatus.BLOCKED, DisputeStatus.WON)
+_TEXTS: Final = {
+    DisputeStatus.INQUIRY: (
+        "The customer's bank has opened an inquiry about {}, and has taken no money. Respond in Stripe's dashboard, or"
+        " refund the whole order, which settles it without a dispute fee. Return no money outside Stripe."
+    ),
+    DisputeStatus.CLOSED: "The inquiry about {} was closed without a chargeback.",
+    DisputeStatus.OPEN: "The customer's bank disputes {}. Respond in Stripe's dashboard. Return no money meanwhile.",
+    DisputeStatus.RESOLVED: "Stripe has prevented a dispute by returning {} to the customer. Do not return it again.",
+    DisputeStatus.LOST: "You lost the dispute about {}, so the bank has repaid the customer. Do not return it again.",
+    DisputeStatus.BLOCKED: "Stripe has blocked a dispute about {}, so the payment stands. You need not respond.",
+    DisputeStatus.WON: "The dispute about {} was closed in your favour, so the payment stands.",
+}
+
+
+def reported(currency: str, bill: Bill, event: Disputed, format_version: int) -> Bill:
+    if released.applies_to(bill, event, format_version):
+        return released.disputed(currency, bill, event)
+    dispute = Dispute(marked(event.dispute_id), event.status, event.amount_cents, bool(event.is_converted))
+    known = next((one for one in bill.all_disputes if one.dispute_id == dispute.dispute_id), None)
+    if known is None:
+        return _advanced(currency, bill, dispute, None)
+    if known in bill.stored_disputes:
+        # The provider shows a conversion only once it has taken the money, which can be its second report.
+        if dispute.status is known.status and dispute.is_converted and not known.is_converted:
+            return _stored(bill, dispute)
+        dispute = replace(dispute, is_converted=dispute.is_converted or known.is_converted)
+        return _advanced(currency, bill, dispute, known) if dispute.status.follows(known.status) else bill
+    # An earlier version did not tell the cases apart, so what it called open may have been an inquiry until now.
+    is_news = known.status is DisputeStatus.OPEN or dispute.status.follows(known.status)
+    return _advanced(currency, bill, dispute, known) if is_news else bill
+
+
+def refund_stopped(currency: str, bill: Bill, refund: BillRefund, state: RefundState, format_version: int) -> Bill:
+    """A dispute has put the refund into `state`. The refund is not owed, even before the dispute is reported."""
+    if bill.is_disputed:
+        return bill
+    # The report can arrive after its dispute was won.
+    is_refusal = state is RefundState.OWED and refund.state is RefundState.REQUESTED
+    is_after_win = is_refusal and refund in bill.refunds[bill.refunds_before_win :]
+    if not is_after_win and any(one.status in _WINS for one in bill.all_disputes):
+        return bill
+    dispute_id = f"{UNREPORTED_DISPUTE}_{refund.refund_id}" if bill.all_disputes else UNREPORTED_DISPUTE
+    return reported(currency, bill, Disputed(dispute_id, DisputeState.OPEN, case=Case.CHARGEBACK), format_version)
+
+
+def with_inquiries_settled(bill: Bill) -> Bill:
+    """A full refund settles an inquiry, so the owner has nothing left to do about it."""
+    if not bill.is_refunded_by_provider:
+        return bill
+    settled = (one for one in bill.stored_disputes if one.status in (DisputeStatus.INQUIRY, DisputeStatus.CLOSED))
+    return bill.with_released(*map(key_of, settled))
+
+
+def with_rest_refunded(bill: Bill, amount_cents: int) -> Bill:
+    """A refund in the provider's dashboard takes the place of what a lost partial dispute has left of the owed ones."""
+    if amount_cents != bill.uncovered_cents:
+        return bill
+    refunds = []
+    for refund in bill.refunds:
+        less = min(amount_cents, refund.amount_cents) if refund.state in OWED else 0
+        state = RefundState.REPAID if 0 < less == refund.amount_cents else refund.state
+        refunds.append(replace(refund, amount_cents=refund.amount_cents - less, state=state))
+        amount_cents -= less
+    return replace(bill, refunds=tuple(refunds))
+
+
+def _advanced(currency: str, bill: Bill, dispute: Dispute, known: Dispute | None) -> Bill:
+    replaced = [known] if known else []
+    # An inquiry stops no refund, so it cannot be the dispute that has stopped one.
+    if dispute.status.follows(DisputeStatus.CLOSED):
+        replaced += [one for one in bill.all_disputes if one.dispute_id.startswith(UNREPORTED_DISPUTE)]
+    bill = bill.with_released(*map(key_of, replaced))
+    bill = _stored(replace(bill, stored_disputes=tuple(d for d in bill.stored_disputes if d not in replaced)), dispute)
+    if dispute.status in _WINS:
+        bill = replace(bill, refunds_before_win=len(bill.refunds))
+    # A payment has few disputes, so these notices need no limit.
+    notice = Notice(key_of(dispute), " ".join(_sentences(currency, bill, dispute, known)))
+    return with_inquiries_settled(replace(bill, notices=(*bill.notices, notice)))
+
+
+def _stored(bill: Bill, dispute: Dispute) -> Bill:
+    others = (one for one in bill.stored_disputes if one.dispute_id != dispute.dispute_id)
+    return replace(bill, stored_disputes=(*others, dispute))
+
+
+def _sentences(currency: str, bill: Bill, dispute: Dispute, known: Dispute | None) -> Iterator[str]:
+    def money(cents: int) -> str:
+        return f"{format_cents(cents, currency)} {currency}"
+
+    status, paid, refunded = dispute.status, bill.received_cents, bill.provider_refunded_cents
+    share = dispute.share_cents(paid, refunded) or dispute.amount_cents
+    if status is DisputeStatus.OPEN and known and known.status in (DisputeStatus.INQUIRY, DisputeStatus.CLOSED):
+        yield "The inquiry has become a chargeback."
+    yield _TEXTS[status].format(money(share) if share and dispute.amount_cents else "the payment")
+    if not (status.takes_money and paid and dispute.amount_cents):
+        return
+    if share != dispute.amount_cents:
+        yield f"Stripe shows it as {money(dispute.amount_cents)}. The difference is not between you and the customer."
+    if status is not DisputeStatus.RESOLVED and (twice := share + bill.refunded_cents - paid) > 0:
+        advice = "Say so in your response." if status is DisputeStatus.OPEN else "The customer owes you that."
+        yield f"You had already refunded {money(twice)} of it. {advice}"
+    elif status is not DisputeStatus.OPEN and bill.uncovered_cents:
+        yield f"It leaves {money(bill.uncovered_cents)} of a refund that Stripe has not made."
+        yield "Check the payment in Stripe's dashboard, and refund the rest there."
+    elif status is not DisputeStatus.OPEN and (rest := paid - refunded - share) > 0:
+        yield f"It does not cover the other {money(rest)} of the payment."
