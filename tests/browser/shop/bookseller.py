@@ -6,7 +6,7 @@ from typing import Final
 from playwright.sync_api import Browser, Locator, ViewportSize, expect
 
 from tests.browser.shop.visit import defects_of
-from tests.support.chromium import TIMEOUT_MS, new_page, violations
+from tests.support.chromium import TIMEOUT_MS, follow, new_page, violations
 from tests.support.waiting import eventually
 
 DESKTOP: Final = ViewportSize(width=1280, height=800)
@@ -24,14 +24,12 @@ class Bookseller:
 
     def open(self, entry: str, *links: str) -> None:
         """Opens an entry of the menu, and follows links from there."""
-        self.page.get_by_role("navigation", name="Main").get_by_role("link", name=entry).click()
-        self.page.wait_for_load_state()
+        follow(self.page.get_by_role("navigation", name="Main").get_by_role("link", name=entry))
         for link in links:
             self.follow(link)
 
     def follow(self, link: str) -> None:
-        self.main.get_by_role("link", name=link, exact=True).first.click()
-        self.page.wait_for_load_state()
+        follow(self.main.get_by_role("link", name=link, exact=True).first)
 
     def fill(self, values: dict[str, str], within: Locator | None = None) -> None:
         """Fills in fields by their labels."""
