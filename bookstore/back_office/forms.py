@@ -5,11 +5,13 @@ Every form carries a random token. A POST that ends in a redirect has succeeded,
 | what happens | outcome |
 |---|---|
 | The form is sent twice, even concurrently. | The second request waits, and is sent where the first one led. |
+| Two buttons of a list are pressed. | With `once_for_each`, each button has a token of its own, so both act. |
 | The shop refuses the input. | The page shows the error and the typed values. The token stays valid. |
 | The shop's response is lost, or this process dies. | The form keeps its token, which is also the idempotency key. |
 """
 
 import contextlib
+import hashlib
 import re
 import secrets
 import sqlite3
@@ -19,7 +21,7 @@ from typing import Any, Final, TypeVar
 from urllib.parse import unquote, urlsplit
 from weakref import WeakValueDictionary
 
-from flask import abort, flash, g, redirect, request
+from flask import abort, current_app, flash, g, redirect, request
 from werkzeug import Response
 
 from bookstore.back_office.context import office, record
@@ -39,7 +41,19 @@ def form_token() -> str:
     token = request.form.get("form_token", "")
     if not re.fullmatch(r"[0-9a-f]{32}", token):
         abort(400)
-    return token
+    names = getattr(current_app.view_functions.get(request.endpoint or ""), "buttons", ())
+    pressed = [f"{name}={request.form[name]}" for name in names if name in request.form]
+    return hashlib.sha256(" ".join([token, *pressed]).encode()).hexdigest()[:32] if pressed else token
+
+
+def once_for_each(*buttons: str) -> Callable[[_View], _View]:
+    """Makes each value of the buttons with these names a request of its own. Put it below the route's decorator."""
+
+    def mark(view: _View) -> _View:
+        view.buttons = buttons  # type: ignore[attr-defined]
+        return view
+
+    return mark
 
 
 def done(message: str, location: str, *, link: str = "") -> Response:

@@ -94,6 +94,7 @@ def confirm() -> ResponseReturnValue:
 
 
 @blueprint.post("/returns/<order_id>")
+@forms.once_for_each("line")
 def take_return(order_id: str) -> ResponseReturnValue:
     """If the outcome is unknown, the error page offers the same form again."""
     try:

@@ -88,11 +88,10 @@ async function sendScan(fields, repeated) {
 // `answered` is the scan whose question the button answers.
 async function sendButton(url, fields, answered) {
   if (unsettled !== answered) reportUnsettled();
-  for (const old of document.querySelectorAll(".kept")) old.remove();
   const result = await request(url, fields, fields.has("tender") ? "The sale" : "The change");
   // After a sale, the same code is the next customer's copy, and not a repeat.
   if (result !== "failed" && (unsettled === answered || fields.has("tender"))) unsettled = null;
-  // A scan that is already waiting must not wipe out a refusal, or the amount to pay back.
+  // A request that is already waiting must not wipe out a refusal, or the amount to pay back.
   if (result === "failed" || (fields.has("line") && waiting > 1)) {
     for (const banner of document.querySelectorAll(BANNERS)) banner.classList.toggle("kept", banner.matches(".bad, .good"));
   }
@@ -122,6 +121,8 @@ window.addEventListener("submit", (event) => {
   const fields = new URLSearchParams(new FormData(target, submitter));
   const answered = target.closest("#question, .sale") ? unsettled : null;
   if (!submitter.id) code.focus();
+  // Only the messages that were in view at the press have been seen.
+  for (const old of document.querySelectorAll(".kept")) old.remove();
   enqueue(() => sendButton(target.action, fields, answered).then(() => pressed.delete(submitter)));
 });
 

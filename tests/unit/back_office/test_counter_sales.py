@@ -171,3 +171,12 @@ def test_the_takings_keep_cash_terminal_and_practice_apart(office: LocalOffice) 
     ) in office.get(f"{COUNTER}/takings").text
     assert "No takings" in office.get(f"{COUNTER}/takings", day="2020-01-01").text
     assert office.get(f"{COUNTER}/takings", day="soon").status == 422
+
+
+def test_two_lines_of_one_page_are_each_returned_once(office: LocalOffice, executors: LocalExecutors) -> None:
+    add(office.shop, "Emma", sku="E-1", price="4")
+    scan(office, "E-1", copies="2")
+    sell(office, copies="2")
+    page = scan(office, order_number(executors.records[0].position), mode="return")
+    *_, page = [office.submit(page, f"Return 1 of {title}") for title in ("Emma", "Kelp") * 2]
+    assert re.search("already been sent.*Emma 2 sold, 1 returned.*Kelp 2 sold, 1 returned", page.text)
