@@ -14,7 +14,17 @@ from bookstore.back_office.context import operator, record, settings, shop
 from bookstore.back_office.stock_display import WAIT_S, levels_of, stock_text
 from bookstore.shop.book_lists.layouts import FIELDS
 from bookstore.shop.book_lists.problems import FieldsError
-from bookstore.shop.books import browsing, catalogue, cover_images, covers, imports, levels, movements, stock
+from bookstore.shop.books import (
+    browsing,
+    catalogue,
+    checkpoints,
+    cover_images,
+    covers,
+    imports,
+    levels,
+    movements,
+    stock,
+)
 from bookstore.shop.books.exports import export_books
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError
 from bookstore.shop.shop_book import ShopBook
@@ -46,6 +56,7 @@ class _Stock(msgspec.Struct):
     """What a book's page knows of its stock. If it has no level, `problem` says why."""
 
     level: levels.Level | None = None
+    checkpoint: checkpoints.Checkpoint | None = None
     holders: Sequence[levels.Holder] = ()
     lines: Sequence[movements.Line] | None = None
     problem: str = ""
@@ -105,10 +116,12 @@ def show(book_id: str, seen: _Seen | None = None) -> str:
     values = book.as_typed() | ({} if book.currency == settings().currency else {"price": ""})
     seen, found = seen or _Seen(values, None), _stock(book)
     if found.level and not seen.baseline:
-        seen.baseline = msgspec.structs.replace(stock.Baseline.of(book), copies=found.level.on_hand)
+        seen.baseline = stock.Baseline(found.level.on_hand, book.price_cents, book.price_version, found.checkpoint)
     elif seen.baseline and not seen.baseline.edits_of(book):
         # Only the price has changed, if anything. Its next change must not look like an edit of the stock.
-        seen.baseline = msgspec.structs.replace(stock.Baseline.of(book), copies=seen.baseline.copies)
+        seen.baseline = stock.Baseline(
+            seen.baseline.copies, book.price_cents, book.price_version, seen.baseline.checkpoint
+        )
     return render_template(
         "books/show.html",
         book=book,
@@ -147,7 +160,7 @@ def cover(digest: str) -> ResponseReturnValue:
 def _stock(book: ShopBook) -> _Stock:
     found = _Stock()
     try:
-        found.level = levels.exact_levels(shop(), [book], wait_s=WAIT_S, timeout_s=WAIT_S)[book.key]
+        found.level, found.checkpoint = checkpoints.take(shop(), book, wait_s=WAIT_S, timeout_s=WAIT_S)
     except ShopError as error:
         found.problem = forms.UNAVAILABLE if error.code else forms.error_text(error)
         if error.code:

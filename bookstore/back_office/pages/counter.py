@@ -88,6 +88,7 @@ def _shown_in(mode: str, code: str) -> dict[str, object]:
 
 
 @blueprint.post("/")
+@forms.once_for_each("book")
 def scan() -> ResponseReturnValue:
     mode, code, token = _mode(), forms.text("code")[:_CODE_LENGTH_MAX], forms.form_token()
     try:
@@ -130,6 +131,7 @@ def _add_to_basket(book: ShopBook, copies: int) -> ResponseReturnValue:
 
 
 @blueprint.post("/undo")
+@forms.once_for_each("scan")
 def undo() -> ResponseReturnValue:
     token, mode = forms.text("scan"), _mode()
     if not (scanned := next((each for each in _recent() if each["token"] == token), None)):
@@ -152,15 +154,17 @@ def undo() -> ResponseReturnValue:
 
 
 @blueprint.post("/counts")
+@forms.once_for_each("save", "discard")
 def finish_counts() -> ResponseReturnValue:
-    """Discards one book's count, or else saves all counts."""
-    here = url_for(".index", mode="count")
-    if book_id := forms.text("discard"):
-        stocktake.discard(shop(), book_id)
-        return redirect(here, 303)
-    books = 0
+    """Discards or saves one book's count, or else saves all that the page showed."""
+    here, books = url_for(".index", mode="count"), 0
+    counts = _shown_counts(forms.text("save") or forms.text("discard"))
+    if forms.text("discard"):
+        for book_id, counted in counts.items():
+            stocktake.discard(shop(), book_id, counted)
+        return index() if "errors" in g else redirect(here, 303)
     try:
-        for saved in stocktake.save(shop(), operator=operator()):
+        for saved in stocktake.save(shop(), operator=operator(), counts=counts):
             book, difference = saved.book, saved.count.copies - saved.count.seen.copies
             books += not saved.problem
             if saved.problem:
@@ -171,8 +175,21 @@ def finish_counts() -> ResponseReturnValue:
                 forms.show_error(RefusedError(f"“{book.title}” has too few copies. {levels.claims(shop(), book)}"))
     except ShopError as error:
         forms.show_error(error)
-    flash(f"Saved the counts of {count(books, 'book')}.")
+    flash(f"Saved the counts of {count(books, 'book')}.", "message" if books else "notice")
     return index() if "errors" in g else redirect(here, 303)
+
+
+def _shown_counts(only_id: str) -> dict[str, stocktake.Count]:
+    """Returns the counts that are as the page showed them. The tally is shared, so somebody may still be scanning."""
+    counts = {}
+    for book, counted in reversed(stocktake.list_counts(shop())):
+        if only_id not in ("", book.book_id) or not (shown := forms.text(f"count-{book.book_id}")):
+            continue
+        if shown == counted.version:
+            counts[book.book_id] = counted
+        else:
+            forms.show_error(RefusedError(f"“{book.title}” has been scanned again, so its count stays in the list"))
+    return counts
 
 
 def _mode() -> str:

@@ -5,6 +5,7 @@ when either is unavailable.
 """
 
 import contextlib
+import itertools
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
@@ -99,17 +100,32 @@ def orders_of(
     shop: Shop, key: str, *, has_committed_copies: bool = False, timeout_s: float = TIMEOUT_S
 ) -> list[OrderRecord]:
     """Returns the newest ORDERS_MAX orders of a book, newest first."""
+    found = iter_orders_of(shop, key, has_committed_copies=has_committed_copies, timeout_s=timeout_s)
+    return list(itertools.islice(found, ORDERS_MAX))
+
+
+def iter_orders_of(
+    shop: Shop,
+    key: str,
+    *,
+    has_committed_copies: bool = False,
+    after: int = 0,
+    before: int = 0,
+    page_size: int = ORDERS_MAX,
+    timeout_s: float = TIMEOUT_S,
+) -> Iterator[OrderRecord]:
+    """Yields a book's orders between two positions, newest first."""
     wanted = OrderFilter(book_key=key, has_committed_copies=has_committed_copies)
     request = ListOrdersRequest(newest_first=True, book_key=key, has_committed_copies=has_committed_copies)
-    found: list[OrderRecord] = []
+    request.after, request.before, request.count = after, before, page_size
     while True:
         page = shop.run(shop.fulfilment.ListOrders, request, timeout=timeout_s)
         records = list(map(order_record_from_proto, page.orders))
         if not all(map(wanted.includes, records)):
             raise UnavailableError("the order queue cannot list a book's orders until its upgrade is finished")
-        found += records
-        if len(found) >= ORDERS_MAX or not page.next:
-            return found[:ORDERS_MAX]
+        yield from records
+        if not page.next:
+            return
         request.before = page.next
 
 

@@ -8,7 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from bookstore.shop import storage
-from bookstore.shop.books import browsing, levels
+from bookstore.shop.books import browsing, checkpoints, levels
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
 from bookstore.shop.shop_book import ShopBook
@@ -38,12 +38,14 @@ class StaleStockError(RefusedError):
 class Baseline(msgspec.Struct, frozen=True):
     """The stock that an editor started from: the available copies or, for a count, the copies on hand.
 
-    Every edit and every delivery also rewrites the price, and a sale does not. The price's version tells them apart.
+    A count has a `checkpoint`. Without one, only the price's version tells a sale from other changes: every edit and
+    every delivery also rewrites the price, and a sale does not.
     """
 
     copies: int
     price_cents: int
     price_version: int
+    checkpoint: checkpoints.Checkpoint | None = None
 
     @classmethod
     def of(cls, book: ShopBook) -> Self:
@@ -63,7 +65,8 @@ class Baseline(msgspec.Struct, frozen=True):
 
 def count_baseline(shop: Shop, book: ShopBook) -> Baseline:
     """Returns what a count of this book starts from. Raises UnavailableError as `levels.exact_levels` does."""
-    return replace(Baseline.of(book), copies=levels.exact_levels(shop, [book])[book.key].on_hand)
+    level, checkpoint = checkpoints.take(shop, book)
+    return replace(Baseline.of(book), copies=level.on_hand, checkpoint=checkpoint)
 
 
 def set_stock(
@@ -84,23 +87,26 @@ def set_stock(
     Raises RefusedError if the stock has changed in another way, or if too few copies are left. After UnavailableError,
     repeat the call with the same `seen` and `request_id`. `copies` may differ.
     """
-    book, is_repeat = browsing.book_with_id(shop, book_id), False
+    book, repeats = browsing.book_with_id(shop, book_id), 0
     while True:
         applied, once = marker(shop, book, f"{copies - seen.copies:+}", "", request_id)
         if not applied:
             break
         # An earlier call got through. What is left to do is a request of its own, which can be repeated too.
         seen = replace(seen, copies=seen.copies + int(applied), price_version=seen.price_version + 1)
-        request_id, is_repeat = f"{request_id}+", True
+        request_id, repeats = f"{request_id}+", repeats + 1
     difference = copies - seen.copies
-    if is_repeat and not difference:
+    if repeats and not difference:
         return _with_current_stock(shop, book)
     # A count that confirms `seen` must be checked too, because it may include a delivery that came since.
     if difference or is_count:
-        now = count_baseline(shop, book).copies if is_count else book.copies
-        if not seen.holds_for(replace(book, copies=now), is_count=is_count) or (
-            is_count and copies >= 0 > now + difference
-        ):
+        now = levels.exact_levels(shop, [book])[book.key].on_hand if is_count else book.copies
+        if is_count and seen.checkpoint:
+            departed = checkpoints.departures(shop, book.key, seen.checkpoint, own_movements=repeats)
+            holds = departed is not None and now <= seen.copies - departed
+        else:
+            holds = seen.holds_for(replace(book, copies=now), is_count=is_count)
+        if not holds or (is_count and copies >= 0 > now + difference):
             message = f"the stock was changed to {now:,} while you were editing. Save again to replace it"
             raise StaleStockError(message, argument="copies")
     if not difference:
@@ -148,7 +154,7 @@ def adjust_stock(
         raise RefusedError(f"“{book.title}” has {book.copies:,} copies, and a book can have {QUANTITY_MAX:,}")
     cause = storage.cause_of(kind or (MovementKind.DELIVERY if difference > 0 else MovementKind.SALE), operator)
     if difference > 0:
-        # This tells a count in progress that it may include these copies. See Baseline.
+        # This tells an editor that the stock has not only fallen through sales. See Baseline.
         once.append(Operation(keys.price_key(book.key), add=0))
     try:
         storage.transact(shop, [*once, Operation(keys.stock_key(book.key), add=difference)], [book], cause)
@@ -170,7 +176,7 @@ def adjust_stock(
 
 
 def outdate_counts(shop: Shop, book_key: str) -> None:
-    """Makes the book's open counts fail, because they may or may not include a copy that has come back."""
+    """Makes the book's open counts fail if they have no checkpoint. One from `count_baseline` needs no such call."""
     storage.transact(shop, [Operation(keys.price_key(book_key), add=0)], ())
 
 

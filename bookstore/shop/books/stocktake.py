@@ -18,8 +18,9 @@ from bookstore.shop.shop_book import ShopBook
 from utils.db_client.client import Operation
 from utils.domain.order import QUANTITY_MAX
 
-# The tally must fit in one database value.
+# The tally must fit in one database value. A count grows with the orders that hold copies of its book.
 BOOKS_MAX: Final = 100
+_LENGTH_MAX: Final = 16_384
 # A scan starts an older count afresh. Otherwise, scanning a shelf again would double a count that was never saved.
 COUNT_AGE_MAX_S: Final = 12 * 3_600
 # The 1 is the version of the stored format.
@@ -30,6 +31,11 @@ class Count(msgspec.Struct, frozen=True, array_like=True):
     copies: int
     seen: stock.Baseline
     started_at_s: int = 0
+
+    @property
+    def version(self) -> str:
+        """Changes with each scan, and when the count starts again."""
+        return f"{self.copies} {self.started_at_s} {self.seen.copies}"
 
 
 class Saved(msgspec.Struct, frozen=True):
@@ -65,9 +71,12 @@ def add_scan(shop: Shop, book: ShopBook, copies: int, *, request_id: str) -> Cou
         count = msgspec.structs.replace(count, copies=count.copies + copies)
         if not 0 <= copies <= count.copies <= QUANTITY_MAX:
             raise InvalidInputError(f"a book can have 0 to {QUANTITY_MAX:,} copies", argument="copies")
-        if len(tally) >= BOOKS_MAX:
-            raise RefusedError(f"{BOOKS_MAX} books are counted already: save their counts, and then scan on")
-        _write(shop, tally | {book.book_id: count}, version, *once)
+        tally[book.book_id] = count
+        if len(tally) > BOOKS_MAX or len(msgspec.json.encode(tally)) > _LENGTH_MAX:
+            if len(tally) == 1:
+                raise RefusedError(f"too many orders hold copies of “{book.title}”: count it on its own page")
+            raise RefusedError("no more books fit into the list: save their counts, and then scan on")
+        _write(shop, tally, version, *once)
         return count
 
     return catalogue.retry_conflicts(add)
@@ -84,9 +93,9 @@ def discard(shop: Shop, book_id: str, only: Count | None = None) -> None:
     catalogue.retry_conflicts(remove)
 
 
-def save(shop: Shop, *, operator: str) -> Iterator[Saved]:
-    """Applies the counts one by one, and removes them from the tally. After UnavailableError, call it again."""
-    for book_id, count in read_tally(shop).items():
+def save(shop: Shop, *, operator: str, counts: Mapping[str, Count] | None = None) -> Iterator[Saved]:
+    """Applies these counts of the tally, or else all, and removes them. After UnavailableError, call it again."""
+    for book_id, count in (read_tally(shop) if counts is None else counts).items():
         # Each count that changes the stock also changes the price's version, so no other count has this id.
         request_id, problem = f"stocktake {count.seen.price_version}", ""
         try:

@@ -5,7 +5,7 @@ from collections import defaultdict
 from datetime import date
 from typing import Final, NamedTuple
 
-from bookstore.shop.books import browsing, levels, stock
+from bookstore.shop.books import browsing, levels
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, UnavailableError
 from bookstore.shop.sales import accounts, bills, orders, refunds
@@ -92,7 +92,6 @@ def return_copies(
         raise RefusedError(f"order {order_number(before.position)} is not a counter sale, so refund it on its own page")
     if not 1 <= line <= len(before.items):
         raise InvalidInputError(f"the sale has no line {line}")
-    stock.outdate_counts(shop, before.items[line - 1].title)
     requested = refunds.refund_part(
         shop,
         order_id,

@@ -107,3 +107,15 @@ def test_a_book_that_is_added_during_a_sale_is_offered_for_that_sale(office: Loc
     page = office.submit(office.get(html.unescape(link[1])), "Add book", title="Kelp", price="5", copies="3")
     assert "Confirm the scan Nothing has been counted yet." in page.text
     assert "Total €10.00" in office.submit(page, "Add 2 of Kelp,").text
+
+
+def test_each_button_of_a_list_acts_once(office: LocalOffice) -> None:
+    add(office.shop, isbn=HOBBIT)
+    add(office.shop, isbn=HOBBIT, condition="Good")
+    page = scan(office, mode="write-off")
+    for buttons, left in (
+        (("Write off 1 of Kelp,", "Write off 1 of Kelp, Good"), 4),
+        (("Undo Kelp", "Undo Kelp (Good)"), 5),
+    ):
+        *_, page = [office.submit(page, button) for button in buttons * 2]
+        assert [book.copies for book in catalogue.list_books(office.shop)] == [left, left]

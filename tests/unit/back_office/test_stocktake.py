@@ -1,5 +1,6 @@
 """Copies on hand: what the pages show of them, and counting them on a book's page or by scanning."""
 
+import json
 import re
 from unittest import mock
 
@@ -9,7 +10,7 @@ from msgspec.structs import replace
 from bookstore.back_office.pages import books
 from bookstore.shop import storage
 from bookstore.shop.books import catalogue, stocktake
-from bookstore.shop.fulfilment import collection
+from bookstore.shop.fulfilment import collection, packing
 from bookstore.shop.sales import bills, refunds
 from db_node.database_machine import Restock
 from tests.unit.back_office.local_office import LocalOffice, Page
@@ -18,6 +19,7 @@ from tests.unit.bookstore.local_database import lose_response
 from tests.unit.bookstore.test_books import HOBBIT, add
 from tests.unit.bookstore.test_settings_import import store
 from tests.unit.order_queue import words
+from utils.db_client.client import Operation
 from utils.domain import bill_events as events
 from utils.domain.order import BillTerms, PricedItem
 from utils.domain.settings import ShopSettings
@@ -244,3 +246,52 @@ def test_a_full_tally_must_be_saved_first(office: LocalOffice, path: str, monkey
     scan(office, mode="count")
     assert "save their counts, and then scan on" in scan(office, "E-1", mode="count").text
     assert "Counted 2 copies" in scan(office, mode="count").text
+
+
+def test_a_save_or_a_discard_acts_only_on_the_counts_that_its_page_showed(office: LocalOffice, path: str) -> None:
+    emma = catalogue.add_book(office.shop, "Emma", price="5", copies="9", sku="E-1").book_id
+    page = scan(office, mode="count")
+    both = scan(office, "E-1", mode="count")
+    assert "Saved the counts of 1 book." in office.submit(page, "Save the counts of 1 book").text
+    scan(office, "E-1", mode="count")
+    for button in ("Save the counts of 2 books", "Discard Emma"):
+        assert "“Emma” has been scanned again, so its count stays in the list." in office.submit(both, button).text
+    office.submit(scan(office, mode="count", copies="3"), "Save Kelp")
+    assert (available(office), catalogue.get_book(office.shop, "Emma").copies) == (3, 9)
+    assert stocktake.read_tally(office.shop)[emma].copies == 2
+
+
+def test_a_tally_of_an_earlier_release_is_saved(office: LocalOffice, path: str) -> None:
+    stored = {path.rpartition("/")[2]: [3, {"copies": 2, "price_cents": 1_250, "price_version": 1}, 0]}
+    storage.transact(office.shop, [Operation("stocktake:1", json.dumps(stored))], ())
+    office.submit(office.get("/office/counter", mode="count"), "Save the counts of 1 book")
+    assert available(office) == 3
+
+
+@pytest.mark.usefixtures("executors")
+@pytest.mark.parametrize("departure", ["counter", "parcel", "command"])
+@pytest.mark.parametrize("movement", ["restock", "unship", "loss", "damaged", "none"])
+def test_a_sale_hides_no_other_movement_from_a_count(
+    office: LocalOffice, path: str, movement: str, departure: str
+) -> None:
+    catalogue.change_stock(office.shop, "Kelp", 4)
+    shipped, waiting, damaged = (order(office, is_paid=True) for _ in range(3))
+    office.queue.output("ship", shipped)
+    page = scan(office, mode="count", copies="6")
+    if movement == "restock":
+        office.queue.output("refund", shipped, "--reason", "It came back.")
+        restock(office, shipped)
+    elif movement == "unship":
+        packing.mark_not_shipped(office.shop, [office.queue.record(shipped).order_id], operator="Ada")
+    elif movement == "loss":
+        scan(office, mode="write-off")
+    elif movement == "damaged":
+        order_id = office.queue.record(damaged).order_id
+        refunds.refund_order(office.shop, order_id, operator="Ada", reason="Torn.", restock=False)
+    {
+        "counter": lambda: sell(office),
+        "parcel": lambda: office.queue.output("ship", waiting),
+        "command": lambda: catalogue.change_stock(office.shop, "Kelp", -1),
+    }[departure]()
+    before, text = available(office), office.submit(page, "Save the counts of 1 book").text
+    assert ("The count of “Kelp” was not saved" in text) == (available(office) == before) == (movement != "none")
