@@ -9,6 +9,7 @@ from utils.domain.bill import RETURNED, REVIEW, Bill, Closing, RefundState
 from utils.domain.entries import receipt_correction
 from utils.domain.mail import Mail, MailKind, MailState
 from utils.domain.order_record import OrderRecord, OrderState
+from utils.domain.order_states import FulfilmentState, PaymentState
 
 # This limit bounds a record's size, even if an order is marked as shipped and unmarked again and again.
 _MAILS_MAX: Final = 500
@@ -47,11 +48,11 @@ def _caused(before: OrderRecord, after: OrderRecord) -> Iterator[Mail]:
         yield Mail(MailKind.REFUNDED)
     if _is_newly_short(before, after):
         yield Mail(MailKind.INSTRUCTIONS)
-    if after.is_sold and receipt_correction(after.entries) in after.entries[len(before.entries) :]:
+    if after.payment is PaymentState.PAID and receipt_correction(after.entries) in after.entries[len(before.entries) :]:
         yield Mail(MailKind.RECEIPT)
     if after.ready and not before.ready:
         yield Mail(MailKind.READY)
-    if after.is_sent and not (after.erased_index or after.is_collected) and _shipment(before) != _shipment(after):
+    if after.fulfilment is FulfilmentState.SHIPPED and not after.is_erased and _shipment(before) != _shipment(after):
         yield Mail(MailKind.SHIPPED)
 
 

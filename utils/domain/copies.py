@@ -73,7 +73,7 @@ def committed_copies(record: OrderRecord) -> Counter[str]:
     # Without a bill or an address, an order can never be marked as shipped. Early releases stored all orders so.
     # An erased test order has no address either, but a refund can still restock its copies.
     has_left = record.is_sent or (record.bill is None and not record.delivery and not record.is_erased)
-    is_ended = record.refund is not None or (record.bill is not None and record.bill.closing is not None)
+    is_ended = record.refund is not None or record.payment.is_cancelled
     waiting = Counter[str]() if has_left or is_ended else ordered_copies(record)
     for refund in record.bill.refunds if record.bill else ():
         waiting -= Counter(refund.copies)

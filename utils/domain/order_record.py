@@ -14,6 +14,17 @@ from utils.domain.entries import Entry
 from utils.domain.mail import Mail
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import PaymentMethod, PricedItem, QueuedOrder, Reason
+from utils.domain.order_states import (
+    TRANSITIONS,
+    UNSENT,
+    FulfilmentState,
+    Hold,
+    HoldReason,
+    PaymentState,
+    States,
+    Transition,
+)
+from utils.domain.released.predicates import ReleasedPredicates
 from utils.domain.withdrawal import Withdrawal
 
 
@@ -67,13 +78,15 @@ class Ready(msgspec.Struct, frozen=True):
     at_ms: int
 
 
-class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
+class OrderRecord(msgspec.Struct, ReleasedPredicates, frozen=True, omit_defaults=True):
     """The queue's record of an order.
 
     An order is completed exactly once. After that, it can be refunded or shipped, and its personal data can be erased.
     `position` is the log index at which the order arrived, and `ended_index` is the index at which it was completed, or
     0 until then. An order that failed verification is never enqueued, so its `order` is None and the two indexes are
     equal.
+
+    The record stores facts. `states` derives the named states of order_states.py from them.
     """
 
     order_id: str
@@ -159,6 +172,7 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def is_sent(self) -> bool:
+        """Whether the books have left the shop, even if they have come back since."""
         return self.packing_list != ""
 
     @property
@@ -171,57 +185,67 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
         return self.sent.tracking_url if self.sent is not None and self.is_sent else ""
 
     @property
-    def is_sold(self) -> bool:
-        """Whether the customer has paid for books, and has not got everything back. Test orders are not sales."""
+    def states(self) -> States:
+        return States(self.payment, self.fulfilment, self.bill.dispute if self.bill else None)
+
+    def allows(self, transition: Transition) -> bool:
+        """Whether the table has this transition from the order's states. Some also need the record's address."""
+        row, states = TRANSITIONS[transition], self.states
+        return row.starts_from(states) and (self.delivery != b"" or not row.needs_address)
+
+    @property
+    def payment(self) -> PaymentState:
         if (bill := self.bill) is None:
-            return self.state is OrderState.APPROVED and self.refund is None and not self.is_test
-        has_money = bill.cancelled_cents < bill.price_cents or not bill.price_cents
-        return bill.is_paid and bool(self.items_left) and has_money
+            if self.state is not OrderState.APPROVED:
+                return PaymentState.PENDING if self.state is OrderState.PENDING else PaymentState.REJECTED
+            return PaymentState.REFUNDED if self.refund else PaymentState.TEST if self.is_test else PaymentState.PAID
+        if bill.is_paid:
+            has_money = bill.cancelled_cents < bill.price_cents or not bill.price_cents
+            return PaymentState.PAID if has_money and self.items_left else PaymentState.REFUNDED
+        if bill.closing:
+            return PaymentState.CANCELLED if bill.restocked else PaymentState.CANCELLING
+        return PaymentState.DUE
 
     @property
-    def is_to_be_sent(self) -> bool:
-        """Whether the order awaits shipping: it is sold, not yet shipped, not held, and has an address."""
-        return self.is_sold and self._can_be_packed
-
-    @property
-    def is_to_be_packed(self) -> bool:
-        """Whether the order needs its packing slip. An order that is paid on collection is packed before it is paid."""
-        return self._is_wanted and self._can_be_packed and self.ready is None
-
-    @property
-    def is_ready(self) -> bool:
-        """Whether the packed books wait for the customer in the shop."""
-        is_due = self.bill is not None and self.bill.state is BillState.DUE
-        return self.ready is not None and not self.is_sent and (self.is_sold or is_due)
-
-    @property
-    def can_be_collected(self) -> bool:
-        """Whether the customer is invited to collect the books. They stay packed while a withdrawal holds them."""
-        return self.is_ready and not self.is_withdrawn
-
-    @property
-    def is_collected(self) -> bool:
-        return self.sent is not None and self.is_sent and self.sent.is_collected
-
-    @property
-    def _is_wanted(self) -> bool:
+    def fulfilment(self) -> FulfilmentState:
+        payment = self.payment
+        if self.sent is not None and self.is_sent:
+            if payment.is_cancelled:
+                return FulfilmentState.RETURNED
+            return FulfilmentState.COLLECTED if self.sent.is_collected else FulfilmentState.SHIPPED
+        # Early releases stored no address, and had neither bills nor collections. A response may omit the address.
+        if not payment.is_standing or self.is_erased or not (self.delivery or self.bill or self.ready):
+            return FulfilmentState.NONE
+        if self.holds:
+            return FulfilmentState.HELD
+        if self.ready:
+            return FulfilmentState.READY
         pays_later = self.order is not None and self.order.instrument.method is PaymentMethod.ON_COLLECTION
-        return self.is_sold or (pays_later and self.bill is not None and self.bill.state is BillState.DUE)
+        return FulfilmentState.TO_PACK if payment is PaymentState.PAID or pays_later else FulfilmentState.WAITING
 
     @property
-    def _can_be_packed(self) -> bool:
-        is_held = self.is_withdrawn or (self.bill is not None and bool(self.bill.open_notices))
-        return not is_held and not self.is_sent and self.delivery != b""
+    def holds(self) -> list[Hold]:
+        """The reasons for the state HELD, the most urgent first. They hold only an order that is in the shop."""
+        holds = []
+        if self.is_withdrawn:
+            holds.append(Hold(HoldReason.WITHDRAWAL, "the customer has withdrawn from the order"))
+        for notice in self.bill.open_notices if self.bill else ():
+            reason = HoldReason.REVIEW if notice.key == REVIEW else HoldReason.NOTICE
+            holds.append(Hold(reason, notice.text))
+        return holds
+
+    def has_hold(self, reason: HoldReason) -> bool:
+        return any(hold.reason is reason for hold in self.holds)
 
     @property
     def open_withdrawals(self) -> tuple[Withdrawal, ...]:
         """The withdrawals that wait for the owner. None does while the order is cancelled or wholly refunded."""
         unclosed = tuple(one for one in self.withdrawals if not one.closed_at_ms)
-        return unclosed if unclosed and (self.is_sold or self._is_unpaid) else ()
+        return unclosed if unclosed and self.payment.is_standing else ()
 
     @property
     def is_withdrawn(self) -> bool:
-        """Whether a verified withdrawal is open. The order then cannot be packed, shipped or collected."""
+        """Whether a verified withdrawal is open."""
         return any(one.is_verified for one in self.open_withdrawals)
 
     @property
@@ -230,18 +254,15 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
         return self.bill is not None and any(notice.is_about_withdrawal for notice in self.bill.open_notices)
 
     @property
+    def can_be_collected(self) -> bool:
+        """Whether the customer is invited to collect the books. They know of no hold but their own withdrawal."""
+        return self.ready is not None and self.fulfilment in UNSENT and not self.is_withdrawn
+
+    @property
     def can_be_cancelled(self) -> bool:
         """Whether the customer can cancel the order. A wrong amount on a payment page is left to the owner."""
-        return self._is_unpaid and not self.is_sent and not (self.bill and self.bill.url and self.bill.received_cents)
-
-    @property
-    def _is_unpaid(self) -> bool:
-        return self.bill is not None and not self.bill.is_paid and self.bill.closing is None
-
-    @property
-    def is_held_for_review(self) -> bool:
-        """Whether the order waits for the owner's fraud review. An order with a simulated payment is never held."""
-        return self.bill is not None and any(notice.key == REVIEW for notice in self.bill.open_notices)
+        is_wrong_amount = self.bill is not None and bool(self.bill.url and self.bill.received_cents)
+        return self.allows(Transition.CANCEL) and not self.is_sent and not is_wrong_amount
 
     @property
     def needs_personal_data(self) -> bool:
@@ -255,7 +276,9 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
         # A dispute that is still open can be won, and the refund is then owed.
         if self.bill is not None and self.bill.unreturned_cents and self.bill.dispute is not DisputeState.LOST:
             return True
-        return self.state is OrderState.PENDING or (self.is_sold and not self.is_sent and self.delivery != b"")
+        payment, fulfilment, _ = self.states
+        is_to_leave = payment is PaymentState.PAID and fulfilment in UNSENT and self.delivery != b""
+        return payment is PaymentState.PENDING or is_to_leave
 
 
 class OrderResult(msgspec.Struct, frozen=True):

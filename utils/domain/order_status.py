@@ -4,9 +4,10 @@ import enum
 from collections.abc import Iterator
 from typing import Literal, NamedTuple
 
-from utils.domain.bill import REVIEW, Bill, BillState
+from utils.domain.bill import Bill
 from utils.domain.mail import MailState
 from utils.domain.order_record import OrderRecord
+from utils.domain.order_states import WITH_CUSTOMER, FulfilmentState, HoldReason, PaymentState, Transition
 from utils.domain.outbox import undelivered
 
 Status = Literal["pending", "approved", "rejected", "unpaid", "lapsed"]
@@ -14,7 +15,7 @@ Status = Literal["pending", "approved", "rejected", "unpaid", "lapsed"]
 
 class Problem(enum.Enum):
     HELD = enum.auto()
-    # A closed bill has a notice, but no parcel to hold.
+    # The order has a notice, but no parcel to hold.
     NOTICE = enum.auto()
     REFUND_OWED = enum.auto()
     REFUND_SUSPENDED = enum.auto()
@@ -31,6 +32,10 @@ class Problem(enum.Enum):
     WITHDRAWN = enum.auto()
     RETURN_AWAITED = enum.auto()
     WITHDRAWAL_UNVERIFIED = enum.auto()
+    # All copies of a withdrawn order are refunded, but not all money. The law includes the delivery in the refund.
+    WITHDRAWAL_UNREFUNDED = enum.auto()
+    # A refund was reversed after the customer's data had been erased.
+    NO_ADDRESS = enum.auto()
 
 
 class Finding(NamedTuple):
@@ -42,32 +47,33 @@ class Finding(NamedTuple):
 
 def status_of(record: OrderRecord) -> str:
     """Returns a `Status`. To the owner, "approved" means sold, so a billed order is approved only once it is paid."""
-    if record.bill is None or record.bill.is_paid:
-        return record.state.value
-    return "lapsed" if record.bill.closing else "unpaid"
+    payment = record.payment
+    return "unpaid" if payment is PaymentState.DUE else "lapsed" if payment.is_cancelled else record.state.value
 
 
 def is_due_before(record: OrderRecord, unix_ms: int) -> bool:
-    return record.bill is not None and status_of(record) == "unpaid" and record.bill.due_at_ms < unix_ms
+    return record.bill is not None and record.payment is PaymentState.DUE and record.bill.due_at_ms < unix_ms
 
 
 def findings(record: OrderRecord) -> Iterator[Finding]:
     """Yields what the owner has to deal with."""
-    if record.is_withdrawn:
-        yield Finding(Problem.RETURN_AWAITED if record.is_sent else Problem.WITHDRAWN)
-    elif record.open_withdrawals:
-        yield Finding(Problem.WITHDRAWAL_UNVERIFIED)
+    yield from _hold_findings(record)
     if record.bill is not None:
-        yield from _notice_findings(record, record.bill)
         yield from _money_findings(record, record.bill)
+        yield from _leftover_findings(record, record.bill)
     if failed := undelivered(record):
         yield Finding(Problem.MAIL_UNDELIVERABLE, detail=", ".join(mail.kind for mail in failed))
 
 
-def _notice_findings(record: OrderRecord, bill: Bill) -> Iterator[Finding]:
-    for notice in bill.open_notices:
-        if notice.key != REVIEW or needs_review(record):
-            yield Finding(Problem.NOTICE if bill.closing else Problem.HELD, detail=notice.text)
+def _hold_findings(record: OrderRecord) -> Iterator[Finding]:
+    if record.open_withdrawals and not record.is_withdrawn:
+        yield Finding(Problem.WITHDRAWAL_UNVERIFIED)
+    for hold in record.holds:
+        is_held = record.fulfilment is FulfilmentState.HELD
+        if hold.reason is HoldReason.WITHDRAWAL:
+            yield Finding(Problem.RETURN_AWAITED if record.fulfilment in WITH_CUSTOMER else Problem.WITHDRAWN)
+        elif hold.reason is not HoldReason.REVIEW or needs_review(record):
+            yield Finding(Problem.HELD if is_held else Problem.NOTICE, detail=hold.text)
 
 
 def _money_findings(record: OrderRecord, bill: Bill) -> Iterator[Finding]:
@@ -75,17 +81,32 @@ def _money_findings(record: OrderRecord, bill: Bill) -> Iterator[Finding]:
         yield Finding(Problem.REFUND_OWED, bill.owed_cents)
     if bill.suspended_cents:
         yield Finding(Problem.REFUND_SUSPENDED, bill.suspended_cents)
-    if bill.state is BillState.DUE and bill.received_cents:
-        yield Finding(Problem.WRONG_AMOUNT, bill.received_cents)
-    if bill.state is BillState.DUE and record.is_sent and bill.difference_cents < 0:
-        yield Finding(Problem.SENT_UNPAID, -bill.difference_cents)
-    if bill.is_paid and bill.difference_cents > 0:
+    if record.payment is PaymentState.DUE:
+        if bill.received_cents:
+            yield Finding(Problem.WRONG_AMOUNT, bill.received_cents)
+        if record.fulfilment in WITH_CUSTOMER and bill.difference_cents < 0:
+            yield Finding(Problem.SENT_UNPAID, -bill.difference_cents)
+    elif bill.difference_cents > 0:
         yield Finding(Problem.SURPLUS, bill.difference_cents)
-    elif bill.is_paid and not (record.is_sent or record.is_sold or bill.is_disputed):
-        if bill.refundable_cents:
-            yield Finding(Problem.MONEY_LEFT, bill.refundable_cents)
-        elif record.items_left:
-            yield Finding(Problem.COPIES_LEFT)
+
+
+def _leftover_findings(record: OrderRecord, bill: Bill) -> Iterator[Finding]:
+    payment, fulfilment, _ = record.states
+    if payment is PaymentState.PAID and fulfilment is FulfilmentState.NONE:
+        yield Finding(Problem.NO_ADDRESS)
+    if payment is not PaymentState.REFUNDED or bill.difference_cents > 0 or bill.is_disputed:
+        return
+    if fulfilment in WITH_CUSTOMER:
+        if bill.refundable_cents and any(one.is_verified and not one.closed_at_ms for one in record.withdrawals):
+            yield Finding(Problem.WITHDRAWAL_UNREFUNDED, bill.refundable_cents)
+    elif bill.refundable_cents:
+        yield Finding(Problem.MONEY_LEFT, bill.refundable_cents)
+    elif record.items_left:
+        yield Finding(Problem.COPIES_LEFT)
+
+
+def has_problem(record: OrderRecord, *problems: Problem) -> bool:
+    return any(finding.problem in problems for finding in findings(record))
 
 
 def needs_attention(record: OrderRecord) -> bool:
@@ -97,9 +118,9 @@ def needs_review(record: OrderRecord) -> bool:
     if (order := record.order) is None or not order.review_reasons:
         return False
     if record.bill is None:
-        return record.is_to_be_sent
+        return record.allows(Transition.HAND_OVER)
     # Most orders that are still on the provider's payment page are abandoned, so they are not worth a review yet.
-    return record.is_held_for_review and (record.bill.is_paid or not order.instrument.method.is_hosted)
+    return record.has_hold(HoldReason.REVIEW) and (record.bill.is_paid or not order.instrument.method.is_hosted)
 
 
 def has_waiting_mail(record: OrderRecord) -> bool:

@@ -1,8 +1,9 @@
 """What the messages in an order's outbox mean now. The order may have changed since they were queued."""
 
-from utils.domain.bill import RETURNED, BillRefund, BillState, RefundState
+from utils.domain.bill import RETURNED, BillRefund, RefundState
 from utils.domain.mail import Mail, MailKind, MailState
 from utils.domain.order_record import OrderRecord
+from utils.domain.order_states import FulfilmentState, PaymentState
 from utils.domain.withdrawal import Withdrawal
 
 
@@ -11,14 +12,14 @@ def is_true(record: OrderRecord, mail: Mail) -> bool:
     bill = record.bill
     match mail.kind:
         case MailKind.INSTRUCTIONS:
-            return bill is not None and bill.state is BillState.DUE and bill.difference_cents < 0
+            return bill is not None and record.payment is PaymentState.DUE and bill.difference_cents < 0
         case MailKind.RECEIPT:
             # A reversal can show that the money never arrived.
             return bill is None or (bill.is_paid and not bill.uncollected_cents)
         case MailKind.READY:
             return record.can_be_collected
         case MailKind.SHIPPED:
-            return record.is_sent and not record.is_collected and bool(record.items_left)
+            return record.fulfilment is FulfilmentState.SHIPPED and bool(record.items_left)
         case MailKind.REFUNDED if bill is not None:
             if (refund := refund_of(record, mail)) is None:
                 return False

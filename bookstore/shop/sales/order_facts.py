@@ -24,6 +24,8 @@ _SENTENCES: Final = {
     Problem.WITHDRAWN: "held: the customer has withdrawn from the order",
     Problem.RETURN_AWAITED: "the customer has withdrawn from the order, and will return the books",
     Problem.WITHDRAWAL_UNVERIFIED: "an unverified withdrawal names this order, so ask the customer about it",
+    Problem.WITHDRAWAL_UNREFUNDED: "the customer has withdrawn, but {amount} is not refunded: {refund} refunds it",
+    Problem.NO_ADDRESS: "the order is paid, but its address is erased: {refund} ends it",
 }
 _LAST_DAY: Final = date(9000, 1, 1)
 
