@@ -18,10 +18,14 @@ def levels_of(books: Collection[ShopBook]) -> dict[str, levels.Level] | None:
         return None
 
 
+def claims_on(book: ShopBook) -> str:
+    return levels.claims(shop(), book, timeout_s=WAIT_S)
+
+
 def stock_text(book: ShopBook) -> str:
     """Returns one or two sentences."""
     if (found := levels_of([book])) is None:
         return f"{book.copies:,} in stock. The copies that orders hold cannot be shown now."
     if (level := found[book.key]).committed or level.missing:
-        return f"{level}. {levels.claims(shop(), book, timeout_s=WAIT_S)}".rstrip()
+        return f"{level}. {claims_on(book)}".rstrip()
     return f"{book.copies:,} in stock."

@@ -12,7 +12,7 @@ from flask.typing import ResponseReturnValue
 from bookstore.back_office import forms
 from bookstore.back_office.context import operator, record, shop
 from bookstore.back_office.display import count
-from bookstore.back_office.stock_display import stock_text
+from bookstore.back_office.stock_display import claims_on, stock_text
 from bookstore.back_office.till import current_till
 from bookstore.shop import storage
 from bookstore.shop.books import browsing, levels, stock, stocktake
@@ -80,7 +80,12 @@ def _shown_in(mode: str, code: str) -> dict[str, object]:
     if mode == "sell":
         till = current_till()
         paying = owner_orders.price_lines(shop(), till.payment.copies if till.payment else {})
-        return {"till": till, "lines": owner_orders.price_lines(shop(), till.basket), "paying": paying}
+        return {
+            "till": till,
+            "lines": owner_orders.price_lines(shop(), till.basket),
+            "paying": paying,
+            "claims_on": claims_on,
+        }
     if mode == "return":
         sales = counter.find_sales(shop(), code) if code else []
         return {"sales": sales, "tender_of": counter.tender_of, "method_label": accounts.method_label}

@@ -12,10 +12,13 @@ from bookstore.back_office import forms
 from bookstore.back_office.context import office, operator, record, settings, shop
 from bookstore.back_office.display import count, money
 from bookstore.back_office.pages.counter import blueprint, index
+from bookstore.back_office.stock_display import stock_text
 from bookstore.back_office.till import LastSale, Payment, current_till
+from bookstore.shop.books import browsing, levels, stock
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError
 from bookstore.shop.sales import accounts, counter, owner_orders, reports
 from utils.domain import spelling
+from utils.domain.copies import MovementKind
 from utils.domain.entries import EntryKind
 from utils.domain.ledger import entries_of, is_simulated
 from utils.domain.money import AMOUNT_CENTS_MAX
@@ -40,6 +43,23 @@ def change_basket() -> ResponseReturnValue:
         forms.show_error(error)
         return index()
     return redirect(url_for(".index"), 303)
+
+
+@blueprint.post("/found")
+@forms.once_for_each("book")
+def count_in() -> ResponseReturnValue:
+    """Adds a basket's copies that the stock does not know of, if the stock is still as the page showed it."""
+    book = browsing.book_with_id(shop(), forms.text("book"))
+    copies, level = forms.whole_number("copies", 1, QUANTITY_MAX), levels.exact_levels(shop(), [book])[book.key]
+    if forms.text("level") != str(level) or current_till().basket.get(book.book_id) != level.available + copies:
+        changed = f"the stock or the basket had changed, so this button did nothing. “{book.title}”: {stock_text(book)}"
+        forms.show_error(RefusedError(changed))
+        return index()
+    book = stock.adjust_stock(
+        shop(), book, copies, request_id=forms.form_token(), kind=MovementKind.COUNT, operator=operator()
+    ).book
+    message = f"Counted in {count(copies, 'copy', 'copies')} of “{book.title}” at the counter. {stock_text(book)}"
+    return forms.done(message, url_for(".index"), link=url_for("books.show", book_id=book.book_id))
 
 
 @blueprint.post("/payment")

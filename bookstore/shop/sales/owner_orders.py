@@ -7,7 +7,7 @@
 |---|---|---|
 | a record | The order is approved. | |
 | UnavailableError | The outcome is unknown. | Repeat the call unchanged. |
-| RejectedError | The order was rejected, usually because a copy is gone. | Use a new key. |
+| RejectedError | The order was rejected, usually because another order took a copy first. | Use a new key. |
 | KeyUsedError | An earlier call placed another order with this key. | Show that order. |
 | InvalidInputError, another RefusedError | This call ordered nothing. | Keep the key. |
 """
@@ -20,6 +20,7 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from bookstore.shop import storage
 from bookstore.shop.books import catalogue_cache
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, ShopError, UnavailableError
@@ -71,6 +72,11 @@ class Line(NamedTuple):
     @property
     def cents(self) -> int:
         return self.item.quantity * self.item.unit_price_cents
+
+    @property
+    def lacking(self) -> int:
+        """The copies beyond those that are available."""
+        return max(0, self.item.quantity - self.book.copies)
 
 
 def price_lines(shop: Shop, copies: Mapping[str, int]) -> list[Line]:
@@ -169,7 +175,15 @@ def _items(shop: Shop, copies: Mapping[str, int], settings: ShopSettings) -> tup
     for book, _ in lines:
         if objection := book.why_not_restorable(settings.currency):
             raise RefusedError(objection)
+    # Two-phase commit has the last word. This check only spares the shop an order that is certain to be rejected.
+    if short := [_too_few(line) for line in lines if line.lacking]:
+        raise storage.TooFewCopiesError(" ".join(short))
     return tuple(line.item for line in lines)
+
+
+def _too_few(line: Line) -> str:
+    title, left = line.item.display_title, line.book.copies
+    return f"Only {left} of {line.item.quantity} copies of “{title}” are left." if left else f"“{title}” is sold out."
 
 
 def _order(

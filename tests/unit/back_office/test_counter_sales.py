@@ -13,12 +13,13 @@ from bookstore.shop.books import catalogue
 from bookstore.shop.errors import InvalidInputError
 from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.back_office.test_counter_page import copies, scan, sell
-from tests.unit.back_office.test_owner_orders import LIVE
+from tests.unit.back_office.test_owner_orders import LIVE, website_sells_first
+from tests.unit.bookstore.local_database import lose_response
 from tests.unit.bookstore.local_executors import LocalExecutors
 from tests.unit.bookstore.test_books import HOBBIT, add
 from tests.unit.bookstore.test_settings_import import store
 from utils.catalogue.details import own_book_id
-from utils.domain.order import ITEMS_MAX, Tender
+from utils.domain.order import ITEMS_MAX, PricedItem, Tender
 from utils.domain.order_number import order_number
 from utils.domain.settings import ShopSettings
 from utils.rpc.errors import Unavailable
@@ -86,10 +87,38 @@ def test_a_cash_sale_shows_the_change_and_links_its_receipt(office: LocalOffice)
 
 def test_a_copy_that_the_website_took_keeps_the_basket(office: LocalOffice) -> None:
     basket = scan(office, copies="5")
-    office.database.sell("Kelp")
-    page = office.submit(basket, "Cash")
+    with website_sells_first(office):
+        page = office.submit(basket, "Cash")
     assert "Nothing was sold, and the books are in the basket. Only 4 of 5 copies of “Kelp” are left." in page.text
     assert "Sold 4 copies" in office.submit(office.submit(page, "−1 Kelp"), "Cash").text
+
+
+def test_a_copy_that_the_stock_does_not_know_is_counted_in_once_and_sold(
+    office: LocalOffice, executors: LocalExecutors, kelp: str
+) -> None:
+    catalogue.change_stock(office.shop, "Kelp", -5)
+    page = sell(office)
+    assert "Nothing was sold, and the books are in the basket. “Kelp” is sold out." in page.text
+    office.database.faults = [lose_response]
+    failed = office.submit(page, "Count in 1 copy of Kelp")
+    assert "Sold 1 copy" in office.submit(office.submit(failed, "Try again"), "Cash").text
+    assert (copies(office), len(executors.records)) == (0, 1)
+    assert "Count +1" in office.get(f"/office/books/{kelp}").text
+
+
+def test_a_copy_is_counted_in_only_after_the_orders_that_hold_one_were_named(office: LocalOffice, kelp: str) -> None:
+    page = scan(office, copies="6")
+    office.database.sell("Kelp")
+    number = office.queue.order(items=(PricedItem("Kelp", 1, 2_500),))
+    catalogue.change_stock(office.shop, "Kelp", 1)
+    page = office.submit(page, "Count in 1 copy of Kelp")
+    assert "this button did nothing" in page.text
+    assert f"Copies are committed to order {number}. Do not sell those." in page.text
+    assert "7 on hand = 6 available + 1 committed" in office.submit(page, "Count in 1 copy of Kelp").text
+    office.submit(office.get(f"/office/books/{kelp}"), "Save", copies="0")
+    text = office.get(COUNTER).text
+    assert f"order {number} cannot be filled. A copy that turns up goes to the waiting orders first." in text
+    assert "Count in" not in text
 
 
 @pytest.mark.parametrize("price", ["9.00", "15.00"])

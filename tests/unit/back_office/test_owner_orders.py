@@ -1,6 +1,8 @@
 """Tests the orders that the owner enters, without their pages."""
 
+from contextlib import AbstractContextManager
 from typing import Any
+from unittest import mock
 
 import pytest
 
@@ -23,6 +25,17 @@ LIVE = ShopSettings(prepayment=Prepayment("Ada", account="123"), tax=Tax("25", {
 
 def sell(office: LocalOffice, copies: dict[str, int], **options: Any) -> OrderRecord:
     return owner_orders.sell_at_counter(office.shop, copies, Tender.CASH, **{"key": "1", "operator": "Ada", **options})
+
+
+def website_sells_first(office: LocalOffice) -> AbstractContextManager[object]:
+    """Takes a copy after the owner's order has been checked, and before it reaches the queue."""
+    enter = owner_orders._enter
+
+    def enter_too_late(*arguments: Any) -> OrderRecord:
+        office.database.sell("Kelp")
+        return enter(*arguments)
+
+    return mock.patch.object(owner_orders, "_enter", enter_too_late)
 
 
 def test_a_sale_is_paid_collected_and_taxed_at_the_standard_rate(office: LocalOffice) -> None:

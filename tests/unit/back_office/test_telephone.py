@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from tests.unit.back_office.local_office import LocalOffice, Page
-from tests.unit.back_office.test_owner_orders import LIVE
+from tests.unit.back_office.test_owner_orders import LIVE, website_sells_first
 from tests.unit.bookstore.local_executors import LocalExecutors
 from tests.unit.bookstore.test_books import HOBBIT, add
 from tests.unit.bookstore.test_settings_import import store
@@ -76,7 +76,10 @@ def test_a_country_must_be_served_and_a_book_ordered(office: LocalOffice, form: 
 
 def test_a_rejected_order_can_be_corrected(office: LocalOffice, form: Page) -> None:
     field = f"copies-{form.value('book')}"
-    page = office.submit(office.submit(form, "Show total", **ADA, **{field: "6"}), "Place order")
-    assert "Nothing was ordered. Only 5 of 6 copies" in page.text
-    page = office.submit(office.submit(page, "Show total", **{field: "5"}), "Place order")
+    assert "Only 5 of 6 copies" in office.submit(form, "Show total", **ADA, **{field: "6"}).text
+    page = office.submit(form, "Show total", **ADA, **{field: "5"})
+    with website_sells_first(office):
+        page = office.submit(page, "Place order")
+    assert "Nothing was ordered. Only 4 of 5 copies" in page.text
+    page = office.submit(office.submit(page, "Show total", **{field: "4"}), "Place order")
     assert "Entered telephone order" in page.text
