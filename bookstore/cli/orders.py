@@ -64,6 +64,7 @@ from bookstore.shop.sales import order_history, orders
 from bookstore.shop.sales.order_search import could_be_contact
 from bookstore.shop.sales.orders import OrderOutcome
 from utils.config import ConfigError, from_environment, variable
+from utils.domain.order_number import order_number
 
 _RESUME = " Repeat the command to resume."
 _REPEAT = " The change may have been made: it is safe to repeat the command."
@@ -121,7 +122,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     if not (database or arguments.nodes):
         database = addressed_nodes(data_directory, arguments, "db_node")
     if arguments.action == "unsend" and not (arguments.order_id or arguments.packing_list):
-        sys.exit("Give order ids or a --packing-list: `orders list --sent` shows the shipped orders.")
+        sys.exit("Give order numbers or a --packing-list: `orders list --sent` shows the shipped orders.")
     try:
         with Shop(queue_nodes=nodes, database_nodes=database, customers=_customers(data_directory, arguments)) as shop:
             _resolve_numbers(shop, arguments)
@@ -186,7 +187,8 @@ def _act(shop: Shop, slips_folder: Path, arguments: argparse.Namespace) -> None:
             if not packing.mark_not_shipped(shop, ids, packing_list=name, operator=operator, on_progress=_show_unsent):
                 print("No shipped order is on this packing list.")
         case "erase" if arguments.contact is None:
-            _show_erased(OrderOutcome(privacy.erase_order(shop, arguments.order_id).order_id))
+            record = privacy.erase_order(shop, arguments.order_id)
+            _show_erased(OrderOutcome(record.order_id, number=order_number(record.position)))
             packing.delete_slips(slips_folder)
         case "erase":
             _erase_customer(shop, arguments.contact, slips_folder)
@@ -209,7 +211,7 @@ def _show_packing(result: packing.PackingResult, if_empty: str) -> None:
 def _show_unsent(outcome: OrderOutcome) -> None:
     state = "marked as not shipped" if outcome.packing_list is None else f"now on packing list {outcome.packing_list}"
     prefix = f"“{outcome.order_id}” is invalid: " if isinstance(outcome.error, InvalidInputError) else ""
-    print(f"{prefix}{outcome.error}" if outcome.error else f"Order {outcome.order_id} is {state}.")
+    print(f"{prefix}{outcome.error}" if outcome.error else f"Order {outcome.number} is {state}.")
 
 
 def _erase_customer(shop: Shop, contact: str, slips_folder: Path) -> None:
@@ -225,7 +227,7 @@ def _erase_customer(shop: Shop, contact: str, slips_folder: Path) -> None:
 
 
 def _show_erased(outcome: OrderOutcome) -> None:
-    print(f"{outcome.error}, and repeat this command." if outcome.error else f"order {outcome.order_id}: erased")
+    print(f"{outcome.error}, and repeat this command." if outcome.error else f"order {outcome.number}: erased")
 
 
 def _show_history(data_directory: Path, arguments: argparse.Namespace) -> None:

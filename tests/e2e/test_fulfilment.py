@@ -65,7 +65,7 @@ def test_an_order_is_packed_sent_and_its_customer_erased(
     assert exported["sent"]
     eventually(lambda: row(system, order_id)[0] != b"", "the order is recorded")
     assert b"Hopper" not in row(system, order_id)[0]
-    assert f"order {order_id}: erased" in run(system, "erase", f" {GRACE['contact'].upper()}")
+    assert f"order {exported['number']}: erased" in run(system, "erase", f" {GRACE['contact'].upper()}")
     assert not page.exists()
     eventually(lambda: row(system, order_id)[:2] == (b"", ""), "the customer is erased from PostgreSQL")
     assert row(system, order_id)[2] > 0

@@ -84,33 +84,40 @@ def pack(
         waiting = {record.order_id: record for record in orders_to_pack(shop)}
         blocked, unfillable = _blocked_orders(shop), unfillable_orders(shop, waiting.values())
         skipped = sorted(set(only or ()) - waiting.keys())
-        notes += [f"Order {order_id} is {blocked.get(order_id, 'not waiting to be shipped')}." for order_id in skipped]
+        notes += [f"Order {_number(shop, it)} is {blocked.get(it, 'not waiting to be shipped')}." for it in skipped]
         for cause, count in Counter(blocked.values() if only is None else ()).items():
             notes.append(f"{count} {'order is' if count == 1 else 'orders are'} {cause}.")
         for order_id, record in waiting.items():
             if only is not None and order_id not in only:
                 continue
+            number = order_number(record.position)
             if customers.delivery(record) is None:
-                notes.append(f"Order {order_id} was not packed: {WRONG_KEY}.")
+                notes.append(f"Order {number} was not packed: {WRONG_KEY}.")
                 continue
             if order_id in unfillable:
-                notes.append(f"Order {order_id} was not packed: {MISSING}.")
+                notes.append(f"Order {number} was not packed: {MISSING}.")
                 continue
             try:
                 if mark_packed(shop, record, operator=operator, packing_list=name).is_ready:
-                    notes.append(f"Order {order_number(record.position)} is marked as ready for collection.")
+                    notes.append(f"Order {number} is marked as ready for collection.")
             except RefusedError as error:
                 # The order was refunded or held after we fetched the unshipped orders.
                 notes.append(str(error))
             if warning := sandbox_warning(record):
-                notes.append(f"Order {order_id} was {warning}.")
+                notes.append(f"Order {number} was {warning}.")
             if record.open_withdrawals:
-                number = order_number(record.position)
                 notes.append(f"Order {number} has an unverified withdrawal. Ask the customer before it leaves.")
         result = reprint(shop, folder, name, settings)
         result = PackingResult(name, result.page, [*notes, *result.notes])
         deliver(result)
     return result
+
+
+def _number(shop: Shop, order_id: str) -> str:
+    try:
+        return order_number(get_order(shop, order_id).position)
+    except (InvalidInputError, NotFoundError):
+        return order_id
 
 
 def orders_to_pack(shop: Shop) -> Iterator[OrderRecord]:
@@ -198,7 +205,7 @@ def mark_not_shipped(
         expected = "" if order_id in order_ids else packing_list
         try:
             record = _unpack(shop, get_order(shop, order_id), operator, expected)
-            outcomes.append(OrderOutcome(order_id, None, record.packing_list or None))
+            outcomes.append(OrderOutcome(order_id, None, record.packing_list or None, order_number(record.position)))
         except (InvalidInputError, NotFoundError, RefusedError) as error:
             outcomes.append(OrderOutcome(order_id, error))
         on_progress(outcomes[-1])
@@ -225,7 +232,7 @@ def delete_slips(folder: Path, *, older_than_s: float = 0) -> None:
 
 
 def _save(folder: Path, packing_list: str, slips: Printout) -> PackingResult:
-    notes = [f"Order {record.order_id} has no slip: {cause}." for record, cause in slips.without_slip]
+    notes = [f"Order {order_number(it.position)} has no slip: {cause}." for it, cause in slips.without_slip]
     if not slips.records:
         return PackingResult(packing_list, None, notes)
     page = folder / f"{packing_list or 'slips'}.html"

@@ -11,6 +11,7 @@ from bookstore.shop.fulfilment.packing import delete_slips
 from bookstore.shop.sales.orders import OrderFilter, OrderOutcome, get_order, list_orders
 from utils.domain import spelling
 from utils.domain.bill import BillState, DisputeState
+from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.pb.fulfilment_pb2 import ErasePersonalDataRequest
 from utils.verification.phones import phone_of
@@ -44,7 +45,7 @@ def erase_customer(
     for record in records:
         try:
             erase_order(shop, record.order_id)
-            outcomes.append(OrderOutcome(record.order_id))
+            outcomes.append(OrderOutcome(record.order_id, number=order_number(record.position)))
         except RefusedError as error:
             outcomes.append(OrderOutcome(record.order_id, error))
         on_progress(outcomes[-1])
@@ -79,17 +80,17 @@ def _require_one_customer(customers: CustomerData, records: list[OrderRecord], c
 
 def _explained(record: OrderRecord, error: RefusedError) -> RefusedError:
     cause, advice = str(error), "Ship or refund it"
-    bill = record.bill
+    bill, number = record.bill, order_number(record.position)
     if record.open_withdrawals:
-        cause, advice = f"order {record.order_id} has an open withdrawal", "Refund it, or run `orders close-withdrawal`"
+        cause, advice = f"order {number} has an open withdrawal", "Refund it, or run `orders close-withdrawal`"
     elif bill is not None and bill.state in _OPEN_BILLS:
         state, advice = _OPEN_BILLS[bill.state]
-        cause = f"order {record.order_id} {state}"
+        cause = f"order {number} {state}"
     elif bill is not None and bill.difference_cents > 0:
-        cause, advice = f"order {record.order_id} has received too much", "Repay or keep the difference"
+        cause, advice = f"order {number} has received too much", "Repay or keep the difference"
     elif record.is_ready:
-        cause, advice = f"order {record.order_id} waits for collection", "Mark it as collected, or refund it"
+        cause, advice = f"order {number} waits for collection", "Mark it as collected, or refund it"
     elif bill is not None and bill.unreturned_cents and bill.dispute is DisputeState.OPEN:
-        cause = f"order {record.order_id} has a disputed payment"
+        cause = f"order {number} has a disputed payment"
         advice = "Wait until the dispute is closed, or run `orders refunded` if the customer already has the money"
     return RefusedError(f"{cause}: nothing was erased. {advice}", code=error.code)

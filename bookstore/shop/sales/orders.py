@@ -83,6 +83,8 @@ class OrderOutcome(msgspec.Struct, frozen=True):
     order_id: str
     error: ShopError | None = None
     packing_list: str | None = None
+    # The order number, which is set unless there is an error.
+    number: str = ""
 
 
 def resolve_order_id(shop: Shop, reference: str) -> str:

@@ -69,7 +69,7 @@ def test_no_payment_is_taken_for_an_order_that_cannot_be_handed_over(office: Loc
 def test_the_shipping_commands_work_for_a_collection(office: LocalOffice) -> None:
     queue, number = office.queue, order(office)
     for _ in range(2):
-        queue.output("unsend", number)
+        assert queue.output("unsend", number) == f"Order {number} is marked as not shipped.\n"
         assert queue.output("pack").startswith(f"Order {number} is marked as ready for collection.")
     assert queue.output("pack") == "There is nothing to pack.\n"
     assert " ready " in queue.output("list")

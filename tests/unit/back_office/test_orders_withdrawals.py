@@ -77,7 +77,7 @@ def test_the_terminal_shows_closes_and_erases_a_withdrawal(office: LocalOffice) 
     assert "from <i>Ada</i>, other@example.com\n    comment: Only <b>Emma</b>.\ufffd[2J" in shown
     assert "the 14 days for a refund end on 2030-0" in shown
     assert [it in queue.output("list", "--withdrawn") for it in (number, other)] == [True, False]
-    assert "has an open withdrawal: nothing was erased" in queue.run("erase", "--order", number)[1]
+    assert f"order {number} has an open withdrawal: nothing was erased" in queue.run("erase", "--order", number)[1]
     assert queue.output("close-withdrawal", number).endswith(f"The withdrawal from order {number} is dealt with.\n")
     assert "has no open withdrawal" in queue.output("close-withdrawal", number)
     press(office, number, "Erase customer")

@@ -1,6 +1,7 @@
 """What the owner sees when handling orders with bills: the `orders` commands against the queue's real servicers."""
 
 import csv
+import re
 from pathlib import Path
 
 import pytest
@@ -202,7 +203,7 @@ def test_pack_skips_unpaid_held_and_test_orders_and_says_why(queue: LocalQueue) 
         "1 order is held by a notice.",
         "There is nothing to pack.",
     ]
-    assert "is waiting for payment" in queue.output("pack", unpaid)
+    assert f"Order {unpaid} is waiting for payment" in queue.output("pack", unpaid)
     assert queue.output("release", held) == f"Released: {DISPUTE.text}\nOrder {held} can be packed.\n"
     queue.output("pack")
     assert [held in slip for slip in slips(queue)] == [True]
@@ -222,7 +223,7 @@ def test_the_labs_orders_are_test_orders_that_are_shown_only_on_request(queue: L
     assert queue.output("export", file, "--lab") == f"Exported 1 orders to {file}\n"
     assert LAB_BOOK.title in file.read_text()
     assert "a test order" in queue.run("ship", lab)[1]
-    assert "has no slip: it is a test order" in queue.output("slips", lab)
+    assert f"Order {lab} has no slip: it is a test order" in queue.output("slips", lab)
     queue.output("pack")
     assert [real in slip for slip in slips(queue)] == [True]
     assert not queue.record(lab).is_sent
@@ -337,7 +338,7 @@ def test_erasure_says_how_to_close_each_open_bill(queue: LocalQueue) -> None:
     assert error == "Orders that still have the customer's data: 2"
     assert "is unpaid: nothing was erased. Cancel it" in first
     assert "has a refund that is owed: nothing was erased. Return the money" in second
-    assert third.endswith(": erased")
+    assert re.fullmatch(r"order \d+-\d+: erased", third)
     assert queue.record(unpaid).delivery
 
 
