@@ -7,17 +7,17 @@ from zoneinfo import ZoneInfo
 
 from babel import Locale
 from babel.dates import format_date
-from flask import Flask, current_app, request, url_for
+from flask import Flask, current_app, g, request, url_for
 
 from bookstore.back_office import forms
 from bookstore.back_office.context import config, display_settings
 from bookstore.back_office.stock_display import levels_of
+from bookstore.shop import owner_money
 from bookstore.shop.books.browsing import is_one_off
 from utils.catalogue.attributes import ATTRIBUTES, PER_COPY_FIELDS, TEXT_FIELDS
 from utils.domain.delivery import is_tracking_url
 from utils.domain.money import format_cents
 from utils.domain.order_number import order_number
-from utils.i18n.money_text import display_amount
 
 # Each entry of the menu has a label, and the blueprints that belong to it. It links to the first one's index.
 _MENU: Final = {
@@ -32,8 +32,10 @@ _MENU: Final = {
 
 
 def install(app: Flask) -> None:
+    app.before_request(_select_locale)
+    app.teardown_request(_reset_locale)
     app.jinja_env.trim_blocks = app.jinja_env.lstrip_blocks = True
-    for function in (money, plain_amount, day, moment, count, order_number):
+    for function in (money, plain_amount, day, moment, count, order_number, owner_money.with_amounts):
         app.add_template_filter(function)
     for helper in (forms.open_form, forms.close_form, forms.typed, forms.is_ticked, forms.field_error, levels_of):
         app.add_template_global(helper)
@@ -44,10 +46,18 @@ def install(app: Flask) -> None:
     app.jinja_env.globals["ui"] = app.jinja_env.get_template("macros.html").module
 
 
+def _select_locale() -> None:
+    g.locale_token = owner_money.locale.set(lambda: display_settings().locale)
+
+
+def _reset_locale(_: BaseException | None) -> None:
+    if token := g.pop("locale_token", None):
+        owner_money.locale.reset(token)
+
+
 def money(amount_cents: int, currency: str = "") -> str:
     """Returns "£12.50". The currency defaults to the shop's."""
-    settings = display_settings()
-    return display_amount(amount_cents, currency or settings.currency, settings.locale)
+    return owner_money.amount(amount_cents, currency or display_settings().currency)
 
 
 def plain_amount(amount_cents: int, currency: str = "") -> str:

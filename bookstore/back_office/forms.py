@@ -25,6 +25,7 @@ from flask import abort, current_app, flash, g, redirect, request
 from werkzeug import Response
 
 from bookstore.back_office.context import office, record
+from bookstore.shop import owner_money
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, ShopError, UnavailableError
 
 UNAVAILABLE: Final = "A part of the shop is not responding."
@@ -76,7 +77,8 @@ def error_text(error: ShopError) -> str:
     if isinstance(error, UnavailableError) and error.code:
         # The message comes from a service, and describes nodes and leaders.
         return _UNCERTAIN if request.method == "POST" else UNAVAILABLE
-    text = str(error)
+    # The library's own messages can quote what was typed, which must stay as it is.
+    text = owner_money.with_amounts(str(error)) if error.code else str(error)
     return text[:1].upper() + text[1:] + ("" if text.endswith((".", "?", "!")) else ".")
 
 

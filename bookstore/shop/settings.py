@@ -16,7 +16,7 @@ import msgspec
 from babel import Locale
 from msgspec.structs import replace
 
-from bookstore.shop import storage
+from bookstore.shop import owner_money, storage
 from bookstore.shop.books import catalogue_cache
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
@@ -28,7 +28,6 @@ from bookstore.shop.shop_book import ShopBook
 from utils.db_client import keys
 from utils.db_client.client import Operation
 from utils.domain.settings import EVERYWHERE, ShopSettings
-from utils.i18n.money_text import display_amount
 from utils.i18n.translation import ENGLISH, LANGUAGES
 from utils.pb.billing_pb2 import SetLiveRequest
 from utils.settings import stored
@@ -65,7 +64,7 @@ class SettingsPreview(msgspec.Struct, frozen=True):
     def price_example(self, verb: str) -> str:
         """Returns, for example, "Dune: €12.50 would become ¥1,250". There must be a book on sale."""
         book = (self.own_books or self.sample_books)[0]
-        old, new = (display_amount(book.price_cents, each.currency) for each in (self.before, self.after))
+        old, new = (owner_money.amount(book.price_cents, each.currency) for each in (self.before, self.after))
         return f"{book.title}: {old} {verb} {new}"
 
 

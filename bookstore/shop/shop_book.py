@@ -7,11 +7,11 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from bookstore.shop import owner_money
 from utils.catalogue.attributes import DETAIL_FIELDS
 from utils.catalogue.details import BookDetails, own_book_id
 from utils.domain.money import CURRENCY_CODE, format_cents
 from utils.domain.order import TITLE_LENGTH_MAX
-from utils.i18n.money_text import display_amount
 
 _KEY_SUFFIX: Final = re.compile(r" \[[0-9a-f]{8}\]$")
 
@@ -82,7 +82,7 @@ class ShopBook(msgspec.Struct, frozen=True, gc=False):
         """Returns "" if the book's price allows it to go back on sale."""
         if self.currency == shop_currency:
             return ""
-        price = display_amount(self.price_cents, self.currency)
+        price = owner_money.amount(self.price_cents, self.currency)
         return f"“{self.title}” still has the price {price}, and needs a price in {shop_currency} to go back on sale"
 
     def describe(self) -> str:

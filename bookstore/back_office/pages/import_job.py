@@ -16,6 +16,7 @@ from typing import Literal
 
 import msgspec
 
+from bookstore.shop import owner_money
 from bookstore.shop.book_lists.counts import Counts
 from bookstore.shop.book_lists.outline import Outline
 from bookstore.shop.book_lists.questions import Answer, Question, still_open
@@ -112,7 +113,10 @@ class ImportJob:
         self.questions = [(question, question.answers(with_counts=needs_meaning)) for question in questions]
 
     def _start(self, work: Callable[[], None]) -> None:
+        locale = owner_money.locale.get()()
+
         def run() -> None:
+            owner_money.locale.set(lambda: locale)
             try:
                 work()
             except ShopError as error:

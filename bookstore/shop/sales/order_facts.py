@@ -5,10 +5,10 @@ from datetime import UTC, date, datetime
 from typing import Final
 from zoneinfo import ZoneInfo
 
+from bookstore.shop import owner_money
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_status import Finding, Problem, findings, is_due_before
-from utils.i18n.money_text import display_amount
 
 _SENTENCES: Final = {
     Problem.HELD: "held: {detail}",
@@ -32,7 +32,7 @@ _LAST_DAY: Final = date(9000, 1, 1)
 
 def money(record: OrderRecord, amount_cents: int) -> str:
     """Returns an amount in the order's currency, such as "£12.50"."""
-    return display_amount(amount_cents, record.currency)
+    return owner_money.amount(amount_cents, record.currency)
 
 
 def is_overdue(record: OrderRecord) -> bool:

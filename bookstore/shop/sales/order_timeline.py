@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from bookstore.shop.owner_money import with_amounts
 from bookstore.shop.sales.accounts import method_label
 from bookstore.shop.sales.order_facts import is_counter_sale, money, sandbox_warning
 from utils.domain.bill import OWED, RETURNED, REVIEW, Bill, BillRefund, Closing, RefundState
@@ -137,10 +138,10 @@ def _bill_events(record: OrderRecord, bill: Bill) -> Iterator[Event]:
     for notice in bill.notices:
         if notice.key != REVIEW:
             if bill.closing:
-                yield _event("The order got a notice.", 0, "", notice.text)
+                yield _event("The order got a notice.", 0, "", with_amounts(notice.text))
             else:
                 released = "The hold was released." * notice.released
-                yield _event("The order was put on hold.", 0, "", notice.text, released)
+                yield _event("The order was put on hold.", 0, "", with_amounts(notice.text), released)
 
 
 def _money_events(record: OrderRecord, bill: Bill) -> list[Event]:

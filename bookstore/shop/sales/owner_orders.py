@@ -20,7 +20,7 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from bookstore.shop import storage
+from bookstore.shop import owner_money, storage
 from bookstore.shop.books import catalogue_cache
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, ShopError, UnavailableError
@@ -45,7 +45,6 @@ from utils.domain.order import (
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.domain.settings import ShopSettings
-from utils.i18n.money_text import display_amount
 from utils.pb.order_queue_pb2 import EnqueueRequest, GetOrderRequest
 from utils.rpc.convert import queued_order_to_proto
 
@@ -220,7 +219,7 @@ def _place(
     except NotFoundError:
         order, delivery = build(order_id)
         if shown_total_cents not in (None, order.amount_cents):
-            total = display_amount(order.amount_cents, order.currency)
+            total = owner_money.amount(order.amount_cents, order.currency)
             raise RefusedError(f"the total has changed to {total}") from None
         request = EnqueueRequest(
             order=queued_order_to_proto(order), delivery=delivery, fingerprint=fingerprint, wait_ms=wait_ms

@@ -7,10 +7,10 @@ from typing import Any
 import msgspec
 import tomlkit
 
+from bookstore.shop import owner_money
 from bookstore.shop.settings_file.logo import to_data_url
 from utils.domain.money import format_cents
 from utils.domain.settings import EVERYWHERE, DeliveryOption, ShopSettings, settings_in
-from utils.i18n.money_text import display_amount
 
 
 class Difference(msgspec.Struct, frozen=True):
@@ -95,9 +95,9 @@ def leaves(table: Mapping[str, object], prefix: str = "") -> Iterator[tuple[str,
 
 def _described(option: DeliveryOption, currency: str) -> str:
     place = "in the shop" if option.collect else f"to {' '.join(option.countries) or 'everywhere else'}"
-    parts = [f"{option.name} {place}", display_amount(option.price_cents, currency)]
+    parts = [f"{option.name} {place}", owner_money.amount(option.price_cents, currency)]
     if option.each_further_book_cents:
-        parts.append(f"{display_amount(option.each_further_book_cents, currency)} for each further book")
+        parts.append(f"{owner_money.amount(option.each_further_book_cents, currency)} for each further book")
     if option.free_from_cents is not None:
-        parts.append(f"free from {display_amount(option.free_from_cents, currency)}")
+        parts.append(f"free from {owner_money.amount(option.free_from_cents, currency)}")
     return ", ".join(filter(None, [*parts, option.time]))

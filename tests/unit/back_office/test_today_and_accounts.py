@@ -71,7 +71,7 @@ def test_today_shows_the_work_of_the_day(office: LocalOffice, monkeypatch: pytes
     assert f"{paid} <b>Emma</b> €27.90" in text
     assert f"{overdue} Emma and 1 more Overdue £27.90" in text
     assert f"{held} This order has a high risk of fraud." in text
-    assert f"{owed} The refund of 27.90 GBP failed. A refund of £27.90 is owed." in text
+    assert f"{owed} The refund of £27.90 failed. A refund of £27.90 is owed." in text
     assert f"Email about 1 order has waited for more than 15 minutes. Check your mail server: {late}." in text
     assert "The last backup is 9 days old." in text
     assert "€27.90 from 1 paid order in the last 30 days" in text
