@@ -74,12 +74,12 @@ def emails(record: OrderRecord) -> list[tuple[str, MailState]]:
 def version(record: OrderRecord) -> str:
     """Returns a text that changes when somebody pays, cancels, refunds, packs, ships, readdresses or withdraws.
 
-    Background work, such as sending email or completing a refund, does not change it.
+    So does a dispute. Background work, such as sending email or completing a refund, does not change it.
     """
     bill = record.bill or Bill()
     money_facts = (bill.received_cents, bill.price_cents, bill.closing, len(bill.refunds), record.refund is not None)
     parcel_facts = (record.packing_list, record.tracking_url, record.delivery, record.ready, len(record.withdrawals))
-    return hashlib.sha256(msgspec.json.encode((money_facts, parcel_facts))).hexdigest()[:16]
+    return hashlib.sha256(msgspec.json.encode((money_facts, parcel_facts, bill.dispute))).hexdigest()[:16]
 
 
 def _events(record: OrderRecord) -> Iterator[Event]:

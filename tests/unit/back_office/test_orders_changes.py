@@ -7,7 +7,7 @@ import pytest
 from order_queue import commands
 from tests.unit.back_office.local_office import LocalOffice, Page
 from utils.domain import bill_events as events
-from utils.domain.bill import BillState, RefundState
+from utils.domain.bill import BillState, DisputeState, RefundState
 from utils.domain.order import Reason
 
 LINK = "https://carrier.example/track?id=1&lang=en"
@@ -136,7 +136,7 @@ def test_a_test_payment_is_refunded_as_a_whole_even_after_going_live(office: Loc
     [
         ({"amount": "3"}, "Choose “Part of the order”"),
         ({"extent": "part"}, "A partial refund needs copies or an amount."),
-        ({"extent": "part", "amount": "30"}, "Order 000-013: only 27.90 GBP of its payment is left"),
+        ({"extent": "part", "amount": "30"}, "Order 000-013: only £27.90 of its payment is left"),
         ({"extent": "part", "copies_1": "3"}, "only 2 × Emma left"),
         ({"extent": "part", "copies_1": "-1"}, "Enter a whole number"),
         ({"reason": " "}, "Enter the reason"),
@@ -199,3 +199,11 @@ def test_a_tracking_link_is_kept_for_an_order_that_was_shipped_meanwhile(office:
         assert (page.status, opened(office, number).value("tracking_url")) == (409, earlier)
         office.submit(page, "Mark 1 order as shipped")
     assert opened(office, number).value("tracking_url") == LINK
+
+
+def test_a_refund_form_that_did_not_show_a_dispute_refunds_nothing(office: LocalOffice) -> None:
+    number = office.queue.paid_order()
+    form = office.get(f"/office/orders/{number}/refund")
+    office.queue.happens(number, events.Disputed("du_1", DisputeState.OPEN, 2_790))
+    page = office.submit(form, "Refund", reason="Lost.")
+    assert (page.status, "The payment is disputed" in page.text, office.queue.bill(number).refunds) == (409, True, ())
