@@ -22,6 +22,7 @@ from orchestrator.model import problems
 from orchestrator.model.history import OrderHistory
 from orchestrator.model.readiness import Component
 from orchestrator.order_links import OrderLinks
+from orchestrator.order_summary import summary_of
 from orchestrator.quotes import quote
 from orchestrator.responses import json_response
 from orchestrator.shop_checkout import ShopCheckout
@@ -234,7 +235,12 @@ class Routes:
 
     def _order(self, record: OrderRecord, **fields: str) -> Response:
         _trace_outcome(record)
-        return json_response(responses.order_response(record, self.cache.known_settings(_SETTINGS_WAIT_S)) | fields)
+        settings = self.cache.known_settings(_SETTINGS_WAIT_S)
+        body = responses.order_response(record, settings) | fields
+        # Wording takes time, so only the clients that show it pay for it.
+        if record.state is OrderState.APPROVED and settings and "summary" in _preferences():
+            body["summary"] = summary_of(record, settings)
+        return json_response(body)
 
     def _problem(self, problem: problems.Problem) -> Response:
         return responses.problem_response(problem, self.cache.known_settings())

@@ -1,21 +1,19 @@
 """An order's own page, and the customer's cancellation. The link's secret is the only proof of identity."""
 
-import time
 from dataclasses import dataclass
 from datetime import UTC, tzinfo
 from zoneinfo import ZoneInfo
 
 from flask import Blueprint, Response, g
 
-from orchestrator.customer_messages import advice
 from orchestrator.mail.moment import Moment
 from orchestrator.model.problems import ComponentUnavailable, NotCancellable, OrderNotFound
 from orchestrator.order_links import OrderLinks
+from orchestrator.order_summary import after_withdrawal, is_for_collection, refunding_cents, summary_of
 from orchestrator.status.customer_requests import CustomerRequests
 from orchestrator.status.order_lookup import OrderLookup
 from orchestrator.storefront.private import private_blueprint
 from orchestrator.storefront.site import Site
-from utils.domain.bill_terms import payee_of
 from utils.domain.delivery import Delivery, is_tracking_url
 from utils.domain.entries import EntryKind, standing
 from utils.domain.ledger import entries_of
@@ -47,7 +45,11 @@ class OrderPages:
 
     def __init__(self, site: Site, lookup: OrderLookup, requests: CustomerRequests, links: OrderLinks) -> None:
         self._site, self._lookup, self._requests, self._links = site, lookup, requests, links
-        site.templates.globals["address_lines"] = address_lines
+        site.templates.globals |= {
+            "address_lines": address_lines,
+            "after_withdrawal": after_withdrawal,
+            "refunding_cents": refunding_cents,
+        }
         site.templates.filters |= {
             "amount": display_amount,
             "delivery_label": delivery_label,
@@ -84,14 +86,14 @@ class OrderPages:
     def get_order(self, order_id: str, secret: str) -> Response:
         own = self.open(order_id, secret)
         record, entries = own.record, entries_of(own.record)
+        is_collection = own.delivery.collect if own.delivery else is_for_collection(record)
         return self._site.page(
             "order.html",
             own=own,
             now=Moment(record, entries),
             refunds=[entry for entry in standing(entries).values() if entry.kind is EntryKind.REFUND],
-            is_late=record.bill is not None and record.bill.due_at_ms < time.time() * 1_000,
-            payee=record.order and payee_of(record.order, self._site.shop),
-            reasons=list(dict.fromkeys(map(advice, record.reasons))),
+            summary=summary_of(record, self._site.shop, is_collection=is_collection),
+            is_collection=is_collection,
             documents=[
                 (title_of(entry), entry.at_ms, self._links.document_path(order_id, number))
                 for number, entry in enumerate(entries, 1)
@@ -117,7 +119,7 @@ class OrderPages:
         except ComponentUnavailable:
             return self._site.page("order_cancel.html", 503, own=own, problem="unavailable")
         # A payment on Stripe's page can win the race.
-        return see_other(own.path) if _is_over(record) else self._not_cancellable(own)
+        return see_other(own.path) if record.payment.is_cancelled else self._not_cancellable(own)
 
     def not_found(self, order_id: str = "") -> Response:
         """The argument is unused, but its name keeps the path out of traces."""
@@ -127,7 +129,7 @@ class OrderPages:
     def _cancellation(self, own: OwnOrder) -> Response:
         if own.record.can_be_cancelled:
             return self._site.page("order_cancel.html", own=own, problem="")
-        if _is_over(own.record) or own.record.state is not OrderState.APPROVED:
+        if own.record.payment.is_cancelled or own.record.state is not OrderState.APPROVED:
             return see_other(own.path)
         return self._not_cancellable(own)
 
@@ -137,10 +139,6 @@ class OrderPages:
 
 def see_other(path: str) -> Response:
     return Response(status=303, headers={"Location": path})
-
-
-def _is_over(record: OrderRecord) -> bool:
-    return record.bill is not None and record.bill.closing is not None
 
 
 def _zone(shop: ShopSettings) -> tzinfo:

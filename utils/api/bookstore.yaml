@@ -281,7 +281,7 @@ paths:
         - $ref: "#/components/parameters/OrderId"
         - name: Prefer
           in: header
-          description: "`wait=N` (RFC 7240): wait up to N seconds for the order to complete."
+          description: "`wait=N` (RFC 7240): wait up to N seconds for the order to complete. `summary`: add that field."
           schema: {type: string}
           example: wait=10
       responses:
@@ -1217,6 +1217,7 @@ components:
           type: object
           additionalProperties: {type: integer, minimum: 0}
         refund: {$ref: "#/components/schemas/Refund"}
+        summary: {$ref: "#/components/schemas/Summary"}
         withdrawn:
           description: Present while the shop has not dealt with the customer's withdrawal.
           const: true
@@ -1232,6 +1233,19 @@ components:
           description: When the customer collected the order in the shop. Absent until then.
           type: string
           format: date-time
+    Summary:
+      description: |
+        Where an approved order stands, as plain text in the shop's language. The order's own page shows the same text.
+        Any request for an order gets it with the header `Prefer: summary`, once the shop's settings are known.
+      type: object
+      required: [heading, paragraphs, details]
+      properties:
+        heading: {type: string}
+        paragraphs: {type: array, items: {type: string}}
+        details:
+          description: Pairs of a name and a value, such as the IBAN. A value can have several lines.
+          type: array
+          items: {type: array, items: {type: string}, minItems: 2, maxItems: 2}
     Bill:
       description: The bill of an approved order with a real payment method. It also holds that order's refunds.
       type: object

@@ -1,8 +1,7 @@
 // Shows an order's bill and keeps it up to date. Only the server's response says that a bill is paid.
 
-import { billParts } from "./bill_text.js";
 import { _ } from "./i18n.js";
-import { button, element, link, orderPageLinks } from "./messages.js";
+import { button, element, link, orderPageLinks, summaryParts } from "./messages.js";
 import { pause, stateOf } from "./order.js";
 import { cancelOrder } from "./shop.js";
 
@@ -64,7 +63,7 @@ export class BillView {
 
   async #poll() {
     let pauseMs = PAUSE_MS_MIN;
-    while (CHANGING.includes(this.#state.bill.state)) {
+    while (CHANGING.includes(this.#state.bill.state) || !this.#state.summary) {
       const isWoken = await pause(pauseMs, this.#wake);
       pauseMs = isWoken ? PAUSE_MS_MIN : Math.min(pauseMs * 1.5, PAUSE_MS_MAX);
       if (!this.#box.isConnected) {
@@ -92,17 +91,18 @@ export class BillView {
   }
 
   #show() {
-    const { bill, readyAt, collectedAt, sentAt } = this.#state;
+    const { bill, summary } = this.#state;
     const url = paymentUrl(bill);
     // Replacing the contents would drop the focus and the selection, and make a screen reader repeat them.
-    const shown = JSON.stringify([bill, readyAt, collectedAt, sentAt, this.#note, this.#isCancelling]);
+    const shown = JSON.stringify([bill, summary, this.#note, this.#isCancelling]);
     if (shown !== this.#shown) {
       this.#shown = shown;
       const hadFocus = this.#box.contains(document.activeElement);
       const note = this.#isCancelling ? _("Cancelling…") : this.#note;
       this.#box.dataset.bill = bill.state;
       this.#box.replaceChildren(
-        ...billParts(this.#order, this.#state),
+        ...summaryParts(this.#state),
+        ...(url ? [element("p", "hint", _("If you have just paid, this page confirms it in a moment."))] : []),
         ...(note ? [element("p", "note", note)] : []),
         element("div", "actions", ...(this.#isCancelling ? [] : this.#actions(bill, url))),
         ...(this.#order.path ? [] : [element("p", "hint", link(_("Request the link to your order’s page"), "/order"))]),

@@ -78,7 +78,7 @@ export class Checkout {
     await this.#whileBusy(async () => {
       // Read the form before any await, because the customer agreed to the values that were shown at the click.
       const body = this.#body(shownTotalCents);
-      const details = { lines: this.#basket.lines, isCollected: this.#form.isCollected, method: body.paymentMethod };
+      const details = { lines: this.#basket.lines, method: body.paymentMethod };
       if (!(await this.#check(body))) {
         return;
       }

@@ -1,9 +1,8 @@
 // Shows this browser's earlier orders, its orders that have a bill, and the order in a link.
 
-import { progress } from "./bill_text.js";
 import { BillView } from "./bill_view.js";
 import { _, ngettext } from "./i18n.js";
-import { approvedParts, button, element, NOT_CHARGED, orderLine, WAITING } from "./messages.js";
+import { approvedParts, button, element, NOT_CHARGED, orderLine, orderPageLinks, summaryParts, WAITING } from "./messages.js";
 import { follow, removeOrder, keepAsCompleted, keptOrders, linkedOrderId } from "./order.js";
 import { settings } from "./settings.js";
 import { when } from "./text.js";
@@ -191,8 +190,8 @@ function outcomeParts(order, state) {
       : [element("strong", "", _("Order not found")), element("p", "", _("Please check the link."))];
   }
   if (state.status === "Order Approved") {
-    const handover = progress(order, state);
-    return [...approvedParts(order, state), ...(handover ? [element("p", "", handover)] : [])];
+    const hasMovedOn = state.sentAt || state.readyAt || state.collectedAt || state.refund || state.withdrawn;
+    return hasMovedOn && !settings.live ? [...summaryParts(state), ...orderPageLinks(order)] : approvedParts(order, state);
   }
   // Verification's rejection reasons may quote customer data, so a shared link hides them. An order with an amount
   // passed verification, so its reasons are safe to show.

@@ -61,6 +61,18 @@ export function orderPageLinks({ path }) {
   return path ? [link(_("View your order"), path, "quiet-button")] : [];
 }
 
+// Shows the shop's own words for an approved order. A server that is starting, or not upgraded yet, sends none.
+export function summaryParts({ summary, orderId, orderNumber }) {
+  const { heading = _("Your order"), paragraphs = [], details = [] } = summary ?? {};
+  const rows = details.flatMap(([name, value]) => [element("dt", "", name), element("dd", "", value)]);
+  return [
+    element("strong", "", heading),
+    orderLine(orderId, orderNumber),
+    ...paragraphs.map((text) => element("p", "", text)),
+    ...(rows.length ? [element("dl", "facts", ...rows)] : []),
+  ];
+}
+
 // Describes an approved order that has no bill, because its payment was simulated.
 export function approvedParts(order, state) {
   if (settings.live) {

@@ -79,17 +79,17 @@ export function placeOrder(body, key) {
 
 // Resolves with the state of the order that was sent with this key. An order that has not arrived yet is withdrawn.
 export function getOutcome(key) {
-  return request("/v2/checkout/outcome", { method: "POST", headers: { "Idempotency-Key": key } });
+  return request("/v2/checkout/outcome", { method: "POST", headers: { "Idempotency-Key": key, Prefer: "summary" } });
 }
 
 // The server waits up to `waitS` seconds for the order to complete.
 export function getOrder(orderId, waitS = 0) {
-  return request(`/v2/orders/${encodeURIComponent(orderId)}`, waitS ? { headers: { Prefer: `wait=${waitS}` } } : {});
+  return request(`/v2/orders/${encodeURIComponent(orderId)}`, { headers: { Prefer: waitS ? `summary, wait=${waitS}` : "summary" } });
 }
 
 // Cancels an unpaid order, and resolves with its state. The bill is paid if the payment came first.
 export function cancelOrder(orderId) {
-  return request(`/v2/orders/${encodeURIComponent(orderId)}/cancel`, { method: "POST" });
+  return request(`/v2/orders/${encodeURIComponent(orderId)}/cancel`, { method: "POST", headers: { Prefer: "summary" } });
 }
 
 function idQuery(bookIds) {

@@ -3,13 +3,19 @@
 from collections.abc import Iterator
 from typing import Any
 
+import msgspec
 import pytest
 from msgspec.structs import replace
 from playwright.sync_api import Browser, Page, expect
 
+from orchestrator.order_summary import summary_of
+from orchestrator.responses import order_response
 from tests.browser.shop.visit import defects_of
 from tests.support.chromium import follow, hook, new_page, press
-from tests.unit.frontend.fake_orchestrator import PENDING, FakeOrchestrator
+from tests.unit.frontend.fake_orchestrator import ORDER_ID, FakeOrchestrator
+from utils.domain.bill import Bill, Closing
+from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
+from utils.domain.order_record import OrderRecord, OrderState, Ready
 from utils.domain.settings import DeliveryOption, OnCollection, Pause, Prepayment, ShopSettings, Stripe, Tax, Texts
 
 SETTINGS = ShopSettings(
@@ -41,23 +47,26 @@ CUSTOMER = {
     "#zip": "SY8 1AB",
     "#city": "Ludlow",
 }
+# 1 July 2099, 12:30 in London.
+DUE_AT_MS = 4_086_588_600_000
 
 
-def billed(state: str, method: str = "stripe", **bill: object) -> dict[str, Any]:
-    amounts = {"amountCents": 1490, "paidCents": 0, "refundedCents": 0}
-    return {
-        **PENDING,
-        "status": "Order Approved",
-        "orderNumber": "001-041",
-        "currency": "GBP",
-        "currencyDecimals": 2,
-        "bill": {"state": state, "method": method, "dueAt": "2027-07-01T11:30:00+00:00", **amounts, **bill},
-    }
+def billed(
+    method: str = "stripe", *, settings: ShopSettings = SETTINGS, ready: Ready | None = None, **facts: Any
+) -> dict[str, Any]:
+    """Returns the orchestrator's response for an order of £14.90 whose bill has these facts."""
+    instrument = PaymentInstrument(PaymentMethod(method), "", "")
+    items = (PricedItem("Book A", 1, 1200),)
+    order = QueuedOrder(ORDER_ID, items, 290, 1490, instrument, currency="GBP", terms=BillTerms())
+    bill = Bill(1490, DUE_AT_MS, **{"collecting": True, **facts})
+    record = OrderRecord(ORDER_ID, OrderState.APPROVED, 104, b"", order=order, bill=bill, ready=ready)
+    response: dict[str, Any] = msgspec.to_builtins(order_response(record, settings))
+    return response | {"summary": msgspec.to_builtins(summary_of(record, settings))}
 
 
-DUE = billed("due", url=PAY_URL)
-PAID = billed("paid", paidCents=1490)
-WITHDRAWN = billed("lapsed", cause="withdrawn")
+DUE = billed(url=PAY_URL)
+PAID = billed(received_cents=1490, is_paid=True)
+WITHDRAWN = billed(closing=Closing.WITHDRAWN, restocked=True, collecting=False)
 
 
 @pytest.fixture(autouse=True)

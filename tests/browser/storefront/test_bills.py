@@ -1,15 +1,16 @@
 """How the storefront shows and changes an order that has a bill."""
 
-import re
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 from playwright.sync_api import Browser, Page, expect
 
 from tests.browser.storefront.live_shop import (
     DUE,
     PAID,
     PAY_URL,
+    SETTINGS,
     WITHDRAWN,
     add,
     billed,
@@ -19,6 +20,9 @@ from tests.browser.storefront.live_shop import (
 )
 from tests.support.chromium import hook, needs_chromium, new_page, press
 from tests.unit.frontend.fake_orchestrator import ORDER_ID, ORDER_PATH, FakeOrchestrator, refusal
+from utils.domain.bill import Closing
+from utils.domain.order_record import Ready
+from utils.domain.settings import Prepayment
 
 pytestmark = needs_chromium
 
@@ -32,7 +36,7 @@ def test_back_button_and_other_tabs_lead_to_one_bill_until_it_is_paid(
     order_and_come_back(page)
     expect(other.get_by_role("link", name="Pay now")).to_have_attribute("href", PAY_URL)
     expect(hook(other, "submit-button")).to_be_hidden()
-    expect(hook(page, "bill")).to_contain_text("Please pay £14.90 by 1 Jul 2027, 12:30 BST.")
+    expect(hook(page, "bill")).to_contain_text("Please pay £14.90 by 1 July 2099, 12:30")
     page.goto(f"{url}?order={ORDER_ID}")
     expect(hook(page, "bill")).to_contain_text("awaiting payment")
     shop.order_states = [PAID]
@@ -48,14 +52,14 @@ def test_back_button_and_other_tabs_lead_to_one_bill_until_it_is_paid(
     expect(hook(page, "bill")).to_be_hidden()
     page.get_by_text("Earlier orders").click()
     expect(page.get_by_role("link", name="View your order")).to_have_attribute("href", ORDER_PATH)
-    shop.order_states = [PAID | {"readyAt": "2027-07-01T11:30:00+00:00"}]
+    shop.order_states = [billed(received_cents=1490, is_paid=True, ready=Ready("Olga", "monday", 1))]
     page.reload()
-    expect(page.get_by_text("Ready for collection")).to_be_visible()
+    expect(page.get_by_text("Ready for collection since")).to_be_visible()
     expect(page.get_by_text("Earlier orders")).to_be_hidden()
 
 
 def test_order_whose_response_was_lost_has_its_page_too(page: Page, shop: FakeOrchestrator) -> None:
-    shop.hang_up, shop.order_states = 1, [billed("due", "prepayment")]
+    shop.hang_up, shop.order_states = 1, [billed("prepayment")]
     press(page)
     expect(page.get_by_role("link", name="View your order")).to_have_attribute("href", ORDER_PATH)
 
@@ -101,11 +105,11 @@ def test_changing_an_order_restores_the_basket_only_if_its_bill_lapsed(
 
 
 def test_a_transfer_that_the_customer_cancelled_does_not_refill_the_basket(page: Page, shop: FakeOrchestrator) -> None:
-    shop.order_states = [billed("due", "prepayment")]
+    shop.order_states = [billed("prepayment")]
     page.get_by_label("Bank transfer in advance").check()
     press(page)
     expect(hook(page, "bill")).to_have_attribute("data-bill", "due")
-    shop.order_states = [billed("lapsed", "prepayment", cause="withdrawn")]
+    shop.order_states = [billed("prepayment", closing=Closing.WITHDRAWN, restocked=True, collecting=False)]
     page.reload()
     expect(hook(page, "bill")).to_have_attribute("data-bill", "lapsed")
     expect(page.locator("#basket-count")).to_have_text("0")
@@ -125,7 +129,7 @@ def test_changed_order_leaves_no_cancellation_above_the_new_payment(
     hook(page, "terms-accepted").check()
     press(page)
     page.wait_for_url(PAY_URL)
-    state |= {"bill": PAID["bill"]}
+    state |= PAID | second
     page.goto(f"{url}?order={second['orderId']}")
     expect(page.locator(".earlier-order").first).to_contain_text("Thank you! Your order is paid")
     expect(page.locator(".earlier-order")).to_have_count(1)
@@ -147,35 +151,12 @@ def test_own_unpaid_order_can_be_replaced_by_a_new_basket(page: Page, url: str, 
     assert shop.posted[1].body["items"] == [{"bookId": "book-a", "quantity": 1}, {"bookId": "book-b", "quantity": 1}]
 
 
-def test_every_bill_state_has_true_words_on_any_device(browser: Browser, url: str, shop: FakeOrchestrator) -> None:
-    account = {"accountHolder": "Quill Ltd", "iban": "GB82WEST12345698765432", "reference": "001-041"}
-    at = "2027-07-01T11:30:00+00:00"
+def test_any_device_shows_the_shops_summary_as_text(browser: Browser, url: str, shop: FakeOrchestrator) -> None:
+    settings = replace(SETTINGS, prepayment=Prepayment("<a href=/>Quill</a>", "GB82WEST12345698765432"))
     cases = [
-        (
-            billed("due", "prepayment", paidCents=1000, missingCents=490),
-            re.compile("£4.90 is still to pay.*Amount£4.90"),
-        ),
-        (
-            {**billed("due", "onCollection", missingCents=1490), "readyAt": at},
-            re.compile("are ready for.*To pay£14.90"),
-        ),
-        ({**billed("due", "onCollection", missingCents=1490), "collectedAt": at}, "pay it in the shop.Collected on"),
-        ({**PAID, "readyAt": at}, re.compile("Ready for collection since.*Collect your books at")),
-        ({**PAID, "collectedAt": at}, "£14.90 paid.Collected on"),
-        ({**PAID, "sentAt": at}, "£14.90 paid.Sent on"),
-        (billed("due", url="javascript:alert(1)"), "awaiting payment"),
-        (billed("due", "prepayment", **account), "Amount£14.90Account holderQuill LtdIBANGB82 WEST 1234 5698 7654 32"),
-        (billed("due", "prepayment", paidCents=1000), "We have received £10.00, but the total is £14.90."),
-        (billed("due", "prepayment"), "We cannot show our bank details here. Please contact us at orders@"),
-        (billed("closing", cause="cancelled"), "We are cancelling your order"),
-        (billed("lapsed", cause="expired"), "We received no payment in time"),
-        (billed("lapsed", cause="notOpened"), "This was our fault"),
-        (billed("paid", paidCents=1490, refundedCents=500), "£14.90 paid.We have refunded £5.00."),
-        (billed("refunding", paidCents=1490), "Your refund is in progress"),
-        (billed("refunded", paidCents=1490, refundedCents=1490), "We have refunded £14.90."),
-        (billed("refundOwed", paidCents=1490, owedCents=500), re.compile("We owe you a refund.*return £5.00 to you")),
-        (billed("refunding", paidCents=1490, disputed=True), "You paid £14.90.Your bank decides what happens"),
-        ({**PAID, "currency": "IQD", "currencyDecimals": 3}, "IQD 1.490 paid."),
+        (billed("prepayment", settings=settings), "Account holder<a href=/>Quill</a>IBANGB82 WEST 1234 5698 7654 32"),
+        (billed(url="javascript:alert(1)"), "awaiting payment"),
+        ({name: value for name, value in PAID.items() if name != "summary"}, "Your orderOrder 001-041"),
     ]
     page = new_page(browser)
     bill = hook(page, "bill")
@@ -187,6 +168,6 @@ def test_every_bill_state_has_true_words_on_any_device(browser: Browser, url: st
         page.evaluate(f"location.hash = 'order={ORDER_ID}'")
         expect(bill).to_contain_text(text)
         expect(bill.get_by_role("link")).to_have_text(["001-041", "Request the link to your order’s page"])
-        if state["bill"]["state"] == "due":
-            expect(bill).not_to_contain_text(re.compile(r"(?<!just )paid|bought|completed"))
+    shop.order_states = [PAID]
+    expect(bill).to_contain_text("£14.90 paid.")
     page.context.close()

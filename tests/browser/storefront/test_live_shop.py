@@ -127,17 +127,17 @@ def test_clicks_and_edits_during_the_check_do_not_change_the_order(page: Page, s
 
 def test_basket_mistakes_and_bill_are_translated(page: Page, shop: FakeOrchestrator) -> None:
     data = "Book Post Courier Collection days Quill Ltd WEST Vereinigtes Deutschland Frankreich Juli"
-    shop.order_states = [billed("due", "prepayment", accountHolder="Quill Ltd", iban="GB82WEST12345698765432")]
     with pseudo_locale() as locale:
         shop.settings = replace(SETTINGS, locale=locale)
+        shop.order_states = [billed("prepayment", settings=shop.settings)]
         page.reload()
         press(page)
         expect(hook(page, "alert-error")).to_contain_text(pseudo("Please check your details"))
         assert untranslated(page.locator("main").inner_text(), data) == []
         hook(page, "terms-accepted").check()
         press(page)
-        expect(hook(page, "bill")).to_contain_text(pseudo("Please transfer the money"))
-        assert untranslated(page.locator("main").inner_text(), data, "GMT") == []
+        expect(hook(page, "bill")).to_contain_text(pseudo("Your order is awaiting payment"))
+        assert untranslated(page.locator("main").inner_text(), data) == []
 
 
 def test_open_page_follows_a_change_of_currency(page: Page, shop: FakeOrchestrator) -> None:
@@ -215,14 +215,14 @@ def test_gift_is_priced_for_its_destination_and_a_late_quote_is_ignored(page: Pa
 
 
 def test_collection_needs_no_address_and_says_where_and_when(page: Page, shop: FakeOrchestrator) -> None:
-    shop.order_states = [billed("due", "onCollection", amountCents=1200)]
+    shop.order_states = [billed("onCollection")]
     expect(page.get_by_label("Pay on collection")).to_be_disabled()
     page.get_by_role("radio", name="Collection free").check()
     page.get_by_label("Pay on collection").check()
     expect(page.get_by_label("Street")).to_be_hidden()
     press(page)
-    facts = ["£12.00", re.compile("4 Mill Lane"), "1 Jul 2027, 12:30 BST"]
-    expect(hook(page, "bill").locator("dd")).to_have_text(facts)
+    expect(hook(page, "bill")).to_contain_text("Please collect them by 1 July 2099, and pay £14.90 in the shop.")
+    expect(hook(page, "bill").locator("dd")).to_contain_text("4 Mill Lane")
     body = shop.posted[0].body
     assert (body["paymentMethod"], body["shownTotalCents"]) == ("onCollection", 1200)
     assert not body.keys() & {"billingAddress", "creditCard", "bankAccount"}

@@ -9,16 +9,17 @@ from msgspec.structs import replace
 from structlog.testing import capture_logs
 
 from orchestrator.order_links import OrderLinks
+from orchestrator.order_summary import summary_of
 from order_queue.commands import EraseWithTexts, MarkReady, RequestRefund
 from tests.support.order_queue import NO_BOUNDS
 from tests.support.pseudo_locale import pseudo_locale, untranslated
 from tests.unit.orchestrator.customer_area import JULY_MS, LINKS, Customer, main_of, text_of
 from tests.unit.orchestrator.fakes import body, fail_first
-from tests.unit.orchestrator.shop import FRAUD, PAY_URL, SETTINGS
+from tests.unit.orchestrator.shop import FRAUD, ORDER, PAY_URL, SETTINGS
 from utils.domain import bill_events as events
-from utils.domain.bill import DisputeState, RefundState
-from utils.domain.order import Reason
-from utils.domain.order_record import Ready
+from utils.domain.bill import Closing, DisputeState, RefundState
+from utils.domain.order import BillTerms, Reason
+from utils.domain.order_record import Ready, Sent
 from utils.domain.settings import Prepayment, Tax
 from utils.observe import metrics, tracing
 from utils.rpc.errors import Unavailable
@@ -90,6 +91,58 @@ def test_a_collection_goes_from_reserved_to_collected() -> None:
 def test_a_shipped_order_has_its_tracking(tracking: str, shown: str) -> None:
     customer = Customer().orders().pays().is_sent(tracking_url=tracking)
     assert not missing(customer.client.get(customer.path).text, "has been shipped", "Shipped on July 1, 2026", shown)
+
+
+def summary(customer: Customer) -> str:
+    """Returns what the basket shows about the order, which the order's page must show too."""
+    said = customer.shop.get(f"/v2/orders/{customer.order_id}", ORDER, Prefer="summary, wait=0").get_json()["summary"]
+    text = " ".join(" ".join([said["heading"], *said["paragraphs"], *map(" ".join, said["details"])]).split())
+    assert text in customer.reads()
+    return text
+
+
+def test_the_basket_and_the_page_follow_an_order_in_the_same_words() -> None:
+    customer = Customer(replace(SETTINGS, tax=Tax("5.5"))).orders()
+    assert "summary" not in customer.shop.state(customer.order_id)
+    assert summary(customer).endswith(f"Amount £18.90 Reference {customer.number}")
+    paid = "£18.90 paid, including £0.99 tax."
+    assert summary(customer.pays()) == f"Thank you! Your order is paid {paid} We are preparing your books."
+    shipped = f"Your order has been shipped {paid} Shipped on July 1, 2026."
+    assert summary(customer.is_sent()) == shipped
+    customer.has(events.Refund("one", amount_cents=500)).has_refund(RefundState.OWED)
+    assert summary(customer) == f"{shipped} We still have to return £5.00 to you. Please contact us about it."
+    customer.has(events.Repaid((customer.record.bill.refunds[0].refund_id,)))
+    assert summary(customer) == f"{shipped} We have refunded £5.00."
+
+
+@pytest.mark.parametrize(
+    ("happened", "start"),
+    [
+        ([], "Your order is awaiting payment Your books are reserved. Please pay £18.90 by"),
+        ([events.Received(1000, "cs_1")], "Your order is awaiting payment We have received £10.00, but the total is"),
+        ([events.Expired("cs_1"), events.Restocked()], "Order cancelled The time to pay"),
+    ],
+)
+def test_the_summary_of_an_unpaid_card_order(happened: list[events.BillEvent], start: str) -> None:
+    assert summary(Customer().orders("stripe").has(*happened)).startswith(start)
+
+
+@pytest.mark.parametrize(
+    ("method", "facts", "expected"),
+    [
+        ("stripe", {"closing": Closing.NOT_OPENED, "restocked": True, "collecting": False}, "This was our fault"),
+        ("stripe", {"closing": Closing.CANCELLED}, "Please do not pay for it."),
+        ("stripe", {"collecting": False, "url": ""}, "We are opening the payment page."),
+        ("prepayment", {}, "Please ask us for our bank details."),
+        ("onCollection", {}, "Please pay £15.00 in the shop by"),
+    ],
+)
+def test_the_summary_when_something_has_gone_wrong(method: str, facts: dict[str, object], expected: str) -> None:
+    record = Customer().orders(method, shippingMethod="Collection").record
+    record = replace(record, order=replace(record.order, terms=BillTerms()), bill=replace(record.bill, **facts))
+    if method == "onCollection":
+        record = replace(record, sent=Sent("owner", "list", JULY_MS, is_collected=True))
+    assert expected in " ".join(summary_of(record, replace(SETTINGS, prepayment=None)).paragraphs)
 
 
 def test_refunds_have_their_amounts_and_documents_but_not_their_reasons() -> None:
