@@ -10,6 +10,7 @@ from order_queue.backup.archive_servicer import ArchiveServicer
 from order_queue.backup.backup_servicer import QueueBackupServicer
 from order_queue.bills.bill_servicer import BillServicer
 from order_queue.bills.refund_servicer import RefundServicer
+from order_queue.change_servicer import ChangeServicer
 from order_queue.claims import Claims
 from order_queue.commands import Bounds
 from order_queue.config import QueueConfig
@@ -31,6 +32,7 @@ from utils.observe import metrics
 from utils.observe.logging import get_logger
 from utils.pb.archive_pb2_grpc import add_ArchiveServiceServicer_to_server
 from utils.pb.billing_pb2_grpc import add_BillServiceServicer_to_server
+from utils.pb.change_pb2_grpc import add_ChangeServiceServicer_to_server
 from utils.pb.customer_pb2_grpc import add_CustomerServiceServicer_to_server
 from utils.pb.fulfilment_pb2_grpc import add_FulfilmentServiceServicer_to_server
 from utils.pb.order_queue_pb2_grpc import add_OrderQueueServiceServicer_to_server
@@ -71,6 +73,7 @@ class QueueNode:
         bounds = Bounds(config.pending_max, config.unrecorded_max)
         shared = (self.consensus, self.machine, self.claims, self.wakeups, bounds)
         records: dict[str, Any] = {"archive": self._archive, "keeper": self._keeper}
+        add_ChangeServiceServicer_to_server(ChangeServicer(*shared, **records), self._server)  # type: ignore[arg-type]
         self._fulfilment = FulfilmentServicer(*shared, **records)
         bills = BillServicer(*shared, **records, read_interval_s=config.bill_read_interval_s)
         orders = OrderQueueServicer(*shared, **records, check_bill=bills.check_soon)

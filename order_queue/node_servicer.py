@@ -2,16 +2,15 @@
 
 import contextlib
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
-from order_queue import commands
+from order_queue import commands, log_format
 from order_queue.claims import Claims
 from order_queue.records.archive_keeper import ArchiveKeeper
 from order_queue.records.record_store import STORE_ERRORS, RecordStore
 from order_queue.shop_machine import ShopMachine
-from order_queue.wakeups import Wakeups, completion_of, loop_time
-from utils.domain.bill_steps import StepKind
+from order_queue.wakeups import Wakeups, loop_time
 from utils.domain.order_record import OrderRecord
 from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus
@@ -58,11 +57,11 @@ class NodeServicer:
         self._keeper = keeper
         self._outage = Outage()
 
-    async def _propose(self, command: commands.Command, context: CallContext | None) -> Any:
+    async def _propose(self, command: log_format.LoggedCommand, context: CallContext | None) -> Any:
         with raft_errors():
-            return await self._node.propose(commands.encode(command), timeout_s=_raft_timeout_s(context))
+            return await self._node.propose(log_format.encode(command), timeout_s=_raft_timeout_s(context))
 
-    async def _confirm_leadership(self, context: CallContext) -> None:
+    async def _confirm_leadership(self, context: CallContext | None) -> None:
         with raft_errors():
             await self._node.read_barrier(timeout_s=_raft_timeout_s(context))
 
@@ -73,39 +72,6 @@ class NodeServicer:
             if status.leader_id != status.node_id:
                 raise NotLeaderError(status.leader_id, status.leader_address)
         return status.term
-
-    async def _change(
-        self, order_id: str, command: Callable[[OrderRecord | None], commands.Change], context: CallContext | None
-    ) -> commands.Changed | commands.ChangeRefused:
-        """Proposes `command(archived)`. `archived` is None, or the record from PostgreSQL if the order was evicted.
-
-        `context` is None for background work. Raises ResourceExhausted if the queue is full.
-        """
-        archived: OrderRecord | None = None
-        while True:
-            self._leading_term()
-            if self._machine.is_evicted(order_id):
-                if self._keeper is not None:
-                    with self._keeper_errors():
-                        await self._keeper.check_once_per_term()
-                archived = await self._read_archived(order_id)
-                if archived.changed_index < self._machine.evicted_changes.indexes.get(order_id, 0):
-                    # A new change would hide the loss, and might repeat a refund or a shipment.
-                    raise RecordLost(f"PostgreSQL has lost the latest change of order {order_id}: run the audit")
-            result: commands.ChangeResult = await self._propose(command(archived), context)
-            if isinstance(result, commands.Full):
-                raise queue_full(result)
-            # InArchive means that the order was evicted after the check above, so the loop retries.
-            if not isinstance(result, commands.InArchive):
-                return result
-
-    async def _until_settled(self, record: OrderRecord, deadline: float) -> OrderRecord:
-        """Waits until the order's bill has no step to close it, refund it or restock it. Raises NotLeader."""
-        order_id, waiting = record.order_id, (StepKind.CLOSE, StepKind.REFUND, StepKind.RESTOCK)
-        while (step := self._machine.work.steps.get(order_id)) and step.kind in waiting and remaining_s(deadline) > 0:
-            self._leading_term()
-            await self._wakeups.wait(completion_of(order_id), remaining_s(deadline))
-        return await self._read(order_id) or record
 
     async def _read(self, order_id: str) -> OrderRecord | None:
         """Returns the record from memory or PostgreSQL, or None for an unknown order. Raises Unavailable."""

@@ -1,7 +1,7 @@
 """The state machine that a queue node replicates: the queue (queue_machine.py), and the shop's record of each order.
 
-- An approved order with a real payment method gets a bill. The address of a rejected order is dropped. changes.py has
-  the rules for later changes. ledger_state.py adds the entries that they cause, and mail_rules.py adds the email.
+- An approved order with a real payment method gets a bill. The address of a rejected order is dropped.
+  utils/domain/changes has the rules for later changes. ledger_state.py adds their entries, and mail_rules.py the email.
 - When too many orders are pending or not yet in PostgreSQL, new orders and refunds are refused. Events of bills,
   outcomes of email and customers' requests are always accepted.
 """
@@ -12,15 +12,15 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from order_queue import commands
-from order_queue.completed.changes import changed
+from order_queue import commands, log_format
 from order_queue.completed.ledger_state import LedgerState
 from order_queue.completed.mail_rules import with_mails
 from order_queue.completed.retention import RetainedOrders
 from order_queue.queue_machine import QueueCore
 from utils.clocks.history import ORDER_QUEUE, append_event, last_clock
-from utils.domain.bill_events import BillRefusedError, new_bill
-from utils.domain.order import QUEUE_VERSION
+from utils.domain.bill_events import new_bill
+from utils.domain.changes.change import Cause, ChangeRefusedError, changed
+from utils.domain.ledger import Posting
 from utils.domain.order_record import OrderRecord, OrderState, Sent
 from utils.storage.formats import Format
 
@@ -38,10 +38,11 @@ class _QueueState(msgspec.Struct, frozen=True):
     test_below: int = 0
     events_read_to_ms: int = 0
     ledger: LedgerState = msgspec.field(default_factory=LedgerState)
+    format: int = 13
 
 
 _ALL_POSITIONS: Final = 2**63 - 1
-SNAPSHOT: Format[_QueueState] = Format("a snapshot of the order queue", _QueueState, version=QUEUE_VERSION)
+SNAPSHOT: Format[_QueueState] = Format("a snapshot of the order queue", _QueueState, version=log_format.VERSION)
 
 
 class ShopMachine(RetainedOrders):
@@ -56,10 +57,14 @@ class ShopMachine(RetainedOrders):
         # See `commands.MarkEventsRead`.
         self.events_read_to_ms = 0
         self.ledger = LedgerState()
+        # See `Cause.format`. All versions up to 13 count as 13.
+        self.format = 13
 
     def apply(self, index: int, command: bytes) -> commands.CommandResult:
-        decoded = commands.COMMAND.decode(command)
-        self.ledger.is_open |= commands.opens_ledger(decoded)
+        decoded, version, opens_ledger = log_format.decode(command)
+        # Older nodes stop before this command, so from here on its version's rules can apply to all commands.
+        self.format = max(self.format, version)
+        self.ledger.is_open |= opens_ledger
         match decoded:
             case commands.Enqueue() | commands.RecordRejection() | commands.CompleteOrders():
                 result = self.queue.apply(index, decoded)
@@ -82,18 +87,19 @@ class ShopMachine(RetainedOrders):
             case commands.ClosePeriod(before_ms):
                 self.ledger.closed_before_ms = max(before_ms, self.ledger.closed_before_ms)
                 return None
-            case change:
-                return self._change(index, change)
+            case commands.ChangeOrder():
+                return self._change(index, decoded)
 
     def snapshot(self) -> bytes:
         """Serializes the state deterministically: equal states give equal bytes."""
-        marks = (self.test_below, self.events_read_to_ms, self.ledger)
+        marks = (self.test_below, self.events_read_to_ms, self.ledger, self.format)
         return SNAPSHOT.encode(_QueueState(self.queue.snapshot(), *self._dump(), *marks))
 
     def restore(self, snapshot: bytes) -> None:
         """Raises FormatTooNewError, without changing the state, if a later version wrote the snapshot."""
         state = SNAPSHOT.decode(snapshot)
         self.test_below, self.events_read_to_ms, self.ledger = state.test_below, state.events_read_to_ms, state.ledger
+        self.format = state.format
         self._reload(state.ended, state.unrecorded, state.forgotten)
         self.queue.restore(state.pending)
 
@@ -160,7 +166,8 @@ class ShopMachine(RetainedOrders):
             if terms.tender:
                 sent = Sent(terms.operator, "counter", order.accepted_at_ms, record.ended_index, is_collected=True)
                 record = replace(record, sent=sent)
-        return self._store_change(self.marked(pending), record, command)
+        operator = order.terms.operator if order and order.terms else ""
+        return self._store_change(self.marked(pending), record, Posting(command.at_ms, operator or "Checkout"))
 
     # The released interface has these queries of `queue`.
 
@@ -180,31 +187,33 @@ class ShopMachine(RetainedOrders):
     def pending_count(self) -> int:
         return self.queue.pending_count
 
-    def _change(self, index: int, command: commands.Change) -> commands.ChangeResult:
-        order_id = command.order_id
+    def _change(self, index: int, command: commands.ChangeOrder) -> commands.ChangeResult:
+        order_id, bounds = command.order_id, command.bounds
         record = self.record(order_id)
         if record is None and self.is_evicted(order_id):
             if command.archived is None:
                 return commands.InArchive()
             record = self.marked(command.archived)
+        if record is None:
+            return commands.ChangeRefused(None)
+        cause = Cause(index, command.at_ms, command.operator, self.format)
         try:
-            after = None if record is None else changed(record, command, index)
-        except BillRefusedError as error:
+            after = changed(record, command.change, cause)
+        except ChangeRefusedError as error:
             return commands.ChangeRefused(record, str(error))
-        if record is None or after is None:
-            return commands.ChangeRefused(record)
-        if after is record:
+        if after is None:
             return commands.Changed(record, is_new=False)
         is_refund = after.refund is not None and record.refund is None
-        if not isinstance(command, commands.AlwaysAccepted):
-            if is_refund and len(self._unfinished_refunds) >= command.bounds.pending_max:
-                return commands.Full("unfinished refunds", command.bounds.pending_max)
-            if (full := self.full(command.bounds)) is not None:
+        if bounds is not None:
+            if is_refund and len(self._unfinished_refunds) >= bounds.pending_max:
+                return commands.Full("unfinished refunds", bounds.pending_max)
+            if (full := self.full(bounds)) is not None:
                 return full
         self._evicted.discard(order_id)
         if is_refund:
             self._unfinished_refunds[order_id] = None
-        return commands.Changed(self._store_change(record, after, command), is_new=True)
+        posting = command.change.posting(record, after, cause)
+        return commands.Changed(self._store_change(record, after, posting, command.operator), is_new=True)
 
     def _complete_refund(self, index: int, command: commands.CompleteRefund) -> commands.RefundCompleted:
         order_id = command.order_id
@@ -217,14 +226,19 @@ class ShopMachine(RetainedOrders):
         refund = replace(record.refund, refund_code=command.refund_code, done_index=index)
         history = append_event((*record.story, *command.story), ORDER_QUEUE, "refunded", last_clock(record.story))
         del self._unfinished_refunds[order_id]
-        self._store_change(record, replace(record, refund=refund, story=history), command)
+        self._store_change(
+            record, replace(record, refund=refund, story=history), Posting(command.at_ms, refund.operator)
+        )
         return commands.RefundCompleted(order_id, is_new=True, is_alarm=False)
 
     def _set_live(self, index: int, *, live: bool) -> None:
         if live != self.is_live:
             self.test_below = _ALL_POSITIONS if live else index
 
-    def _store_change(self, before: OrderRecord, after: OrderRecord, command: commands.Command) -> OrderRecord:
-        after = with_mails(before, self.ledger.with_entries(before, after, command))
+    def _store_change(
+        self, before: OrderRecord, after: OrderRecord, posting: Posting, operator: str = ""
+    ) -> OrderRecord:
+        posting = replace(posting, format=self.format)
+        after = with_mails(before, self.ledger.with_entries(before, after, posting, operator))
         self._store(after)
         return after

@@ -6,14 +6,15 @@ and no string contains NUL. One order that did not fit would block the recording
 
 import re
 from collections.abc import Sequence
-from typing import Final
+from typing import Any, Final
 
+import msgspec
 from google.protobuf.message import Message
 
-from utils.domain.bill_events import BillEvent
-from utils.domain.bookings import Booking
+from utils.domain import changes
+from utils.domain.bill_events import Opened, Report
+from utils.domain.changes.change import Change
 from utils.domain.charges import items_cents
-from utils.domain.delivery import TRACKING_URL_LENGTH_MAX, is_tracking
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import (
     ATTRIBUTE_LENGTH_MAX,
@@ -30,11 +31,10 @@ from utils.domain.order import (
     UnpaidLimits,
 )
 from utils.domain.order_record import OrderResult
-from utils.domain.withdrawal import Withdrawal
-from utils.pb import bill_pb2, customer_pb2, ledger_pb2, order_pb2, order_queue_pb2
+from utils.pb import bill_pb2, order_pb2, order_queue_pb2
 from utils.rpc import convert
-from utils.rpc.errors import InvalidArgument
-from utils.rpc.mirror import booking_from_proto, event_from_proto, flat_from_proto
+from utils.rpc.errors import InvalidArgument, Unimplemented
+from utils.rpc.mirror import event_from_proto, flat_from_proto
 
 # Together, ORDER_BYTES_MAX and HANDED_OUT_MAX ensure that a poll response never exceeds the message size limit.
 ORDER_BYTES_MAX: Final = 96 * 1024
@@ -45,8 +45,6 @@ RESULTS_MAX: Final = 1_000
 _FINGERPRINT_BYTES: Final = 32
 # Each delivery field may have TEXT_LENGTH_MAX characters of up to four bytes each.
 _DELIVERY_BYTES_MAX: Final = 40 * 1024
-# A statement's name, comment and email address have fewer than 1,000 characters of up to four bytes each.
-_STATEMENT_BYTES_MAX: Final = 4 * 1024
 # Stripe's links have several hundred characters.
 _URL_LENGTH_MAX: Final = 4_000
 _SUGGESTED_BOOKS_MAX: Final = 50
@@ -57,6 +55,8 @@ _RISK_SCORE_MAX: Final = 100
 # The last millisecond of the year 9999.
 _TIME_MS_MAX: Final = 253_402_300_799_999
 _BIGINT_MAX: Final = 2**63 - 1
+_COUNT_MAX: Final = 2**32 - 1
+_ELEMENTS_MAX: Final = 1_000
 # The queue may store at most the last four characters of a card or account number.
 _LAST_FOUR: Final = re.compile(r"[0-9A-Z]{0,4}")
 _CUSTOMER_HASH: Final = re.compile(r"([0-9a-f]{32})?")
@@ -72,11 +72,27 @@ def position(value: int) -> int:
     return value
 
 
-def withdrawal(request: customer_pb2.AddWithdrawalRequest, at_ms: int) -> Withdrawal:
-    _require(re.fullmatch("[0-9a-f]{32}", request.key) is not None, "key must be 32 lower-case hexadecimal digits")
-    is_bounded = 0 < len(request.statement) <= _STATEMENT_BYTES_MAX
-    _require(is_bounded, f"statement must be from 1 to {_STATEMENT_BYTES_MAX} bytes")
-    return Withdrawal(at_ms, request.is_verified, request.key, request.statement, notify=request.notify)
+def change(text: str) -> Change:
+    """Raises Unimplemented for a change or a field that only a later version knows. Ignoring it would lose data."""
+    _require(len(text) <= ORDER_BYTES_MAX, f"a change must not be larger than {ORDER_BYTES_MAX} bytes")
+    try:
+        sent = msgspec.json.decode(text, type=dict[str, Any])
+        if sent.get("type") and all(sent["type"] != kind.__struct_config__.tag for kind in changes.KINDS):
+            raise Unimplemented(f"this version of the queue has no change {str(sent['type'])[:_NAME_LENGTH_MAX]!r}")
+        decoded: Change = msgspec.convert(sent, changes.AnyChange)
+    except (msgspec.DecodeError, RecursionError) as error:
+        raise InvalidArgument(f"change is malformed: {error}") from None
+    _require_known(sent, decoded)
+    return valid(decoded)
+
+
+def valid(change: Change) -> Change:
+    _storable_field("change", change)
+    try:
+        change.validate()
+    except ValueError as error:
+        raise InvalidArgument(str(error)) from None
+    return change
 
 
 def fingerprint(value: bytes) -> bytes:
@@ -92,12 +108,6 @@ def delivery(value: bytes) -> bytes:
 def customer_hash(value: str) -> str:
     is_valid = _CUSTOMER_HASH.fullmatch(value) is not None
     _require(is_valid, "customer_hash must be 32 lower-case hexadecimal digits, or empty")
-    return value
-
-
-def tracking_url(value: str) -> str:
-    message = f"tracking_url must be an http or https address of at most {TRACKING_URL_LENGTH_MAX} characters"
-    _require(not value or is_tracking(value), f"{message}, or a tracking number")
     return value
 
 
@@ -161,24 +171,14 @@ def unpaid_limits(request: order_queue_pb2.EnqueueRequest) -> UnpaidLimits | Non
     return flat_from_proto(request.unpaid_limits, UnpaidLimits) if request.HasField("unpaid_limits") else UnpaidLimits()
 
 
-def bill_event(message: bill_pb2.BillEvent) -> BillEvent | None:
-    _require(message.ByteSize() <= ORDER_BYTES_MAX, f"an event must not be larger than {ORDER_BYTES_MAX} bytes")
-    for field, inner in message.ListFields():
-        _storable(inner, _URL_LENGTH_MAX if field.name == "opened" else TEXT_LENGTH_MAX)
-        _require(
-            getattr(inner, "amount_cents", 0) <= AMOUNT_CENTS_MAX, f"amount_cents must be at most {AMOUNT_CENTS_MAX}"
-        )
-    _require(message.opened.due_at_ms <= _TIME_MS_MAX, "due_at_ms must be before the year 10000")
-    _require(not message.HasField("opened") or bool(message.opened.session_id and message.opened.url), "url is missing")
-    return event_from_proto(message)
-
-
-def booking(message: ledger_pb2.Booking) -> Booking:
-    _storable(message.payment, _NAME_LENGTH_MAX)
-    _require(message.payment.amount_cents <= AMOUNT_CENTS_MAX, f"amount_cents must be at most {AMOUNT_CENTS_MAX}")
-    if (converted := booking_from_proto(message)) is None:
-        raise InvalidArgument("booking is missing")
-    return converted
+def report(message: bill_pb2.BillEvent) -> Report | None:
+    """Returns None for an empty message."""
+    event = event_from_proto(message)
+    if event is not None and not isinstance(event, Report):
+        raise InvalidArgument("an executor cannot report the request of an owner or a customer")
+    _storable_field("event", event)
+    _require(not isinstance(event, Opened) or bool(event.session_id and event.url), "url is missing")
+    return event
 
 
 def reasons(messages: Sequence[order_pb2.Reason]) -> tuple[Reason, ...]:
@@ -255,6 +255,36 @@ def _storable(message: Message, length_max: int = TEXT_LENGTH_MAX) -> None:
             _text(f"{message.DESCRIPTOR.name}.{field.name}", value, length_max)
         elif isinstance(value, int):
             _require(value <= _BIGINT_MAX, f"{message.DESCRIPTOR.name}.{field.name} must be at most {_BIGINT_MAX}")
+
+
+def _storable_field(name: str, value: object) -> None:
+    """Checks every text and number in a change. The limit follows from the unit with which the field's name ends."""
+    match value:
+        case msgspec.Struct():
+            for field, inner in msgspec.structs.asdict(value).items():
+                _storable_field(field, inner)
+        case dict() | tuple():
+            _bounded(name, list(value), 0, _ELEMENTS_MAX)
+            for inner in (*value, *(value.values() if isinstance(value, dict) else ())):
+                _storable_field(name, inner)
+        case bytes():
+            _require(len(value) <= _DELIVERY_BYTES_MAX, f"{name} must be at most {_DELIVERY_BYTES_MAX} bytes")
+        case str():
+            _text(name, value, _URL_LENGTH_MAX if name.endswith("url") else TEXT_LENGTH_MAX)
+        case int():
+            highest = {"cents": AMOUNT_CENTS_MAX, "ms": _TIME_MS_MAX}.get(name.rpartition("_")[2], _COUNT_MAX)
+            lowest = -highest if name.startswith("difference") else 0
+            _require(lowest <= value <= highest, f"{name} must be at most {highest}, and at least {lowest}")
+
+
+def _require_known(sent: Any, decoded: object) -> None:
+    if isinstance(decoded, msgspec.Struct):
+        for name in sent.keys() - {"type"}:
+            if name not in decoded.__struct_fields__:
+                raise Unimplemented(
+                    f"this version of the queue has no field {name[:_NAME_LENGTH_MAX]!r} in that change"
+                )
+            _require_known(sent[name], getattr(decoded, name))
 
 
 def _text(name: str, value: str, length_max: int) -> None:

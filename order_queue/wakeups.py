@@ -24,12 +24,8 @@ def loop_time() -> float:
 
 
 def completion_of(order_id: str) -> str:
-    """This topic is also woken when the order's bill changes."""
+    """This topic is also woken when the completed order changes."""
     return f"completion of {order_id}"
-
-
-def refund_of(order_id: str) -> str:
-    return f"refund of {order_id}"
 
 
 class Wakeups:
@@ -86,7 +82,7 @@ class WakingMachine:
                 self._wakeups.wake(REFUNDS)
                 self._wakeups.wake(UNRECORDED)
             case RefundCompleted(order_id, is_new=True):
-                self._wakeups.wake(refund_of(order_id))
+                self._wakeups.wake(completion_of(order_id))
                 self._wakeups.wake(MAIL)
                 self._wakeups.wake(UNRECORDED)
         return result

@@ -20,7 +20,7 @@ MOVED: Final = {
     **_into("bookstore.launcher", "supervisor system"),
     **_into("bookstore.cli", "books cluster database hints nodes orders table up"),
     **_into("bookstore.testing", "running shop_client"),
-    **_into("order_queue.completed", "changes evicted_changes mail_rules open_work"),
+    **_into("order_queue.completed", "evicted_changes mail_rules open_work"),
     **_into("order_queue.records", "record_schema record_store record_search recorder"),
     **_into("order_queue.records", "archive_keeper archive_store totals"),
     **_into("order_queue.backup", "archive_servicer backup_servicer"),
@@ -62,13 +62,25 @@ MOVED_NAMES: Final = {
         f"bookstore.shop.settings_file.reading:{name}": f"utils.domain.settings:{name}"
         for name in ("STRIPE_MINUTES_MAX", "STRIPE_MINUTES_MIN", "TEXT_LENGTH_MAX")
     },
+    **{
+        f"order_queue.commands:{name}": f"order_queue.released_commands:{name}"
+        for name in (
+            *("AddBooking", "AddWithdrawal", "AlwaysAccepted", "Change", "ChangeBill", "CloseWithdrawals"),
+            *("CorrectContact", "CorrectDelivery", "ErasePersonalData", "EraseWithTexts", "FinishMail", "MarkReady"),
+            *("MarkSent", "RequestRefund", "SendLink", "SendMailAgain", "SetNote", "TakeBackSent"),
+        )
+    },
+    "order_queue.commands:COMMAND": "order_queue.log_format:COMMAND",
+    "order_queue.commands:encode": "order_queue.log_format:encode",
+    "order_queue.commands:opens_ledger": "order_queue.released_versions:opens_ledger",
+    "utils.domain.order:QUEUE_VERSION": "order_queue.log_format:VERSION",
     "bookstore.system:TRIO": "utils.cluster.topology:VERIFICATION_SERVICES",
     "fraud_detection.detector:Instrument": "fraud_detection.rules:Instrument",
     "orchestrator.checkout:Checkout": "orchestrator.shop_checkout:ShopCheckout",
     "orchestrator.model.charges:Charges": "utils.domain.amounts:Amounts",
     "order_queue.queue_machine:QueueMachine": "order_queue.shop_machine:ShopMachine",
     "order_queue.queue_machine:SNAPSHOT": "order_queue.shop_machine:SNAPSHOT",
-    "order_queue.queue_machine:without_personal_data": "order_queue.completed.changes:without_personal_data",
+    "order_queue.queue_machine:without_personal_data": "utils.domain.changes.personal_data:without_personal_data",
     "payment.stripe_api:PROBE_PAUSE_S": "payment.stripe_health:PROBE_PAUSE_S",
     "payment.stripe_provider:LIFETIME_S_MAX": "payment.stripe_pages:LIFETIME_S_MAX",
     "payment.stripe_provider:LIFETIME_S_MIN": "payment.stripe_pages:LIFETIME_S_MIN",

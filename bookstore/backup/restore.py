@@ -19,13 +19,14 @@ from bookstore.backup.create import BACK_OFFICE, KEYS, ORDER_ID_KEY
 from bookstore.backup.target import Target
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from db_node.database_machine import DatabaseMachine
-from order_queue import commands
+from order_queue import commands, log_format
 from order_queue.shop_machine import SNAPSHOT, ShopMachine
 from utils import portability
 from utils.cluster.topology import NODE_PREFIXES, PARTICIPANTS
 from utils.db_client.keys import OFFICE_TOKENS_PREFIX
 from utils.domain.bill_events import new_bill
 from utils.domain.bill_steps import Step, StepKind, next_step
+from utils.domain.changes.outbox import FinishMail
 from utils.domain.mail import MailState
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState
@@ -231,7 +232,8 @@ def _drop_waiting_mail(machine: ShopMachine, index: int, restored: Restored) -> 
     while waiting := list(machine.work.mails()):
         for order_id, number in waiting:
             index += 1
-            result = machine.apply(index, commands.encode(commands.FinishMail(order_id, number, MailState.SKIPPED)))
+            command = commands.ChangeOrder(order_id, FinishMail(number, MailState.SKIPPED))
+            result = machine.apply(index, log_format.encode(command))
             assert isinstance(result, commands.Changed)
             restored.dropped_mail.append(order_number(result.record.position))
     restored.dropped_mail = sorted(set(restored.dropped_mail))

@@ -5,14 +5,19 @@ import contextlib
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final, NoReturn, ParamSpec, Protocol, Self, TypeVar
 
+import msgspec
+
 from bookstore.shop import errors
 from bookstore.shop.customers import CustomerData
 from utils.cluster.topology import split_addresses
 from utils.db_client.client import DatabaseClient
+from utils.domain.changes.change import Change
 from utils.domain.order_record import OrderRecord
 from utils.pb import (
     archive_pb2_grpc,
     billing_pb2_grpc,
+    change_pb2,
+    change_pb2_grpc,
     covers_pb2_grpc,
     fulfilment_pb2_grpc,
     introspection_pb2_grpc,
@@ -30,6 +35,8 @@ from utils.rpc.replicas import ReplicaChannel
 from utils.rpc.transport import Credentials
 
 TIMEOUT_S: Final = 10.0
+# A change to an old order also reads it from PostgreSQL.
+_CHANGE_TIMEOUT_S: Final = 15.0
 _ERRORS: Final = {
     "invalid_argument": errors.InvalidInputError,
     "not_found": errors.NotFoundError,
@@ -95,6 +102,7 @@ class Shop:
 
         queue = self._open(ClusterChannel, queue_nodes)
         self.queue = _stub(order_queue_pb2_grpc.OrderQueueServiceStub, queue, "queue_nodes")
+        self.changes = _stub(change_pb2_grpc.ChangeServiceStub, queue, "queue_nodes")
         self.fulfilment = _stub(fulfilment_pb2_grpc.FulfilmentServiceStub, queue, "queue_nodes")
         self.refunds = _stub(refund_pb2_grpc.RefundServiceStub, queue, "queue_nodes")
         self.bills = _stub(billing_pb2_grpc.BillServiceStub, queue, "queue_nodes")
@@ -138,6 +146,24 @@ class Shop:
     ) -> OrderRecord:
         """Like `run`, but returns the order in the response."""
         return order_record_from_proto(self.run(call, *arguments, **options).record)
+
+    def change(self, order_id: str, change: Change, *, operator: str, wait_s: float = 0) -> OrderRecord:
+        """Makes a change to an order, and waits up to `wait_s` for the executors' part. Idempotent.
+
+        Raises RefusedError if the order's state does not allow it.
+        """
+        request = change_pb2.ChangeOrderRequest(
+            order_id=order_id,
+            change=msgspec.json.encode(change).decode(),
+            operator=operator,
+            wait_ms=max(0, int(wait_s * 1_000)),
+        )
+        try:
+            return self.run_for_order(self.changes.ChangeOrder, request, timeout=wait_s + _CHANGE_TIMEOUT_S)
+        except errors.ShopError as error:
+            if error.code != "unimplemented":
+                raise
+            raise errors.RefusedError("nothing was changed, because the order queue is not upgraded yet") from error
 
     def require_customers(self) -> CustomerData:
         if self.customers is None:

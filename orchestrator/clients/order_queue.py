@@ -9,10 +9,9 @@ from orchestrator.clients.groups import OrderGroups
 from utils.clocks.history import EventHistory
 from utils.domain.order import QueuedOrder, Reason, UnpaidLimits
 from utils.domain.order_record import OrderRecord
-from utils.domain.withdrawal import Withdrawal
 from utils.pb import (
-    billing_pb2,
-    billing_pb2_grpc,
+    change_pb2,
+    change_pb2_grpc,
     customer_pb2,
     customer_pb2_grpc,
     order_queue_pb2 as pb,
@@ -38,7 +37,7 @@ class BlockingOrderQueue:
         self._groups = groups or OrderGroups()
         channel = runtime.open(ClusterChannel, addresses, linger_s=LINGER_S)
         self._stub: Any = order_queue_pb2_grpc.OrderQueueServiceStub(channel)  # type: ignore[arg-type]
-        self._bills: Any = billing_pb2_grpc.BillServiceStub(channel)  # type: ignore[arg-type]
+        self._changes: Any = change_pb2_grpc.ChangeServiceStub(channel)  # type: ignore[arg-type]
         self._customers: Any = customer_pb2_grpc.CustomerServiceStub(channel)  # type: ignore[arg-type]
 
     def enqueue(
@@ -124,21 +123,7 @@ class BlockingOrderQueue:
         request = customer_pb2.FindOrderRequest(position=position)
         return order_record_from_proto(self._runtime.run(self._customers.FindOrder(request, timeout=timeout_s)).record)
 
-    def send_link(self, order_id: str, *, timeout_s: float) -> None:
-        self._runtime.run(self._customers.SendLink(customer_pb2.SendLinkRequest(order_id=order_id), timeout=timeout_s))
-
-    def add_withdrawal(
-        self, order_id: str, key: str, statement: bytes, *, is_verified: bool, notify: bool, timeout_s: float
-    ) -> tuple[OrderRecord, Withdrawal | None]:
-        """`statement` must already be encrypted. The withdrawal is None if the order has too many."""
-        request = customer_pb2.AddWithdrawalRequest(
-            order_id=order_id, is_verified=is_verified, key=key, statement=statement, notify=notify
-        )
-        response = self._runtime.run(self._customers.AddWithdrawal(request, timeout=timeout_s))
-        record = order_record_from_proto(response.record)
-        return record, record.withdrawals[response.number - 1] if response.number else None
-
-    def withdraw(self, order_id: str, *, timeout_s: float, any_method: bool = False) -> OrderRecord:
-        """Starts to close the order's bill, unless it is paid. A bill that is not Stripe's needs `any_method`."""
-        request = billing_pb2.WithdrawOrderRequest(order_id=order_id, any_method=any_method)
-        return order_record_from_proto(self._runtime.run(self._bills.WithdrawOrder(request, timeout=timeout_s)).record)
+    def change(self, order_id: str, change: msgspec.Struct, *, timeout_s: float) -> OrderRecord:
+        """Makes a customer's change (utils/domain/changes). Raises FailedPrecondition if the order refuses it."""
+        request = change_pb2.ChangeOrderRequest(order_id=order_id, change=msgspec.json.encode(change).decode())
+        return order_record_from_proto(self._runtime.run(self._changes.ChangeOrder(request, timeout=timeout_s)).record)

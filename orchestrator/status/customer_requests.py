@@ -9,12 +9,13 @@ from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.identity import Identities
 from orchestrator.model.problems import ComponentUnavailable, OrderNotFound
 from orchestrator.status.order_lookup import CALL_TIMEOUT_S, TRANSIENT
+from utils.domain.changes.customer import SendLink, Withdraw
 from utils.domain.delivery import Delivery
 from utils.domain.order_number import position_of
-from utils.domain.order_record import OrderRecord
+from utils.domain.order_record import OrderRecord, OrderState
 from utils.domain.withdrawal import Statement, Withdrawal, statement_owner
 from utils.observe.logging import get_logger
-from utils.rpc.errors import NotFound, Unimplemented
+from utils.rpc.errors import FailedPrecondition, NotFound, Unimplemented
 from utils.storage.sealing import CannotOpenError, Sealer
 
 log = get_logger()
@@ -53,7 +54,7 @@ class CustomerRequests:
     def send_link(self, order_id: str) -> None:
         """Queues an email to the order's own address. The queue limits how often. Raises OrderNotFound."""
         with _problems():
-            self._queue.send_link(order_id, timeout_s=CALL_TIMEOUT_S)
+            self._queue.change(order_id, SendLink(), timeout_s=CALL_TIMEOUT_S)
 
     def withdraw(
         self, order_id: str, statement: Statement, *, is_verified: bool
@@ -61,10 +62,16 @@ class CustomerRequests:
         """Returns the order and the withdrawal, which is None if the order has too many. Raises OrderNotFound."""
         key = self._identities.fingerprint({order_id: msgspec.structs.astuple(statement)}).hex()[:32]
         sealed = self._sealer.seal(statement.encoded(), statement_owner(order_id))
+        change = Withdraw(is_verified, key, sealed, self._sends_email)
         with _problems():
-            return self._queue.add_withdrawal(
-                order_id, key, sealed, is_verified=is_verified, notify=self._sends_email, timeout_s=CALL_TIMEOUT_S
-            )
+            try:
+                record = self._queue.change(order_id, change, timeout_s=CALL_TIMEOUT_S)
+            except FailedPrecondition:
+                record = self._queue.get_order(order_id, wait_s=0, timeout_s=CALL_TIMEOUT_S, with_delivery=True)
+                if record.state is not OrderState.APPROVED:
+                    raise OrderNotFound("There is no such order.") from None
+                return record, None
+        return record, record.withdrawals[change.number_in(record) - 1]
 
 
 @contextmanager
@@ -73,7 +80,7 @@ def _problems() -> Iterator[None]:
         yield
     except NotFound:
         raise OrderNotFound("There is no such order.") from None
-    # A queue that is not upgraded yet lacks these methods.
+    # A queue that is not upgraded yet lacks ChangeOrder.
     except (*TRANSIENT, Unimplemented) as error:
         log.warning("the queue did not take a customer's request", error=error.message)
         raise ComponentUnavailable("The order is temporarily unavailable. Please try again.") from error

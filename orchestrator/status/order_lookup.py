@@ -15,10 +15,18 @@ from orchestrator.model.problems import (
     OrderNotFound,
 )
 from orchestrator.status.single_flight import SingleFlight
+from utils.domain.changes.customer import GiveUp
 from utils.domain.order import ORDER_ID, Reason
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.observe.logging import get_logger
-from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, NotFound, ResourceExhausted, Unavailable
+from utils.rpc.errors import (
+    DeadlineExceeded,
+    FailedPrecondition,
+    NotFound,
+    ResourceExhausted,
+    Unavailable,
+    Unimplemented,
+)
 from utils.rpc.transport import backoff_s
 
 log = get_logger()
@@ -143,10 +151,10 @@ class OrderLookup:
         if record.state is OrderState.PENDING:
             raise ComponentUnavailable("The order is still being processed, and was not cancelled. Please try again.")
         try:
-            record = self._queue.withdraw(order_id, timeout_s=CALL_TIMEOUT_S, any_method=not is_hosted)
+            record = self._queue.change(order_id, GiveUp(any_method=not is_hosted), timeout_s=CALL_TIMEOUT_S)
         except FailedPrecondition as error:
             raise NotCancellable(_ASK_THE_SHOP) from error
-        except (*TRANSIENT, ResourceExhausted) as error:
+        except (*TRANSIENT, ResourceExhausted, Unimplemented) as error:
             raise ComponentUnavailable(
                 "We do not know yet whether the order was cancelled. Please try again."
             ) from error

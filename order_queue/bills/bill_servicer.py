@@ -4,25 +4,21 @@ import re
 from collections.abc import Iterable
 from typing import Any, Final
 
-import msgspec
-
 from order_queue import commands, validation
 from order_queue.bills.read_pace import ReadPace
-from order_queue.completed.changes import with_event
-from order_queue.node_servicer import NodeServicer, RecordLost, known, now_ms, poll_deadline
+from order_queue.node_servicer import RecordLost, poll_deadline
+from order_queue.released_rpcs import ReleasedRpcs
 from order_queue.schedule import Schedule
 from order_queue.wakeups import BILLS, loop_time
 from utils.clocks.history import last_clock
 from utils.domain import bill_events
-from utils.domain.bill_events import BillEvent, BillRefusedError
 from utils.domain.bill_steps import Step, StepKind
-from utils.domain.bookings import Booking
-from utils.domain.order_record import OrderRecord
+from utils.domain.changes.money import ReportOnBill
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import billing_pb2 as pb, billing_pb2_grpc
 from utils.rpc.convert import clock_to_proto, order_record_to_proto
-from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable
+from utils.rpc.errors import NotFound, Unavailable
 from utils.rpc.mirror import fields_of, struct_from_proto
 
 log = get_logger()
@@ -32,7 +28,7 @@ _LEASE_S: Final = 20.0
 _ALERT_PAUSE_S: Final = 3_600.0
 
 
-class BillServicer(NodeServicer, billing_pb2_grpc.BillServiceServicer):
+class BillServicer(ReleasedRpcs, billing_pb2_grpc.BillServiceServicer):
     def __init__(self, *shared: Any, read_interval_s: float, **options: Any) -> None:
         """`read_interval_s` is the pause between the first reads of a page. NodeServicer has the other arguments."""
         super().__init__(*shared, **options)
@@ -48,29 +44,6 @@ class BillServicer(NodeServicer, billing_pb2_grpc.BillServiceServicer):
     def check_soon(self, order_id: str) -> None:
         if (pause_s := self._pace.pause_after_look(order_id)) is not None:
             self._schedule.pause((order_id, Step(StepKind.READ)), pause_s)
-
-    async def ChangeBill(self, request: pb.ChangeBillRequest, context: Any) -> pb.ChangeBillResponse:
-        deadline = poll_deadline(request.wait_ms, context)
-        event = validation.bill_event(request.event)
-        if not isinstance(event, bill_events.OwnerRequest) or request.event.received.session_id:
-            raise InvalidArgument("event must be one of received, cancel, refund, repaid and release")
-        operator = validation.required_text("operator", request.operator)
-        changed = await self._apply(validation.order_id(request.order_id), event, context, operator=operator)
-        record = await self._until_settled(changed.record, deadline)
-        return pb.ChangeBillResponse(record=order_record_to_proto(record), is_new=changed.is_new)
-
-    async def AddBooking(self, request: pb.AddBookingRequest, context: Any) -> pb.ChangeBillResponse:
-        deadline, booking = poll_deadline(request.wait_ms, context), validation.booking(request.booking)
-        operator = validation.required_text("operator", request.operator)
-        changed = await self._apply(validation.order_id(request.order_id), booking, context, operator=operator)
-        record = await self._until_settled(changed.record, deadline)
-        return pb.ChangeBillResponse(record=order_record_to_proto(record), is_new=changed.is_new)
-
-    async def WithdrawOrder(self, request: pb.WithdrawOrderRequest, context: Any) -> pb.WithdrawOrderResponse:
-        deadline = poll_deadline(request.wait_ms, context)
-        event = bill_events.CustomerCancel() if request.any_method else bill_events.Withdraw()
-        record = await self._apply_if_new(validation.order_id(request.order_id), event, context)
-        return pb.WithdrawOrderResponse(record=order_record_to_proto(await self._until_settled(record, deadline)))
 
     async def SetLive(self, request: pb.SetLiveRequest, context: Any) -> pb.SetLiveResponse:
         await self._confirm_leadership(context)
@@ -97,9 +70,7 @@ class BillServicer(NodeServicer, billing_pb2_grpc.BillServiceServicer):
         return pb.PollBillsResponse(tasks=[self._task(order_id, step) for order_id, step in taken])
 
     async def ReportBill(self, request: pb.ReportBillRequest, context: Any) -> pb.ReportBillResponse:
-        order_id, event = validation.order_id(request.order_id), validation.bill_event(request.event)
-        if event is not None and not isinstance(event, bill_events.Report):
-            raise InvalidArgument("an executor cannot report the request of an owner or a customer")
+        order_id, event = validation.order_id(request.order_id), validation.report(request.event)
         self._leading_term()
         if isinstance(event, bill_events.NotOpened) and event.reason:
             event = bill_events.NotOpened(event.reason, self._is_repeat(order_id, event.reason))
@@ -146,59 +117,19 @@ class BillServicer(NodeServicer, billing_pb2_grpc.BillServiceServicer):
         clock = clock_to_proto(last_clock(record.story).entries)
         return pb.BillTask(record=order_record_to_proto(record), step=fields_of(step), clock=clock)
 
-    async def _apply_report(self, order_id: str, event: BillEvent, context: Any) -> None:
+    async def _apply_report(self, order_id: str, event: bill_events.Report, context: Any) -> None:
         """The executor repeats a report while it gets Unavailable, and reads no later event meanwhile."""
         if self._queue.pending_record(order_id) is not None:
             # Only a restored shop hears of an order this early. The event must wait for the bill.
             raise Unavailable(f"order {order_id} has no bill yet")
+        fields = {"order_id": order_id, "change": type(event).__name__}
         try:
-            await self._apply_if_new(order_id, event, context)
+            result = await self.change(order_id, ReportOnBill(event), context=context)
         except RecordLost as error:
             count("order_queue.alarms")
-            fields = {"order_id": order_id, "change": type(event).__name__}
             log.error("alarm: the provider's event is skipped, because PostgreSQL has lost its order", **fields)  # noqa: TRY400
             raise NotFound(error.message) from None
-
-    async def _apply_if_new(self, order_id: str, event: BillEvent, context: Any) -> OrderRecord:
-        """Keeps events without effect out of the log. The provider repeats them, and anybody can send a withdrawal."""
-        await self._confirm_leadership(context)
-        record = known(order_id, await self._read(order_id))
-        try:
-            changed = with_event(record, event, 0, 0)
-        except BillRefusedError as error:
-            raise _refusal(record, str(error)) from None
-        if changed is None:
-            raise _refusal(record, "")
-        if changed is record:
-            return record
-        if isinstance(event, bill_events.RefundReported):
-            # A bill's payment never changes, so the log need not repeat this check, which older nodes lack.
-            event = msgspec.structs.replace(event, payment_id=msgspec.UNSET)
-        return (await self._apply(order_id, event, context)).record
-
-    async def _apply(
-        self, order_id: str, event: BillEvent | Booking, context: Any, operator: str = ""
-    ) -> commands.Changed:
-        def command(archived: OrderRecord | None) -> commands.Change:
-            if isinstance(event, Booking):
-                return commands.AddBooking(order_id, event, now_ms(), operator, archived)
-            return commands.ChangeBill(order_id, event, now_ms(), archived, operator)
-
-        result = await self._change(order_id, command, context)
-        record = known(order_id, result.record)
-        if isinstance(result, commands.ChangeRefused):
-            raise _refusal(record, result.cause)
-        if result.is_new and (bill := record.bill) is not None:
-            fields = {"order_id": order_id, "change": type(event).__name__, "state": bill.state, "operator": operator}
-            log.info("bill changed", **fields)
-            is_routine = operator or isinstance(event, bill_events.CustomerCancel)
-            if not is_routine and (bill.open_notices or (bill.owed_cents and bill.session_id)):
-                count("order_queue.alarms")
-                log.error("alarm: a bill needs the owner's attention", **fields)
-        return result
-
-
-def _refusal(record: OrderRecord, cause: str) -> FailedPrecondition:
-    is_billed = record.order is not None and record.order.terms is not None
-    no_bill = f"it is {record.state}" if is_billed or record.order is None else "its payment is simulated"
-    return FailedPrecondition(f"order {record.order_id}: {cause or f'it has no bill, because {no_bill}'}")
+        bill = result.record.bill
+        if result.is_new and bill is not None and (bill.open_notices or (bill.owed_cents and bill.session_id)):
+            count("order_queue.alarms")
+            log.error("alarm: a bill needs the owner's attention", **fields, state=bill.state)

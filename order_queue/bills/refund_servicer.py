@@ -1,45 +1,27 @@
-"""RefundService: an operator requests a refund of an approved order, and the executors carry it out.
-
-If the order has a bill, the request becomes an event of that bill (bill_servicer.py), and polls do not return it.
+"""RefundService: hands out the refunds of simulated payments to the executors. bill_servicer.py has the others.
 
 A refund stays in the queue, and polls keep returning it, until it is complete. A refund therefore survives a change of
 leader in the queue or among the executors. Refunds need no claims or epochs, because the participants are idempotent:
 if two executors carry out the same refund, each participant still acts once.
 """
 
-from functools import partial
 from typing import Any
 
 from order_queue import commands, validation
-from order_queue.node_servicer import NodeServicer, known, now_ms, poll_deadline, remaining_s
-from order_queue.wakeups import REFUNDS, refund_of
+from order_queue.node_servicer import now_ms, poll_deadline, remaining_s
+from order_queue.released_rpcs import ReleasedRpcs
+from order_queue.wakeups import REFUNDS
 from utils.clocks.history import last_clock
-from utils.domain.order import TEXT_LENGTH_MAX
 from utils.domain.order_record import OrderRecord
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import refund_pb2 as pb, refund_pb2_grpc
-from utils.rpc.convert import clock_to_proto, order_record_to_proto, packed_history_from_proto, priced_item_to_proto
-from utils.rpc.errors import FailedPrecondition
+from utils.rpc.convert import clock_to_proto, packed_history_from_proto, priced_item_to_proto
 
 log = get_logger()
 
 
-class RefundServicer(NodeServicer, refund_pb2_grpc.RefundServiceServicer):
-    async def RequestRefund(self, request: pb.RequestRefundRequest, context: Any) -> pb.RequestRefundResponse:
-        deadline = poll_deadline(request.wait_ms, context)
-        record = await self._requested(request, context)
-        if record.bill is not None:
-            record = await self._until_settled(record, deadline)
-        while record.refund is not None and not record.refund.done_index and (left_s := remaining_s(deadline)) > 0:
-            self._leading_term()
-            await self._wakeups.wait(refund_of(record.order_id), left_s)
-            # The order may have been evicted during the wait, which happens only after its refund is complete. In that
-            # case, return the stale record. The caller will retry, and the retry reads the current record from
-            # PostgreSQL.
-            record = self._machine.record(record.order_id) or record
-        return pb.RequestRefundResponse(record=order_record_to_proto(record))
-
+class RefundServicer(ReleasedRpcs, refund_pb2_grpc.RefundServiceServicer):
     async def PollRefunds(self, request: pb.PollRefundsRequest, context: Any) -> pb.PollRefundsResponse:
         held = validation.held_order_ids(request.held_order_ids)
         refunds_max = validation.handed_out_max("max_refunds", request.max_refunds)
@@ -72,19 +54,6 @@ class RefundServicer(NodeServicer, refund_pb2_grpc.RefundServiceServicer):
                 refund_code_refused=command.refund_code,
             )
         return pb.CompleteRefundResponse()
-
-    async def _requested(self, request: pb.RequestRefundRequest, context: Any) -> OrderRecord:
-        order_id = validation.order_id(request.order_id)
-        operator = validation.required_text("operator", request.operator)
-        reason = validation.required_text("reason", request.reason, TEXT_LENGTH_MAX)
-        command = partial(commands.RequestRefund, order_id, operator, reason, request.restock, now_ms(), self._bounds)
-        result = await self._change(order_id, command, context)
-        record = known(order_id, result.record)
-        if isinstance(result, commands.ChangeRefused):
-            raise FailedPrecondition(f"order {order_id} is {record.state}: only an approved order is refunded")
-        if result.is_new:
-            log.info("refund requested", order_id=order_id, operator=operator, restock=request.restock)
-        return record
 
 
 def _unfinished(record: OrderRecord) -> pb.UnfinishedRefund:

@@ -11,9 +11,10 @@ from typing import Final
 from order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
 from order_queue.node_servicer import RecordLost
 from order_queue.records.record_store import STORE_ERRORS, RecordStore
+from utils.domain.changes.personal_data import Erase
 from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus
-from utils.rpc.errors import ServiceError
+from utils.rpc.errors import FailedPrecondition, ServiceError
 
 log = get_logger()
 
@@ -43,5 +44,6 @@ class Eraser:
     async def erase_old(self) -> None:
         for order_id in await self.store.erasable(self.after_days * _DAY_S, _ORDERS_MAX, self.fulfilment.test_below):
             # The keeper reports a lost record. It must not hold up the erasure of other orders.
-            with contextlib.suppress(RecordLost):
-                await self.fulfilment.erase(order_id)
+            # An order that has changed since it was written to PostgreSQL may need its data again.
+            with contextlib.suppress(RecordLost, FailedPrecondition):
+                await self.fulfilment.change(order_id, Erase())

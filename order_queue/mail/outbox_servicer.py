@@ -4,17 +4,19 @@ import asyncio
 from collections.abc import Iterable
 from typing import Any, Final
 
-from order_queue import commands, validation
+from order_queue import validation
+from order_queue.change_servicer import ChangingServicer
 from order_queue.mail.mail_expiry import MailExpiry
 from order_queue.mail.mail_status import Job, MailStatus
-from order_queue.node_servicer import NodeServicer, poll_deadline, remaining_s
+from order_queue.node_servicer import poll_deadline, remaining_s
 from order_queue.schedule import Schedule
 from order_queue.wakeups import MAIL, loop_time
+from utils.domain.changes.outbox import FinishMail
 from utils.domain.mail import Mail, MailState
 from utils.observe.logging import get_logger
 from utils.pb import outbox_pb2 as pb, outbox_pb2_grpc
 from utils.rpc.convert import order_record_to_proto
-from utils.rpc.errors import InvalidArgument, NotFound, ServiceError
+from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound, ServiceError
 
 log = get_logger()
 
@@ -25,7 +27,7 @@ _EXPIRY_INTERVAL_S: Final = 600.0
 _STATUS: Final = "mail status"
 
 
-class OutboxServicer(NodeServicer, outbox_pb2_grpc.OutboxServiceServicer):
+class OutboxServicer(ChangingServicer, outbox_pb2_grpc.OutboxServiceServicer):
     def __init__(self, *shared: Any, **options: Any) -> None:
         super().__init__(*shared, **options)
         self._schedule: Schedule[Job] = Schedule(self._wakeups, MAIL, lease_s=_LEASE_S, backoff_s_max=_BACKOFF_S_MAX)
@@ -91,9 +93,10 @@ class OutboxServicer(NodeServicer, outbox_pb2_grpc.OutboxServiceServicer):
 
     async def _finish(self, job: Job, state: MailState, context: Any) -> Mail:
         order_id, number = job
-        result = await self._change(order_id, lambda old: commands.FinishMail(order_id, number, state, old), context)
-        if isinstance(result, commands.ChangeRefused):
-            raise NotFound(f"order {order_id} has no message {number}")
+        try:
+            result = await self.change(order_id, FinishMail(number, state), context=context)
+        except FailedPrecondition:
+            raise NotFound(f"order {order_id} has no message {number}") from None
         self._schedule.finish(job)
         return result.record.mails[number]
 

@@ -16,7 +16,8 @@ import asyncio
 from dataclasses import dataclass
 from typing import Final
 
-from order_queue.commands import Evict, Evicted, MarkRecorded, encode
+from order_queue.commands import Evict, Evicted, MarkRecorded
+from order_queue.log_format import encode
 from order_queue.records.archive_keeper import ArchiveKeeper
 from order_queue.records.record_store import STORE_ERRORS, RecordStore, is_cancelled
 from order_queue.shop_machine import ShopMachine

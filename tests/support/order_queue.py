@@ -5,10 +5,11 @@ from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
-from order_queue import commands
+from order_queue import commands, log_format, validation
 from order_queue.backup.archive_servicer import ArchiveServicer
 from order_queue.bills.bill_servicer import BillServicer
 from order_queue.bills.refund_servicer import RefundServicer
+from order_queue.change_servicer import ChangeServicer
 from order_queue.claims import Claims
 from order_queue.fulfilment.customer_servicer import CustomerServicer
 from order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
@@ -27,11 +28,18 @@ NO_BOUNDS = commands.Bounds(pending_max=10**9, unrecorded_max=10**9)
 
 
 class Context:
+    caller = None
+
     def __init__(self, timeout_s: float = 30.0) -> None:
         self._timeout_s = timeout_s
 
     def time_remaining(self) -> float:
         return self._timeout_s
+
+
+def name_of(method: str, request: Any) -> str:
+    """Returns the method's name or, for ChangeOrder, the name of the change's class."""
+    return type(validation.change(request.change)).__name__ if method == "ChangeOrder" else method
 
 
 class MemoryQueue:
@@ -47,6 +55,7 @@ class MemoryQueue:
         self.shared = (self.consensus, self.machine, self.claims, self.wakeups, bounds)
         self.servicer = OrderQueueServicer(*self.shared, archive=archive)
         self._other_servicers = (
+            ChangeServicer(*self.shared, archive=archive),
             FulfilmentServicer(*self.shared, archive=archive),
             CustomerServicer(*self.shared, archive=archive),
             RefundServicer(*self.shared, archive=archive),
@@ -78,7 +87,7 @@ class MemoryQueue:
         """Applies commands as if another node had proposed them. Returns the result of the last one."""
         result = None
         for command in proposed:
-            result = self.consensus.apply(commands.encode(command))
+            result = self.consensus.apply(log_format.encode(command))
         return result
 
     def put(self, *orders: QueuedOrder, delivery: bytes = b"") -> None:

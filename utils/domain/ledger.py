@@ -34,6 +34,8 @@ class Posting(msgspec.Struct, frozen=True):
     reverses: int = 0
     # See `released.disputes.newly_lost`.
     chargebacks: dict[str, int] = {}
+    # See `Cause.format`. The state machine fills it in.
+    format: int = 13
 
 
 def entries_of(record: OrderRecord) -> tuple[Entry, ...]:

@@ -26,10 +26,6 @@ TEXT_LENGTH_MAX: Final = 500
 # The maximum number of reasons for one rejection.
 REASONS_MAX: Final = 50
 
-# The format version of the queue's commands and snapshots, which contain orders. Increment the version for every new
-# field.
-QUEUE_VERSION: Final = 13
-
 
 class PaymentMethod(enum.StrEnum):
     CARD = "card"

@@ -58,6 +58,8 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "GetQueueStats": (OPERATOR,),
         "ListPendingOrders": (OPERATOR, LAB),
     },
+    # Each change names which of these callers may make it (utils/domain/changes).
+    "bookstore.v1.ChangeService": {"ChangeOrder": (ORCHESTRATOR, *_OWNER)},
     "bookstore.v1.RefundService": {
         "RequestRefund": _OWNER,
         "PollRefunds": (ORDER_EXECUTOR,),

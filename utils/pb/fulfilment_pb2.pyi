@@ -56,6 +56,8 @@ class ListOrdersRequest(_message.Message):
     ENTRIES_FROM_MS_FIELD_NUMBER: _builtins.int
     ENTRIES_BEFORE_MS_FIELD_NUMBER: _builtins.int
     HAS_OPEN_WITHDRAWAL_FIELD_NUMBER: _builtins.int
+    LISTS_FIELD_NUMBER: _builtins.int
+    DOCUMENT_FIELD_NUMBER: _builtins.int
     after: _builtins.int
     """The page starts after this index of the queue's log. Pass 0 for the first page. For later pages, pass `next` from
     the previous response.
@@ -109,9 +111,15 @@ class ListOrdersRequest(_message.Message):
     entries_before_ms: _builtins.int
     has_open_withdrawal: _builtins.bool
     """Lists only the orders with a withdrawal that waits for the owner, whether or not it is verified."""
+    document: _builtins.str
+    """Lists only the order that has the invoice or credit note with exactly this number."""
     @_builtins.property
     def bill_states(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """If set, lists only the orders whose bill has one of these states (utils/domain/bill.py)."""
+
+    @_builtins.property
+    def lists(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Lists only the orders that are on all of these lists (utils/domain/order_lists.py). A new list needs no new field."""
 
     def __init__(
         self,
@@ -144,10 +152,12 @@ class ListOrdersRequest(_message.Message):
         entries_from_ms: _builtins.int = ...,
         entries_before_ms: _builtins.int = ...,
         has_open_withdrawal: _builtins.bool = ...,
+        lists: _abc.Iterable[_builtins.str] | None = ...,
+        document: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_from_lab", b"_from_lab", "from_lab", b"from_lab"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_from_lab", b"_from_lab", "after", b"after", "before", b"before", "bill_states", b"bill_states", "book_key", b"book_key", "count", b"count", "customer_hash", b"customer_hash", "due_before_ms", b"due_before_ms", "entries_before_ms", b"entries_before_ms", "entries_from_ms", b"entries_from_ms", "from_lab", b"from_lab", "has_committed_copies", b"has_committed_copies", "has_open_withdrawal", b"has_open_withdrawal", "has_waiting_mail", b"has_waiting_mail", "id_prefix", b"id_prefix", "is_ready", b"is_ready", "is_sent", b"is_sent", "needs_attention", b"needs_attention", "needs_review", b"needs_review", "newest_first", b"newest_first", "or_with_address", b"or_with_address", "packing_list", b"packing_list", "placed_before_ms", b"placed_before_ms", "placed_from_ms", b"placed_from_ms", "sought_position", b"sought_position", "status", b"status", "title_part", b"title_part", "to_be_packed", b"to_be_packed", "to_be_sent", b"to_be_sent"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_from_lab", b"_from_lab", "after", b"after", "before", b"before", "bill_states", b"bill_states", "book_key", b"book_key", "count", b"count", "customer_hash", b"customer_hash", "document", b"document", "due_before_ms", b"due_before_ms", "entries_before_ms", b"entries_before_ms", "entries_from_ms", b"entries_from_ms", "from_lab", b"from_lab", "has_committed_copies", b"has_committed_copies", "has_open_withdrawal", b"has_open_withdrawal", "has_waiting_mail", b"has_waiting_mail", "id_prefix", b"id_prefix", "is_ready", b"is_ready", "is_sent", b"is_sent", "lists", b"lists", "needs_attention", b"needs_attention", "needs_review", b"needs_review", "newest_first", b"newest_first", "or_with_address", b"or_with_address", "packing_list", b"packing_list", "placed_before_ms", b"placed_before_ms", "placed_from_ms", b"placed_from_ms", "sought_position", b"sought_position", "status", b"status", "title_part", b"title_part", "to_be_packed", b"to_be_packed", "to_be_sent", b"to_be_sent"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__from_lab: _TypeAlias = _typing.Literal["from_lab"]  # noqa: Y015
     _WhichOneofArgType__from_lab: _TypeAlias = _typing.Literal["_from_lab", b"_from_lab"]  # noqa: Y015

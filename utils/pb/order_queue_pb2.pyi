@@ -271,6 +271,7 @@ class OrderRecord(_message.Message):
     READY_FIELD_NUMBER: _builtins.int
     NOTE_FIELD_NUMBER: _builtins.int
     WITHDRAWALS_FIELD_NUMBER: _builtins.int
+    MORE_FIELDS_FIELD_NUMBER: _builtins.int
     order_id: _builtins.str
     state: Global___OrderRecord.State.ValueType
     position: _builtins.int
@@ -290,6 +291,8 @@ class OrderRecord(_message.Message):
     """Whether the lab placed the order, or its payment was simulated and the shop has gone live since."""
     note: _builtins.bytes
     """The owner's encrypted note. It is included wherever `delivery` is."""
+    more_fields: _builtins.bytes
+    """Every other field of the record and of its parts, as msgpack (utils/rpc/mirror.py). This message needs no new field."""
     @_builtins.property
     def order(self) -> Global___QueuedOrder:
         """Set for orders that were enqueued."""
@@ -344,10 +347,11 @@ class OrderRecord(_message.Message):
         ready: Global___ReadyMark | None = ...,
         note: _builtins.bytes = ...,
         withdrawals: _abc.Iterable[Global___Withdrawal] | None = ...,
+        more_fields: _builtins.bytes = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["bill", b"bill", "order", b"order", "ready", b"ready", "refund", b"refund", "sent", b"sent"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["bill", b"bill", "confirmation_code", b"confirmation_code", "delivery", b"delivery", "entries", b"entries", "erased", b"erased", "fingerprint", b"fingerprint", "is_test", b"is_test", "mails", b"mails", "note", b"note", "order", b"order", "order_id", b"order_id", "position", b"position", "ready", b"ready", "reasons", b"reasons", "refund", b"refund", "risk_score", b"risk_score", "sent", b"sent", "state", b"state", "withdrawals", b"withdrawals"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["bill", b"bill", "confirmation_code", b"confirmation_code", "delivery", b"delivery", "entries", b"entries", "erased", b"erased", "fingerprint", b"fingerprint", "is_test", b"is_test", "mails", b"mails", "more_fields", b"more_fields", "note", b"note", "order", b"order", "order_id", b"order_id", "position", b"position", "ready", b"ready", "reasons", b"reasons", "refund", b"refund", "risk_score", b"risk_score", "sent", b"sent", "state", b"state", "withdrawals", b"withdrawals"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

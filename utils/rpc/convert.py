@@ -1,6 +1,7 @@
 """Converts between protobuf messages and the classes of utils/domain."""
 
 from collections.abc import Sequence
+from typing import Any
 
 import msgspec
 from msgspec.structs import asdict, fields, replace
@@ -8,11 +9,9 @@ from msgspec.structs import asdict, fields, replace
 from utils.clocks.history import EventHistory, HistoryEvent, PackedClock, pack_clock, unpack, unpack_clock
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.amounts import AmountLine
-from utils.domain.bill import RETURNED, Bill
+from utils.domain.bill import RETURNED
 from utils.domain.bill_events import WHOLE, refund_id_of
-from utils.domain.entries import Entry
 from utils.domain.lab_orders import is_lab_order
-from utils.domain.mail import Mail
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import (
     ITEMS_MAX,
@@ -34,11 +33,19 @@ from utils.domain.order import (
     QueuedOrder,
     Reason,
 )
-from utils.domain.order_record import OrderRecord, OrderState, Ready, Refund, Sent
-from utils.domain.withdrawal import Withdrawal
+from utils.domain.order_record import OrderRecord, OrderState, Refund
 from utils.pb import order_pb2, order_queue_pb2, vector_clock_pb2
 from utils.rpc.errors import InvalidArgument
-from utils.rpc.mirror import fields_of, flat_from_proto, flat_to_proto, struct_from_proto
+from utils.rpc.mirror import (
+    builtins_of,
+    converted,
+    fields_of,
+    flat_from_proto,
+    flat_to_proto,
+    joined,
+    split,
+    struct_from_proto,
+)
 
 _METHODS_TO_PROTO = {method: order_pb2.PaymentMethod.Value(f"PAYMENT_METHOD_{method.name}") for method in PaymentMethod}
 _METHODS_FROM_PROTO = {number: method for method, number in _METHODS_TO_PROTO.items()}
@@ -48,6 +55,14 @@ _STATES_FROM_PROTO = {number: state for state, number in _STATES_TO_PROTO.items(
 _SAME_IN_MESSAGE = [
     field.name for field in fields(QueuedOrder) if field.type in (str, int, bool) and field.name != "currency"
 ]
+# The fields of OrderRecord that are converted by hand below, or never leave the queue.
+_CORE = (
+    "order_id state position fingerprint risk_score order reasons confirmation_code ended_index story refund delivery"
+    " erased_index orders_ahead revised_index is_test note"
+)
+# The defaults of all other fields. What the protobuf message lacks of these travels in its `more_fields`.
+_PARTS = {field.name: field.default for field in fields(OrderRecord) if field.name not in _CORE.split()}
+_PART_TYPES = {field.name: field.type for field in fields(OrderRecord)}
 # These limits are far above what any order's vector clock and event history need.
 _CLOCK_ENTRIES_MAX = 16
 _EVENTS_MAX = 64
@@ -267,7 +282,12 @@ def queued_order_from_proto(message: order_queue_pb2.QueuedOrder) -> QueuedOrder
 def order_record_to_proto(record: OrderRecord, *, with_delivery: bool = False) -> order_queue_pb2.OrderRecord:
     """Omits the encrypted delivery details, note and statements unless `with_delivery` is set."""
     refund = record.refund or _whole_refund(record)
-    withdrawals = (one if with_delivery else replace(one, statement=b"") for one in record.withdrawals)
+    parts = {name: value for name, default in _PARTS.items() if (value := getattr(record, name)) != default}
+    if record.sent is not None:
+        parts["sent"] = replace(record.sent, sent_index=0) if record.is_sent else None
+    if record.withdrawals and not with_delivery:
+        parts["withdrawals"] = [replace(one, statement=b"") for one in record.withdrawals]
+    known, more = split(msgspec.to_builtins(parts, builtin_types=(bytes,)), order_queue_pb2.OrderRecord.DESCRIPTOR)
     return order_queue_pb2.OrderRecord(
         order_id=record.order_id,
         state=_STATES_TO_PROTO[record.state],
@@ -278,16 +298,12 @@ def order_record_to_proto(record: OrderRecord, *, with_delivery: bool = False) -
         confirmation_code=record.confirmation_code,
         risk_score=record.risk_score,
         refund=None if refund is None else flat_to_proto(refund, order_queue_pb2.Refund),
-        sent=flat_to_proto(record.sent, order_queue_pb2.Sent) if record.sent is not None and record.is_sent else None,
         erased=record.erased_index > 0,
         delivery=record.delivery if with_delivery else b"",
-        bill=fields_of(record.bill),
-        mails=[fields_of(mail) for mail in record.mails],
         is_test=record.is_test or is_lab_order(record.order),
-        entries=[fields_of(entry) for entry in record.entries],
-        ready=fields_of(record.ready),
         note=record.note if with_delivery else b"",
-        withdrawals=[flat_to_proto(one, order_queue_pb2.Withdrawal) for one in withdrawals],
+        more_fields=msgspec.msgpack.encode(more) if more else b"",
+        **known,
     )
 
 
@@ -305,17 +321,22 @@ def order_record_from_proto(message: order_queue_pb2.OrderRecord) -> OrderRecord
         confirmation_code=message.confirmation_code,
         risk_score=message.risk_score,
         refund=flat_from_proto(message.refund, Refund) if message.HasField("refund") else None,
-        sent=flat_from_proto(message.sent, Sent) if message.HasField("sent") else None,
         delivery=message.delivery,
         erased_index=int(message.erased),
-        bill=struct_from_proto(message.bill, Bill) if message.HasField("bill") else None,
-        mails=tuple(struct_from_proto(mail, Mail) for mail in message.mails),
         is_test=message.is_test,
-        entries=tuple(struct_from_proto(entry, Entry) for entry in message.entries),
-        ready=flat_from_proto(message.ready, Ready) if message.HasField("ready") else None,
         note=message.note,
-        withdrawals=tuple(flat_from_proto(one, Withdrawal) for one in message.withdrawals),
+        **_parts_from_proto(message),
     )
+
+
+def _parts_from_proto(message: order_queue_pb2.OrderRecord) -> dict[str, Any]:
+    parts = {field.name: builtins_of(value) for field, value in message.ListFields() if field.name in _PARTS}
+    for name in parts.keys() & {"sent", "ready"}:
+        # Their fields are required even if they are zero.
+        parts[name] = flat_from_proto(getattr(message, name), dict)
+    if message.more_fields:
+        parts = joined(parts, msgspec.msgpack.decode(message.more_fields))
+    return {name: converted(value, _PART_TYPES[name]) for name, value in parts.items() if name in _PARTS}
 
 
 def _whole_refund(record: OrderRecord) -> Refund | None:

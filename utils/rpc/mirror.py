@@ -25,7 +25,7 @@ def fields_of(struct: msgspec.Struct | None) -> Any:
 
 def struct_from_proto(message: Message, kind: type[_T]) -> _T:
     """Raises InvalidArgument if a required field is missing, or an enum value is unknown."""
-    return _converted(_builtins(message), kind)  # type: ignore[no-any-return]
+    return converted(builtins_of(message), kind)  # type: ignore[no-any-return]
 
 
 def flat_to_proto(struct: msgspec.Struct, kind: type[_M]) -> _M:
@@ -36,6 +36,30 @@ def flat_to_proto(struct: msgspec.Struct, kind: type[_M]) -> _M:
 def flat_from_proto(message: Message, kind: type[_T]) -> _T:
     """Reads a message that has only scalar fields. It keeps zero values, so the struct's defaults do not matter."""
     return kind(**{name: getattr(message, name) for name in message.DESCRIPTOR.fields_by_name})
+
+
+def split(fields: dict[str, Any], descriptor: Any) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Separates the fields that a message has from those that it lacks, at any depth. `joined` is the inverse."""
+    known, more = {}, {}
+    for name, value in fields.items():
+        if (field := descriptor.fields_by_name.get(name)) is None:
+            more[name] = value
+        elif value is None or field.message_type is None or field.message_type.GetOptions().map_entry:
+            known[name] = value
+        elif isinstance(value, dict):
+            known[name], inner = split(value, field.message_type)
+            more |= {name: inner} if inner else {}
+        else:
+            parts = [split(one, field.message_type) for one in value]
+            known[name], inners = [part[0] for part in parts], [part[1] for part in parts]
+            more |= {name: inners} if any(inners) else {}
+    return known, more
+
+
+def joined(known: Any, more: Any) -> Any:
+    if isinstance(known, list):
+        return [joined(*pair) for pair in zip(known, more, strict=True)]
+    return known | {name: joined(known[name], value) if name in known else value for name, value in more.items()}
 
 
 def event_to_proto(event: BillEvent) -> bill_pb2.BillEvent:
@@ -61,19 +85,19 @@ def booking_from_proto(message: ledger_pb2.Booking) -> Booking | None:
 def _chosen(message: Message, oneof: str, kind: Any) -> Any:
     if (tag := message.WhichOneof(oneof)) is None:
         return None
-    return _converted({"type": tag, **_builtins(getattr(message, tag))}, kind)
+    return converted({"type": tag, **builtins_of(getattr(message, tag))}, kind)
 
 
-def _converted(fields: dict[str, Any], kind: Any) -> Any:
+def converted(fields: Any, kind: Any) -> Any:
     try:
         return msgspec.convert(fields, kind)
     except msgspec.ValidationError as error:
         raise InvalidArgument(str(error)) from None
 
 
-def _builtins(value: Any) -> Any:
+def builtins_of(value: Any) -> Any:
     if isinstance(value, Message):
-        return {field.name: _builtins(inner) for field, inner in value.ListFields()}
+        return {field.name: builtins_of(inner) for field, inner in value.ListFields()}
     if isinstance(value, Mapping):
         return dict(sorted(value.items()))
-    return value if isinstance(value, str | bytes | int) else [_builtins(inner) for inner in value]
+    return value if isinstance(value, str | bytes | int) else [builtins_of(inner) for inner in value]

@@ -6,18 +6,18 @@ The copies stay committed until the order is collected. Only the mark "ready" se
 from typing import Final
 
 from bookstore.shop.connection import Shop
-from bookstore.shop.errors import RefusedError, ShopError
+from bookstore.shop.errors import RefusedError
 from bookstore.shop.fulfilment import parcels
 from bookstore.shop.sales import bills
 from bookstore.shop.sales.order_facts import due_cents, is_counter_sale, money
-from bookstore.shop.sales.orders import FULFILMENT_TIMEOUT_S, get_order
+from bookstore.shop.sales.orders import get_order
+from utils.domain.changes.fulfilment import Pack, Ship, Unpack, Unship
 from utils.domain.ledger import entries_of
 from utils.domain.money import format_cents
 from utils.domain.order import Tender
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_status import status_of
-from utils.pb.fulfilment_pb2 import MarkReadyRequest, MarkSentRequest, TakeBackSentRequest
 
 _POSTED: Final = "it is not for collection"
 
@@ -33,14 +33,7 @@ def mark_ready(shop: Shop, order_id: str, *, operator: str, packing_list: str) -
 
 def set_ready(shop: Shop, order_id: str, *, operator: str, packing_list: str) -> OrderRecord:
     """Sets the mark without the checks of `mark_ready`, or removes it if `packing_list` is empty."""
-    request = MarkReadyRequest(order_id=order_id, operator=operator, packing_list=packing_list)
-    try:
-        return shop.run_for_order(shop.fulfilment.MarkReady, request, timeout=FULFILMENT_TIMEOUT_S)
-    except ShopError as error:
-        if error.code != "unimplemented":
-            raise
-        # A refusal lets `pack` continue with the parcels.
-        raise RefusedError(f"order {order_id} cannot be marked as ready until the queue is upgraded") from error
+    return shop.change(order_id, Pack(packing_list) if packing_list else Unpack(), operator=operator)
 
 
 def mark_not_ready(shop: Shop, order_id: str, *, operator: str) -> OrderRecord:
@@ -65,8 +58,7 @@ def mark_collected(
         # Two people who hand the order over concurrently use the same key.
         key = f"collection-{len(entries_of(record))}"
         bills.add_payment(shop, order_id, format_cents(due, record.currency), key=key, operator=operator, tender=tender)
-    request = MarkSentRequest(order_id=order_id, operator=operator, packing_list=packing_list, is_collected=True)
-    return shop.run_for_order(shop.fulfilment.MarkSent, request, timeout=FULFILMENT_TIMEOUT_S)
+    return shop.change(order_id, Ship(packing_list, is_collected=True), operator=operator)
 
 
 def mark_not_collected(shop: Shop, order_id: str, *, operator: str) -> OrderRecord:
@@ -78,8 +70,7 @@ def mark_not_collected(shop: Shop, order_id: str, *, operator: str) -> OrderReco
         raise _refused(record, "not collected", _POSTED)
     if not record.is_sent:
         return record
-    request = TakeBackSentRequest(order_id=order_id, operator=operator)
-    return shop.run_for_order(shop.fulfilment.TakeBackSent, request, timeout=FULFILMENT_TIMEOUT_S)
+    return shop.change(order_id, Unship(), operator=operator)
 
 
 def _why_not_payable(record: OrderRecord) -> str:

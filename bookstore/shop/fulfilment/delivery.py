@@ -4,12 +4,14 @@ from typing import Final
 
 from msgspec.structs import asdict, replace
 
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.sales.orders import get_order
 from bookstore.shop.settings import read_settings
 from transaction_verification.rules import check_address, is_contact
 from utils.domain import spelling
+from utils.domain.changes.change import Change
+from utils.domain.changes.personal_data import CorrectAddress, CorrectContact, digest
 from utils.domain.charges import charges_for, options_named, options_serving
 from utils.domain.delivery import ADDRESS_SPELLING, Delivery
 from utils.domain.mailbox import mailbox
@@ -17,7 +19,6 @@ from utils.domain.order import TEXT_LENGTH_MAX, Address, QueuedOrder
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.i18n.countries import country_code
-from utils.pb.fulfilment_pb2 import CorrectDeliveryRequest
 
 _FIELD_NAMES: Final = {"recipient": "name", "zip": "postal code", "street2": "second address line"}
 _STALE: Final = "the order was changed in the meantime. Check it, and try again"
@@ -52,8 +53,7 @@ def correct_address(
     billing = old.billing_address or old.address
     new = replace(old, recipient=recipient, address=address, billing_address=None if billing == address else billing)
     after = customers.sealed(new, order_id)
-    request = CorrectDeliveryRequest(order_id=order_id, operator=operator, before=before, after=after)
-    return _corrected(shop, request, stale)
+    return _corrected(shop, order_id, CorrectAddress(digest(before), after), operator, stale)
 
 
 def correct_contact(shop: Shop, order_id: str, contact: str, *, operator: str) -> OrderRecord:
@@ -70,20 +70,15 @@ def correct_contact(shop: Shop, order_id: str, contact: str, *, operator: str) -
     if (old.customer.contact, record.customer_hash) == (contact, customer_hash):
         return record
     after = customers.sealed(replace(old, customer=replace(old.customer, contact=contact)), order_id)
-    request = CorrectDeliveryRequest(
-        order_id=order_id, operator=operator, before=record.delivery, after=after, customer_hash=customer_hash
-    )
-    corrected = _corrected(shop, request, _refused(record, _STALE, "contact"))
-    if corrected.customer_hash != customer_hash:
-        raise RefusedError("The queue is not upgraded yet, so searches have the old contact. Save it again afterwards.")
-    return corrected
+    change = CorrectContact(digest(record.delivery), after, customer_hash)
+    return _corrected(shop, order_id, change, operator, _refused(record, _STALE, "contact"))
 
 
-def _corrected(shop: Shop, request: CorrectDeliveryRequest, stale: RefusedError) -> OrderRecord:
+def _corrected(shop: Shop, order_id: str, change: Change, operator: str, stale: RefusedError) -> OrderRecord:
     try:
-        return shop.run_for_order(shop.fulfilment.CorrectDelivery, request, timeout=TIMEOUT_S)
+        return shop.change(order_id, change, operator=operator)
     except RefusedError as error:
-        raise stale from error
+        raise stale if error.code == "failed_precondition" else error from None
 
 
 def _validated(recipient: str, address: Address) -> tuple[str, Address]:

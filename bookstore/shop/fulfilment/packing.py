@@ -36,7 +36,6 @@ from bookstore.shop.fulfilment.parcels import (
 from bookstore.shop.fulfilment.slips import as_page
 from bookstore.shop.sales.order_facts import is_counter_sale, sandbox_warning
 from bookstore.shop.sales.orders import (
-    FULFILMENT_TIMEOUT_S,
     OrderFilter,
     OrderOutcome,
     get_order,
@@ -44,11 +43,11 @@ from bookstore.shop.sales.orders import (
     iter_orders,
 )
 from utils.domain.bill import BillState
+from utils.domain.changes.fulfilment import Ship, Unship
 from utils.domain.delivery import TRACKING_URL_LENGTH_MAX, is_tracking, is_tracking_url
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.settings import ShopSettings
-from utils.pb.fulfilment_pb2 import MarkSentRequest, TakeBackSentRequest
 from utils.storage.durable_files import sync_directory, write_durably
 
 # Slips contain names and addresses in clear text, so they are deleted after a day. `reprint` recreates a slip.
@@ -173,8 +172,7 @@ def _mark_sent(shop: Shop, order_id: str, operator: str, name: str, tracking_url
         link = f"a web address that starts with https://, and has at most {TRACKING_URL_LENGTH_MAX:,} characters"
         message = f"enter a tracking number, such as RR123456785GB, or a link. A link must be {link}"
         raise InvalidInputError(message, argument="tracking_url")
-    request = MarkSentRequest(order_id=order_id, operator=operator, packing_list=name, tracking_url=tracking_url)
-    return shop.run_for_order(shop.fulfilment.MarkSent, request, timeout=FULFILMENT_TIMEOUT_S)
+    return shop.change(order_id, Ship(name, tracking_url), operator=operator)
 
 
 def tracking_label(text: str) -> str:
@@ -217,8 +215,7 @@ def _unpack(shop: Shop, record: OrderRecord, operator: str, expected: str) -> Or
         raise RefusedError(f"order {order_number(record.position)} is a counter sale, so refund it instead")
     # The queue refuses this call for an unpaid order that never left the shop.
     if not (record.is_ready or record.is_to_be_packed):
-        request = TakeBackSentRequest(order_id=record.order_id, operator=operator, packing_list=expected)
-        record = shop.run_for_order(shop.fulfilment.TakeBackSent, request, timeout=FULFILMENT_TIMEOUT_S)
+        record = shop.change(record.order_id, Unship(expected), operator=operator)
     if record.ready and expected in ("", record.ready.packing_list):
         return collection.mark_not_ready(shop, record.order_id, operator=operator)
     return record

@@ -4,16 +4,16 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.fulfilment.packing import delete_slips
 from bookstore.shop.sales.orders import OrderFilter, OrderOutcome, get_order, list_orders
 from utils.domain import spelling
 from utils.domain.bill import BillState, DisputeState
+from utils.domain.changes.personal_data import Erase
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
-from utils.pb.fulfilment_pb2 import ErasePersonalDataRequest
 from utils.verification.phones import phone_of
 
 # Why each kind of open bill needs the customer's data, and what closes it.
@@ -54,14 +54,13 @@ def erase_customer(
     return outcomes
 
 
-def erase_order(shop: Shop, order_id: str) -> OrderRecord:
+def erase_order(shop: Shop, order_id: str, operator: str = "the owner") -> OrderRecord:
     """Erases the personal data of one order, with its note, statements, refund reasons, tracking and waiting email.
 
     Idempotent. Raises RefusedError, which says what to do, if the shop still needs the data.
     """
-    request = ErasePersonalDataRequest(order_id=order_id)
     try:
-        return shop.run_for_order(shop.fulfilment.ErasePersonalData, request, timeout=TIMEOUT_S)
+        return shop.change(order_id, Erase(), operator=operator)
     except RefusedError as error:
         raise _explained(get_order(shop, order_id), error) from error
 

@@ -6,21 +6,20 @@ Every operation is idempotent, and raises RefusedError if the order has no bill 
 import hashlib
 from collections.abc import Collection
 
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.sales.orders import get_order
 from utils.domain import bookings, spelling
 from utils.domain.bill import Bill
 from utils.domain.bill_events import BillRefusedError, Cancel, OwnerRequest, Received, Release, Repaid
 from utils.domain.bookings import Booking, Payment, Reversal, Settlement
+from utils.domain.changes.money import Book, EditBill
 from utils.domain.entries import EntryKind
 from utils.domain.ledger import entries_of
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import Tender
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.i18n.money_text import parse_amount
-from utils.pb.billing_pb2 import AddBookingRequest, ChangeBillRequest
-from utils.rpc.mirror import booking_to_proto, event_to_proto
 
 
 def record_payment(shop: Shop, order_id: str, amount: str, *, operator: str, wait_s: float = 0) -> OrderRecord:
@@ -105,17 +104,11 @@ def release_notices(shop: Shop, order_id: str, keys: Collection[str], *, operato
 
 
 def change_bill(shop: Shop, order_id: str, event: OwnerRequest, operator: str, wait_s: float = 0) -> OrderRecord:
-    request = ChangeBillRequest(
-        order_id=order_id, event=event_to_proto(event), operator=operator, wait_ms=max(0, int(wait_s * 1_000))
-    )
-    return shop.run_for_order(shop.bills.ChangeBill, request, timeout=wait_s + TIMEOUT_S)
+    return shop.change(order_id, EditBill(event), operator=operator, wait_s=wait_s)
 
 
 def _book(shop: Shop, order_id: str, booking: Booking, operator: str, wait_s: float) -> OrderRecord:
-    request = AddBookingRequest(
-        order_id=order_id, booking=booking_to_proto(booking), operator=operator, wait_ms=max(0, int(wait_s * 1_000))
-    )
-    return shop.run_for_order(shop.bills.AddBooking, request, timeout=wait_s + TIMEOUT_S)
+    return shop.change(order_id, Book(booking), operator=operator, wait_s=wait_s)
 
 
 def require_bill(record: OrderRecord) -> Bill:

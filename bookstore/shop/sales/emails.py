@@ -2,16 +2,16 @@
 
 from typing import NamedTuple
 
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError
 from bookstore.shop.sales import order_timeline
 from bookstore.shop.sales.orders import get_order
+from utils.domain.changes.outbox import ResendMail
 from utils.domain.mailbox import mailbox
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.outbox import why_not_again, withdrawal_of
 from utils.domain.settings import ShopSettings
-from utils.pb.fulfilment_pb2 import SendMailAgainRequest
 
 
 class Email(NamedTuple):
@@ -40,8 +40,7 @@ def send_again(shop: Shop, order_id: str, number: int, *, operator: str, setting
     record, index = get_order(shop, order_id), number - 1
     if cause := why_not_again(record, index) or _why_no_address(shop, record, index, settings):
         raise RefusedError(f"message {number} of order {order_number(record.position)} cannot be sent again: {cause}")
-    request = SendMailAgainRequest(order_id=order_id, number=index, operator=operator)
-    changed = shop.run_for_order(shop.fulfilment.SendMailAgain, request, timeout=TIMEOUT_S)
+    changed = shop.change(order_id, ResendMail(index), operator=operator)
     return emails_of(changed)[changed.mails[index].resent_as]
 
 

@@ -4,12 +4,12 @@ import hashlib
 import unicodedata
 from typing import Final
 
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.sales.orders import get_order
 from utils.domain import spelling
+from utils.domain.changes.personal_data import SetNote, digest
 from utils.domain.order_record import OrderRecord, OrderState
-from utils.pb.fulfilment_pb2 import SetNoteRequest
 
 NOTE_LENGTH_MAX: Final = 2_000
 
@@ -41,8 +41,7 @@ def set_note(shop: Shop, order_id: str, text: str, *, version: str, operator: st
     if saved is None and text:
         raise _refused("the order's note was encrypted with another key. Delete it first")
     after = customers.sealed_note(text, order_id)
-    request = SetNoteRequest(order_id=order_id, operator=operator, before=record.note, after=after)
-    return shop.run_for_order(shop.fulfilment.SetNote, request, timeout=TIMEOUT_S)
+    return shop.change(order_id, SetNote(digest(record.note), after), operator=operator)
 
 
 def _refused(cause: str) -> RefusedError:

@@ -13,17 +13,17 @@ import msgspec
 from bookstore.shop.books import levels
 from bookstore.shop.books.catalogue import list_books
 from bookstore.shop.books.lookup import isbn_in
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.sales.bills import amount_in_currency_of, change_bill, require_bill
 from bookstore.shop.sales.orders import get_order
 from utils.domain import spelling
 from utils.domain.bill_events import Refund, refund_id_of
+from utils.domain.changes.money import RefundAll
 from utils.domain.copies import committed_copies
 from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, PricedItem
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState
-from utils.pb.refund_pb2 import RequestRefundRequest
 
 
 class PartialRefund(msgspec.Struct, frozen=True):
@@ -46,10 +46,7 @@ def refund_order(
     if not restock:
         _require_paid(record := get_order(shop, order_id))
         restock = _are_missing(shop, record, committed_copies(record))
-    request = RequestRefundRequest(
-        order_id=order_id, operator=operator, reason=reason, restock=restock, wait_ms=max(0, int(wait_s * 1_000))
-    )
-    return shop.run_for_order(shop.refunds.RequestRefund, request, timeout=wait_s + TIMEOUT_S)
+    return shop.change(order_id, RefundAll(reason, restock), operator=operator, wait_s=wait_s)
 
 
 def _are_missing(shop: Shop, record: OrderRecord, copies: Mapping[str, int]) -> bool:

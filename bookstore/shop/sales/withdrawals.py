@@ -2,9 +2,9 @@
 
 from typing import Final
 
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.connection import Shop
+from utils.domain.changes.customer import CloseWithdrawals
 from utils.domain.order_record import OrderRecord
-from utils.pb.fulfilment_pb2 import CloseWithdrawalsRequest
 
 # Article 13(1) of the Consumer Rights Directive.
 _REFUND_WITHIN_MS: Final = 14 * 86_400_000
@@ -20,5 +20,4 @@ def close_withdrawals(shop: Shop, order_id: str, count: int, *, operator: str) -
 
     Pass the number that the operator has seen, so that a later withdrawal stays open.
     """
-    request = CloseWithdrawalsRequest(order_id=order_id, operator=operator, count=count)
-    return shop.run_for_order(shop.fulfilment.CloseWithdrawals, request, timeout=TIMEOUT_S)
+    return shop.change(order_id, CloseWithdrawals(count), operator=operator)

@@ -19,6 +19,7 @@ from tests.support.postgres import Standby, running_postgres, running_standby
 from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words
 from tests.unit.order_queue.words import BOUNDS, order_id
+from utils.domain.changes.personal_data import Erase
 from utils.domain.order_record import Sent
 from utils.rpc.errors import Unavailable
 
@@ -92,7 +93,7 @@ async def test_lost_changes_of_evicted_orders_are_reported_until_restored_or_acc
     queue.machine.evicted_changes.indexes.clear()
     next_leader = ArchiveKeeper(queue.consensus, queue.machine, queue.wakeups, queue.store)
     with pytest.raises(RecordLost):
-        await FulfilmentServicer(*queue.shared, archive=queue.store, keeper=next_leader).erase(order_id(1))
+        await FulfilmentServicer(*queue.shared, archive=queue.store, keeper=next_leader).change(order_id(1), Erase())
     assert next_leader.missing == 3
     await Eraser(queue.consensus, queue.store, fulfilment, after_days=0).erase_old()
     assert queue.in_memory() == [3]
@@ -102,7 +103,7 @@ async def test_lost_changes_of_evicted_orders_are_reported_until_restored_or_acc
     await queue.accept_loss(2)
     status = await queue.status(thorough=True)
     assert (status.missing, status.has_accepted_loss, queue.keeper.has_accepted_changes) == (0, True, True)
-    assert (await fulfilment.erase(order_id(1))).record.erased_index
+    assert (await fulfilment.change(order_id(1), Erase())).record.erased_index
 
 
 async def test_a_write_that_still_reaches_the_old_primary_is_repeated(replicated: tuple[Queue, Standby]) -> None:

@@ -161,7 +161,7 @@ def test_a_sold_basket_that_another_tab_brings_back_is_not_sold_again(office: Lo
     assert copies(office) == 3
 
 
-@pytest.mark.parametrize("fault", [("executors_run", False), ("lose", "ChangeBill")])
+@pytest.mark.parametrize("fault", [("executors_run", False), ("lose", "EditBill")])
 def test_a_return_refunds_and_restocks_once(office: LocalOffice, kelp: str, fault: tuple[str, object]) -> None:
     sell(office, "Card terminal", copies="3")
     catalogue.edit_book(office.shop, kelp, price="99")

@@ -151,7 +151,7 @@ def test_a_wrong_refund_is_explained_and_not_made(office: LocalOffice, typed: di
 
 
 def test_a_refund_whose_response_is_lost_is_not_made_again(office: LocalOffice) -> None:
-    number, office.queue.lose = office.queue.paid_order(), "ChangeBill"
+    number, office.queue.lose = office.queue.paid_order(), "EditBill"
     page = office.submit(opened(office, number, "/refund"), "Refund", extent="part", amount="3", reason="Torn.")
     assert page.status == 503
     assert "This form has already made a refund." in office.submit(page, "Refund", amount="4").text

@@ -47,7 +47,7 @@ def test_both_marks_can_be_undone(office: LocalOffice) -> None:
     assert "Paid Collected" in office.submit(page, "Mark as collected").text
 
 
-@pytest.mark.parametrize("lost", ["AddBooking", "MarkSent"])
+@pytest.mark.parametrize("lost", ["Book", "Ship"])
 def test_an_interrupted_collection_takes_the_rest_once(office: LocalOffice, lost: str) -> None:
     queue, number = office.queue, order(office)
     queue.output("payment", number, "--amount", "10")
@@ -85,11 +85,12 @@ def test_the_shipping_commands_work_for_a_collection(office: LocalOffice) -> Non
     assert queue.record(number).is_to_be_packed
 
 
-def test_parcels_are_packed_while_the_queue_does_not_know_the_mark_ready(office: LocalOffice) -> None:
-    _, posted = order(office), office.queue.paid_order()
-    with mock.patch.object(office.shop.fulfilment, "MarkReady", side_effect=ShopError("", code="unimplemented")):
+def test_a_queue_that_is_not_upgraded_yet_is_named_as_the_cause(office: LocalOffice) -> None:
+    number = order(office)
+    with mock.patch.object(office.shop.changes, "ChangeOrder", side_effect=ShopError("", code="unimplemented")):
         (note,) = packing.pack(office.shop, office.queue.folder / "packing", operator="Ann").notes
-    assert (note.endswith("until the queue is upgraded"), office.queue.record(posted).is_sent) == (True, True)
+    assert note.endswith("nothing was changed, because the order queue is not upgraded yet")
+    assert office.queue.record(number).is_to_be_packed
 
 
 def test_the_commands_set_and_remove_one_mark_each(office: LocalOffice) -> None:

@@ -40,7 +40,7 @@ def test_the_alert_leads_to_the_correction_and_ends_when_the_email_is_sent_again
 def test_a_shipped_order_is_found_and_erased_by_its_corrected_contact(office: LocalOffice) -> None:
     queue, number = office.queue, office.queue.paid_order(delivery=TYPO)
     queue.output("ship", number)
-    queue.lose = "CorrectDelivery"
+    queue.lose = "CorrectContact"
     assert "safe to repeat" in queue.run("contact", number, "Ada@example.com")[1]
     assert (
         queue.output("contact", number, "Ada@example.com") == f"The contact of order {number} is now Ada@example.com\n"

@@ -16,7 +16,7 @@ from bookstore.shop import connection
 from bookstore.shop.errors import UnavailableError
 from orchestrator.identity import Identities
 from order_queue import commands
-from tests.support.order_queue import MemoryQueue
+from tests.support.order_queue import MemoryQueue, name_of
 from tests.unit.order_queue import words
 from utils.domain import bill_events as events
 from utils.domain.bill import Bill, RefundState
@@ -45,7 +45,7 @@ class LocalQueue:
         self.settings: ShopSettings | None = ShopSettings()
         self.executors_run = True
         self.stripe_refunds = RefundState.SUCCEEDED
-        # The response to the next call of this method is lost.
+        # The response to the next call of this method, or change of this class, is lost.
         self.lose = ""
         self._ids: dict[str, str] = {}
 
@@ -53,13 +53,13 @@ class LocalQueue:
         name = path.rpartition("/")[2]
 
         async def call(request: Any, timeout: float) -> Any:
-            if name in ("ChangeBill", "AddBooking", "RequestRefund"):
+            if (change := name_of(name, request)) in ("EditBill", "Book", "RefundAll"):
                 # The first call makes the change, and the second returns the record after the executors' work.
                 request.wait_ms = 0
                 await self.harness.call(name, request)
                 self.work()
             response = await self.harness.call(name, request)
-            if name == self.lose:
+            if change == self.lose:
                 self.lose = ""
                 raise Unavailable("the leader crashed")
             return response

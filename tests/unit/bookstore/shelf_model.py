@@ -38,7 +38,7 @@ from db_node import stock_history
 from db_node.database_machine import Decide, OrderedCopies, Prepare, Restock
 from db_node.keyspace import Refusal
 from order_queue import commands
-from tests.support.order_queue import NO_BOUNDS, MemoryQueue
+from tests.support.order_queue import NO_BOUNDS, MemoryQueue, name_of
 from tests.unit.bookstore.local_database import Fault, LocalDatabase, lose_request, lose_response, no_fault
 from tests.unit.order_queue import words
 from utils.catalogue.details import BookDetails, own_book_id
@@ -149,7 +149,9 @@ class Queue(MemoryQueue):
         self._meanwhile = meanwhile
 
     async def call(self, method: str, request: Any, timeout_s: float = 30.0) -> Any:
-        fault = self.faults.pop(0) if self.faults and method in ("ChangeBill", "RequestRefund") else no_fault
+        fault = (
+            self.faults.pop(0) if self.faults and name_of(method, request) in ("EditBill", "RefundAll") else no_fault
+        )
         self._meanwhile()
         response = await fault(partial(super().call, method, request, timeout_s))
         self._meanwhile()

@@ -132,7 +132,7 @@ def test_refunding_an_unpaid_order_cancels_it(queue: LocalQueue) -> None:
 
 
 def test_a_partial_refund_is_made_once_unless_the_owner_gives_a_new_key(queue: LocalQueue) -> None:
-    number, queue.lose = queue.paid_order(), "ChangeBill"
+    number, queue.lose = queue.paid_order(), "EditBill"
     assert "repeat the command" in queue.run("refund", number, "--amount", "3", "--reason", "Torn cover.")[1]
     again = ("refund", number, "--amount", "3.00", "--reason", "torn cover")
     assert "not made twice.\nTo refund the same again on purpose, add --key" in queue.output(*again)

@@ -63,7 +63,7 @@ def test_a_correction_changes_only_where_the_parcel_goes(order: Order) -> None:
 
 
 def test_a_correction_can_be_repeated_but_a_stale_one_is_refused(order: Order) -> None:
-    order.queue.lose = "CorrectDelivery"
+    order.queue.lose = "CorrectAddress"
     with pytest.raises(UnavailableError):
         order.correct(MOVED)
     order.correct(MOVED)

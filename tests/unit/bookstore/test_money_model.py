@@ -9,7 +9,7 @@ from hypothesis import Phase, given, settings, strategies as st
 from hypothesis.stateful import invariant, precondition, rule
 from msgspec.structs import replace
 
-from order_queue import commands
+from order_queue import commands, log_format
 from order_queue.bills import bill_servicer, refund_servicer
 from tests.support.order_queue import MemoryQueue
 from tests.unit.bookstore.money_model import START_MS, Accountant, deeds
@@ -48,13 +48,16 @@ def test_the_entries_of_an_order_follow_its_money(method: PaymentMethod, life: l
 
 
 def test_the_model_notices_if_a_report_does_not_close_its_period() -> None:
-    encode = commands.encode
+    encode = log_format.encode
 
     def mutant(command: commands.Command) -> bytes:
         return encode(commands.ClosePeriod(0) if isinstance(command, commands.ClosePeriod) else command)
 
     finding = settings(max_examples=500, phases=[Phase.generate], report_multiple_bugs=False)
-    with mock.patch.object(commands, "encode", mutant), pytest.raises(AssertionError, match="past report has changed"):
+    with (
+        mock.patch.object(log_format, "encode", mutant),
+        pytest.raises(AssertionError, match="past report has changed"),
+    ):
         finding(given(methods, lives)(follow_an_order))()
 
 

@@ -26,7 +26,7 @@ from bookstore.shop.sales import exports, orders
 from bookstore.shop.sales.orders import OrderFilter, OrderOutcome
 from orchestrator.identity import Identities
 from order_queue import commands
-from tests.support.order_queue import MemoryQueue
+from tests.support.order_queue import MemoryQueue, name_of
 from utils.domain.delivery import Delivery
 from utils.domain.order import Address, Customer, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
 from utils.domain.order_record import OrderRecord, OrderState, Sent
@@ -57,7 +57,7 @@ def record(order_id: str, name: str = "Ada", shipping_method: str = "Standard", 
 
 
 class Queue(MemoryQueue):
-    """`before_mark[n]` runs before the nth MarkSent call. If `is_old` is set, the queue ignores the newer filters."""
+    """`before_mark[n]` runs before the nth order is marked as shipped. If `is_old` is set, the queue ignores the newer filters."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -66,7 +66,7 @@ class Queue(MemoryQueue):
         self.is_old = False
 
     async def call(self, method: str, request: Any, timeout_s: float = 30.0) -> Any:
-        if method == "MarkSent":
+        if name_of(method, request) == "Ship":
             self.marks += 1
             self.before_mark.get(self.marks, lambda: None)()
         if method == "ListOrders" and self.is_old:

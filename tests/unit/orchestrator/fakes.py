@@ -241,10 +241,6 @@ class FakeQueue(BlockingOrderQueue):
 
         return self._call("get_order", find)
 
-    def withdraw(self, order_id: str, *, timeout_s: float, any_method: bool = False) -> OrderRecord:
-        event = bill_events.CustomerCancel() if any_method else bill_events.Withdraw()
-        return self._call("withdraw", lambda: self.change_bill(order_id, event))
-
     def _run(self, call: Coroutine[Any, Any, Any]) -> Any:
         def run() -> Any:
             with self._lock:

@@ -14,13 +14,13 @@ from orchestrator.status.anonymous_requests import STEP_S
 from orchestrator.storefront.order_forms import BURST
 from orchestrator.storefront.typed_form import TypedForm
 from order_queue.commands import EraseWithTexts, FinishMail
-from order_queue.completed.customer_changes import OPEN_UNVERIFIED_MAX, WITHDRAWALS_MAX
 from order_queue.fulfilment.customer_servicer import CustomerServicer
 from tests.support.order_queue import NO_BOUNDS
 from tests.support.pseudo_locale import pseudo_locale, untranslated
 from tests.unit.orchestrator.customer_area import JULY_MS, Customer, main_of, text_of
 from tests.unit.orchestrator.fakes import fail_first
 from tests.unit.orchestrator.shop import SETTINGS
+from utils.domain.changes.customer import OPEN_UNVERIFIED_MAX, WITHDRAWALS_MAX
 from utils.domain.mail import MailKind, MailState
 from utils.domain.order_number import order_number
 from utils.rpc.errors import DeadlineExceeded, Unavailable

@@ -13,6 +13,7 @@ from tests.unit.order_queue.harness import Context
 from tests.unit.order_queue.test_bills import ERASE, FIRST, OPENED, PAID, Queue
 from utils.domain import bill_events as events
 from utils.domain.bill import REVIEW, RefundState
+from utils.domain.changes.personal_data import Erase
 from utils.domain.mail import MailState
 from utils.domain.order import QueuedOrder, Reason
 from utils.pb import fulfilment_pb2 as pb
@@ -97,7 +98,7 @@ async def test_a_shipped_or_erased_order_gets_no_new_address() -> None:
     await queue.ship()
     with pytest.raises(FailedPrecondition):
         await queue.correct(b"sealed", b"late")
-    await queue.fulfilment.erase(FIRST)
+    await queue.fulfilment.change(FIRST, Erase())
     with pytest.raises(FailedPrecondition):
         await queue.correct(b"", b"late")
     with pytest.raises(FailedPrecondition):
@@ -115,7 +116,7 @@ async def test_erasing_removes_all_free_text_but_keeps_amounts_and_open_warnings
         events.Repaid((refund_id,)),
         events.Noticed("dp_1", "Respond to dp_1 in Stripe."),
     )
-    await queue.fulfilment.erase(FIRST)
+    await queue.fulfilment.change(FIRST, Erase())
     assert b"Lovelace" not in queue.machine.snapshot()
     bill = queue.record.bill
     assert (bill.received_cents, bill.refunded_cents) == (2_999, 500)
@@ -130,12 +131,12 @@ async def test_the_text_of_an_evicted_order_is_erased_without_entering_the_log(e
     queue.evict_all()
     stored, log = queue.archive.records[FIRST], queue.spy_on_log()
     assert stored.refund.reason == REFUND.reason
-    await queue.fulfilment.erase(FIRST)
+    await queue.fulfilment.change(FIRST, Erase())
     (rewritten,) = queue.machine.first_unrecorded(9)
     assert rewritten.changed_index > stored.changed_index
     assert len(log) == 1
     assert b"Lovelace" not in log[0] + msgspec.msgpack.encode(rewritten)
-    assert not (await queue.fulfilment.erase(FIRST)).is_new
+    assert not (await queue.fulfilment.change(FIRST, Erase())).is_new
 
 
 async def test_an_erasure_is_readable_by_older_nodes_unless_a_refund_overtakes_it() -> None:
@@ -149,7 +150,7 @@ async def test_an_erasure_is_readable_by_older_nodes_unless_a_refund_overtakes_i
         return await propose(command, **options)
 
     queue.consensus.propose = overtaken
-    await queue.fulfilment.erase(FIRST)
+    await queue.fulfilment.change(FIRST, Erase())
     assert [command[0] for command in log] == [6, 6, 9]
     assert queue.record.refund.reason == ""
 

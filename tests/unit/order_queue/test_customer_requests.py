@@ -4,19 +4,19 @@ import pytest
 from msgspec.structs import replace
 
 from order_queue import commands
-from order_queue.completed.customer_changes import (
-    LINK_PAUSE_MS,
-    LINKS_MAX,
-    OPEN_UNVERIFIED_MAX,
-    REPEAT_MS,
-    WITHDRAWALS_MAX,
-)
 from order_queue.shop_machine import ShopMachine
 from tests.integration.formats.samples import QUEUE_COMMANDS
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Harness
 from utils.domain import bill_events as events, bookings
 from utils.domain.bill import BillState, RefundState
+from utils.domain.changes.customer import (
+    LINK_PAUSE_MS,
+    LINKS_MAX,
+    OPEN_UNVERIFIED_MAX,
+    REPEAT_MS,
+    WITHDRAWALS_MAX,
+)
 from utils.domain.mail import MailState
 from utils.domain.order import PaymentMethod
 from utils.domain.order_record import OrderRecord, Ready, Sent

@@ -1,0 +1,121 @@
+"""ChangeService: the one path on which a completed order changes.
+
+The leader first tries the change on its own copy of the order. One that is refused or has no effect never enters the
+log, because providers repeat their events, and anybody can use the customers' forms.
+"""
+
+from typing import Any, Final
+
+from order_queue import commands, released_commands, released_versions, validation
+from order_queue.node_servicer import NodeServicer, RecordLost, known, now_ms, poll_deadline, queue_full, remaining_s
+from order_queue.wakeups import completion_of
+from utils.domain.bill_steps import StepKind, next_step
+from utils.domain.changes.change import Cause, Change, ChangeRefusedError, Role, changed
+from utils.domain.order_number import order_number
+from utils.domain.order_record import OrderRecord
+from utils.identity.permissions import BACK_OFFICE, OPERATOR, ORCHESTRATOR
+from utils.observe.logging import get_logger
+from utils.pb import change_pb2 as pb, change_pb2_grpc
+from utils.rpc.convert import order_record_to_proto
+from utils.rpc.dispatch import CallContext
+from utils.rpc.errors import FailedPrecondition, PermissionDenied
+
+log = get_logger()
+
+_CALLERS: Final = {Role.OWNER: (OPERATOR, BACK_OFFICE), Role.CUSTOMER: (ORCHESTRATOR,)}
+
+
+class ChangingServicer(NodeServicer):
+    """The base class of the servicers that change orders."""
+
+    async def change(
+        self,
+        order_id: str,
+        change: Change,
+        operator: str = "",
+        context: CallContext | None = None,
+        *,
+        is_upgraded: bool = False,
+    ) -> commands.Changed:
+        """Makes the change. `context` is None for background work.
+
+        `is_upgraded` is True if the request proves that all nodes know ChangeOrder. Raises NotFound, FailedPrecondition
+        if the change is refused, and ResourceExhausted if the queue is full.
+        """
+        await self._confirm_leadership(context)
+        while True:
+            record, is_archived = await self._current(order_id)
+            at_ms, version = now_ms(), max(self._machine.format, change.since if is_upgraded else 0)
+            try:
+                change.check(record)
+                if changed(record, change, Cause(record.changed_index + 1, at_ms, operator, version)) is None:
+                    return commands.Changed(record, is_new=False)
+            except ChangeRefusedError as error:
+                raise _refusal(record, str(error)) from None
+            bounds = None if change.is_always_accepted else self._bounds
+            archived = change.logged(record) if is_archived else None
+            command = commands.ChangeOrder(order_id, change, at_ms, operator, bounds, archived)
+            older = released_commands.downgraded(command, record) if version == released_versions.LAST else None
+            match await self._propose(older or command, context):
+                case commands.Full() as full:
+                    raise queue_full(full)
+                case commands.ChangeRefused(refused, cause):
+                    raise _refusal(known(order_id, refused), cause)
+                case commands.Changed() as result if not released_commands.is_incomplete(older, result.record):
+                    if result.is_new:
+                        log.info("order changed", order_id=order_id, change=change.name, operator=operator)
+                    return result
+            # The order was evicted after it was read, so the next command must carry its record.
+
+    async def _current(self, order_id: str) -> tuple[OrderRecord, bool]:
+        """Returns the order, and whether it comes from PostgreSQL."""
+        self._leading_term()
+        if not self._machine.is_evicted(order_id):
+            return known(order_id, self._machine.record(order_id)), False
+        if self._keeper is not None:
+            with self._keeper_errors():
+                await self._keeper.check_once_per_term()
+        archived = await self._read_archived(order_id)
+        # Another change may have brought the order back into memory meanwhile.
+        if (record := self._machine.record(order_id)) is not None:
+            return record, False
+        if archived.changed_index < self._machine.evicted_changes.indexes.get(order_id, 0):
+            # A new change would hide the loss, and might repeat a refund or a shipment.
+            raise RecordLost(f"PostgreSQL has lost the latest change of order {order_id}: run the audit")
+        return archived, True
+
+    async def _until_settled(self, record: OrderRecord, deadline: float) -> OrderRecord:
+        """Waits until the executors have closed the order's bill, refunded it and restocked it. Raises NotLeader."""
+        while _awaits_executors(record):
+            record = await self._read(record.order_id) or record
+            if not _awaits_executors(record) or remaining_s(deadline) <= 0:
+                break
+            self._leading_term()
+            await self._wakeups.wait(completion_of(record.order_id), remaining_s(deadline))
+        return record
+
+
+class ChangeServicer(ChangingServicer, change_pb2_grpc.ChangeServiceServicer):
+    async def ChangeOrder(self, request: pb.ChangeOrderRequest, context: Any) -> pb.ChangeOrderResponse:
+        deadline = poll_deadline(request.wait_ms, context)
+        order_id, change = validation.order_id(request.order_id), validation.change(request.change)
+        # Without TLS, callers have no identity.
+        callers = _CALLERS.get(change.by, ())
+        if not callers or (context.caller is not None and context.caller.service not in callers):
+            raise PermissionDenied(f"only the {change.by.name.lower()} may make the change {change.name}")
+        operator = validation.required_text("operator", request.operator) if change.by is Role.OWNER else ""
+        # Callers are upgraded after the queue (docs/upgrading.md).
+        result = await self.change(order_id, change, operator, context, is_upgraded=True)
+        record = await self._until_settled(result.record, deadline)
+        return pb.ChangeOrderResponse(record=order_record_to_proto(record, with_delivery=True), is_new=result.is_new)
+
+
+def _awaits_executors(record: OrderRecord) -> bool:
+    if record.bill is None:
+        return record.refund is not None and not record.refund.done_index
+    step = next_step(record.bill)
+    return step is not None and step.kind in (StepKind.CLOSE, StepKind.REFUND, StepKind.RESTOCK)
+
+
+def _refusal(record: OrderRecord, cause: str) -> FailedPrecondition:
+    return FailedPrecondition(f"order {order_number(record.position)}: {cause}")

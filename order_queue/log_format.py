@@ -1,0 +1,50 @@
+"""Encodes the commands of the queue's log, each in the oldest format version that has it (docs/formats.md).
+
+A node that is not upgraded yet can then follow an upgraded leader, until somebody uses a new feature.
+"""
+
+from typing import Any, Final
+
+from order_queue import released_commands, released_versions
+from order_queue.commands import ChangeOrder, Command, Enqueue
+from utils.domain import changes
+from utils.storage.formats import Format
+
+# The version that introduced each field of a new order after version 13, such as `"terms.gift_card": 15`. An order
+# needs that version if the field is set.
+_ORDER_FIELDS_SINCE: Final[dict[str, int]] = {}
+VERSION: Final = max((*_ORDER_FIELDS_SINCE.values(), *(kind.since for kind in changes.KINDS)))
+
+LoggedCommand = Command | released_commands.Change
+COMMAND: Format[LoggedCommand] = Format("a command of the order queue", LoggedCommand, version=VERSION)
+
+
+def encode(command: LoggedCommand) -> bytes:
+    if (version := format_of(command)) > released_versions.LAST:
+        return COMMAND.encode(command, version=version)
+    oldest: Any
+    oldest, version = released_versions.oldest_form(command)
+    return COMMAND.encode(oldest, version=version)
+
+
+def decode(data: bytes) -> tuple[Command, int, bool]:
+    """Returns the command, its `format_of`, and whether it opens the ledger. Raises FormatTooNewError."""
+    logged = COMMAND.decode(data)
+    version = format_of(logged)
+    command = released_commands.upgraded(logged) if isinstance(logged, released_commands.Change) else logged
+    return command, version, version > released_versions.LAST or released_versions.opens_ledger(logged)
+
+
+def format_of(command: LoggedCommand) -> int:
+    """Returns the version that the command needs. All versions up to 13 count as 13."""
+    if isinstance(command, ChangeOrder):
+        return command.change.since
+    fields = _ORDER_FIELDS_SINCE.items() if isinstance(command, Enqueue) else ()
+    return max((since for path, since in fields if _is_set(command, path)), default=released_versions.LAST)
+
+
+def _is_set(command: Any, path: str) -> bool:
+    value = command.order
+    for name in path.split("."):
+        value = value and getattr(value, name)
+    return bool(value)

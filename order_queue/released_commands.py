@@ -1,0 +1,288 @@
+"""Up to format 13, each change to an order had a command of its own. This module converts them to and from ChangeOrder.
+
+Each tag and field name is part of the on-disk format, and must never change.
+"""
+
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from order_queue.commands import Bounds, ChangeOrder
+from utils.domain import bill_events
+from utils.domain.bill_events import BillEvent
+from utils.domain.bookings import Booking
+from utils.domain.changes import customer, fulfilment, money, outbox, personal_data
+from utils.domain.changes.change import Cause, Change as TypedChange
+from utils.domain.mail import MailState
+from utils.domain.order_record import OrderRecord, Ready, Sent
+from utils.domain.withdrawal import Withdrawal
+
+
+class RequestRefund(msgspec.Struct, frozen=True, tag=True):
+    order_id: str
+    operator: str
+    reason: str
+    restock: bool
+    requested_at_ms: int
+    bounds: Bounds
+    archived: OrderRecord | None = None
+
+
+class MarkSent(msgspec.Struct, frozen=True, tag=True):
+    order_id: str
+    sent: Sent
+    bounds: Bounds
+    archived: OrderRecord | None = None
+
+
+class TakeBackSent(msgspec.Struct, frozen=True, tag=True):
+    order_id: str
+    bounds: Bounds
+    archived: OrderRecord | None = None
+    packing_list: str = ""
+
+
+class ErasePersonalData(msgspec.Struct, frozen=True, tag=True):
+    order_id: str
+    bounds: Bounds
+    archived: OrderRecord | None = None
+
+
+class EraseWithTexts(ErasePersonalData, frozen=True, tag=True):
+    """Also erases the texts that may be about the customer, and skips the email that is still waiting."""
+
+
+class CorrectDelivery(msgspec.Struct, frozen=True, tag=True):
+    order_id: str
+    before_digest: bytes
+    after: bytes
+    bounds: Bounds
+    archived: OrderRecord | None = None
+
+
+class CorrectContact(CorrectDelivery, frozen=True, tag=True, kw_only=True):
+    """Corrects the customer's email address or phone number and its hash, even if the order is shipped."""
+
+    customer_hash: str
+
+
+class ChangeBill(msgspec.Struct, frozen=True, tag=True):
+    order_id: str
+    event: BillEvent
+    at_ms: int
+    archived: OrderRecord | None = None
+    operator: str = ""
+
+
+class AddBooking(msgspec.Struct, frozen=True, tag=True):
+    order_id: str
+    booking: Booking
+    at_ms: int
+    operator: str
+    archived: OrderRecord | None = None
+
+
+class MarkReady(msgspec.Struct, frozen=True, tag=True):
+    order_id: str
+    ready: Ready | None
+    bounds: Bounds
+    archived: OrderRecord | None = None
+
+
+class SetNote(CorrectDelivery, frozen=True, tag=True):
+    """Replaces the encrypted note, unless it has changed since the operator read it."""
+
+
+class FinishMail(msgspec.Struct, frozen=True, tag=True):
+    order_id: str
+    number: int
+    state: MailState
+    archived: OrderRecord | None = None
+
+
+class SendMailAgain(msgspec.Struct, frozen=True, tag=True):
+    order_id: str
+    number: int
+    bounds: Bounds
+    archived: OrderRecord | None = None
+
+
+class SendLink(msgspec.Struct, frozen=True, tag=True):
+    order_id: str
+    at_ms: int
+    archived: OrderRecord | None = None
+
+
+class AddWithdrawal(msgspec.Struct, frozen=True, tag=True):
+    order_id: str
+    withdrawal: Withdrawal
+    archived: OrderRecord | None = None
+
+
+class CloseWithdrawals(msgspec.Struct, frozen=True, tag=True):
+    order_id: str
+    count: int
+    at_ms: int
+    operator: str
+    bounds: Bounds
+    archived: OrderRecord | None = None
+
+
+Change = (
+    RequestRefund
+    | MarkSent
+    | TakeBackSent
+    | CorrectDelivery
+    | CorrectContact
+    | ErasePersonalData
+    | EraseWithTexts
+    | ChangeBill
+    | FinishMail
+    | SendMailAgain
+    | AddBooking
+    | MarkReady
+    | SetNote
+    | SendLink
+    | AddWithdrawal
+    | CloseWithdrawals
+)
+# These changes are accepted even if the queue is full.
+AlwaysAccepted = ChangeBill | AddBooking | FinishMail | SendLink | AddWithdrawal
+
+# The fields that format 13 has in each event and booking.
+_FIELDS: Final = {
+    "opened": "session_id url due_at_ms",
+    "not_opened": "reason is_repeat",
+    "received": "amount_cents session_id payment_id",
+    "expired": "session_id",
+    "refund_reported": "state refund_id provider_id amount_cents detail payment_id obstacle",
+    "disputed": "dispute_id state amount_cents",
+    "restocked": "refund_id",
+    "noticed": "key text",
+    "cancel": "",
+    "refund": "key operator reason restock copies amount_cents",
+    "repaid": "refund_ids",
+    "release": "keys",
+    "payment": "key amount_cents tender",
+    "reversal": "number",
+    "settlement": "difference_cents repay",
+}
+
+
+class _EraseWithoutTexts(personal_data.Erase, frozen=True):
+    def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
+        if record.is_erased:
+            return record
+        # This raises the refusals.
+        super().apply(record, cause)
+        return replace(personal_data.without_personal_data(record), erased_index=cause.index)
+
+
+def upgraded(old: Change) -> ChangeOrder:
+    change, at_ms, operator = _parts(old)
+    return ChangeOrder(old.order_id, change, at_ms, operator, getattr(old, "bounds", None), old.archived)
+
+
+def _parts(old: Change) -> tuple[TypedChange, int, str]:  # noqa: C901 - one case each
+    """Returns the change, its time and its operator."""
+    match old:
+        case RequestRefund():
+            return money.RefundAll(old.reason, old.restock), old.requested_at_ms, old.operator
+        case MarkSent(sent=sent):
+            ship = fulfilment.Ship(sent.packing_list, sent.tracking_url, sent.is_collected)
+            return ship, sent.sent_at_ms, sent.operator
+        case TakeBackSent():
+            return fulfilment.Unship(old.packing_list), 0, ""
+        case MarkReady(ready=ready):
+            if ready is None:
+                return fulfilment.Unpack(), 0, ""
+            return fulfilment.Pack(ready.packing_list), ready.at_ms, ready.operator
+        case SetNote():
+            return personal_data.SetNote(old.before_digest, old.after), 0, ""
+        case CorrectContact():
+            return personal_data.CorrectContact(old.before_digest, old.after, old.customer_hash), 0, ""
+        case CorrectDelivery():
+            return personal_data.CorrectAddress(old.before_digest, old.after), 0, ""
+        case EraseWithTexts():
+            return personal_data.Erase(), 0, ""
+        case ErasePersonalData():
+            return _EraseWithoutTexts(), 0, ""
+        case AddBooking():
+            return money.Book(old.booking), old.at_ms, old.operator
+        case ChangeBill():
+            # This command has any event, and only its operator tells whose it is.
+            event: Any = old.event
+            return (money.EditBill if old.operator else money.ReportOnBill)(event), old.at_ms, old.operator
+        case FinishMail():
+            return outbox.FinishMail(old.number, old.state), 0, ""
+        case SendMailAgain():
+            return outbox.ResendMail(old.number), 0, ""
+        case SendLink():
+            return customer.SendLink(), old.at_ms, ""
+        case AddWithdrawal(withdrawal=new):
+            return customer.Withdraw(new.is_verified, new.key, new.statement, new.notify), new.at_ms, ""
+        case CloseWithdrawals():
+            return customer.CloseWithdrawals(old.count), old.at_ms, old.operator
+
+
+def downgraded(command: ChangeOrder, record: OrderRecord) -> Change | None:  # noqa: C901
+    """Returns None if only format 14 has the change. `record` is the order before the change."""
+    order_id, at_ms, operator, archived = command.order_id, command.at_ms, command.operator, command.archived
+    bounds = command.bounds or Bounds(0, 0)
+    match command.change:
+        case money.RefundAll(reason, restock):
+            return RequestRefund(order_id, operator, reason, restock, at_ms, bounds, archived)
+        case fulfilment.Ship(packing_list, tracking_url, is_collected):
+            sent = Sent(operator, packing_list, at_ms, tracking_url=tracking_url, is_collected=is_collected)
+            return MarkSent(order_id, sent, bounds, archived)
+        case fulfilment.Unship(packing_list):
+            return TakeBackSent(order_id, bounds, archived, packing_list)
+        case fulfilment.Pack(packing_list):
+            return MarkReady(order_id, Ready(operator, packing_list, at_ms), bounds, archived)
+        case fulfilment.Unpack():
+            return MarkReady(order_id, None, bounds, archived)
+        case personal_data.SetNote(before_digest, after):
+            return SetNote(order_id, before_digest, after, bounds, archived)
+        case personal_data.CorrectContact(before_digest, after, customer_hash):
+            return CorrectContact(order_id, before_digest, after, bounds, archived, customer_hash=customer_hash)
+        case personal_data.CorrectAddress(before_digest, after):
+            return CorrectDelivery(order_id, before_digest, after, bounds, archived)
+        case personal_data.Erase():
+            kind = EraseWithTexts if personal_data.has_texts(record) else ErasePersonalData
+            return kind(order_id, bounds, archived)
+        case money.Book(booking) if _is_released(booking):
+            return AddBooking(order_id, booking, at_ms, operator, archived)
+        case money.EditBill(event) | money.ReportOnBill(event) if _is_released(event):
+            return ChangeBill(order_id, _without_payment_id(event), at_ms, archived, operator)
+        case customer.GiveUp(any_method):
+            given_up = bill_events.CustomerCancel() if any_method else bill_events.Withdraw()
+            return ChangeBill(order_id, given_up, at_ms, archived)
+        case outbox.FinishMail(number, state):
+            return FinishMail(order_id, number, state, archived)
+        case outbox.ResendMail(number):
+            return SendMailAgain(order_id, number, bounds, archived)
+        case customer.SendLink():
+            return SendLink(order_id, at_ms, archived)
+        case customer.Withdraw(is_verified, key, statement, notify):
+            return AddWithdrawal(order_id, Withdrawal(at_ms, is_verified, key, statement, notify=notify), archived)
+        case customer.CloseWithdrawals(count):
+            return CloseWithdrawals(order_id, count, at_ms, operator, bounds, archived)
+    return None
+
+
+def is_incomplete(old: object, after: OrderRecord) -> bool:
+    """Whether the order gained a text between the choice of the command and the command itself."""
+    return type(old) is ErasePersonalData and personal_data.has_texts(after)
+
+
+def _is_released(value: BillEvent | Booking) -> bool:
+    if (known := _FIELDS.get(str(value.__struct_config__.tag))) is None:
+        return False
+    newer = (field for field in msgspec.structs.fields(value) if field.name not in known.split())
+    return all(getattr(value, field.name) == field.default for field in newer)
+
+
+def _without_payment_id(event: BillEvent) -> BillEvent:
+    """The leader has checked the id, which older nodes would ignore. A bill's payment never changes."""
+    return replace(event, payment_id=msgspec.UNSET) if isinstance(event, bill_events.RefundReported) else event

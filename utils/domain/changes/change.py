@@ -1,0 +1,84 @@
+"""What every change to an order declares: its fields, its rule, who may make it, and its format version."""
+
+import enum
+from typing import ClassVar
+
+import msgspec
+from msgspec.structs import replace
+
+from utils.domain.ledger import Posting
+from utils.domain.order_record import OrderRecord
+
+
+class ChangeRefusedError(Exception):
+    """The order's state does not allow the change. The message tells the owner why, as in "it is already shipped"."""
+
+
+class Role(enum.Enum):
+    OWNER = enum.auto()
+    # The orchestrator, after it has checked who the customer is.
+    CUSTOMER = enum.auto()
+    # The queue's leader records the outcome of work that it has handed out.
+    QUEUE = enum.auto()
+
+
+class Cause(msgspec.Struct, frozen=True):
+    """The command that carries a change."""
+
+    index: int
+    # The time on the leader's clock.
+    at_ms: int
+    # Empty unless the owner makes the change.
+    operator: str
+    # The newest format version that the log has needed so far. Every node that applies the command knows its rules.
+    format: int
+
+
+class Change(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A subclass's tag and field names are part of the stored format. Repeating a change must have no effect."""
+
+    by: ClassVar[Role]
+    # The format version of the queue's log that introduced the change, or last added a field to it.
+    since: ClassVar[int]
+    # True if the change records something that has happened, so that even a full queue must accept it.
+    is_always_accepted: ClassVar[bool] = False
+
+    def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
+        """The rule, which every node applies. Its result for a logged command must never change.
+
+        Returns the changed record, or an equal one if the change has no effect. Raises ChangeRefusedError.
+        """
+        raise NotImplementedError
+
+    def validate(self) -> None:
+        """Raises ValueError for a malformed field. The leader has already checked the sizes of texts and numbers."""
+
+    def check(self, record: OrderRecord) -> None:
+        """Raises ChangeRefusedError. Only the leader calls it, so its conditions may differ between versions."""
+
+    def posting(self, before: OrderRecord, after: OrderRecord, cause: Cause) -> Posting:
+        """Describes the ledger's entries that the change causes."""
+        return Posting(cause.at_ms, cause.operator)
+
+    def logged(self, archived: OrderRecord) -> OrderRecord:
+        """Returns what the command carries of an order that the queue has evicted."""
+        return archived
+
+    @property
+    def name(self) -> str:
+        """Names the change in logs, which must not have its fields."""
+        return type(self).__name__
+
+
+def changed(record: OrderRecord, change: Change, cause: Cause) -> OrderRecord | None:
+    """Returns None if the change has no effect. Raises ChangeRefusedError."""
+    if (after := change.apply(record, cause)) == record:
+        return None
+    return after if after.changed_index == cause.index else replace(after, revised_index=cause.index)
+
+
+def require_text(name: str, value: str, length_max: int = 100) -> None:
+    if not value.strip():
+        raise ValueError(f"{name} is missing")
+    if len(value) > length_max:
+        raise ValueError(f"{name} must not be longer than {length_max} characters")

@@ -1,0 +1,100 @@
+"""Changes to where an order's books are: packed for collection, shipped or collected."""
+
+from msgspec.structs import replace
+
+from utils.domain.changes.change import Cause, Change, ChangeRefusedError, Role, require_text
+from utils.domain.delivery import TRACKING_URL_LENGTH_MAX, is_tracking
+from utils.domain.lab_orders import is_lab_order
+from utils.domain.order_record import OrderRecord, Ready, Sent
+
+
+class Ship(Change, frozen=True, tag="ship"):
+    """Marks a sold order as shipped or collected. For an order that is marked already, it only replaces the link."""
+
+    by, since = Role.OWNER, 14
+
+    packing_list: str
+    tracking_url: str = ""
+    is_collected: bool = False
+
+    def validate(self) -> None:
+        require_text("packing_list", self.packing_list)
+        if self.tracking_url and not is_tracking(self.tracking_url):
+            link = f"an http or https address of at most {TRACKING_URL_LENGTH_MAX} characters"
+            raise ValueError(f"tracking_url must be {link}, or a tracking number")
+
+    def check(self, record: OrderRecord) -> None:
+        if is_lab_order(record.order):
+            raise ChangeRefusedError("it need not be sent (a test order)")
+
+    def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
+        if record.sent is None or not record.is_sent:
+            if not record.is_to_be_sent:
+                raise _refused("it need not be sent", record)
+            sent = Sent(cause.operator, self.packing_list, cause.at_ms, cause.index)
+            return replace(record, sent=replace(sent, tracking_url=self.tracking_url, is_collected=self.is_collected))
+        if self.tracking_url in ("", record.sent.tracking_url):
+            return record
+        if record.is_erased:
+            raise ChangeRefusedError("its customer's data was erased, so it takes no tracking link")
+        return replace(record, sent=replace(record.sent, tracking_url=self.tracking_url, sent_index=cause.index))
+
+
+class Unship(Change, frozen=True, tag="unship"):
+    """Undoes a mistaken `Ship`."""
+
+    by, since = Role.OWNER, 14
+
+    # If set, the mark is removed only if the order was shipped with this packing list.
+    packing_list: str = ""
+
+    def validate(self) -> None:
+        if self.packing_list:
+            require_text("packing_list", self.packing_list)
+
+    def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
+        is_sent_unpaid = record.sent is not None and record.bill is not None and not record.bill.is_paid
+        if not (record.is_sold or is_sent_unpaid) or not record.delivery:
+            raise ChangeRefusedError("it cannot be sent again: it was refunded, or its address is erased")
+        if record.sent is None or record.sent.taken_back or self.packing_list not in ("", record.sent.packing_list):
+            return record
+        return replace(record, sent=replace(record.sent, sent_index=cause.index, taken_back=True))
+
+
+class Pack(Change, frozen=True, tag="pack"):
+    """Marks an order as ready for collection, even if it is paid only when it is collected."""
+
+    by, since = Role.OWNER, 14
+
+    packing_list: str
+
+    def validate(self) -> None:
+        require_text("packing_list", self.packing_list)
+
+    def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
+        if record.ready:
+            return record
+        if not record.is_to_be_packed:
+            raise _refused("it need not be packed", record)
+        return replace(record, ready=Ready(cause.operator, self.packing_list, cause.at_ms))
+
+
+class Unpack(Change, frozen=True, tag="unpack"):
+    """Undoes a mistaken `Pack`."""
+
+    by, since = Role.OWNER, 14
+
+    def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
+        if record.ready and record.is_sent:
+            raise ChangeRefusedError("it has already been collected")
+        return replace(record, ready=None)
+
+
+def _refused(refusal: str, record: OrderRecord) -> ChangeRefusedError:
+    if record.is_withdrawn:
+        state = "withdrawn by the customer"
+    elif record.bill is not None:
+        state = "held by a notice" if record.bill.open_notices else f"bill {record.bill.state}"
+    else:
+        state = "refunded" if record.refund else "a test order" if record.is_test else record.state
+    return ChangeRefusedError(f"{refusal} ({state})")

@@ -1,0 +1,160 @@
+"""Changes to an order's money. bill_events.py and bookings.py have the rules of the bill itself."""
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from utils.clocks.history import ORDER_QUEUE, append_event
+from utils.clocks.vector_clock import VectorClock
+from utils.domain import bill_events, bookings
+from utils.domain.bill import REVIEW, Bill, DisputeState
+from utils.domain.bill_events import BillEvent, BillRefusedError
+from utils.domain.changes.change import Cause, Change, ChangeRefusedError, Role, require_text
+from utils.domain.ledger import Posting, entries_of
+from utils.domain.order import TEXT_LENGTH_MAX, QueuedOrder
+from utils.domain.order_record import OrderRecord, OrderState, Refund
+
+# An order with this many entries takes no further payment or reversal. This bounds the size of its record.
+_ENTRIES_MAX: Final = 250
+_UNPACK: Final = bill_events.Noticed(
+    "unpack", "The customer cancelled this packed order. Put its books back on the shelf."
+)
+
+
+class RefundAll(Change, frozen=True, tag="refund_all"):
+    """Refunds all that is left of an approved order, or cancels an unpaid one. The first request wins."""
+
+    by, since = Role.OWNER, 14
+
+    reason: str
+    restock: bool
+
+    def validate(self) -> None:
+        require_text("reason", self.reason, TEXT_LENGTH_MAX)
+
+    def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
+        if record.bill is not None:
+            whole = bill_events.Refund(bill_events.WHOLE, cause.operator, self.reason, self.restock)
+            return with_event(record, whole, cause)
+        if record.refund is not None:
+            return record
+        if record.state is not OrderState.APPROVED:
+            raise ChangeRefusedError(f"it is {record.state}: only an approved order is refunded")
+        refund = Refund(cause.operator, self.reason, self.restock, cause.at_ms, cause.index)
+        history = append_event(record.story, ORDER_QUEUE, "refund requested", VectorClock())
+        return replace(record, refund=refund, story=history)
+
+
+class EditBill(Change, frozen=True, tag="edit_bill"):
+    """The owner records money, cancels, refunds, confirms a refund or releases a notice."""
+
+    by, since, is_always_accepted = Role.OWNER, 14, True
+
+    event: bill_events.OwnerRequest
+
+    def validate(self) -> None:
+        if isinstance(self.event, bill_events.Received) and self.event.session_id:
+            raise ValueError("only the provider can report a payment on its page")
+
+    def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
+        return with_event(record, self.event, cause)
+
+    @property
+    def name(self) -> str:
+        return type(self.event).__name__
+
+
+class ReportOnBill(Change, frozen=True, tag="report_on_bill"):
+    """An executor reports what the provider or the database has done."""
+
+    by, since, is_always_accepted = Role.QUEUE, 14, True
+
+    event: bill_events.Report
+
+    def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
+        return with_event(record, self.event, cause)
+
+    def posting(self, before: OrderRecord, after: OrderRecord, cause: Cause) -> Posting:
+        bill = after.bill or Bill()
+        if not isinstance(self.event, bill_events.Disputed):
+            return Posting(cause.at_ms, "Stripe" if bill.url else "")
+        known = (before.bill or Bill()).disputes
+        lost = sorted(key for key, state in bill.disputes.items() - known.items() if state is DisputeState.LOST)
+        chargebacks = dict.fromkeys(lost, self.event.amount_cents or bill.received_cents)
+        return Posting(cause.at_ms, "Stripe", chargebacks=chargebacks)
+
+    @property
+    def name(self) -> str:
+        return type(self.event).__name__
+
+
+class Book(Change, frozen=True, tag="book"):
+    """The owner records one payment, reverses an entry, or settles a difference."""
+
+    by, since, is_always_accepted = Role.OWNER, 14, True
+
+    booking: bookings.Booking
+
+    def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
+        order, before = _billed(record)
+        try:
+            bill = bookings.apply(order, before, entries_of(record), self.booking, cause.at_ms)
+        except BillRefusedError as error:
+            raise ChangeRefusedError(str(error)) from None
+        if bill != before and not isinstance(self.booking, bookings.Settlement):
+            _require_room(record)
+        return replace(record, bill=bill)
+
+    def posting(self, before: OrderRecord, after: OrderRecord, cause: Cause) -> Posting:
+        match self.booking:
+            case bookings.Payment(key=key, tender=tender):
+                return Posting(cause.at_ms, cause.operator, key, (tender or _billed(after)[0].instrument.method).value)
+            case bookings.Reversal(number):
+                return Posting(cause.at_ms, cause.operator, reverses=number)
+        return Posting(cause.at_ms, cause.operator)
+
+    @property
+    def name(self) -> str:
+        return type(self.booking).__name__
+
+
+def with_event(record: OrderRecord, event: BillEvent, cause: Cause) -> OrderRecord:
+    """Applies an event to the order's bill, with its consequences for the rest. Raises ChangeRefusedError."""
+    order, before = _billed(record)
+    try:
+        bill = bill_events.apply(order, before, event, cause.at_ms)
+    except BillRefusedError as error:
+        raise ChangeRefusedError(str(error)) from None
+    if bill == before:
+        return record
+    if bill.closing and record.is_sent:
+        # Its payment was reversed. A cancellation would put copies on sale that are not in the shop.
+        raise ChangeRefusedError("its books have left the shop, so record its payment or write it off")
+    if isinstance(event, bill_events.Received):
+        _require_room(record)
+    if isinstance(event, bill_events.CustomerCancel) and record.ready:
+        # The copies go back on sale, and only the owner can take them out of the parcel.
+        bill = bill_events.apply(order, bill, _UNPACK, cause.at_ms)
+    if bill.is_paid and record.has_withdrawal_notice:
+        # The payment has won the race. The order is not cancelled after all, and the withdrawal itself holds it.
+        keys = tuple(notice.key for notice in bill.notices if notice.is_about_withdrawal)
+        bill = bill_events.apply(order, bill, bill_events.Release(keys), cause.at_ms)
+    after = replace(record, bill=bill)
+    # A cancellation or a whole refund ends the fraud review. A withdrawn order can still be paid, so it stays held.
+    is_cancelled = bill.closing is not None and not bill.can_be_revived
+    if after.is_held_for_review and (is_cancelled or (bill.is_paid and not after.is_sold)):
+        return with_event(after, bill_events.Release((REVIEW,)), cause)
+    return after
+
+
+def _billed(record: OrderRecord) -> tuple[QueuedOrder, Bill]:
+    if record.order is not None and record.bill is not None:
+        return record.order, record.bill
+    is_simulated = record.order is not None and record.order.terms is None
+    why = "its payment is simulated" if is_simulated else f"it is {record.state}"
+    raise ChangeRefusedError(f"it has no bill, because {why}")
+
+
+def _require_room(record: OrderRecord) -> None:
+    if len(record.entries) >= _ENTRIES_MAX:
+        raise ChangeRefusedError(f"it already has {_ENTRIES_MAX} entries")
