@@ -92,8 +92,8 @@ class ShopMachine(RetainedOrders):
 
     def snapshot(self) -> bytes:
         """Serializes the state deterministically: equal states give equal bytes."""
-        marks = (self.test_below, self.events_read_to_ms, self.ledger, self.format)
-        return SNAPSHOT.encode(_QueueState(self.queue.snapshot(), *self._dump(), *marks))
+        state = _QueueState(self.queue.snapshot(), *self._dump(), self.test_below, self.events_read_to_ms, self.ledger)
+        return SNAPSHOT.encode(replace(state, format=self.format))
 
     def restore(self, snapshot: bytes) -> None:
         """Raises FormatTooNewError, without changing the state, if a later version wrote the snapshot."""

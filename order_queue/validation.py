@@ -87,11 +87,11 @@ def change(text: str) -> Change:
 
 
 def valid(change: Change) -> Change:
-    _storable_field("change", change)
     try:
         change.validate()
     except ValueError as error:
         raise InvalidArgument(str(error)) from None
+    _storable_field("change", change)
     return change
 
 

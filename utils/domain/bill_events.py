@@ -15,7 +15,7 @@ from utils.domain import dispute_rules
 from utils.domain.bill import OWED, REVIEW, Bill, BillRefund, Closing, Notice, RefundState
 from utils.domain.disputes import Disputed as Disputed  # noqa: PLC0414 - one of this module's events
 from utils.domain.money import format_cents
-from utils.domain.order import QUEUE_VERSION, PaymentMethod, QueuedOrder
+from utils.domain.order import PaymentMethod, QueuedOrder
 
 # These limits bound the size of an order's record.
 REFUNDS_MAX: Final = 50
@@ -174,7 +174,7 @@ def refund_id_of(order_id: str, key: str) -> str:
 
 
 def apply(  # noqa: C901 - one case per event
-    order: QueuedOrder, bill: Bill, event: BillEvent, at_ms: int, format_version: int = QUEUE_VERSION
+    order: QueuedOrder, bill: Bill, event: BillEvent, at_ms: int, format_version: int = 14
 ) -> Bill:
     """Returns the changed bill, which equals `bill` if the event has no effect. Raises BillRefusedError."""
     match event:

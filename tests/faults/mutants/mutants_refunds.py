@@ -8,15 +8,15 @@ import pytest
 from db_node.database_machine import DatabaseMachine, Restock
 from order_executor.ports import UnfinishedRefund
 from order_executor.refunds import Refunds
-from order_queue import shop_machine
-from order_queue.bills.refund_servicer import RefundServicer
-from order_queue.commands import Change, Evicted, RequestRefund
+from order_queue.change_servicer import ChangingServicer
+from order_queue.commands import Changed, Evicted
 from order_queue.records import record_store
 from order_queue.shop_machine import ShopMachine
 from payment.payments import Payment, Payments, PaymentState
 from tests.faults.simulation.mutation import mutant
+from utils.domain.changes.change import Cause
+from utils.domain.changes.money import RefundAll
 from utils.domain.order_record import OrderRecord, OrderState
-from utils.pb.refund_pb2 import RequestRefundRequest
 from utils.rpc.errors import Unavailable
 
 _QUEUE = "tests/unit/order_queue/test_refunds.py::test_"
@@ -116,30 +116,28 @@ def completes_before_anything_is_done(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_QUEUE}what_cannot_be_refunded_says_why_and_changes_nothing")
 def refunds_a_rejected_order(patch: pytest.MonkeyPatch) -> None:
     """Mutant: any completed order can be refunded, even a rejected one."""
-    changed = shop_machine.changed
+    apply = RefundAll.apply
 
-    def lenient(record: OrderRecord, command: Change, index: int) -> OrderRecord | None:
-        if isinstance(command, RequestRefund) and record.state is OrderState.REJECTED:
+    def lenient(self: RefundAll, record: OrderRecord, cause: Cause) -> OrderRecord:
+        if record.state is OrderState.REJECTED:
             record = msgspec.structs.replace(record, state=OrderState.APPROVED)
-        return changed(record, command, index)
+        return apply(self, record, cause)
 
-    patch.setattr(shop_machine, "changed", lenient)
+    patch.setattr(RefundAll, "apply", lenient)
 
 
 @mutant(killer=f"{_QUEUE}a_repeated_request_is_answered_with_the_first")
 def confirms_a_refund_before_it_is_durable(patch: pytest.MonkeyPatch) -> None:
     """Mutant: the queue confirms a refund before logging it, so a leader crash loses the refund."""
-    requested = RefundServicer._requested
+    change = ChangingServicer.change
 
-    async def eager(self: RefundServicer, request: RequestRefundRequest, context: Any) -> OrderRecord:
+    async def eager(self: ChangingServicer, order_id: str, *arguments: Any, **options: Any) -> Changed:
         try:
-            return await requested(self, request, context)
+            return await change(self, order_id, *arguments, **options)
         except Unavailable:
-            record = self._machine.record(request.order_id)
-            assert record is not None
-            return record
+            return Changed(self._machine.record(order_id), is_new=True)
 
-    patch.setattr(RefundServicer, "_requested", eager)
+    patch.setattr(ChangingServicer, "change", eager)
 
 
 @mutant(killer=f"{_QUEUE}a_restored_machine_knows_its_refunds")

@@ -57,7 +57,7 @@ def record(order_id: str, name: str = "Ada", shipping_method: str = "Standard", 
 
 
 class Queue(MemoryQueue):
-    """`before_mark[n]` runs before the nth order is marked as shipped. If `is_old` is set, the queue ignores the newer filters."""
+    """`before_mark[n]` runs before the nth shipment. If `is_old` is set, the queue ignores the newer filters."""
 
     def __init__(self) -> None:
         super().__init__()

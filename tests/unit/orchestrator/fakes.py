@@ -33,6 +33,7 @@ from utils.domain import bill_events
 from utils.domain.order import Book, PaymentInstrument, PaymentMethod, QueuedOrder, Reason, UnpaidLimits
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.domain.settings import ShopSettings
+from utils.pb.change_pb2_grpc import ChangeServiceStub
 from utils.pb.customer_pb2_grpc import CustomerServiceStub
 from utils.rpc.errors import DeadlineExceeded, NotFound, ServiceError, Unavailable
 from utils.settings import stored
@@ -175,8 +176,9 @@ class FakeQueue(BlockingOrderQueue):
 
     def __init__(self) -> None:
         self.node = MemoryQueue()
-        # The calls of CustomerService go through the real client and the real servicer.
+        # The customer's requests go through the real client and the real servicer.
         self._customers, self._runtime = CustomerServiceStub(self.node), SimpleNamespace(run=self._run)
+        self._changes = ChangeServiceStub(self.node)
         # Requests run in several threads, and the state machine expects one.
         self._lock = threading.Lock()
         self.calls: list[str] = []

@@ -415,7 +415,7 @@ def test_a_cancellation_that_cannot_be_made_says_so(shop: LiveShop) -> None:
     assert error(shop.cancel(shop.order("prepayment").get_json()["orderId"])) == (409, "not_cancellable")
     # A second order by the same customer would exceed the limit of unpaid copies.
     order_id = shop.order(user={"name": "Grace Hopper", "contact": "grace@example.com"}).get_json()["orderId"]
-    shop.queue.before = fail_first(1, "withdraw", Unavailable("no leader"))
+    shop.queue.before = fail_first(1, "customer", Unavailable("no leader"))
     assert error(shop.cancel(order_id)) == (503, "unavailable")
     shop.queue.change_bill(order_id, bill_events.Received(1890, "cs_1", "pi_1"))
     assert shop.cancel(order_id).get_json()["bill"]["state"] == "paid"

@@ -298,7 +298,7 @@ def test_a_payment_that_wins_the_race_is_not_cancelled() -> None:
 
 def test_a_cancellation_can_be_repeated_after_an_outage() -> None:
     customer = Customer().orders()
-    customer.queue.before = fail_first(1, "withdraw", Unavailable("no leader"))
+    customer.queue.before = fail_first(1, "customer", Unavailable("no leader"))
     response = customer.client.post(f"{customer.path}/cancel")
     assert (response.status_code, missing(response.text, "do not know yet", "Yes, cancel the order")) == (503, [])
     assert customer.client.post(f"{customer.path}/cancel").status_code == 303

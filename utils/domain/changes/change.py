@@ -51,7 +51,7 @@ class Change(msgspec.Struct, frozen=True, omit_defaults=True):
         raise NotImplementedError
 
     def validate(self) -> None:
-        """Raises ValueError for a malformed field. The leader has already checked the sizes of texts and numbers."""
+        """Raises ValueError for a malformed field. The leader checks the sizes of all texts and numbers itself."""
 
     def check(self, record: OrderRecord) -> None:
         """Raises ChangeRefusedError. Only the leader calls it, so its conditions may differ between versions."""

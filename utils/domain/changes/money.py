@@ -7,12 +7,13 @@ from msgspec.structs import replace
 from utils.clocks.history import ORDER_QUEUE, append_event
 from utils.clocks.vector_clock import VectorClock
 from utils.domain import bill_events, bookings
-from utils.domain.bill import REVIEW, Bill, DisputeState
+from utils.domain.bill import REVIEW, Bill
 from utils.domain.bill_events import BillEvent, BillRefusedError
 from utils.domain.changes.change import Cause, Change, ChangeRefusedError, Role, require_text
 from utils.domain.ledger import Posting, entries_of
 from utils.domain.order import TEXT_LENGTH_MAX, QueuedOrder
 from utils.domain.order_record import OrderRecord, OrderState, Refund
+from utils.domain.released.disputes import newly_lost
 
 # An order with this many entries takes no further payment or reversal. This bounds the size of its record.
 _ENTRIES_MAX: Final = 250
@@ -78,9 +79,7 @@ class ReportOnBill(Change, frozen=True, tag="report_on_bill"):
         bill = after.bill or Bill()
         if not isinstance(self.event, bill_events.Disputed):
             return Posting(cause.at_ms, "Stripe" if bill.url else "")
-        known = (before.bill or Bill()).disputes
-        lost = sorted(key for key, state in bill.disputes.items() - known.items() if state is DisputeState.LOST)
-        chargebacks = dict.fromkeys(lost, self.event.amount_cents or bill.received_cents)
+        chargebacks = newly_lost(before.bill or Bill(), bill, self.event)
         return Posting(cause.at_ms, "Stripe", chargebacks=chargebacks)
 
     @property
@@ -122,7 +121,7 @@ def with_event(record: OrderRecord, event: BillEvent, cause: Cause) -> OrderReco
     """Applies an event to the order's bill, with its consequences for the rest. Raises ChangeRefusedError."""
     order, before = _billed(record)
     try:
-        bill = bill_events.apply(order, before, event, cause.at_ms)
+        bill = bill_events.apply(order, before, event, cause.at_ms, cause.format)
     except BillRefusedError as error:
         raise ChangeRefusedError(str(error)) from None
     if bill == before:
@@ -134,11 +133,11 @@ def with_event(record: OrderRecord, event: BillEvent, cause: Cause) -> OrderReco
         _require_room(record)
     if isinstance(event, bill_events.CustomerCancel) and record.ready:
         # The copies go back on sale, and only the owner can take them out of the parcel.
-        bill = bill_events.apply(order, bill, _UNPACK, cause.at_ms)
+        bill = bill_events.apply(order, bill, _UNPACK, cause.at_ms, cause.format)
     if bill.is_paid and record.has_withdrawal_notice:
         # The payment has won the race. The order is not cancelled after all, and the withdrawal itself holds it.
         keys = tuple(notice.key for notice in bill.notices if notice.is_about_withdrawal)
-        bill = bill_events.apply(order, bill, bill_events.Release(keys), cause.at_ms)
+        bill = bill_events.apply(order, bill, bill_events.Release(keys), cause.at_ms, cause.format)
     after = replace(record, bill=bill)
     # A cancellation or a whole refund ends the fraud review. A withdrawn order can still be paid, so it stays held.
     is_cancelled = bill.closing is not None and not bill.can_be_revived
