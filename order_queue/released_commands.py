@@ -211,9 +211,10 @@ def _parts(old: Change) -> tuple[TypedChange, int, str]:  # noqa: C901 - one cas
         case AddBooking():
             return money.Book(old.booking), old.at_ms, old.operator
         case ChangeBill():
-            # This command has any event, and only its operator tells whose it is.
+            # This command has any event, and its operator tells whose it is.
             event: Any = old.event
-            return (money.EditBill if old.operator else money.ReportOnBill)(event), old.at_ms, old.operator
+            is_owners = old.operator and not isinstance(event, bill_events.Disputed)
+            return (money.EditBill if is_owners else money.ReportOnBill)(event), old.at_ms, old.operator
         case FinishMail():
             return outbox.FinishMail(old.number, old.state), 0, ""
         case SendMailAgain():

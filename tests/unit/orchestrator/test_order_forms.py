@@ -100,7 +100,7 @@ def test_an_outage_of_postgresql_does_not_reveal_the_order(customer: Customer, p
 
 
 def test_a_failure_to_queue_the_email_does_not_reveal_the_order(customer: Customer) -> None:
-    with mock.patch.object(customer.queue, "send_link", side_effect=DOWN):
+    with mock.patch.object(customer.queue, "change", side_effect=DOWN):
         assert len(responses_to_guesses(customer, "/order")) == 1
 
 
@@ -258,7 +258,7 @@ def test_an_outage_loses_no_text(customer: Customer, has_link: bool, call: str) 
 
 
 def test_a_withdrawal_that_times_out_is_neither_acknowledged_nor_denied(customer: Customer) -> None:
-    with mock.patch.object(customer.queue, "add_withdrawal", side_effect=DeadlineExceeded("slow")):
+    with mock.patch.object(customer.queue, "change", side_effect=DeadlineExceeded("slow")):
         text = text_of(send(customer, "/withdraw"))
     assert re.search("We could not confirm your withdrawal .* send them again", text)
     assert "received" not in text

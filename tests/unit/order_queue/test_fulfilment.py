@@ -123,7 +123,7 @@ async def test_only_approved_unrefunded_orders_with_an_address_are_shipped() -> 
     queue.commit(enqueue(2), enqueue(3), words.complete(words.rejected(3)))
     queue.commit(words.enqueue(4), words.complete(words.approved(4)), words.request_refund(1))
     for number, state in ((1, "refunded"), (2, "pending"), (3, "rejected"), (4, "approved")):
-        with pytest.raises(FailedPrecondition, match=rf"\({state}\) need not be sent"):
+        with pytest.raises(FailedPrecondition, match=rf"need not be sent \({state}\)"):
             await queue.send(number)
     with pytest.raises(NotFound):
         await queue.send(9)
