@@ -101,7 +101,7 @@ def order_response(record: OrderRecord, settings: ShopSettings | None = DEMONSTR
 
 def _handover_response(record: OrderRecord) -> dict[str, str]:
     if record.sent is not None and record.is_sent:
-        return {"collectedAt" if record.is_collected else "sentAt": _time(record.sent.sent_at_ms)}
+        return {"collectedAt" if record.sent.is_collected else "sentAt": _time(record.sent.sent_at_ms)}
     return {"readyAt": _time(record.ready.at_ms)} if record.ready and record.can_be_collected else {}
 
 

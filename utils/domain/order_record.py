@@ -9,7 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from utils.clocks.history import EventHistory, PackedClock
-from utils.domain.bill import REVIEW, Bill, BillState, DisputeState
+from utils.domain.bill import REVIEW, Bill, BillState
 from utils.domain.entries import Entry
 from utils.domain.mail import Mail
 from utils.domain.money import CURRENCY_CODE
@@ -186,7 +186,7 @@ class OrderRecord(msgspec.Struct, ReleasedPredicates, frozen=True, omit_defaults
 
     @property
     def states(self) -> States:
-        return States(self.payment, self.fulfilment, self.bill.dispute if self.bill else None)
+        return States(self.payment, self.fulfilment, self.bill.dispute_status if self.bill else None)
 
     def allows(self, transition: Transition) -> bool:
         """Whether the table has this transition from the order's states. Some also need the record's address."""
@@ -235,7 +235,7 @@ class OrderRecord(msgspec.Struct, ReleasedPredicates, frozen=True, omit_defaults
         return holds
 
     def has_hold(self, reason: HoldReason) -> bool:
-        return any(hold.reason is reason for hold in self.holds)
+        return any(hold.reason == reason for hold in self.holds)
 
     @property
     def open_withdrawals(self) -> tuple[Withdrawal, ...]:
@@ -274,7 +274,7 @@ class OrderRecord(msgspec.Struct, ReleasedPredicates, frozen=True, omit_defaults
         if self.bill is not None and self.bill.difference_cents > 0:
             return True
         # A dispute that is still open can be won, and the refund is then owed.
-        if self.bill is not None and self.bill.unreturned_cents and self.bill.dispute is not DisputeState.LOST:
+        if self.bill is not None and self.bill.suspended_cents:
             return True
         payment, fulfilment, _ = self.states
         is_to_leave = payment is PaymentState.PAID and fulfilment in UNSENT and self.delivery != b""

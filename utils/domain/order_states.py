@@ -8,7 +8,7 @@ transitions of this table. The queue's state machine reads the states, so they m
 import enum
 from typing import Final, NamedTuple
 
-from utils.domain.bill import DisputeState
+from utils.domain.disputes import DisputeStatus
 
 
 class PaymentState(enum.StrEnum):
@@ -53,10 +53,10 @@ class FulfilmentState(enum.StrEnum):
     RETURNED = "returned"
 
 
-class HoldReason(enum.Enum):
-    WITHDRAWAL = enum.auto()
-    REVIEW = enum.auto()
-    NOTICE = enum.auto()
+class HoldReason(enum.StrEnum):
+    WITHDRAWAL = "withdrawal"
+    REVIEW = "review"
+    NOTICE = "notice"
 
 
 class Hold(NamedTuple):
@@ -67,13 +67,13 @@ class Hold(NamedTuple):
     text: str
 
 
-State = PaymentState | FulfilmentState | DisputeState | None
+State = PaymentState | FulfilmentState | DisputeStatus | None
 
 
 class States(NamedTuple):
     payment: PaymentState
     fulfilment: FulfilmentState
-    dispute: DisputeState | None
+    dispute: DisputeStatus | None
 
 
 class Transition(enum.StrEnum):
@@ -100,8 +100,12 @@ class Transition(enum.StrEnum):
     TAKE_BACK = "take the books back"
     CLOSE = "close the order"
 
-    DISPUTE = "dispute"
+    INQUIRE = "inquire"
+    CLOSE_INQUIRY = "close the inquiry"
+    CHARGE_BACK = "charge back"
+    RESOLVE = "resolve"
     LOSE = "lose"
+    BLOCK = "block"
     WIN = "win"
 
 
@@ -118,7 +122,11 @@ class Row(NamedTuple):
         return all(any(state in wanted for state in states) for wanted in (self.sources, self.only_if) if wanted)
 
 
-_P, _F, _D = PaymentState, FulfilmentState, DisputeState
+def _reported(status: DisputeStatus) -> Row:
+    return Row((None, *(earlier for earlier in DisputeStatus if status.follows(earlier))), (status,))
+
+
+_P, _F, _D = PaymentState, FulfilmentState, DisputeStatus
 _NOT_HELD: Final = (_F.WAITING, _F.TO_PACK, _F.READY)
 UNSENT: Final = (*_NOT_HELD, _F.HELD)
 WITH_CUSTOMER: Final = (_F.SHIPPED, _F.COLLECTED)
@@ -146,8 +154,13 @@ TRANSITIONS: Final = {
     Transition.UNDO_HAND_OVER: Row(WITH_CUSTOMER, UNSENT, only_if=(_P.DUE, _P.PAID), needs_address=True),
     Transition.TAKE_BACK: Row(WITH_CUSTOMER, (_F.RETURNED,), only_if=(_P.DUE,)),
     Transition.CLOSE: Row(UNSENT, (_F.NONE,)),
-    # Disputes.
-    Transition.DISPUTE: Row((None,), (_D.OPEN,)),
-    Transition.LOSE: Row((None, _D.OPEN), (_D.LOST,)),
-    Transition.WIN: Row((None, _D.OPEN, _D.LOST), (_D.WON,)),
+    # One dispute. A report can skip states, because earlier reports may be late.
+    # An inquiry is open again if the refund that closed it fails.
+    Transition.INQUIRE: Row((None, _D.CLOSED), (_D.INQUIRY,)),
+    Transition.CLOSE_INQUIRY: _reported(_D.CLOSED),
+    Transition.CHARGE_BACK: _reported(_D.OPEN),
+    Transition.RESOLVE: _reported(_D.RESOLVED),
+    Transition.LOSE: _reported(_D.LOST),
+    Transition.BLOCK: _reported(_D.BLOCKED),
+    Transition.WIN: _reported(_D.WON),
 }
