@@ -10,9 +10,8 @@ from order_queue.commands import ChangeOrder, Command, Enqueue
 from utils.domain import changes
 from utils.storage.formats import Format
 
-# The version that introduced each field of a new order after version 13, such as `"terms.gift_card": 15`. An order
-# needs that version if the field is set.
-_ORDER_FIELDS_SINCE: Final[dict[str, int]] = {}
+# The version that introduced each field of a new order after version 13. An order needs it if the field is set.
+_ORDER_FIELDS_SINCE: Final[dict[str, int]] = {"terms.edition": 14}
 VERSION: Final = max((*_ORDER_FIELDS_SINCE.values(), *(kind.since for kind in changes.KINDS)))
 
 LoggedCommand = Command | released_commands.Change

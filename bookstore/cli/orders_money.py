@@ -4,6 +4,7 @@ import argparse
 import math
 import sys
 from collections.abc import Sequence
+from datetime import date
 from typing import Final
 
 from bookstore.cli.nodes import Commands, error_text
@@ -37,6 +38,12 @@ def add_parsers(actions: Commands) -> None:
     payment = add("payment", "record one payment, in addition to earlier ones")
     payment.add_argument("--amount", required=True, help="the amount of this payment, in the order's currency")
     payment.add_argument("--method", choices=TENDERS, help="how the money arrived (default: the order's method)")
+    payment.add_argument(
+        "--arrived",
+        type=date.fromisoformat,
+        metavar="YYYY-MM-DD",
+        help="the day on which the money arrived (default: today)",
+    )
     payment.add_argument("--key", default="", help="any new word, to record a second payment of the same amount")
     reverse = add("reverse", "correct a wrong entry by adding its opposite")
     reverse.add_argument("entry", type=int, metavar="ENTRY", help="the entry's number, which `show` prints")
@@ -52,7 +59,8 @@ def add_parsers(actions: Commands) -> None:
     refund = add("refund", "refund an approved order, in full or in part")
     refund.add_argument("--reason", required=True, help="private in a live shop; otherwise shown to the customer")
     refund.add_argument("--no-restock", action="store_true", help="do not return the copies of a paid order to stock")
-    refund.add_argument("--amount", help="refund only this amount (default with --book: the price of the copies)")
+    refund.add_argument("--amount", help="refund only this amount; what exceeds --book and --delivery is goodwill")
+    refund.add_argument("--delivery", action="store_true", help="refund the delivery charge, alone or with --book")
     refund.add_argument(
         "--book", action="append", default=[], help="its title, ISBN, SKU or line (2 or line2); may be repeated"
     )
@@ -60,7 +68,8 @@ def add_parsers(actions: Commands) -> None:
         "--copies", action="append", default=[], type=int, metavar="N", help="one for each --book (default: 1)"
     )
     refund.add_argument("--key", default="", help="any new word, to make the same partial refund again on purpose")
-    add("refunded", "confirm that you have returned the owed money by hand", waits=False)
+    refunded = add("refunded", "confirm that you have returned the owed money by hand", waits=False)
+    refunded.add_argument("--method", choices=TENDERS, help="how you returned it (default: as most of it was paid)")
     add("release", "approve an order that a notice or a fraud review holds, so that it can be packed", waits=False)
 
 
@@ -92,8 +101,17 @@ def _paid(shop: Shop, given: argparse.Namespace, operator: str) -> None:
 def _payment(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     before, tender = orders.get_order(shop, given.order_id), TENDERS.get(given.method)
     key = bills.payment_key(before, given.amount, tender, given.key)
+    time_zone = read_settings_or_warn(shop).time_zone if given.arrived else ""
     record = bills.add_payment(
-        shop, given.order_id, given.amount, key=key, operator=operator, tender=tender, wait_s=given.wait
+        shop,
+        given.order_id,
+        given.amount,
+        key=key,
+        operator=operator,
+        tender=tender,
+        wait_s=given.wait,
+        arrived_on=given.arrived,
+        time_zone=time_zone,
     )
     if bills.has_payment(before, key):
         print("This payment was recorded before, and is not recorded twice.")
@@ -161,11 +179,11 @@ def _cancel(shop: Shop, given: argparse.Namespace, operator: str) -> None:
 
 
 def _refund(shop: Shop, given: argparse.Namespace, operator: str) -> None:
-    if given.book or given.copies or given.amount is not None:
+    if given.book or given.copies or given.delivery or given.amount is not None:
         _refund_part(shop, given, operator)
         return
     if given.key:
-        sys.exit("--key is for partial refunds: add --amount or --book. Nothing was refunded.")
+        sys.exit("--key is for partial refunds: add --amount, --book or --delivery. Nothing was refunded.")
     record = refunds.refund_order(
         shop, given.order_id, operator=operator, reason=given.reason, restock=not given.no_restock, wait_s=given.wait
     )
@@ -189,6 +207,7 @@ def _refund_part(shop: Shop, given: argparse.Namespace, operator: str) -> None:
         amount=given.amount,
         restock=not given.no_restock,
         key=given.key,
+        delivery=given.delivery,
         wait_s=given.wait,
     )
     show_order(part.record, read_settings_or_warn(shop).time_zone)
@@ -239,7 +258,8 @@ def _refunded(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     bill = before
     if before.unreturned_cents:
         owed = [refund.refund_id for refund in before.refunds if refund.state in OWED]
-        bill = bills.require_bill(bills.confirm_refunds(shop, given.order_id, owed, operator=operator))
+        tender = TENDERS.get(given.method)
+        bill = bills.require_bill(bills.confirm_refunds(shop, given.order_id, owed, operator=operator, tender=tender))
         print(f"Order {number}: recorded that you returned {money(record, before.unreturned_cents)}.")
     if bill.state is BillState.REFUND_OWED or any(refund.state is RefundState.REQUESTED for refund in bill.refunds):
         sys.exit(f"Order {number} has a refund that is not confirmed yet: see `orders show {number}`, and try again.")

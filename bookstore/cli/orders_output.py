@@ -26,7 +26,7 @@ from bookstore.shop.sales.withdrawals import refund_by_ms
 from bookstore.shop.settings import read_settings
 from utils.domain.bill import OWED, Bill, BillRefund, BillState, RefundState
 from utils.domain.entries import EntryKind
-from utils.domain.ledger import entries_of
+from utils.domain.ledger import entries_of, paid_by
 from utils.domain.money import CURRENCY_CODE, format_cents
 from utils.domain.order import QueuedOrder
 from utils.domain.order_number import order_number
@@ -127,6 +127,7 @@ def _show_entries(record: OrderRecord, time_zone: str) -> None:
             kind_label(entry) + (f" of entry {entry.reverses}" if entry.reverses else ""),
             money(record, entry.amount_cents),
             method_label(entry.method) if entry.kind.is_money else "",
+            f"arrived on {local_time(entry.arrived_at_ms, time_zone).split()[0]}" if entry.arrived_at_ms else "",
             entry.author and f"by {entry.author}",
             entry.document and title_of(entry),
         )
@@ -168,7 +169,7 @@ def _show_contents(record: OrderRecord, order: QueuedOrder, time_zone: str) -> N
     payment = order.instrument.method if is_billed else f"{order.instrument.brand} {order.instrument.last_four}"
     if (terms := order.terms) and terms.operator:
         say(f"  {origin(record).lower()}, entered by {terms.operator}" + " for practice" * terms.is_practice)
-        payment = terms.tender or payment
+        payment = paid_by(record) if terms.tender else payment
     code = f", confirmation code {record.confirmation_code}" if record.confirmation_code else ""
     print(f"  placed at {local_time(order.accepted_at_ms, time_zone)}, {payment}{code}")
 
@@ -221,6 +222,8 @@ def _show_refund(record: OrderRecord, bill: Bill, refund: BillRefund, time_zone:
     if books := ", ".join(f"{refund.copies[item.title]} × {item.display_title}" for item in items):
         stock = "back in stock" if refund.restocked else "returning to stock" if refund.restock else "not restocked"
         say(f"    {books}: {stock}")
+    if refund.delivery:
+        print("    for the delivery")
 
 
 def show_withdrawals(record: OrderRecord, customers: CustomerData | None, time_zone: str) -> None:

@@ -6,8 +6,8 @@ One log entry changes an order, appends its entries and takes their numbers. So 
 import msgspec
 from msgspec.structs import replace
 
-from utils.domain.entries import Entry, EntryKind, document_number
-from utils.domain.ledger import Posting, entries_of, is_simulated, posted
+from utils.domain.entries import Entry, document_number
+from utils.domain.ledger import Posting, entries_of, has_document, is_simulated, posted
 from utils.domain.order_record import OrderRecord
 
 
@@ -33,11 +33,10 @@ class LedgerState(msgspec.Struct):
             closed = replace(after.bill, closed_at_ms=posting.at_ms, closed_by=operator)
             after = replace(after, bill=closed)
         added = posted(after, earlier, posting)[len(earlier) :]
-        return replace(after, entries=(*earlier, *(self._numbered(after, entry) for entry in added)))
+        return replace(after, entries=(*earlier, *(self._numbered(after, entry, posting) for entry in added)))
 
-    def _numbered(self, record: OrderRecord, entry: Entry) -> Entry:
-        has_seller = record.order and record.order.terms and record.order.terms.seller
-        if not has_seller or entry.kind not in (EntryKind.SALE, EntryKind.CANCELLATION):
+    def _numbered(self, record: OrderRecord, entry: Entry, posting: Posting) -> Entry:
+        if not has_document(record, entry, posting):
             return entry
         parts = ("TEST" if is_simulated(record) else "", "CN" if entry.is_credit else "INV", self.series)
         prefix = "-".join(filter(None, parts))

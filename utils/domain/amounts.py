@@ -9,6 +9,13 @@ import msgspec
 from utils.domain.money import AMOUNT_CENTS_MAX
 
 
+def tax_in(gross_cents: int, tax_percent: str) -> int:
+    """Returns the tax that an amount includes. Halves are rounded away from 0, so a credit mirrors its charge."""
+    rate = Fraction(tax_percent or 0)
+    tax_cents = math.floor(abs(gross_cents) * rate / (100 + rate) + Fraction(1, 2))
+    return -tax_cents if gross_cents < 0 else tax_cents
+
+
 class AmountLine(msgspec.Struct, frozen=True):
     """One part of a total. It is negative if it lowers the total."""
 
@@ -41,11 +48,9 @@ class Amounts(msgspec.Struct, frozen=True):
 
     @classmethod
     def of(cls, books_cents: int, adjustments: tuple[AmountLine, ...], shipping_cents: int, tax_percent: str) -> Self:
-        """All lines are taxed at one rate. The tax is rounded once, on the total, with halves rounded up."""
+        """All lines are taxed at one rate. The tax is rounded once, on the total."""
         total_cents = books_cents + sum(line.cents for line in adjustments) + shipping_cents
-        rate = Fraction(tax_percent) if tax_percent else 0
-        tax_cents = math.floor(total_cents * rate / (100 + rate) + Fraction(1, 2)) if rate else 0
-        return cls(shipping_cents, total_cents, tax_cents, tax_percent, adjustments)
+        return cls(shipping_cents, total_cents, tax_in(total_cents, tax_percent), tax_percent, adjustments)
 
     @property
     def books_cents(self) -> int:

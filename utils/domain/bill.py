@@ -14,6 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from utils.domain.disputes import BY_URGENCY, Dispute, DisputeState as DisputeState, DisputeStatus  # noqa: PLC0414
+from utils.domain.order import Tender
 from utils.domain.released.dispute_keys import with_noticed
 
 
@@ -55,6 +56,8 @@ class RefundState(enum.StrEnum):
 
 RETURNED: Final = (RefundState.SUCCEEDED, RefundState.REPAID)
 OWED: Final = (RefundState.OWED, RefundState.FAILED)
+# The operator of a refund that the shop did not request.
+DASHBOARD: Final = "Stripe dashboard"
 
 
 class BillRefund(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -74,6 +77,10 @@ class BillRefund(msgspec.Struct, frozen=True, omit_defaults=True):
     requested_at_ms: int = 0
     # True if the refund returns money that was paid on top of the price. It then cancels no part of the sale.
     is_surplus: bool = False
+    # True if the refund is for the delivery charge, too. Money that is for neither copies nor delivery is goodwill.
+    delivery: bool = False
+    # How the owner has returned the money by hand, if they have said so.
+    tender: Tender | None = None
 
     @property
     def awaits_restock(self) -> bool:

@@ -12,10 +12,10 @@ import msgspec
 from msgspec.structs import replace
 
 from utils.domain import dispute_rules
-from utils.domain.bill import OWED, REVIEW, Bill, BillRefund, Closing, Notice, RefundState
+from utils.domain.bill import DASHBOARD, OWED, REVIEW, Bill, BillRefund, Closing, Notice, RefundState
 from utils.domain.disputes import Disputed as Disputed  # noqa: PLC0414 - one of this module's events
 from utils.domain.money import format_cents
-from utils.domain.order import PaymentMethod, QueuedOrder
+from utils.domain.order import PaymentMethod, QueuedOrder, Tender
 
 # These limits bound the size of an order's record.
 REFUNDS_MAX: Final = 50
@@ -106,9 +106,9 @@ class Cancel(msgspec.Struct, frozen=True, tag="cancel"):
 
 
 class Refund(msgspec.Struct, frozen=True, tag="refund"):
-    """The owner refunds copies, an amount, or copies for an amount. With neither, everything that is left is refunded.
+    """The owner refunds copies, the delivery or an amount. With none of them, everything that is left is refunded.
 
-    Only the first request with a `key` takes effect.
+    The amount defaults to the price of the copies and the delivery. Only the first request with a `key` takes effect.
     """
 
     key: str = WHOLE
@@ -117,12 +117,15 @@ class Refund(msgspec.Struct, frozen=True, tag="refund"):
     restock: bool = False
     copies: dict[str, int] = {}
     amount_cents: int | None = None
+    delivery: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 class Repaid(msgspec.Struct, frozen=True, tag="repaid"):
     """The owner has returned the money of these refunds by hand."""
 
     refund_ids: tuple[str, ...] = ()
+    # The default is the method of the order's largest payment.
+    tender: Tender | msgspec.UnsetType = msgspec.UNSET
 
 
 class Release(msgspec.Struct, frozen=True, tag="release"):
@@ -209,8 +212,8 @@ def apply(  # noqa: C901 - one case per event
         case Restocked(refund_id):
             refund = _refund_with(bill, refund_id)
             return bill if refund is None else _with(bill, replace(refund, restocked=True))
-        case Repaid(refund_ids):
-            return _repaid(bill, refund_ids)
+        case Repaid(refund_ids, tender):
+            return _repaid(bill, refund_ids, tender or None)
         case Noticed(key, text):
             return _noticed(bill, key, text)
         case Release(keys):
@@ -289,7 +292,7 @@ def _refund(order: QueuedOrder, bill: Bill, request: Refund, at_ms: int) -> Bill
     refund_id = refund_id_of(order.order_id, request.key)
     if any(refund.refund_id == refund_id for refund in bill.refunds):
         return bill
-    is_whole = not request.copies and request.amount_cents is None
+    is_whole = not request.copies and not request.delivery and request.amount_cents is None
     if not bill.is_paid:
         if is_whole:
             return _cancelled(order, bill, at_ms)
@@ -310,6 +313,7 @@ def _refund(order: QueuedOrder, bill: Bill, request: Refund, at_ms: int) -> Bill
         operator=request.operator,
         reason=request.reason,
         requested_at_ms=at_ms,
+        delivery=bool(request.delivery),
     )
     return replace(bill, refunds=(*bill.refunds, refund))
 
@@ -330,12 +334,25 @@ def _part(order: QueuedOrder, bill: Bill, request: Refund, left: dict[str, int])
         if count:
             copies[item.title] = count
             price_cents += count * item.unit_price_cents
+    if request.delivery:
+        _check_delivery(order, bill, request)
+        price_cents += order.shipping_cents
+        if all(copies.get(key, 0) == count for key, count in left.items()):
+            # Nothing of the order remains, and earlier refunds may have returned a part of this price.
+            price_cents = min(price_cents, bill.refundable_cents)
     amount_cents = price_cents if request.amount_cents is None else request.amount_cents
     if amount_cents > bill.refundable_cents:
         raise BillRefusedError(f"only {amount_text(order, bill.refundable_cents)} of its payment is left to refund")
     if not copies and not amount_cents:
         raise BillRefusedError("the refund has neither copies nor an amount")
     return copies, amount_cents
+
+
+def _check_delivery(order: QueuedOrder, bill: Bill, request: Refund) -> None:
+    if not (order.shipping_cents and bill.refundable_cents) or any(refund.delivery for refund in bill.refunds):
+        raise BillRefusedError("it has no delivery charge left to refund")
+    if request.amount_cents == 0:
+        raise BillRefusedError("a refund of the delivery must be more than 0")
 
 
 def _refund_reported(order: QueuedOrder, bill: Bill, report: RefundReported, at_ms: int, format_version: int) -> Bill:
@@ -399,7 +416,7 @@ def _with_unrequested(order: QueuedOrder, bill: Bill, report: RefundReported, re
         bill = bill if replaced else dispute_rules.with_rest_refunded(bill, report.amount_cents)
         for refund in replaced:
             bill = _with(bill, replace(refund, state=RefundState.REPAID, amount_cents=0))
-    refund = BillRefund(refund_id, report.amount_cents, operator="Stripe dashboard", requested_at_ms=at_ms)
+    refund = BillRefund(refund_id, report.amount_cents, operator=DASHBOARD, requested_at_ms=at_ms)
     return _noticed(replace(bill, refunds=(*bill.refunds, refund)), refund_id, text)
 
 
@@ -411,12 +428,12 @@ def _with(bill: Bill, changed: BillRefund) -> Bill:
     return replace(bill, refunds=tuple(changed if r.refund_id == changed.refund_id else r for r in bill.refunds))
 
 
-def _repaid(bill: Bill, refund_ids: tuple[str, ...]) -> Bill:
+def _repaid(bill: Bill, refund_ids: tuple[str, ...], tender: Tender | None) -> Bill:
     """The money has left the shop, so this counts even if a dispute has begun meanwhile."""
     for refund in bill.refunds:
         if refund.refund_id in refund_ids and refund.state in OWED and bill.unreturned_cents:
             amount_cents = min(refund.amount_cents, bill.unreturned_cents)
-            bill = _with(bill, replace(refund, state=RefundState.REPAID, amount_cents=amount_cents))
+            bill = _with(bill, replace(refund, state=RefundState.REPAID, amount_cents=amount_cents, tender=tender))
     return bill
 
 

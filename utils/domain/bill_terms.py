@@ -10,6 +10,8 @@ from utils.domain.settings import OnCollection, ShopSettings
 _MINUTE_MS: Final = 60_000
 # The languages with a catalogue. Any other is stored as English, so that a new catalogue changes no issued invoice.
 INVOICE_LANGUAGES: Final = ("de", "es", "fr")
+# Edition 1 has added the date of supply, net prices, the payments, and the label of a collection fee.
+EDITION: Final = 1
 
 
 def terms_for(order: QueuedOrder, settings: ShopSettings, country: str, storefront: str) -> BillTerms:
@@ -23,6 +25,7 @@ def terms_for(order: QueuedOrder, settings: ShopSettings, country: str, storefro
         seller=Seller(*seller, language if language in INVOICE_LANGUAGES else ""),
         country=country,
         payee=payee_of(order, settings),
+        edition=EDITION,
     )
 
 

@@ -21,6 +21,10 @@ class Payment(msgspec.Struct, frozen=True, tag="payment"):
     amount_cents: int
     # None means the order's payment method.
     tender: Tender | None = None
+    # See `Entry.arrived_at_ms`.
+    arrived_at_ms: int | msgspec.UnsetType = msgspec.UNSET
+    # True if the customer takes the books as they pay.
+    is_handover: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 class Reversal(msgspec.Struct, frozen=True, tag="reversal"):
@@ -98,7 +102,7 @@ def _reversed(order: QueuedOrder, bill: Bill, entries: Sequence[Entry], number: 
     refund = next((refund for refund in bill.refunds if refund.refund_id == entry.reference), None)
     if entry.kind is EntryKind.REFUND and refund is not None and refund.state is RefundState.REPAID:
         # FAILED comes after every state that Stripe may report again.
-        owed = replace(refund, state=RefundState.FAILED if refund.provider_id else RefundState.OWED)
+        owed = replace(refund, state=RefundState.FAILED if refund.provider_id else RefundState.OWED, tender=None)
         return replace(bill, refunds=tuple(owed if one is refund else one for one in bill.refunds))
     if order.instrument.method.is_hosted:
         raise BillRefusedError(f"entry {number} follows Stripe's records")

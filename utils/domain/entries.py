@@ -8,6 +8,8 @@ import msgspec
 
 # The method of a card payment's refund that the owner made outside Stripe.
 BY_HAND: Final = "byHand"
+# The reference of the write-off that a lost dispute causes.
+LOST_DISPUTE: Final = "lost dispute"
 
 
 class EntryKind(enum.StrEnum):
@@ -22,6 +24,41 @@ class EntryKind(enum.StrEnum):
     def is_money(self) -> bool:
         """Whether such an entry changes the money received. The other kinds change the sales."""
         return self in (EntryKind.PAYMENT, EntryKind.REFUND, EntryKind.CHARGEBACK)
+
+
+class LineKind(enum.StrEnum):
+    BOOK = "book"
+    # The charge for the delivery or the collection.
+    DELIVERY = "delivery"
+    ADJUSTMENT = "adjustment"
+    # Money that the owner refunds for neither copies nor delivery.
+    GOODWILL = "goodwill"
+    # Money whose purpose the shop does not know, or that an earlier credit note has withheld.
+    REFUND = "refund"
+    # The part of the other lines that the shop keeps.
+    WITHHELD = "withheld"
+    # The part of the other lines that earlier credit notes have covered.
+    CREDITED = "credited"
+    WRITE_OFF = "write-off"
+    OVERPAYMENT = "overpayment"
+    CHARGEBACK = "chargeback"
+
+
+class EntryLine(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A part of an entry's amount, with the same sign convention. Only a book has a quantity."""
+
+    kind: LineKind
+    cents: int = 0
+    # A book's key, or an adjustment's label.
+    name: str = ""
+    quantity: int = 0
+
+    @property
+    def negated(self) -> "EntryLine":
+        return EntryLine(self.kind, -self.cents, self.name, -self.quantity)
+
+    def with_quantity(self, quantity: int) -> "EntryLine":
+        return EntryLine(self.kind, self.cents // self.quantity * quantity, self.name, quantity)
 
 
 class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -43,10 +80,18 @@ class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     reverses: int = 0
     # The number of the invoice or credit note, or empty.
     document: str = ""
+    # What a cancellation is for. Read them with `entry_lines.lines_of`.
+    lines: tuple[EntryLine, ...] = ()
+    # Noon of the day on which a payment arrived, if the owner recorded it on a later day. Reports go by `at_ms`.
+    arrived_at_ms: int = 0
+    # When the books of a sale left the shop. 0 if they were paid for in advance.
+    supplied_at_ms: int = 0
 
     @property
     def is_credit(self) -> bool:
         """Whether the entry's document is a credit note, and not an invoice."""
+        if self.kind is EntryKind.WRITE_OFF:
+            return self.amount_cents < 0
         return (self.kind is EntryKind.CANCELLATION) != bool(self.reverses)
 
 

@@ -6,21 +6,18 @@ own, and none can be forgotten.
 These functions are part of the queue's state machine. Their results for existing data must never change.
 """
 
-from collections.abc import Iterable, Iterator
-from typing import Final
+from collections.abc import Collection, Iterable, Iterator
 
 import msgspec
 from msgspec.structs import replace
 
 from utils.domain.bill import RETURNED, Bill, BillRefund, RefundState
-from utils.domain.entries import BY_HAND, Entry, EntryKind, EntrySum, standing
+from utils.domain.entries import BY_HAND, LOST_DISPUTE, Entry, EntryKind, EntrySum, standing, total_cents
+from utils.domain.entry_lines import cancellation_lines
 from utils.domain.lab_orders import is_lab_order
 from utils.domain.order import PaymentMethod, QueuedOrder, Tender
 from utils.domain.order_record import OrderRecord, OrderState
-from utils.domain.released import disputes as released_disputes
-
-# The reference of the write-off that a lost dispute causes.
-LOST_DISPUTE: Final = "lost dispute"
+from utils.domain.released import disputes as released_disputes, documents as released_documents
 
 
 class Posting(msgspec.Struct, frozen=True):
@@ -36,6 +33,9 @@ class Posting(msgspec.Struct, frozen=True):
     chargebacks: dict[str, int] = {}
     # See `Cause.format`. The state machine fills it in.
     format: int = 13
+    # See `bookings.Payment`.
+    arrived_at_ms: int = 0
+    is_handover: bool = False
 
 
 def entries_of(record: OrderRecord) -> tuple[Entry, ...]:
@@ -52,9 +52,25 @@ def entries_of(record: OrderRecord) -> tuple[Entry, ...]:
 
 def posted(record: OrderRecord, entries: tuple[Entry, ...], posting: Posting) -> tuple[Entry, ...]:
     """Returns the `entries` from before the record's change, followed by those that the change causes."""
-    if record.order is None or (bill := _bill_of(record)) is None:
+    if (order := record.order) is None or (bill := _bill_of(record)) is None:
         return entries
-    return _with_differences(record.order, bill, entries, posting)
+    after = _with_differences(order, bill, entries, posting)
+    if posting.format <= released_documents.LAST_FORMAT or all(it.kind.is_money for it in after[len(entries) :]):
+        return after
+    if order.terms and order.terms.seller:
+        after = _with_differences(order, bill, entries, posting, released_documents.undocumented_write_offs(entries))
+    after = _with_differences(order, bill, after, posting, _misrounded(after))
+    described = list(entries)
+    for entry in after[len(entries) :]:
+        described.append(_described(record, order, bill, (*described, entry), posting))
+    return tuple(described)
+
+
+def has_document(record: OrderRecord, entry: Entry, posting: Posting) -> bool:
+    """Whether a new entry needs a document's number. Every change of a sale does, if the order has a seller."""
+    if entry.kind.is_money or not (record.order and record.order.terms and record.order.terms.seller):
+        return False
+    return not released_documents.is_exempt(record.entries, entry, posting.format)
 
 
 def is_simulated(record: OrderRecord) -> bool:
@@ -100,11 +116,35 @@ def _bill_of(record: OrderRecord) -> Bill | None:
     return replace(bill, refunds=(whole,))
 
 
-def _with_differences(order: QueuedOrder, bill: Bill, before: tuple[Entry, ...], posting: Posting) -> tuple[Entry, ...]:
+def _described(
+    record: OrderRecord, order: QueuedOrder, bill: Bill, entries: tuple[Entry, ...], posting: Posting
+) -> Entry:
+    """Returns the last entry with the facts that its document needs, and that could change in the record."""
+    if (entry := entries[-1]).reverses:
+        return entry
+    if entry.kind is EntryKind.CANCELLATION and record.bill:
+        return replace(entry, lines=cancellation_lines(order, bill, entries))
+    if entry.kind is EntryKind.SALE and record.sent and record.is_sent:
+        return replace(entry, supplied_at_ms=record.sent.sent_at_ms)
+    return replace(entry, supplied_at_ms=entry.at_ms) if entry.kind is EntryKind.SALE and posting.is_handover else entry
+
+
+def _misrounded(entries: tuple[Entry, ...]) -> list[int]:
+    """A reversal negates a rounded share, so a sale of 0 can keep some tax. Its last entry is then renewed."""
+    sales = {number: entry for number, entry in standing(entries).items() if not entry.kind.is_money}
+    is_off = sum(it.tax_cents for it in sales.values()) and not sum(it.amount_cents for it in sales.values())
+    return [max(sales)] if is_off else []
+
+
+def _with_differences(
+    order: QueuedOrder, bill: Bill, before: tuple[Entry, ...], posting: Posting, renewed: Collection[int] = ()
+) -> tuple[Entry, ...]:
+    """The entries with the numbers `renewed` are reversed, and entered again as far as the bill still has them."""
     entries, current = list(before), standing(before)
     # An order's entries stay in sequence, even if a new leader's clock is behind.
     stamp = {"at_ms": max(posting.at_ms, before[-1].at_ms if before else 0), "author": posting.author}
-    current.pop(posting.reverses, None)
+    for number in (posting.reverses, *renewed):
+        current.pop(number, None)
     totals = {_group(total): total for total in _totals(order, bill, list(current.values()), posting)}
     missing = {group: total.amount_cents for group, total in totals.items()}
     for number, entry in standing(before).items():
@@ -112,8 +152,8 @@ def _with_differences(order: QueuedOrder, bill: Bill, before: tuple[Entry, ...],
         if number in current and left is not None and min(0, left) <= entry.amount_cents <= max(0, left):
             missing[_group(entry)] -= entry.amount_cents
         else:
-            opposite = replace(entry, amount_cents=-entry.amount_cents, tax_cents=-entry.tax_cents)
-            entries.append(replace(opposite, reverses=number, document="", **stamp))
+            opposite = Entry(entry.kind, 0, -entry.amount_cents, -entry.tax_cents, entry.method, "", entry.reference)
+            entries.append(replace(opposite, reverses=number, **stamp))
     for group, amount_cents in missing.items():
         kind = totals[group].kind
         # A free order is a sale, too.
@@ -138,18 +178,20 @@ def _group(entry: Entry) -> tuple[EntryKind, str]:
 
 def _totals(order: QueuedOrder, bill: Bill, current: list[Entry], posting: Posting) -> Iterator[Entry]:
     """Yields what each group must add up to, with the method and reference for a new entry of that group."""
-    planned = (order.terms.tender if order.terms else None) or order.instrument.method
-    paid_by = [(entry.amount_cents, entry.method) for entry in current if entry.kind is EntryKind.PAYMENT]
-    new_cents = bill.received_cents - sum(cents for cents, _ in paid_by)
-    new_method = posting.payment_method or planned.value
-    # The other entries take the method of the largest payment, or of the latest among equal ones.
-    _, method = max([(new_cents, new_method), *reversed(paid_by)], key=lambda payment: payment[0])
+    payment = Entry(
+        EntryKind.PAYMENT,
+        amount_cents=bill.received_cents - total_cents(current, EntryKind.PAYMENT),
+        method=posting.payment_method or _main_method(order, ()),
+        reference=posting.payment_key or bill.payment_id,
+        arrived_at_ms=posting.arrived_at_ms,
+    )
+    method = _main_method(order, (*current, payment))
 
     def total(kind: EntryKind, amount_cents: int, reference: str = "", how: str = method) -> Entry:
         return Entry(kind, amount_cents=amount_cents, method=how, reference=reference)
 
     chargebacks = released_disputes.chargebacks(bill, current, posting.chargebacks)
-    yield total(EntryKind.PAYMENT, bill.received_cents, posting.payment_key or bill.payment_id, new_method)
+    yield replace(payment, amount_cents=bill.received_cents)
     for dispute_id, amount_cents in chargebacks.items():
         yield total(EntryKind.CHARGEBACK, -amount_cents, dispute_id)
     if bill.is_paid:
@@ -163,7 +205,8 @@ def _totals(order: QueuedOrder, bill: Bill, current: list[Entry], posting: Posti
     for refund in bill.refunds:
         if refund.state in RETURNED:
             is_outside = refund.state is RefundState.REPAID and order.instrument.method.is_hosted
-            yield total(EntryKind.REFUND, -refund.amount_cents, refund.refund_id, BY_HAND if is_outside else method)
+            how = refund.tender.value if refund.tender else BY_HAND if is_outside else method
+            yield total(EntryKind.REFUND, -refund.amount_cents, refund.refund_id, how)
 
 
 def _tax_cents(order: QueuedOrder, entries: list[Entry], amount_cents: int) -> int:

@@ -1,12 +1,12 @@
-"""The summary of money in the export of orders and in SumSales. The accounts use the entries in ledger.py."""
+"""Condenses the ledger's entries for the export of orders and for SumSales."""
 
 from collections.abc import Iterable
 
 import msgspec
 
-from utils.domain.bill import RETURNED, Bill
 from utils.domain.entries import EntryKind, EntrySum
-from utils.domain.order_record import OrderRecord, OrderState
+from utils.domain.ledger import entries_of, sum_of
+from utils.domain.order_record import OrderRecord
 
 
 class Sales(msgspec.Struct, frozen=True):
@@ -26,27 +26,10 @@ class Sales(msgspec.Struct, frozen=True):
         return self.paid_cents - self.refunded_cents
 
 
-def sale_of(amount_cents: int, tax_cents: int, bill: Bill | None, *, is_approved: bool, is_refunded: bool) -> Sales:
-    """Returns the money of one order. The two flags count only if the payment was simulated, so there is no bill."""
-    if bill is None:
-        is_sale, paid = is_approved, amount_cents if is_approved else 0
-        refunded = paid if is_refunded else 0
-    else:
-        is_sale, paid, refunded = bill.is_paid, bill.received_cents, bill.refunded_cents
-    tax = tax_cents if is_sale else 0
-    # An order has one tax rate, so a refund's share of the tax is proportional. Halves are rounded up.
-    surplus = sum(one.amount_cents for one in bill.refunds if one.is_surplus and one.state in RETURNED) if bill else 0
-    price, cancelled = (bill.price_cents, refunded - surplus + bill.uncollected_cents) if bill else (paid, refunded)
-    tax_refunded = (2 * tax * min(cancelled, price) + price) // (2 * price) if price else 0
-    return Sales(0, "", int(is_sale), paid, refunded, tax, tax_refunded)
-
-
 def sale_of_record(record: OrderRecord) -> Sales:
-    if (order := record.order) is None:
-        return Sales()
-    is_approved, is_refunded = record.state is OrderState.APPROVED, bool(record.refund and record.refund.refund_code)
-    sale = sale_of(order.amount_cents, order.tax_cents, record.bill, is_approved=is_approved, is_refunded=is_refunded)
-    return msgspec.structs.replace(sale, currency=order.currency)
+    """Condenses the entries of one order, as `sales_from` does those of a period."""
+    sales = sales_from(sum_of(record, entry) for entry in entries_of(record))
+    return sales[0] if sales else Sales(currency=record.order.currency if record.order else "")
 
 
 def summed(sales: Iterable[Sales]) -> list[Sales]:
@@ -59,7 +42,7 @@ def summed(sales: Iterable[Sales]) -> list[Sales]:
 
 
 def sales_from(sums: Iterable[EntrySum]) -> list[Sales]:
-    """Condenses the ledger's sums. Refunds include chargebacks."""
+    """Condenses the ledger's sums. Refunds include chargebacks, and the refunded tax includes that of write-offs."""
     return [_unsigned(sales) for sales in summed(map(_as_sales, sums))]
 
 

@@ -3,16 +3,16 @@
 Its messages have the context "invoice", so that a new translation of another page changes no issued document.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable
 from contextlib import AbstractContextManager
 
 import msgspec
-from msgspec.structs import replace
 
 from utils.domain.delivery import Delivery
-from utils.domain.entries import Entry, EntryKind, standing
+from utils.domain.entries import Entry, EntryKind, EntryLine, LineKind, standing
+from utils.domain.entry_lines import lines_of
 from utils.domain.ledger import entries_of, is_simulated
-from utils.domain.order import Confidential, QueuedOrder, Seller
+from utils.domain.order import IN_SHOP, BillTerms, Confidential, QueuedOrder, Seller
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.i18n.addresses import address_lines
@@ -51,6 +51,16 @@ class Document(Confidential, frozen=True):
     customer: tuple[str, ...]
     is_erased: bool
     is_test: bool
+    # See `BillTerms.edition`.
+    edition: int = 0
+    # The invoices for kept overpayments, which a credit note credits together with `corrects`.
+    supplements: tuple[Entry, ...] = ()
+    # The payments that had arrived when a sale was invoiced.
+    payments: tuple[Entry, ...] = ()
+
+    @property
+    def is_sale(self) -> bool:
+        return self.entry.kind is EntryKind.SALE and not self.entry.reverses
 
     @property
     def language(self) -> str:
@@ -84,18 +94,21 @@ def document_of(record: OrderRecord, number: int, delivery: Delivery | None) -> 
         raise NoDocumentError
     assert order is not None, "an order with entries has its content"
     assert order.terms is not None, "only an order with a bill gets document numbers"
+    assert record.bill is not None, "an approved order with terms has a bill"
+    entry, earlier = entries[number - 1], standing(entries[: number - 1]).values()
+    parts = lines_of(order, record.bill, entries[:number])
     seller, has_customer = order.terms.seller or Seller(), order.terms.tender is None
     customer: list[str] = []
     with use_language_of(seller):
-        lines = _lines(record, order, entries[:number])
+        lines = tuple(_line(order, order.terms, part, is_alone=len(parts) == 1) for part in parts)
         if has_customer and not record.is_erased:
             if delivery is None:
                 raise CannotOpenError
             customer = address_lines(delivery.customer.name, delivery.billing_address or delivery.address)
     return Document(
-        entry=entries[number - 1],
+        entry=entry,
         lines=lines,
-        corrects=_corrected(entries[:number]),
+        corrects=entries[entry.reverses - 1] if entry.reverses else next(iter(_of_kind(earlier, EntryKind.SALE)), None),
         order_number=order_number(record.position),
         ordered_at_ms=order.accepted_at_ms,
         currency=order.currency,
@@ -105,59 +118,30 @@ def document_of(record: OrderRecord, number: int, delivery: Delivery | None) -> 
         customer=tuple(customer),
         is_erased=has_customer and record.is_erased,
         is_test=is_simulated(record),
+        edition=order.terms.edition,
+        supplements=tuple(it for it in _of_kind(earlier, EntryKind.WRITE_OFF) if it.document and not it.is_credit),
+        payments=_of_kind(earlier, EntryKind.PAYMENT),
     )
 
 
-def _corrected(entries: Sequence[Entry]) -> Entry | None:
-    """Here and below, `entries` ends with the document's own entry."""
-    if entries[-1].reverses:
-        return entries[entries[-1].reverses - 1]
-    return next((entry for entry in standing(entries[:-1]).values() if entry.kind is EntryKind.SALE), None)
+def _of_kind(entries: Iterable[Entry], kind: EntryKind) -> tuple[Entry, ...]:
+    return tuple(entry for entry in entries if entry.kind is kind)
 
 
-def _lines(record: OrderRecord, order: QueuedOrder, entries: Sequence[Entry]) -> tuple[Line, ...]:
-    entry = entries[-1]
-    if entry.reverses:
-        return _negated(_lines(record, order, entries[: entry.reverses]))
-    charges = [
-        Line(pgettext("invoice", "Delivery") if line.kind == "delivery" else line.label, line.cents)
-        for line in order.amounts.lines
-        if line.kind != "books" and line.cents
-    ]
-    if entry.kind is EntryKind.SALE:
-        return (*_books(order, {item.title: item.quantity for item in order.items}), *charges)
-    lines = _books(order, _refunded_copies(record, entries))
-    # The owner can refund any amount for the copies, and a write-off lowers what there is to refund.
-    rest_cents = -entry.amount_cents - sum(line.cents for line in lines)
-    if not lines:
-        lines = [Line(pgettext("invoice", "Refund"), rest_cents)]
-    elif rest_cents == sum(line.cents for line in charges):
-        lines += charges
-    elif rest_cents:
-        label = pgettext("invoice", "Further refund") if rest_cents > 0 else pgettext("invoice", "Not refunded")
-        lines.append(Line(label, rest_cents))
-    return _negated(lines)
-
-
-def _refunded_copies(record: OrderRecord, entries: Sequence[Entry]) -> Mapping[str, int]:
-    """Only the first credit note that names a refund lists its copies."""
-    entry = entries[-1]
-    if any((it.kind, it.reference) == (entry.kind, entry.reference) for it in standing(entries[:-1]).values()):
-        return {}
-    for refund in record.bill.refunds if record.bill else ():
-        # After a reversal, a later refund can have the same id.
-        if refund.refund_id == entry.reference and refund.requested_at_ms <= entry.at_ms:
-            return refund.copies
-    return {}
-
-
-def _books(order: QueuedOrder, copies: Mapping[str, int]) -> list[Line]:
-    return [
-        Line(display_title(item), count * item.unit_price_cents, count, item.unit_price_cents)
-        for item in order.items
-        if (count := copies.get(item.title, 0))
-    ]
-
-
-def _negated(lines: Sequence[Line]) -> tuple[Line, ...]:
-    return tuple(replace(line, cents=-line.cents, quantity=-line.quantity) for line in lines)
+def _line(order: QueuedOrder, terms: BillTerms, line: EntryLine, *, is_alone: bool) -> Line:
+    if line.kind is LineKind.BOOK:
+        item = next(item for item in order.items if item.title == line.name)
+        return Line(display_title(item), line.cents, line.quantity, item.unit_price_cents)
+    is_collected = terms.edition > 0 and terms.country == IN_SHOP
+    labels = {
+        LineKind.ADJUSTMENT: line.name,
+        LineKind.DELIVERY: pgettext("invoice", "Collection fee") if is_collected else pgettext("invoice", "Delivery"),
+        LineKind.GOODWILL: pgettext("invoice", "Goodwill"),
+        LineKind.REFUND: pgettext("invoice", "Refund") if is_alone else pgettext("invoice", "Further refund"),
+        LineKind.WITHHELD: pgettext("invoice", "Not refunded"),
+        LineKind.CREDITED: pgettext("invoice", "Already credited"),
+        LineKind.WRITE_OFF: pgettext("invoice", "Amount waived"),
+        LineKind.OVERPAYMENT: pgettext("invoice", "Overpayment"),
+        LineKind.CHARGEBACK: pgettext("invoice", "Charged back by the bank"),
+    }
+    return Line(labels[line.kind], line.cents)

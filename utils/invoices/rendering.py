@@ -8,6 +8,7 @@ from zoneinfo import ZoneInfo
 import jinja2
 from markupsafe import Markup
 
+from utils.domain.amounts import tax_in
 from utils.i18n import translation
 from utils.i18n.display import display_date, display_rate
 from utils.i18n.money_text import display_amount
@@ -58,5 +59,6 @@ def _render(document: Document, logo: Logo | None) -> str:
             logo=logo,
             rate=display_rate(document.tax_percent),
             day=lambda at_ms: display_date(at_ms, zone, locale),
+            net=lambda cents: cents - tax_in(cents, document.tax_percent),
             money=lambda cents: display_amount(cents, document.currency, locale),
         )

@@ -123,6 +123,7 @@ class BillTerms(_message.Message):
     TENDER_FIELD_NUMBER: _builtins.int
     IS_PRACTICE_FIELD_NUMBER: _builtins.int
     PAYEE_FIELD_NUMBER: _builtins.int
+    EDITION_FIELD_NUMBER: _builtins.int
     due_at_ms: _builtins.int
     client_hash: _builtins.str
     shop_name: _builtins.str
@@ -131,6 +132,7 @@ class BillTerms(_message.Message):
     operator: _builtins.str
     tender: _builtins.str
     is_practice: _builtins.bool
+    edition: _builtins.int
     @_builtins.property
     def seller(self) -> Global___Seller: ...
     @_builtins.property
@@ -148,10 +150,11 @@ class BillTerms(_message.Message):
         tender: _builtins.str = ...,
         is_practice: _builtins.bool = ...,
         payee: Global___Payee | None = ...,
+        edition: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["payee", b"payee", "seller", b"seller"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["client_hash", b"client_hash", "country", b"country", "due_at_ms", b"due_at_ms", "is_practice", b"is_practice", "operator", b"operator", "payee", b"payee", "return_url", b"return_url", "seller", b"seller", "shop_name", b"shop_name", "tender", b"tender"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["client_hash", b"client_hash", "country", b"country", "due_at_ms", b"due_at_ms", "edition", b"edition", "is_practice", b"is_practice", "operator", b"operator", "payee", b"payee", "return_url", b"return_url", "seller", b"seller", "shop_name", b"shop_name", "tender", b"tender"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

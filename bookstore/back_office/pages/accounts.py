@@ -57,11 +57,11 @@ def _file(what: str, kind: str, first: date, last: date) -> Response:
     )
 
 
-def parse_day(text: str, which: str) -> date:
+def parse_day(text: str, which: str, field: str = "") -> date:
     try:
         return date.fromisoformat(text.strip())
     except ValueError:
-        raise InvalidInputError(f"enter the {which} day as a date, such as 2030-01-31") from None
+        raise InvalidInputError(f"enter the {which} day as a date, such as 2030-01-31", argument=field) from None
 
 
 def _periods(today: date) -> dict[str, tuple[date, date]]:

@@ -22,12 +22,13 @@ from bookstore.shop.sales.orders import OrderFilter, OrderPage
 from utils.domain.bill import OWED, REVIEW, Bill, BillState
 from utils.domain.bookings import Reversal, Settlement
 from utils.domain.lab_orders import is_lab_order
-from utils.domain.ledger import entries_of
+from utils.domain.ledger import entries_of, paid_by, refund_tender
 from utils.domain.order import ORDER_ID, Tender
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_status import needs_attention, status_of
 from utils.domain.outbox import acknowledgement_of, undelivered
+from utils.domain.sales import sale_of_record
 from utils.i18n import addresses
 from utils.invoices.document import title_of
 from utils.storage.sealing import CannotOpenError, Sealer
@@ -80,9 +81,7 @@ class Order:
 
     @property
     def method(self) -> str:
-        """The PaymentMethod that the customer chose, or the Tender of a counter sale."""
-        placed = self.record.order
-        return ((placed.terms.tender if placed.terms else None) or placed.instrument.method) if placed else ""
+        return paid_by(self.record)
 
     @property
     def is_for_collection(self) -> bool:
@@ -234,6 +233,8 @@ def show(order_id: str) -> str:
         kind_label=accounts.kind_label,
         method_label=accounts.method_label,
         tenders=[(tender, accounts.method_label(tender)) for tender in Tender],
+        refund_tender=refund_tender(record),
+        sales=sale_of_record(record),
         note=shop().require_customers().note(record),
         note_version=notes.note_version(record),
         acknowledgement_of=acknowledgement_of,

@@ -15,6 +15,7 @@ from flask.typing import ResponseReturnValue
 from bookstore.back_office import forms
 from bookstore.back_office.context import operator, record, settings, shop
 from bookstore.back_office.display import count, money
+from bookstore.back_office.pages.accounts import parse_day
 from bookstore.back_office.pages.orders import SLIPS_MAX, Order, blueprint, load, new_link, print_slips, show
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.fulfilment import collection, delivery, packing, parcels, privacy
@@ -65,9 +66,10 @@ def _show_error(order: Order, error: ShopError, field: str = "") -> None:
 @_change("payment")
 def add_payment(order: Order) -> str:
     amount, key = forms.text("amount"), forms.form_token()
-    changed = bills.add_payment(
-        shop(), order.id, amount, key=key, operator=operator(), tender=_tender(), wait_s=_WAIT_S
-    )
+    how: dict[str, Any] = {"operator": operator(), "tender": _tender(), "wait_s": _WAIT_S}
+    if arrived := forms.text("arrived"):
+        how |= {"arrived_on": parse_day(arrived, "arrival", "arrived"), "time_zone": settings().time_zone}
+    changed = bills.add_payment(shop(), order.id, amount, key=key, **how)
     if bills.has_payment(order.record, key):
         flash("Your first attempt had succeeded, so the payment was not recorded twice.", "notice")
     bill, paid = bills.require_bill(changed), money(bills.amount_in_currency_of(changed, amount), order.currency)
@@ -81,7 +83,7 @@ def _tender() -> Tender:
     try:
         return Tender(forms.text("tender"))
     except ValueError:
-        raise InvalidInputError("choose how the customer paid", argument="tender") from None
+        raise InvalidInputError("choose cash, the card terminal or a bank transfer", argument="tender") from None
 
 
 @_change("reverse")
@@ -261,7 +263,11 @@ def send_again(order: Order) -> str:
 
 @blueprint.get("/<order_id>/refund")
 def refund_form(order_id: str) -> str:
-    return render_template("orders/refund.html", order=load(order_id), reason_length_max=TEXT_LENGTH_MAX)
+    order = load(order_id)
+    delivery_cents = refunds.delivery_left_cents(order.record)
+    return render_template(
+        "orders/refund.html", order=order, delivery_cents=delivery_cents, reason_length_max=TEXT_LENGTH_MAX
+    )
 
 
 @_change("refund", refund_form)
@@ -274,11 +280,15 @@ def refund(order: Order) -> str:
         raise InvalidInputError("enter the reason for the refund", argument="reason")
     how: dict[str, Any] = {"operator": operator(), "reason": reason, "restock": restock, "wait_s": _WAIT_S}
     if forms.text("extent") == "whole":
-        if copies or amount:
-            raise InvalidInputError("you entered copies or an amount. Choose “Part of the order”, or clear them")
+        if copies or amount or forms.text("delivery") == "yes":
+            raise InvalidInputError(
+                "you entered copies, the delivery or an amount. Choose “Part of the order”, or clear them"
+            )
         changed = refunds.refund_order(shop(), order.id, **how)
         refund_id = refund_id_of(order.id, WHOLE)
     else:
+        is_all = sum(counts.values()) == sum(item.quantity for item in order.record.items_left)
+        how["delivery"] = forms.text("delivery") == "yes" or (forms.text("delivery") == "with-all" and is_all)
         try:
             part = refunds.refund_part(shop(), order.id, copies=copies, amount=amount, key=forms.form_token(), **how)
         except RefusedError as error:
@@ -296,7 +306,8 @@ def refund(order: Order) -> str:
 @_change("refunded")
 def confirm_refunds(order: Order) -> str:
     bill = bills.require_bill(order.record)
-    after = bills.confirm_refunds(shop(), order.id, request.form.getlist("refund"), operator=operator())
+    tender = _tender() if "tender" in request.form else None
+    after = bills.confirm_refunds(shop(), order.id, request.form.getlist("refund"), operator=operator(), tender=tender)
     returned = money(bills.require_bill(after).refunded_cents - bill.refunded_cents, order.currency)
     return f"Confirmed that {returned} was refunded by hand for order {order.number}."
 

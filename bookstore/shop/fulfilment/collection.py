@@ -57,7 +57,8 @@ def mark_collected(
             raise _refused(record, "collected", f"{money(record, due)} is still to pay", "tender")
         # Two people who hand the order over concurrently use the same key.
         key = f"collection-{len(entries_of(record))}"
-        bills.add_payment(shop, order_id, format_cents(due, record.currency), key=key, operator=operator, tender=tender)
+        amount = format_cents(due, record.currency)
+        bills.add_payment(shop, order_id, amount, key=key, operator=operator, tender=tender, is_handover=True)
     return shop.change(order_id, Ship(packing_list, is_collected=True), operator=operator)
 
 

@@ -5,9 +5,14 @@ Every operation is idempotent, and raises RefusedError if the order has no bill 
 
 import hashlib
 from collections.abc import Collection
+from datetime import date
+
+from msgspec import UNSET
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
+from bookstore.shop.sales import reports
+from bookstore.shop.sales.order_facts import day_start_ms
 from bookstore.shop.sales.orders import get_order
 from utils.domain import bookings, spelling
 from utils.domain.bill import Bill
@@ -18,6 +23,7 @@ from utils.domain.entries import EntryKind
 from utils.domain.ledger import entries_of
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import Tender
+from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.i18n.money_text import parse_amount
 
@@ -34,17 +40,41 @@ def record_payment(shop: Shop, order_id: str, amount: str, *, operator: str, wai
 
 
 def add_payment(
-    shop: Shop, order_id: str, amount: str, *, key: str, operator: str, tender: Tender | None = None, wait_s: float = 0
+    shop: Shop,
+    order_id: str,
+    amount: str,
+    *,
+    key: str,
+    operator: str,
+    tender: Tender | None = None,
+    wait_s: float = 0,
+    arrived_on: date | None = None,
+    time_zone: str = "",
+    is_handover: bool = False,
 ) -> OrderRecord:
     """Records one transfer or counter payment, in addition to earlier ones. Only the first with a `key` takes effect.
 
-    `tender` defaults to the order's payment method. See `record_payment` for the result.
+    `tender` defaults to the order's payment method, and `arrived_on` to today in `time_zone`. `is_handover` says that
+    the customer takes the books now. See `record_payment` for the result.
     """
     record = get_order(shop, order_id)
     require_bill(record)
     if not (amount_cents := amount_in_currency_of(record, amount)):
         raise InvalidInputError("a payment must be more than 0", argument="amount")
-    return _book(shop, order_id, Payment(key, amount_cents, tender), operator, wait_s)
+    arrived_at_ms = _arrived_at_ms(record, arrived_on, time_zone) if arrived_on else 0
+    payment = Payment(key, amount_cents, tender, arrived_at_ms or UNSET, is_handover or UNSET)
+    return _book(shop, order_id, payment, operator, wait_s)
+
+
+def _arrived_at_ms(record: OrderRecord, day: date, time_zone: str) -> int:
+    """Returns 0 for today. Noon keeps the day the same in a slightly different time zone."""
+    if day == (today := reports.today(time_zone)):
+        return 0
+    if day > today:
+        raise InvalidInputError("the money cannot have arrived in the future", argument="arrived")
+    if day_start_ms(day, time_zone, days_later=1) <= record.accepted_at_ms:
+        raise InvalidInputError("the money cannot have arrived before the order was placed", argument="arrived")
+    return day_start_ms(day, time_zone) + 12 * 3_600_000
 
 
 def payment_key(record: OrderRecord, amount: str, tender: Tender | None, word: str = "") -> str:
@@ -83,7 +113,7 @@ def settle_difference(
 ) -> OrderRecord:
     """Writes off the `Bill.difference_cents` that the owner has seen. With `repay`, a surplus is owed instead."""
     if not 0 < abs(difference_cents) <= AMOUNT_CENTS_MAX:
-        raise RefusedError(f"order {order_id} has no such difference to settle")
+        raise RefusedError("the order has no such difference to settle")
     return _book(shop, order_id, Settlement(difference_cents, repay), operator, wait_s)
 
 
@@ -93,9 +123,11 @@ def cancel_order(shop: Shop, order_id: str, *, operator: str, wait_s: float = 0)
     return change_bill(shop, order_id, Cancel(), operator, wait_s)
 
 
-def confirm_refunds(shop: Shop, order_id: str, refund_ids: Collection[str], *, operator: str) -> OrderRecord:
-    """Records that the owner has returned the money of these owed refunds by hand."""
-    return change_bill(shop, order_id, Repaid(tuple(refund_ids)), operator)
+def confirm_refunds(
+    shop: Shop, order_id: str, refund_ids: Collection[str], *, operator: str, tender: Tender | None = None
+) -> OrderRecord:
+    """Records that the owner has returned the money of these owed refunds by hand. See `Repaid.tender`."""
+    return change_bill(shop, order_id, Repaid(tuple(refund_ids), tender or UNSET), operator)
 
 
 def release_notices(shop: Shop, order_id: str, keys: Collection[str], *, operator: str) -> OrderRecord:
@@ -119,7 +151,7 @@ def require_bill(record: OrderRecord) -> Bill:
         cause = "its payment was simulated, so it can only be refunded as a whole"
     else:
         cause = f"it is {record.state}"
-    raise RefusedError(f"order {record.order_id} has no bill: {cause}")
+    raise RefusedError(f"order {order_number(record.position)} has no bill: {cause}")
 
 
 def amount_in_currency_of(record: OrderRecord, amount: str) -> int:

@@ -10,7 +10,8 @@ import msgspec
 from bookstore.shop.sales.order_facts import local_time, sandbox_warning
 from bookstore.shop.table_files import delimited, workbook
 from utils.domain.bill import RETURNED
-from utils.domain.ledger import is_simulated
+from utils.domain.entries import EntryKind, standing
+from utils.domain.ledger import entries_of, is_simulated
 from utils.domain.money import format_cents
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState
@@ -20,6 +21,7 @@ from utils.domain.sales import sale_of_record
 _NUMBERS: Final = (
     *("copies", "shipping", "total"),
     *("amount paid", "amount refunded", "net", "amount to refund", "tax percent", "tax", "tax refunded"),
+    "net sales",
 )
 
 
@@ -73,21 +75,27 @@ def _full_refund(record: OrderRecord) -> tuple[int, str]:
     parts = [refund for refund in bill.refunds if refund.amount_cents and not refund.is_surplus]
     returned = [refund for refund in parts if refund.state in RETURNED]
     is_done = returned and sum(refund.amount_cents for refund in returned) >= full_cents
-    return parts[-1].requested_at_ms, (returned[-1].provider_id or returned[-1].refund_id) if is_done else ""
+    # The reversal of a payment can leave a refund without an amount.
+    return (parts or bill.refunds)[-1].requested_at_ms, (
+        returned[-1].provider_id or returned[-1].refund_id
+    ) if is_done else ""
 
 
 def summary(record: OrderRecord, time_zone: str = "") -> dict[str, str]:
     """Returns the order's row in an export. An order that failed verification has no books or amounts."""
     order, bill, refund, sale = record.order, record.bill, record.refund, sale_of_record(record)
+    entries = entries_of(record)
 
     def amount(amount_cents: int) -> str:
         return format_cents(amount_cents, order.currency) if order else ""
 
-    paid, refunded = sale.paid_cents, sale.refunded_cents
+    def methods(*kinds: EntryKind) -> str:
+        return "; ".join(dict.fromkeys(entry.method for entry in standing(entries).values() if entry.kind in kinds))
+
     if bill is None:
-        to_refund = paid - refunded if refund else 0
+        to_refund = sale.net_cents if refund else 0
     else:
-        to_refund = 0 if bill.is_disputed else max(0, paid - bill.refundable_cents - refunded)
+        to_refund = 0 if bill.is_disputed else max(0, sale.net_cents - bill.refundable_cents)
     card = f"{order.instrument.brand} {order.instrument.last_four}".strip() if order else ""
     practice = "practice, with no real money" if order and order.terms and order.terms.is_practice else ""
     refunded_at_ms, refund_code = _full_refund(record)
@@ -108,11 +116,15 @@ def summary(record: OrderRecord, time_zone: str = "") -> dict[str, str]:
         "currency": order.currency if order else "",
         "payment method": order.instrument.method.value if order else "",
         "bill state": bill.state.value if bill else "",
-        "amount paid": amount(paid),
-        "amount refunded": amount(refunded),
-        "net": amount(max(0, sale.net_cents)),
+        "amount paid": amount(sale.paid_cents),
+        "amount refunded": amount(sale.refunded_cents),
+        "net": amount(sale.net_cents),
         "amount to refund": amount(to_refund),
         "tax percent": order.tax_percent if order else "",
         "tax": amount(sale.tax_cents),
         "tax refunded": amount(sale.tax_refunded_cents),
+        "net sales": amount(sum(entry.amount_cents for entry in entries if not entry.kind.is_money)),
+        "paid by": methods(EntryKind.PAYMENT),
+        "refunded by": methods(EntryKind.REFUND, EntryKind.CHARGEBACK),
+        "closed because": bill.closing.value if bill and bill.closing else "",
     }

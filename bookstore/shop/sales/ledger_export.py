@@ -1,6 +1,6 @@
 """Exports the entries of the ledger. The file of days that have ended has the same bytes whenever it is made."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from typing import Final, NamedTuple
@@ -11,7 +11,7 @@ import msgspec
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import UnavailableError
 from bookstore.shop.sales import accounts, reports
-from bookstore.shop.sales.order_facts import day_start_ms
+from bookstore.shop.sales.order_facts import day_start_ms, local_time
 from bookstore.shop.table_files import Value, delimited, workbook
 from utils.domain.entries import Entry, EntrySum, merged
 from utils.domain.ledger import entries_of, sum_of
@@ -64,8 +64,10 @@ def export_ledger(
         # Only the queue knows whether the shop was live before. If it was, these totals leave simulated money out.
         simulated = bool(reports.sales_totals(shop, first_day, last_day, time_zone))
     chosen = [line for line in lines if line.summand.is_simulated == simulated]
-    rows = (_row(line, time_zone) for line in chosen)
-    content = workbook("Ledger", _COLUMNS, rows) if suffix.lower() == ".xlsx" else delimited(_COLUMNS, rows, ",")
+    # A column that every file had would change the files of the periods that an accountant already has.
+    columns = (*_COLUMNS, "arrived") if any(line.entry.arrived_at_ms for line in chosen) else _COLUMNS
+    rows = (_row(line, columns, time_zone) for line in chosen)
+    content = workbook("Ledger", columns, rows) if suffix.lower() == ".xlsx" else delimited(columns, rows, ",")
     return LedgerFile(content, simulated, len(chosen), len(lines) - len(chosen))
 
 
@@ -76,7 +78,7 @@ def _lines(shop: Shop, start_ms: int, end_ms: int) -> Iterator[_Line]:
                 yield _Line(entry.at_ms, record.position, record.order_id, number, entry, sum_of(record, entry))
 
 
-def _row(line: _Line, time_zone: str) -> list[Value]:
+def _row(line: _Line, columns: Sequence[str], time_zone: str) -> list[Value]:
     """Methods and countries are written as codes, because a later version may name them differently."""
     entry, summand = line.entry, line.summand
     moment = datetime.fromtimestamp(entry.at_ms // 1_000, UTC).astimezone(ZoneInfo(time_zone) if time_zone else None)
@@ -99,5 +101,6 @@ def _row(line: _Line, time_zone: str) -> list[Value]:
         "reverses": entry.reverses or "",
         "document": entry.document,
         "simulated": "yes" if summand.is_simulated else "no",
+        "arrived": local_time(entry.arrived_at_ms, time_zone).partition(" ")[0],
     }
-    return [cells[column] for column in _COLUMNS]
+    return [cells[column] for column in columns]

@@ -181,7 +181,9 @@ def _request_event(record: OrderRecord, refund: BillRefund) -> Event:
     stock = "restocked" if refund.restocked else "being restocked" if refund.restock else "not restocked"
     items = [item for item in record.items if item.title in refund.copies]
     books = [f"{refund.copies[item.title]} × {item.display_title}: {stock}" for item in items]
-    return _event(text, refund.requested_at_ms, refund.operator, refund.reason, *books)
+    return _event(
+        text, refund.requested_at_ms, refund.operator, refund.reason, *books, "For the delivery" * refund.delivery
+    )
 
 
 def _open_refunds(record: OrderRecord, bill: Bill) -> Iterator[Event]:

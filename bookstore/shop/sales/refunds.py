@@ -21,6 +21,9 @@ from utils.domain import spelling
 from utils.domain.bill_events import Refund, refund_id_of
 from utils.domain.changes.money import RefundAll
 from utils.domain.copies import committed_copies
+from utils.domain.entries import LineKind
+from utils.domain.entry_lines import credited_lines
+from utils.domain.ledger import entries_of
 from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, PricedItem
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState
@@ -77,11 +80,12 @@ def refund_part(
     restock: bool = True,
     key: str = "",
     wait_s: float = 0,
+    delivery: bool = False,
 ) -> PartialRefund:
-    """Refunds copies at their price, an amount in the order's currency, or copies for an amount.
+    """Refunds copies and the delivery at their price, or for an amount in the order's currency. The rest is goodwill.
 
     `copies` pairs a book (see `find_item`) with a count. Only the first request with a `key` takes effect. The default
-    key is derived from the amount, the copies and the reason, so repeating a call never refunds twice.
+    key is derived from the other arguments, so repeating a call never refunds twice.
     """
     before = get_order(shop, order_id)
     bill, items = require_bill(before), before.items
@@ -93,21 +97,34 @@ def refund_part(
         counts[title] = counts.get(title, 0) + count
     if amount is not None:
         amount_cents = amount_in_currency_of(before, amount)
-    elif counts:
+    elif counts or delivery:
         amount_cents = sum(counts.get(item.title, 0) * item.unit_price_cents for item in items)
     else:
-        raise InvalidInputError("a partial refund needs copies or an amount")
+        raise InvalidInputError("a partial refund needs copies, the delivery or an amount")
     # The reason is normalized, because somebody who types the command again may spell it slightly differently.
-    identity = key or (amount_cents, sorted(counts.items()), spelling.key(reason))
+    identity = key or (amount_cents, sorted(counts.items()), spelling.key(reason), *(["delivery"] if delivery else []))
     request_key = hashlib.sha256(msgspec.json.encode(identity)).hexdigest()
     refund_id = refund_id_of(order_id, request_key)
     # The response's `is_new` cannot tell a repeated call from a retry within this call.
     earlier = next((refund for refund in bill.refunds if refund.refund_id == refund_id), None)
-    if key and earlier and (earlier.amount_cents, earlier.copies) != (amount_cents, counts):
+    # With the delivery, only the bill knows the default amount, because earlier refunds can lower it.
+    wanted_cents = None if delivery and amount is None else amount_cents
+    is_other = earlier and (
+        (earlier.copies, earlier.delivery) != (counts, delivery) or wanted_cents not in (None, earlier.amount_cents)
+    )
+    if key and is_other:
         raise RefusedError(f"the key {key!r} was used for another refund of this order", argument="key")
     restock = restock or _are_missing(shop, before, counts)
-    event = Refund(request_key, operator, reason, restock, counts, amount_cents)
+    event = Refund(request_key, operator, reason, restock, counts, wanted_cents, delivery or msgspec.UNSET)
     return PartialRefund(change_bill(shop, order_id, event, operator, wait_s), refund_id, earlier is not None)
+
+
+def delivery_left_cents(record: OrderRecord) -> int:
+    """Returns the delivery charge, or 0 if a credit note has it."""
+    if record.order is None or record.bill is None:
+        return 0
+    credited = credited_lines(record.order, record.bill, entries_of(record))
+    return 0 if any(line.kind is LineKind.DELIVERY for line in credited) else record.order.shipping_cents
 
 
 def find_item(items: Sequence[PricedItem], book: str, keys: Collection[str] = ()) -> PricedItem:

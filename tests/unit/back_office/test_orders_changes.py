@@ -135,7 +135,7 @@ def test_a_test_payment_is_refunded_as_a_whole_even_after_going_live(office: Loc
     ("typed", "message"),
     [
         ({"amount": "3"}, "Choose “Part of the order”"),
-        ({"extent": "part"}, "A partial refund needs copies or an amount."),
+        ({"extent": "part"}, "A partial refund needs copies, the delivery or an amount."),
         ({"extent": "part", "amount": "30"}, "Order 000-013: only £27.90 of its payment is left"),
         ({"extent": "part", "copies_1": "3"}, "only 2 × Emma left"),
         ({"extent": "part", "copies_1": "-1"}, "Enter a whole number"),

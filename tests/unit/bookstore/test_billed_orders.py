@@ -298,7 +298,7 @@ def test_an_export_counts_only_money_that_moved(queue: LocalQueue) -> None:
         unpaid: "unpaid 0.00 0.00 0.00 0.00 0.00 0.00",
         lapsed: "lapsed 0.00 0.00 0.00 0.00 0.00 0.00",
         part: "approved 27.90 10.00 17.90 0.00 1.83 0.66",
-        owed: "approved 27.90 0.00 27.90 27.90 1.83 0.00",
+        owed: "approved 27.90 0.00 27.90 27.90 1.83 1.83",
     }
     assert (rows[lapsed]["refunded"], rows[owed]["bill state"], rows[owed]["payment method"]) == (
         "",

@@ -1,6 +1,5 @@
 """Money and copies add up, and past reports stay, however the shop's events are interleaved."""
 
-import contextlib
 from collections import Counter
 from unittest import mock
 
@@ -9,42 +8,53 @@ from hypothesis import Phase, given, settings, strategies as st
 from hypothesis.stateful import invariant, precondition, rule
 from msgspec.structs import replace
 
-from order_queue import commands, log_format
-from order_queue.bills import bill_servicer, refund_servicer
+from bookstore.shop import connection
+from order_queue import change_servicer, commands, log_format
 from tests.support.order_queue import MemoryQueue
 from tests.unit.bookstore.money_model import START_MS, Accountant, deeds
 from tests.unit.bookstore.shelf_model import Bookshop, InlineRuntime, Order, Return, Stage, Trouble, baskets, picks
 from tests.unit.order_queue import words
 from utils.domain import bill_events as events
+from utils.domain.bill_terms import EDITION
 from utils.domain.order import BillTerms, PaymentMethod, QueuedOrder, Seller, Tender
 
 OPENED = events.Opened("cs_live_1", "https://pay.example", 1)
 
 
-def billed(number: int, method: PaymentMethod, tender: Tender | None = None) -> QueuedOrder:
-    terms = BillTerms(seller=Seller("1 High Street"), country="GB", tender=tender)
+def billed(number: int, method: PaymentMethod, tender: Tender | None = None, edition: int = EDITION) -> QueuedOrder:
+    terms = BillTerms(seller=Seller("1 High Street"), country="GB", tender=tender, edition=edition)
     return replace(words.billed(number, method), terms=terms, tax_cents=197, tax_percent="7", accepted_at_ms=START_MS)
 
 
 methods = st.sampled_from([PaymentMethod.PREPAYMENT, PaymentMethod.PREPAYMENT, PaymentMethod.STRIPE])
 lives = st.lists(deeds("refund", "refund", "cancel", "end_the_month"), min_size=12, max_size=30)
+# How many deeds happen under format 13.
+upgrades = st.sampled_from([0, 0, 4, 9])
 
 
-def follow_an_order(method: PaymentMethod, life: list[tuple[str, int]]) -> None:
-    with contextlib.closing(InlineRuntime()) as runtime:
-        accountant, order = Accountant(MemoryQueue(), runtime.run), billed(1, method)
-        accountant.queue.put(order)
-        accountant.queue.execute(order.order_id)
-        accountant.happens(accountant.queue.records[order.order_id], OPENED)
-        for deed in life:
+def follow_an_order(method: PaymentMethod, life: list[tuple[str, int]], upgrade: int) -> None:
+    queue, order = MemoryQueue(), billed(1, method, edition=0 if upgrade else EDITION)
+    with (
+        mock.patch.object(connection, "ClusterChannel", return_value=queue),
+        mock.patch.object(connection, "BlockingRuntime", InlineRuntime),
+        connection.Shop(queue_nodes=["a:1"]) as shop,
+        (accountant := Accountant(queue, shop, is_upgraded=not upgrade)).calendar(),
+    ):
+        queue.put(order)
+        queue.execute(order.order_id)
+        accountant.happens(queue.records[order.order_id], OPENED)
+        for step, deed in enumerate(life):
+            accountant.is_upgraded = step >= upgrade
             accountant.do(order.order_id, *deed)
             accountant.check()
 
 
 @settings(max_examples=250)
-@given(methods, lives)
-def test_the_entries_of_an_order_follow_its_money(method: PaymentMethod, life: list[tuple[str, int]]) -> None:
-    follow_an_order(method, life)
+@given(methods, lives, upgrades)
+def test_documents_and_reports_follow_an_orders_money(
+    method: PaymentMethod, life: list[tuple[str, int]], upgrade: int
+) -> None:
+    follow_an_order(method, life, upgrade)
 
 
 def test_the_model_notices_if_a_report_does_not_close_its_period() -> None:
@@ -58,7 +68,7 @@ def test_the_model_notices_if_a_report_does_not_close_its_period() -> None:
         mock.patch.object(log_format, "encode", mutant),
         pytest.raises(AssertionError, match="past report has changed"),
     ):
-        finding(given(methods, lives)(follow_an_order))()
+        finding(given(methods, lives, st.just(0))(follow_an_order))()
 
 
 class BookshopWithAccounts(Bookshop):
@@ -66,12 +76,12 @@ class BookshopWithAccounts(Bookshop):
 
     def __init__(self) -> None:
         super().__init__()
-        self.accountant = Accountant(self.queue, lambda call: self.shop.run(lambda: call))
+        self.accountant = Accountant(self.queue, self.shop)
+        self.resources.enter_context(self.accountant.calendar())
         self.tender: Tender | None = None
-        for servicer in (bill_servicer, refund_servicer):
-            self.resources.enter_context(
-                mock.patch.object(servicer, "now_ms", side_effect=lambda: self.accountant.now_ms)
-            )
+        self.resources.enter_context(
+            mock.patch.object(change_servicer, "now_ms", side_effect=lambda: self.accountant.now_ms)
+        )
 
     @rule(copies=baskets, tender=st.sampled_from([Tender.CASH, Tender.TERMINAL]))
     def sell_a_basket_at_the_counter(self, copies: dict[str, int], tender: Tender) -> None:

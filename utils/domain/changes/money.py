@@ -106,8 +106,10 @@ class Book(Change, frozen=True, tag="book"):
 
     def posting(self, before: OrderRecord, after: OrderRecord, cause: Cause) -> Posting:
         match self.booking:
-            case bookings.Payment(key=key, tender=tender):
-                return Posting(cause.at_ms, cause.operator, key, (tender or _billed(after)[0].instrument.method).value)
+            case bookings.Payment(key, _, tender, arrived_at_ms, is_handover):
+                method = tender or _billed(after)[0].instrument.method
+                posting = Posting(cause.at_ms, cause.operator, key, method.value)
+                return replace(posting, arrived_at_ms=arrived_at_ms or 0, is_handover=bool(is_handover))
             case bookings.Reversal(number):
                 return Posting(cause.at_ms, cause.operator, reverses=number)
         return Posting(cause.at_ms, cause.operator)

@@ -1,0 +1,214 @@
+"""What the documents, the export and the order's page say after the owner's corrections."""
+
+import re
+from datetime import date
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from bookstore.shop.sales import reports
+from tests.unit.back_office.local_office import LocalOffice, Page
+from tests.unit.back_office.test_invoices import TERMS, issued
+from tests.unit.back_office.test_orders_changes import opened, press
+from tests.unit.back_office.test_orders_withdrawals import withdraw
+from tests.unit.bookstore.local_queue import ADA, NOW_MS
+from tests.unit.bookstore.test_billed_orders import exported
+from utils.domain import bill_events as events
+from utils.domain.bill import DisputeState
+from utils.domain.bill_terms import EDITION
+from utils.domain.disputes import Case
+from utils.domain.order import IN_SHOP, PricedItem, Tender
+
+NEW = replace(TERMS, edition=EDITION)
+INVOICE = "Emma 2 £20.00, Delivery £3.00"
+
+
+def order(office: LocalOffice, method: str = "prepayment", paid: str = "", **fields: Any) -> str:
+    """2 × £10 and £3 for delivery, including 20% tax."""
+    amounts = {"shipping_cents": 300, "amount_cents": 2_300, "tax_percent": "20", "tax_cents": 383}
+    number = office.queue.order(method, items=(PricedItem("Emma", 2, 1_000),), **amounts | {"terms": NEW} | fields)
+    if paid:
+        press(office, number, "Record payment", amount=paid)
+    return number
+
+
+def refund(office: LocalOffice, number: str, extent: str = "part", **typed: str) -> Page:
+    return office.submit(opened(office, number, "/refund"), "Refund", extent=extent, reason="Asked.", **typed)
+
+
+def lines(office: LocalOffice, number: str) -> dict[str, str]:
+    """Returns each document's items, quantities and amounts."""
+
+    def items(page: Page) -> str:
+        rows = re.findall(r"<tr>\s*<td>(.*?)</td>\s*<td>(.*?)</td>.*?<td>([^<]*)</td>\s*</tr>", page.html, re.DOTALL)
+        return ", ".join(" ".join(filter(None, row)) for row in rows)
+
+    return {name: items(page) for name, page in issued(office, number).items()}
+
+
+def figures(office: LocalOffice, number: str, *columns: str) -> list[str]:
+    return [exported(office.queue)[number][column] for column in columns]
+
+
+@pytest.mark.parametrize(
+    ("typed", "credited"),
+    [
+        ({"copies_1": "2"}, "Emma -2 -£20.00, Delivery -£3.00"),
+        ({"copies_1": "1"}, "Emma -1 -£10.00"),
+        ({"copies_1": "2", "delivery": ""}, "Emma -2 -£20.00"),
+    ],
+)
+def test_a_withdrawal_refunds_the_delivery_if_all_copies_go_back(
+    office: LocalOffice, typed: dict[str, str], credited: str
+) -> None:
+    press(office, number := order(office, paid="23"), "Mark as shipped")
+    refund(office, withdraw(office, number), **typed)
+    assert lines(office, number) == {"INV-000001": INVOICE, "CN-000001": credited}
+
+
+@pytest.mark.parametrize(
+    ("first", "credited", "rest"),
+    [
+        (("--amount", "5"), "Goodwill -£5.00", "Emma -2 -£20.00, Delivery -£3.00, Already credited £5.00"),
+        (("--delivery",), "Delivery -£3.00", "Emma -2 -£20.00"),
+        (("--copies", "2"), "Emma -2 -£20.00", "Delivery -£3.00"),
+        (
+            ("--copies", "1", "--amount", "12"),
+            "Emma -1 -£10.00, Goodwill -£2.00",
+            "Emma -1 -£10.00, Delivery -£3.00, Already credited £2.00",
+        ),
+        (
+            ("--copies", "1", "--amount", "6"),
+            "Emma -1 -£10.00, Not refunded £4.00",
+            "Emma -1 -£10.00, Delivery -£3.00, Further refund -£4.00",
+        ),
+    ],
+)
+def test_a_credit_note_says_what_its_refund_is_for(
+    office: LocalOffice, first: tuple[str, ...], credited: str, rest: str
+) -> None:
+    number = order(office, paid="23")
+    for arguments in (first, first, ()):
+        office.queue.output("refund", number, "--reason", "Asked.", *arguments)
+    assert lines(office, number) == {"INV-000001": INVOICE, "CN-000001": credited, "CN-000002": rest}
+
+
+def test_the_delivery_is_refunded_once(office: LocalOffice) -> None:
+    assert "For the delivery" in refund(office, number := order(office, paid="23"), delivery="yes").text
+    assert "Delivery (£3.00)" not in opened(office, number, "/refund").text
+    assert "no delivery charge left" in office.queue.run("refund", number, "--reason", "Again.", "--delivery")[1]
+
+
+def test_the_last_copies_and_the_delivery_cost_only_what_is_left(office: LocalOffice) -> None:
+    refund(office, number := order(office, paid="23"), amount="5")
+    assert "Requested a refund of £18.00" in refund(office, number, copies_1="2", delivery="yes").text
+
+
+@pytest.mark.parametrize(
+    ("paid", "button", "documents"),
+    [
+        (
+            "25",
+            "Keep £2.00",
+            {"INV-000002": "Overpayment £2.00", "CN-000001": "Emma -2 -£20.00, Delivery -£3.00, Overpayment -£2.00"},
+        ),
+        (
+            "21",
+            "Write off £2.00",
+            {
+                "CN-000001": "Amount waived -£2.00",
+                "CN-000002": "Emma -2 -£20.00, Delivery -£3.00, Already credited £2.00",
+            },
+        ),
+    ],
+)
+def test_a_settled_difference_has_a_document_so_a_whole_refund_leaves_nothing(
+    office: LocalOffice, paid: str, button: str, documents: dict[str, str]
+) -> None:
+    press(office, number := order(office, paid=paid), button)
+    refund(office, number, "whole")
+    assert lines(office, number) == {"INV-000001": INVOICE, **documents}
+    assert figures(office, number, "net sales", "tax", "tax refunded") == ["0.00", "3.83", "3.83"]
+    *_, second, last = issued(office, number).values()
+    assert ("Adds to invoice INV-000001" in second.text, "Credits invoice INV-000002" in last.text) == (
+        paid == "25",
+    ) * 2
+
+
+def test_the_export_returns_the_tax_of_the_credit_notes(office: LocalOffice) -> None:
+    press(office, number := order(office, paid="11.50"), "Write off £11.50")
+    refund(office, number, amount="6")
+    taxes = [re.findall(r"Tax at 20% (\S+)", page.text)[0] for page in issued(office, number).values()]
+    assert taxes == ["£3.83", "-£1.92", "-£0.99"]
+    assert figures(office, number, "net sales", "tax", "tax refunded") == ["5.50", "3.83", "2.91"]
+
+
+def test_a_lost_dispute_has_a_credit_note_which_a_win_cancels(office: LocalOffice) -> None:
+    office.queue.happens(number := order(office, "stripe"), events.Received(2_300, "cs_1", "pi_1"))
+    office.queue.happens(number, events.Disputed("dp_1", DisputeState.LOST, 2_300, Case.CHARGEBACK))
+    assert "Refunded or charged back £23.00 Net payment £0.00" in opened(office, number).text
+    office.queue.happens(number, events.Disputed("dp_1", DisputeState.WON, 2_300, Case.CHARGEBACK))
+    assert list(lines(office, number).values())[1:] == [
+        "Charged back by the bank -£23.00",
+        "Charged back by the bank £23.00",
+    ]
+    assert "Cancels credit note CN-000001" in issued(office, number)["INV-000002"].text
+
+
+@pytest.mark.parametrize(("chosen", "method"), [({}, "terminal"), ({"tender": "prepayment"}, "prepayment")])
+def test_a_refund_by_hand_has_the_corrected_method_unless_the_owner_chooses(
+    office: LocalOffice, chosen: dict[str, str], method: str
+) -> None:
+    number = order(office, "onCollection", terms=replace(NEW, tender=Tender.CASH, operator="Olga"))
+    page = office.submit(press(office, number, "Reverse entry 1"), "Record payment", tender="terminal")
+    assert "Method Card terminal" in page.text
+    office.submit(refund(office, number, "whole"), "I have returned the money", **chosen)
+    assert figures(office, number, "paid by", "refunded by") == ["terminal", method]
+
+
+def test_the_command_records_how_a_refund_was_returned(office: LocalOffice) -> None:
+    refund(office, number := order(office, paid="23"), "whole")
+    office.queue.output("refunded", number, "--method", "cash")
+    assert "refund, -£23.00, Cash" in office.queue.output("show", number)
+
+
+def test_the_export_says_why_an_unpaid_order_ended(office: LocalOffice) -> None:
+    press(office, cancelled := order(office), "Cancel order")
+    office.queue.happens(expired := order(office, "stripe"), events.Expired("cs_1"))
+    assert [figures(office, number, "closed because") for number in (cancelled, expired)] == [
+        ["cancelled"],
+        ["expired"],
+    ]
+
+
+def test_a_transfer_keeps_the_day_on_which_it_arrived(office: LocalOffice, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(reports, "today", lambda _: date(2030, 3, 25))
+    number = order(office, accepted_at_ms=NOW_MS)
+    for day, error in (("2030-03-26", "in the future"), ("2030-03-10", "before the order"), ("soon", "as a date")):
+        assert error in press(office, number, "Record payment", arrived=day).text
+    page = press(office, number, "Record payment", amount="20", arrived="2030-03-20")
+    assert "Bank transfer · arrived on 20 Mar 2030" in page.text
+    office.queue.output("payment", number, "--amount", "3", "--arrived", "2030-03-22")
+    assert "£3.00, Bank transfer, arrived on 2030-03-22" in office.queue.output("show", number)
+    invoice = issued(office, number)["INV-000001"].text
+    assert "Paid by bank transfer on 20 March 2030: £20.00 Paid by bank transfer on 22 March 2030: £3.00" in invoice
+
+
+def test_an_invoice_before_shipping_is_for_an_advance_payment_and_stays_so(office: LocalOffice) -> None:
+    before = issued(office, number := order(office, paid="23"))["INV-000001"].text
+    assert "Advance payment: the books had not been supplied on the date of this invoice." in before
+    assert "Emma 2 £10.00 £8.33 net £20.00 Delivery £2.50 net £3.00 Net £19.17" in before
+    press(office, number, "Mark as shipped")
+    assert issued(office, number)["INV-000001"].text.endswith(before[before.index("Invoice INV-000001 From") :])
+
+
+@pytest.mark.parametrize("tender", [Tender.CASH, None], ids=["at the counter", "on collection"])
+def test_an_invoice_at_the_handover_has_the_date_of_supply(office: LocalOffice, tender: Tender | None) -> None:
+    terms = replace(NEW, country=IN_SHOP, tender=tender, operator="Olga")
+    number = order(office, "onCollection", terms=terms, delivery=replace(ADA, collect=True))
+    if tender is None:
+        office.queue.output("ready", number)
+        office.queue.output("collected", number, "--method", "cash")
+    text = issued(office, number)["INV-000001"].text
+    assert re.search(r"Date: (\d+ \w+ \d+) .* Date of supply: \1 .* Collection fee .* Paid in cash on \1: £23.00", text)
