@@ -5,7 +5,13 @@ import subprocess
 from pathlib import Path
 from typing import Any, TypeAlias
 
+import yaml
+
 Object: TypeAlias = dict[str, Any]
+
+
+def name_of(found: Object) -> str:
+    return str(found["metadata"]["name"])
 
 
 class KubectlError(Exception):
@@ -29,13 +35,16 @@ class Kubectl:
             raise KubectlError(f"kubectl {' '.join(arguments[:2])}: {done.stderr.decode(errors='replace').strip()}")
         return done.stdout
 
-    def get(self, kinds: str) -> list[Object]:
-        items: list[Object] = json.loads(self.run("get", kinds, "--output=json"))["items"]
+    def kustomize(self, overlay: Path) -> list[Object]:
+        return list(yaml.safe_load_all(self.run("kustomize", str(overlay))))
+
+    def get(self, kinds: str, *options: str) -> list[Object]:
+        items: list[Object] = json.loads(self.run("get", kinds, *options, "--output=json"))["items"]
         return items
 
-    def apply(self, objects: list[Object]) -> None:
+    def apply(self, objects: list[Object], *options: str) -> None:
         listed = {"apiVersion": "v1", "kind": "List", "items": objects}
-        self.run("apply", "--filename=-", stdin=json.dumps(listed).encode())
+        self.run("apply", "--filename=-", *options, stdin=json.dumps(listed).encode())
 
     def save(self, found: Object) -> Object:
         """Creates the object. If it has a resourceVersion, replaces that version instead. Returns the new version."""
@@ -47,6 +56,17 @@ class Kubectl:
         """Returns when the objects and their pods are gone. A name has the form `kind/name`."""
         if names:
             self.run("delete", *names, "--ignore-not-found", "--cascade=foreground", "--timeout=5m")
+
+    def evict(self, pod: Object) -> None:
+        """Stops the pod if its disruption budget allows that, and if no other pod has taken its name."""
+        eviction = {
+            "apiVersion": "policy/v1",
+            "kind": "Eviction",
+            "metadata": {"name": name_of(pod)},
+            "deleteOptions": {"preconditions": {"uid": pod["metadata"]["uid"]}},
+        }
+        path = f"/api/v1/namespaces/{self.namespace}/pods/{name_of(pod)}/eviction"
+        self.run("create", f"--raw={path}", "--filename=-", stdin=json.dumps(eviction).encode())
 
     def shell(self, pod: str, script: str, stdin: bytes | Path = b"") -> bytes:
         """Runs `script` in the pod's working directory, and stops at its first error."""

@@ -13,14 +13,12 @@ from pathlib import Path
 from subprocess import CalledProcessError
 from typing import Final
 
-import yaml
-
 from bookstore.backup import keys
 from bookstore.backup.restore import read_keys
 from bookstore.cli.nodes import error_text
 from bookstore.shop.errors import RefusedError, ShopError
 from deploy.kubernetes import secrets
-from deploy.kubernetes.kubectl import Kubectl, KubectlError, Object
+from deploy.kubernetes.kubectl import Kubectl, KubectlError, Object, name_of
 from deploy.kubernetes.staging import NODES, RESTORE, is_idle, staged
 from deploy.secret_files import SecretFiles
 from utils.cluster.engines import UNFINISHED_RESTORE
@@ -57,8 +55,8 @@ class Restore:
     def run(self, backup: Path, identity: Path | None, files: SecretFiles) -> str:
         """Returns the report of `bookstore restore`. Raises ShopError, KubectlError or OSError."""
         shop_keys = read_keys(backup, keys.read_identities(identity) if identity else [])
-        objects = staged(list(yaml.safe_load_all(self._kubectl.run("kustomize", str(self._overlay)))))
-        pod = next((found for found in objects if (found["kind"], _name(found)) == ("Pod", RESTORE)), None)
+        objects = staged(self._kubectl.kustomize(self._overlay))
+        pod = next((found for found in objects if (found["kind"], name_of(found)) == ("Pod", RESTORE)), None)
         if pod is None:
             raise RefusedError(f"{self._overlay} has no Deployment `operator`, whose settings a restore needs")
         self._kubectl.namespace = pod["metadata"]["namespace"]
@@ -80,16 +78,16 @@ class Restore:
 
     def _progress(self) -> tuple[Object, bool]:
         """Returns the ConfigMap, and whether an earlier run has begun. Raises RefusedError if there is a shop."""
-        earlier = next((found for found in self._kubectl.get("configmaps") if _name(found) == RESTORE), None)
+        earlier = next((found for found in self._kubectl.get("configmaps") if name_of(found) == RESTORE), None)
         used = self._kubectl.get("statefulsets,deployments,persistentvolumeclaims")
         if earlier and used and "filled" in earlier["data"]:
             return earlier, True
         if earlier:
-            used = [each for each in used if each["kind"] == "StatefulSet" and _name(each) in NODES]
+            used = [each for each in used if each["kind"] == "StatefulSet" and name_of(each) in NODES]
             used = [each for each in used if not is_idle(each)]
         if used:
             raise RefusedError(
-                f"the namespace {self._kubectl.namespace} has the {used[0]['kind']} {_name(used[0])}, "
+                f"the namespace {self._kubectl.namespace} has the {used[0]['kind']} {name_of(used[0])}, "
                 "and a restore never overwrites a shop"
             )
         progress = earlier or {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": RESTORE}}
@@ -98,7 +96,7 @@ class Restore:
 
     def _stage(self, objects: list[Object], pod: Object, files: SecretFiles) -> None:
         self._say("Starting idle pods on the new volumes.")
-        sets = [f"statefulset/{_name(found)}" for found in objects if found["kind"] == "StatefulSet"]
+        sets = [f"statefulset/{name_of(found)}" for found in objects if found["kind"] == "StatefulSet"]
         # New pods have the current settings, and none of an earlier run's processes. With `joining`, payment's empty
         # nodes would wait for a cluster that does not exist.
         self._kubectl.delete(f"pod/{RESTORE}", *sets, "configmap/joining")
@@ -132,10 +130,10 @@ class Restore:
         sets = self._kubectl.get("statefulsets")
         idle = [found for found in sets if is_idle(found)]
         # A StatefulSet is deleted only after its volumes are released, and its pods may be gone already.
-        for name in (_name(found) for found in idle if "deletionTimestamp" not in found["metadata"]):
+        for name in (name_of(found) for found in idle if "deletionTimestamp" not in found["metadata"]):
             for pod in NODES[name]:
                 self._kubectl.shell(pod, _RELEASE_VOLUME)
-        self._kubectl.delete(f"pod/{RESTORE}", *(f"statefulset/{_name(found)}" for found in idle))
+        self._kubectl.delete(f"pod/{RESTORE}", *(f"statefulset/{name_of(found)}" for found in idle))
         self._kubectl.run("apply", "--kustomize", str(self._overlay))
         self._kubectl.delete(f"configmap/{RESTORE}")
 
@@ -144,13 +142,9 @@ class Restore:
         with backup.open("rb") as file:
             digest = hashlib.file_digest(file, "sha256")
         names = {f"data-{pod}" for pods in NODES.values() for pod in pods}
-        claims = [found for found in self._kubectl.get("persistentvolumeclaims") if _name(found) in names]
+        claims = [found for found in self._kubectl.get("persistentvolumeclaims") if name_of(found) in names]
         digest.update(" ".join(sorted(found["metadata"]["uid"] for found in claims)).encode())
         return digest.hexdigest()
-
-
-def _name(found: Object) -> str:
-    return str(found["metadata"]["name"])
 
 
 def main() -> None:

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from deploy.compose_file import ROOT
+from deploy.kubernetes import kubectl as product, upgrade
 from deploy.kubernetes.certificates import TLS_SECRETS
 from tests.deploy.api_server import Kubectl, KubectlError, api_server, needs_kubernetes
 from tests.deploy.kustomization import Object
@@ -117,3 +118,38 @@ def test_a_deployment_keeps_read_write_once_pod_with_the_documented_patch(kubect
     sets = stored(kubectl, "statefulsets").values()
     claims = [claim for found in sets for claim in found["spec"].get("volumeClaimTemplates", ())]
     assert {tuple(claim["spec"]["accessModes"]) for claim in claims} == {("ReadWriteOncePod",)}
+
+
+def test_an_upgrade_is_validated_first_and_pauses_a_stateful_set_only_while_it_works_on_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    overlay = own_overlay(tmp_path)
+    file = overlay / "kustomization.yaml"
+    file.write_text(file.read_text().replace('newTag: "1"', 'newTag: "2"'))
+    paused: list[str] = []
+
+    def instead_of_waiting(*_: object) -> None:
+        sets = stored(kubectl, "statefulsets")
+        paused.extend(name for name in sets if sets[name]["spec"]["updateStrategy"]["type"] == "OnDelete")
+
+    def tags() -> set[str]:
+        workloads = stored(kubectl, "statefulsets,deployments").values()
+        return {found["spec"]["template"]["spec"]["containers"][0]["image"][-1] for found in workloads}
+
+    monkeypatch.setattr(upgrade.Upgrade, "_wait_until", instead_of_waiting)
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "kubeconfig"))
+    monkeypatch.setenv("KUBECACHEDIR", str(tmp_path / "cache"))
+    run = upgrade.Upgrade(product.Kubectl(), overlay, lambda _: None).run
+    with api_server(tmp_path) as kubectl:
+        kubectl("apply", "--kustomize", PRODUCTION)
+        valid = file.read_text()
+        immutable = "- {op: replace, path: /spec/serviceName, value: other}"
+        file.write_text(f"{valid}  - {{target: {{kind: StatefulSet, name: payment}}, patch: '{immutable}'}}\n")
+        with pytest.raises(product.KubectlError, match="forbidden"):
+            run()
+        assert tags() == {"1"}
+
+        file.write_text(valid)
+        run()
+        assert tags() == {"2"}
+        assert paused == ["postgres", "db-node", "order-queue", "order-executor", "payment"]

@@ -1,0 +1,152 @@
+"""The upgrade of a running shop. The model fails a test if two workloads restart together, or a quorum is lost."""
+
+import asyncio
+import contextlib
+import itertools
+import re
+from pathlib import Path
+
+import pytest
+
+from deploy.compose_file import ROOT
+from deploy.kubernetes import health, node_probe, upgrade
+from deploy.kubernetes.kubectl import Object
+from deploy.kubernetes.upgrade import DNS_CACHE_S, Upgrade, UpgradeError
+from tests.deploy.fake_kubernetes import CRASHING, NEW, OLD, FakeKubernetes, KilledError
+from tests.deploy.manifests import CLUSTERS, PRODUCTION
+from tests.support.journal import Journal
+from tests.support.raft_cluster import raft_cluster
+
+ORDER = """
+    authority postgres-1 db-node-1 db-node-3 db-node-2 order-queue-1 order-queue-3 order-queue-2
+    order-executor-1 order-executor-3 order-executor-2 payment-1 payment-3 payment-2
+    fraud-detection suggestions transaction-verification orchestrator frontend back-office operator backups
+""".split()  # noqa: SIM905
+
+
+def run(kubernetes: FakeKubernetes) -> None:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(upgrade, "time", kubernetes)
+        Upgrade(kubernetes, PRODUCTION, lambda _: None).run()
+
+
+@pytest.fixture
+def kubernetes() -> FakeKubernetes:
+    return FakeKubernetes(PRODUCTION)
+
+
+def test_services_go_before_their_callers_and_each_leader_goes_last(kubernetes: FakeKubernetes) -> None:
+    run(kubernetes)
+    assert kubernetes.replaced == ORDER
+    for cluster in CLUSTERS:
+        follower, leader = (kubernetes.processes[f"{cluster}-{number}"].replaced_at_s for number in (3, 2))
+        assert leader - follower > DNS_CACHE_S
+
+
+def test_compose_has_the_same_order(kubernetes: FakeKubernetes) -> None:
+    lists = re.findall(r'^(?:first|last)="(.*)"', (ROOT / "docker/rolling-upgrade.sh").read_text(), re.MULTILINE)
+    services = re.sub(r"_?\[0-9]\+|-service", "", " ".join(lists)).replace("_", "-").split()
+    run(kubernetes)
+    workloads = dict.fromkeys(kubernetes.processes[name].workload for name in kubernetes.replaced)
+    assert [it for it in services if it not in ("etcd", "caddy")] == list(workloads)[:-2]
+
+
+def test_after_a_kill_at_any_change_the_next_run_replaces_each_remaining_pod_once() -> None:
+    for changes in itertools.count(1):
+        kubernetes = FakeKubernetes(PRODUCTION)
+        manifests = dict(kubernetes.workloads)
+        kubernetes.changes_left = changes
+        with contextlib.suppress(KilledError):
+            run(kubernetes)
+            break
+        run(kubernetes)
+        assert kubernetes.replaced == ORDER
+        # No StatefulSet stays paused.
+        assert kubernetes.workloads == manifests
+    assert changes > len(ORDER)
+
+
+@pytest.mark.parametrize(("workload", "pod"), [("order-queue", "order-queue-1"), ("suggestions", "suggestions")])
+def test_a_pod_that_never_becomes_ready_stops_the_upgrade_until_another_version_repairs_it(
+    kubernetes: FakeKubernetes, workload: str, pod: str
+) -> None:
+    kubernetes.versions[workload] = CRASHING
+    with pytest.raises(UpgradeError, match=f"after 10 minutes, {pod} has exited with status 2: see `kubectl "):
+        run(kubernetes)
+    done = ORDER[: ORDER.index(pod) + 1]
+    assert kubernetes.replaced == done
+
+    kubernetes.versions.clear()
+    run(kubernetes)
+    assert kubernetes.replaced == done + ORDER[ORDER.index(pod) :]
+    assert {process.version for process in kubernetes.processes.values()} == {NEW}
+
+
+@pytest.mark.parametrize(
+    ("dead", "cause"), [("db-node-3", "db-node-3 does not respond: it is silent"), ("operator", "kubectl exec")]
+)
+def test_no_node_stops_unless_its_cluster_is_known_to_be_whole(
+    kubernetes: FakeKubernetes, dead: str, cause: str
+) -> None:
+    kubernetes.dead.add(dead)
+    with pytest.raises(UpgradeError, match=cause):
+        run(kubernetes)
+    assert kubernetes.replaced == ["authority", "postgres-1"]
+
+
+def test_an_unchanged_overlay_restarts_nothing(kubernetes: FakeKubernetes) -> None:
+    kubernetes.version = OLD
+    run(kubernetes)
+    assert kubernetes.replaced == []
+
+
+def test_nothing_is_applied_where_no_shop_runs(kubernetes: FakeKubernetes) -> None:
+    del kubernetes.workloads["payment"]
+    kubernetes.changes_left = 1
+    with pytest.raises(UpgradeError, match="the namespace bookstore does not run payment"):
+        run(kubernetes)
+
+
+@pytest.mark.parametrize(
+    ("spec", "status", "problem"),
+    [
+        (
+            {},
+            {"conditions": [{"type": "PodScheduled", "status": "False", "message": "0/3 nodes are available"}]},
+            "has no machine: 0/3 nodes are available",
+        ),
+        (
+            {"nodeName": "w1"},
+            {"containerStatuses": [{"state": {"waiting": {"message": 'Back-off pulling image "typo"'}}}]},
+            'cannot start: Back-off pulling image "typo"',
+        ),
+        ({"nodeName": "w1"}, {"containerStatuses": [{"state": {"running": {}}}]}, "is not ready on the machine w1"),
+    ],
+)
+def test_the_cause_of_a_pod_that_is_not_ready_is_named(spec: Object, status: Object, problem: str) -> None:
+    assert health.pod_problem({"spec": spec, "status": status}) == problem
+
+
+async def test_the_probe_tells_a_whole_raft_cluster_from_one_with_a_lagging_or_stopped_node(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(node_probe, "_LAG_S_MAX", 0)
+    async with raft_cluster(tmp_path, Journal) as cluster:
+        leader = await cluster.leader()
+        members = dict(cluster.members)
+        name, follower = next((name, member) for name, member in members.items() if member is not leader)
+
+        async def check() -> str:
+            states = await asyncio.gather(*(node_probe.probe(member.address) for member in members.values()))
+            return health.check_cluster(dict(zip(members, states, strict=True)))
+
+        await leader.node.propose(b"entry", timeout_s=5)
+        await cluster.applied(leader.node.status.commit_index)
+        assert await check() == leader.config.node_id
+        leader.transport.partitioned_from.add(name)
+        await leader.node.propose(b"entry", timeout_s=5)
+        with pytest.raises(health.NotReadyError, match=f"{name} has not caught up"):
+            await check()
+        await cluster.stop(follower)
+        with pytest.raises(health.NotReadyError, match=f"{name} does not respond"):
+            await check()
