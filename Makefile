@@ -57,7 +57,7 @@ INTEGRATION_TESTS := \
 	$(addprefix tests/e2e/test_,backup.py bills.py checkout.py covers.py dependencies.py fulfilment.py macos.py refunds.py own_books.py event_history.py) \
 	tests/e2e/secrets \
 	$(addprefix tests/deploy/test_,backup_schedule.py caddy.py health_checks.py https.py laptops.py ports.py served_certificate.py stack.py) \
-	$(addprefix tests/deploy/test_kubernetes_,availability.py callers.py ingress.py meaning.py renewal.py staging.py) \
+	$(addprefix tests/deploy/test_kubernetes_,availability.py callers.py ingress.py meaning.py renewal.py staging.py upgrade.py) \
 	$(addprefix tests/faults/,crashes machines model mutants simulation)
 
 test-integration: setup ## Tests services together, the page in a browser, and faults; CI runs this fixed selection
@@ -185,8 +185,8 @@ chaos-outages: setup ## Takes each dependency down for five minutes under load, 
 chaos-compose: setup ## Does the same in containers, and also breaks their networks and disks (CYCLES=n, SEED=n)
 	@$(PYTHON) -m tests.faults.chaos --containers $(if $(CYCLES),--cycles $(CYCLES)) $(if $(SEED),--seed $(SEED))
 
-chaos-machines: setup ## Kills each machine of a Kubernetes cluster in Docker while a live shop sells: about 20 minutes (SEED=n)
-	@$(PYTHON) -m tests.faults.machines $(if $(SEED),--seed $(SEED))
+chaos-machines: setup ## Upgrades a live shop on Kubernetes in Docker, and kills each machine: about 40 minutes (SEED=n, UPGRADE_ONLY=1)
+	@$(PYTHON) -m tests.faults.machines $(if $(SEED),--seed $(SEED)) $(if $(UPGRADE_ONLY),--upgrade-only)
 
 last-copy: setup ## Lets 50 buyers order the last copy of a book, 100 times (ROUNDS=n)
 	@LAST_COPY_ROUNDS=$(or $(ROUNDS),100) $(PYTHON) -m pytest tests/promises -k last_copy

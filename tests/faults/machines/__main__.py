@@ -1,4 +1,4 @@
-"""Builds a Kubernetes cluster in Docker, installs the shop, and kills each machine in turn while the shop sells.
+"""Builds a Kubernetes cluster in Docker, upgrades a released shop, and kills each machine, while the shop sells.
 
 It needs root, Docker and cgroup v1. The last line of output is JSON. The exit status is 1 if an aim was missed.
 """
@@ -18,6 +18,9 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.faults.machines", description=__doc__)
     parser.add_argument("--seed", type=int, default=new_seed(), help="repeats the customers' choices of an earlier run")
     parser.add_argument("--no-build", action="store_true", help="use the images of the previous run")
+    parser.add_argument(
+        "--upgrade-only", action="store_true", help="leave out the deaths, the idle time and the restore"
+    )
     parser.add_argument("--pause", action="store_true", help="wait for Enter before the cluster is removed")
     arguments = parser.parse_args()
     began_s = time.monotonic()
@@ -34,7 +37,7 @@ def main() -> int:
     if not arguments.no_build:
         programs.install()
         build_images()
-    report = run(arguments.seed, say, pause)
+    report = run(arguments.seed, say, pause, upgrade_only=arguments.upgrade_only)
     print(*report.lines(), sep="\n")
     return 1 if any(report.failures()) else 0
 

@@ -2,6 +2,7 @@
 
 import base64
 import json
+import os
 import shutil
 from collections.abc import Mapping
 from contextlib import suppress
@@ -32,7 +33,7 @@ class Cluster:
 
     def __init__(self, forwards: Mapping[int, str]) -> None:
         self._forwards = forwards
-        self.environment = {"KUBECONFIG": str(KEYS / "kubeconfig")}
+        self.environment = {"KUBECONFIG": str(KEYS / "kubeconfig"), "PATH": f"{PROGRAMS}:{os.environ['PATH']}"}
 
     def __enter__(self) -> Self:
         self.remove()

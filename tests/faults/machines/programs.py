@@ -23,8 +23,10 @@ _PACKAGES = ("kubernetes-server", "kubernetes-node", "kubernetes-client", "cored
 _UNPACKED = CACHE / "containerd"
 
 
-def run(*command: str | Path, stdin: str | None = None, timeout_s: float = 600, **environment: str) -> str:
-    """Runs a command in the repository, and returns its output. Raises RuntimeError with that output if it fails."""
+def run(
+    *command: str | Path, stdin: str | None = None, timeout_s: float = 600, cwd: Path = ROOT, **environment: str
+) -> str:
+    """Runs a command, and returns its output. Raises RuntimeError with that output if it fails."""
     done = subprocess.run(
         command,
         input=stdin,
@@ -32,7 +34,7 @@ def run(*command: str | Path, stdin: str | None = None, timeout_s: float = 600, 
         text=True,
         timeout=timeout_s,
         check=False,
-        cwd=ROOT,
+        cwd=cwd,
         env=os.environ | environment,
     )
     if done.returncode:

@@ -8,14 +8,14 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from tests.faults.chaos.checker import LOSSES, Violation
-from tests.faults.chaos.history import History
+from tests.faults.chaos.history import APPROVED, OUTCOMES, History
 from tests.faults.chaos.live.journal import Deed
 from tests.faults.chaos.verdict import VIOLATIONS_SHOWN_MAX
 
 GAP_S_MAX = 10.0
 IDLE_CORES_MAX = 0.4
 # A run is conclusive only if bills and refunds have flowed, too.
-_REQUIRED = (Deed.PAID, Deed.TRANSFER, Deed.PACKED, Deed.WHOLE_REFUND, Deed.PARTIAL_REFUND)
+REQUIRED = (Deed.PAID, Deed.TRANSFER, Deed.PACKED, Deed.WHOLE_REFUND, Deed.PARTIAL_REFUND)
 
 
 class MachineRule(enum.StrEnum):
@@ -26,24 +26,27 @@ class MachineRule(enum.StrEnum):
 
 
 def longest_gap_s(history: History, from_s: float, until_s: float) -> float:
-    """Returns the longest time without a completed order that overlaps the period.
+    """Returns the longest time without a newly approved order that overlaps the period.
 
     Unlike tests.faults.chaos.gaps, this also counts the time in which no order was accepted.
     """
     opened_at_s = min(exchange.sent_at_s for exchange in history.exchanges)
-    moments = sorted((opened_at_s, *_completed_at_s(history).values(), max(opened_at_s, history.healed_at_s)))
+    approved_at_s = _completed_at_s(history, APPROVED).values()
+    moments = sorted((opened_at_s, *approved_at_s, max(opened_at_s, history.healed_at_s)))
     return max(end - start for start, end in itertools.pairwise(moments) if start < until_s and end > from_s)
 
 
 def longest_wait_s(history: History, from_s: float, until_s: float) -> float:
     """Returns the longest time from an order's first request to an outcome within the period."""
     sent_at_s = {it.key: it.sent_at_s for it in sorted(history.exchanges, key=lambda it: -it.sent_at_s)}
-    waits = (at_s - sent_at_s[key] for key, at_s in _completed_at_s(history).items() if from_s <= at_s <= until_s)
+    completed_at_s = _completed_at_s(history, *OUTCOMES)
+    waits = (at_s - sent_at_s[key] for key, at_s in completed_at_s.items() if from_s <= at_s <= until_s)
     return max(waits, default=0.0)
 
 
-def _completed_at_s(history: History) -> dict[str, float]:
-    return {it.key: it.answered_at_s for it in sorted(history.exchanges, key=lambda it: -it.answered_at_s) if it.end}
+def _completed_at_s(history: History, *outcomes: str) -> dict[str, float]:
+    latest_first = sorted(history.exchanges, key=lambda it: -it.answered_at_s)
+    return {it.key: it.answered_at_s for it in latest_first if it.end in outcomes}
 
 
 @dataclass(frozen=True)
@@ -52,7 +55,8 @@ class Report:
     violations: list[Violation]
     deeds: Counter[str]
     machines_killed: int
-    idle_cores: float
+    # None if the run has not measured it.
+    idle_cores: float | None
     certificate_renewals: int
 
     @property
@@ -63,10 +67,10 @@ class Report:
         for violation in self.violations[:VIOLATIONS_SHOWN_MAX]:
             yield f"VIOLATION {violation}"
         if self.longest_gap_s > GAP_S_MAX:
-            yield f"STALLED: no order completed in {self.longest_gap_s:.1f} s, and {GAP_S_MAX:g} are allowed"
-        if self.idle_cores > IDLE_CORES_MAX:
+            yield f"STALLED: no order was approved in {self.longest_gap_s:.1f} s, and {GAP_S_MAX:g} are allowed"
+        if self.idle_cores and self.idle_cores > IDLE_CORES_MAX:
             yield f"BUSY: the idle shop takes {self.idle_cores:.2f} core, and {IDLE_CORES_MAX} is allowed"
-        if missing := [deed for deed in _REQUIRED if not self.deeds[deed]]:
+        if missing := [deed for deed in REQUIRED if not self.deeds[deed]]:
             yield f"INCONCLUSIVE: this never happened: {', '.join(missing)}"
 
     def lines(self) -> Iterator[str]:
@@ -85,7 +89,7 @@ class Report:
                 "violations": len(self.violations),
                 "longest_gap_s": round(self.longest_gap_s, 2),
                 "orders": len(self.history.order_ids()),
-                "idle_cores": round(self.idle_cores, 2),
+                "idle_cores": self.idle_cores and round(self.idle_cores, 2),
                 "certificate_renewals": self.certificate_renewals,
             }
         )

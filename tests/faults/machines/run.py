@@ -1,4 +1,4 @@
-"""Kills each machine of a Kubernetes cluster in turn while a live shop sells, and then checks every guarantee."""
+"""Upgrades a live shop on Kubernetes and kills each machine while the shop sells, and then checks every guarantee."""
 
 import re
 import threading
@@ -20,8 +20,8 @@ from tests.faults.chaos.run import FINISH_S
 from tests.faults.chaos.shop_client import ShopClient
 from tests.faults.machines import visitors
 from tests.faults.machines.cluster import DOMAIN, HOST_ADDRESS, STATE, WORKERS, Cluster
-from tests.faults.machines.report import MachineRule, Report, longest_gap_s
-from tests.faults.machines.shop import FORWARDS, Shop
+from tests.faults.machines.report import REQUIRED, MachineRule, Report, longest_gap_s
+from tests.faults.machines.shop import FORWARDS, RELEASE, Shop
 from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer
 from tests.support.waiting import eventually
@@ -42,7 +42,7 @@ _SETTINGS = {"BILL_READ_INTERVAL_S": "10", "PROVIDER_EVENTS_INTERVAL_S": "10", "
 _EXPECTED_ALARMS = ("a bill needs the owner's attention",)
 
 
-def run(seed: int, say: Callable[[str], None], before_removal: Callable[[], None]) -> Report:
+def run(seed: int, say: Callable[[str], None], before_removal: Callable[[], None], *, upgrade_only: bool) -> Report:
     with (
         Cluster(FORWARDS) as cluster,
         FakeStripe(host=HOST_ADDRESS) as stripe,
@@ -52,9 +52,10 @@ def run(seed: int, say: Callable[[str], None], before_removal: Callable[[], None
         stack.callback(before_removal)
         secrets = {"STRIPE_SECRET_KEY": stripe.key, "SMTP_URL": f"{mail.url}?tls=off"}
         shop = Shop(cluster, secrets, _SETTINGS | {"STRIPE_API_BASE": stripe.url})
-        say("the cluster is ready; installing the shop")
+        say(f"the cluster is ready; installing {RELEASE}")
         shop.install()
-        return _Run(seed, cluster, shop, stack.enter_context(Observer(shop)), say).perform(stripe, mail)
+        observer = stack.enter_context(Observer(shop))
+        return _Run(seed, cluster, shop, observer, say).perform(stripe, mail, upgrade_only=upgrade_only)
 
 
 class _Run:
@@ -75,17 +76,27 @@ class _Run:
         # The Ingress does not serve this route.
         del self._healing.checks["/readyz"]
 
-    def perform(self, stripe: FakeStripe, mail: MailServer) -> Report:
+    def perform(self, stripe: FakeStripe, mail: MailServer, *, upgrade_only: bool) -> Report:
         eventually(lambda: len(mail.messages) == SIMULATED_ORDERS, "the simulated orders have their receipts")
         mail.messages.clear()
-        idle_cores = self._idle_cores()
+        eventually(
+            lambda: not self._healing.checks["recommendations"]([]), "the books are indexed", 120, pause_s_max=1.0
+        )
         history, deeds, desk, seed = self.recorder.history, Deeds(), Desk(self.recorder), self._seed
         providers = Providers(seed, self.closing, stripe, mail)
         office = {"desk": desk, "observer": self._observer, "stripe": stripe, "deeds": deeds}
         customers = [visitors.UnhurriedCustomer(seed + n, self, stripe, deeds) for n in range(CUSTOMERS)]
         with self._chores(providers):
-            with self._working([*customers, visitors.UnhurriedOwner(seed, self.closing, **office)]):
-                self._disturb()
+            with self._working(customers) as start:
+                with self._phase(f"the upgrade from {RELEASE}"):
+                    self._shop.upgrade(lambda line: self.say(f"  {line}"))
+                # The owner calls the queue with this checkout's code, so the owner waits for the upgrade.
+                start(visitors.UnhurriedOwner(seed, self.closing, **office))
+                if not upgrade_only:
+                    self._kill_each_machine()
+                # The report says what is missing.
+                with suppress(AssertionError):
+                    eventually(lambda: all(deeds.counts()[it] for it in REQUIRED), "the owner's work", live.LINGER_S)
                 history.healed_at_s = self.recorder.now_s()
             world = live.World(self._observer, stripe, mail, desk.accounts)
             outcome, violations = live.settle(self, world, providers, Owner(seed, self.closing, **office))
@@ -94,8 +105,10 @@ class _Run:
             history.save(STATE / "history.json")
             self._violations += check_orders(history, evidence) + violations
             self._audit()
+            idle_cores = None if upgrade_only else self._idle_cores()
         renewals = len(self._shop.certificates) - 1
-        self._restore(outcome, world)
+        if not upgrade_only:
+            self._restore(outcome, world)
         return Report(history, self._violations, deeds.counts(), self._machines_killed, idle_cores, renewals)
 
     def _open_shop(self) -> None:
@@ -114,16 +127,13 @@ class _Run:
         assert visitors.can_log_in()
 
     def _idle_cores(self) -> float:
-        eventually(
-            lambda: not self._healing.checks["recommendations"]([]), "the books are indexed", 120, pause_s_max=1.0
-        )
         used_s, began_s = self._cluster.cpu_s(), time.monotonic()
         time.sleep(IDLE_S)
         cores = (self._cluster.cpu_s() - used_s) / (time.monotonic() - began_s)
         self.say(f"idle, the three workers take {cores:.2f} core")
         return cores
 
-    def _disturb(self) -> None:
+    def _kill_each_machine(self) -> None:
         (postgres,) = self._shop.placement()["postgres"].values()
         second, third = (worker for worker in WORKERS if worker != postgres)
         with self._phase(f"{second} is dead for {DEAD_S:.0f} s"):
@@ -135,8 +145,6 @@ class _Run:
         with self._phase(f"{third} is replaced with empty disks"):
             self._kill(third, DEAD_S)
             self._shop.replace_machine(third)
-        with self._phase("a rollout"):
-            self._shop.roll_out()
 
     @contextmanager
     def _phase(self, what: str) -> Iterator[None]:
@@ -204,13 +212,20 @@ class _Run:
             self.say(f"  VIOLATION {self._violations[-1]}")
 
     @contextmanager
-    def _working(self, actors: list[Actor]) -> Iterator[None]:
+    def _working(self, actors: list[Actor]) -> Iterator[Callable[[Actor], None]]:
+        """Yields a function that starts one more actor."""
         with closing(self.shop), ExitStack() as joins:
-            for actor in actors:
+
+            def start(actor: Actor) -> None:
                 actor.start()
                 joins.callback(actor.join, FINISH_S)
-            joins.callback(self.closing.set)
-            yield
+
+            try:
+                for actor in actors:
+                    start(actor)
+                yield start
+            finally:
+                self.closing.set()
 
     @contextmanager
     def _chores(self, providers: Providers) -> Iterator[None]:

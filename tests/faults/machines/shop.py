@@ -2,9 +2,12 @@
 
 import base64
 import json
+import os
 import shutil
+import subprocess
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from pathlib import Path
 from typing import Any
 
 import yaml
@@ -12,7 +15,8 @@ import yaml
 from bookstore.launcher.system import DB_NODES, PAYMENT, QUEUE_NODES
 from tests.deploy.compose.compose import BUILD_TIMEOUT_S, ROOT, Compose
 from tests.faults.machines.cluster import CONTROL_ADDRESS, KEYS, STATE, Cluster, is_ready
-from tests.faults.machines.programs import run, unpack_images
+from tests.faults.machines.programs import CACHE, run, unpack_images
+from tests.support.released import released_code
 from tests.support.waiting import eventually
 from utils.identity.files import CERTIFICATE, TlsFiles
 from utils.rpc.transport import MutualTls, use_credentials
@@ -28,6 +32,10 @@ CLUSTERS = {
 # With this lifetime, the certificates are renewed under load, every 7.5 minutes.
 CERTIFICATE_HOURS = 0.25
 READY_TIMEOUT_S = 420
+# The run installs this release, and upgrades it to the checkout. Both names are tags of the images.
+RELEASE = "34aec63"
+_CHECKOUT = "checkout"
+_RELEASED_CODE = CACHE / RELEASE
 _IMAGES = ("services", "suggestions", "postgres", "frontend")
 _PAYMENT_NODES = ("payment_1", "payment_2", "payment_3")
 # The processes that the run calls directly, as the owner or to collect evidence.
@@ -47,42 +55,47 @@ _OPERATOR = STATE / "operator"
 
 def build_images() -> None:
     """Stands in for `docker push`, because the cluster reaches no registry."""
-    Compose()("build", "secrets", *_IMAGES[1:], timeout_s=BUILD_TIMEOUT_S)
-    unpack_images({f"bookstore-{name}:latest": f"registry.example.org/bookstore-{name}:1" for name in _IMAGES})
+    shutil.rmtree(_RELEASED_CODE, ignore_errors=True)
+    _RELEASED_CODE.mkdir()
+    released_code(_RELEASED_CODE, commit=RELEASE)
+    if not all(run("docker", "images", "--quiet", f"bookstore-{name}:{RELEASE}") for name in _IMAGES):
+        _build(_RELEASED_CODE, RELEASE)
+    _build(ROOT, _CHECKOUT)
+    images = [f"bookstore-{name}:{tag}" for name in _IMAGES for tag in (RELEASE, _CHECKOUT)]
+    unpack_images({image: f"registry.example.org/{image}" for image in images})
+
+
+def _build(code: Path, tag: str) -> None:
+    Compose("--project-directory", str(code))("build", "secrets", *_IMAGES[1:], timeout_s=BUILD_TIMEOUT_S)
+    for name in _IMAGES:
+        run("docker", "tag", f"bookstore-{name}:latest", f"bookstore-{name}:{tag}")
 
 
 class Shop:
     """Provides what the chaos run's Observer needs. `secrets` are variables for `deploy.kubernetes.secrets`."""
 
     def __init__(self, cluster: Cluster, secrets: Mapping[str, str], settings: Mapping[str, str]) -> None:
-        self._cluster, self._kubectl, self._secrets = cluster, cluster.kubectl, secrets
+        self._cluster, self._kubectl, self._secrets, self._settings = cluster, cluster.kubectl, secrets, settings
         # Every certificate that the operator has had.
         self.certificates: set[bytes] = set()
-        shutil.copytree(ROOT / "deploy" / "kubernetes", _MANIFESTS)
-        shutil.copytree(_MANIFESTS / "overlays" / "production", _OVERLAY)
-        self._overlay = yaml.safe_load((_OVERLAY / "kustomization.yaml").read_text())
-        lifetime = {
-            "op": "replace",
-            "path": "/spec/template/spec/containers/0/env/0/value",
-            "value": str(CERTIFICATE_HOURS),
-        }
-        self._overlay["patches"].append(
-            {"target": {"kind": "Deployment", "name": "authority"}, "patch": json.dumps([lifetime])}
-        )
-        self._configure(settings)
 
     def install(self) -> None:
+        """Installs the release, with its own manifests and secrets."""
+        self._write_manifests(_RELEASED_CODE, RELEASE)
         self._kubectl("apply", "--filename", _MANIFESTS / "base" / "namespace.yaml")
-        secrets = run(sys.executable, "-m", "deploy.kubernetes.secrets", _SECRETS, **self._secrets)
-        self._kubectl("apply", "--filename=-", stdin=secrets)
+        self._apply_secrets(_RELEASED_CODE)
         self._kubectl("apply", "--kustomize", _OVERLAY)
         self._finish_installation()
 
-    def roll_out(self) -> None:
-        """Changes a setting, which restarts every service as a new image would."""
-        self._configure({"LOG_LEVEL": "INFO"})
-        self._kubectl("apply", "--kustomize", _OVERLAY)
-        self.wait_until_ready()
+    def upgrade(self, say: Callable[[str], None]) -> None:
+        """Upgrades to the checkout. The command is killed once, while the queue has nodes of both versions."""
+        self._write_manifests(ROOT, _CHECKOUT)
+        self._apply_secrets(ROOT)
+        assert self._run_upgrade(say, kill_after="replacing order-queue-") < 0, "the upgrade did not reach the queue"
+        say("the command was killed; running it again")
+        assert self._run_upgrade(say) == 0, "the upgrade failed"
+        pods = [pod for pod in self._cluster.items("pods") if "deletionTimestamp" not in pod["metadata"]]
+        assert {pod["spec"]["containers"][0]["image"].rpartition(":")[2] for pod in pods} == {_CHECKOUT}
 
     def replace_machine(self, worker: str) -> None:
         """Performs the only manual steps of a run, after `worker` has died for good."""
@@ -166,10 +179,39 @@ class Shop:
                 if '"event": "alarm: ' in line:
                     yield line[line.index("{") :]
 
-    def _configure(self, settings: Mapping[str, str]) -> None:
-        generator = next(it for it in self._overlay["configMapGenerator"] if it["name"] == "settings")
-        generator["literals"] += [f"{name}={value}" for name, value in settings.items()]
-        (_OVERLAY / "kustomization.yaml").write_text(yaml.safe_dump(self._overlay))
+    def _write_manifests(self, code: Path, tag: str) -> None:
+        shutil.rmtree(_MANIFESTS, ignore_errors=True)
+        shutil.copytree(code / "deploy" / "kubernetes", _MANIFESTS)
+        shutil.copytree(_MANIFESTS / "overlays" / "production", _OVERLAY)
+        overlay = yaml.safe_load((_OVERLAY / "kustomization.yaml").read_text())
+        for image in overlay["images"]:
+            image["newTag"] = tag
+        lifetime = {
+            "op": "replace",
+            "path": "/spec/template/spec/containers/0/env/0/value",
+            "value": str(CERTIFICATE_HOURS),
+        }
+        overlay["patches"].append(
+            {"target": {"kind": "Deployment", "name": "authority"}, "patch": json.dumps([lifetime])}
+        )
+        generator = next(it for it in overlay["configMapGenerator"] if it["name"] == "settings")
+        generator["literals"] += [f"{name}={value}" for name, value in self._settings.items()]
+        (_OVERLAY / "kustomization.yaml").write_text(yaml.safe_dump(overlay))
+
+    def _apply_secrets(self, code: Path) -> None:
+        secrets = run(sys.executable, "-m", "deploy.kubernetes.secrets", _SECRETS, cwd=code, **self._secrets)
+        self._kubectl("apply", "--filename=-", stdin=secrets)
+
+    def _run_upgrade(self, say: Callable[[str], None], kill_after: str = "") -> int:
+        """Returns the command's exit status. It is negative if a line had `kill_after`."""
+        command = (sys.executable, "-m", "deploy.kubernetes.upgrade", "--kustomize", _OVERLAY)
+        environment = os.environ | self._cluster.environment
+        with subprocess.Popen(command, cwd=ROOT, env=environment, stdout=subprocess.PIPE, text=True) as process:
+            for line in process.stdout:
+                say(line.rstrip())
+                if kill_after and kill_after in line:
+                    process.kill()
+        return process.returncode
 
     def _finish_installation(self) -> None:
         self._kubectl("create", "secret", "tls", "shop-tls", f"--cert={KEYS / 'all.crt'}", f"--key={KEYS / 'all.key'}")

@@ -2,7 +2,7 @@ import json
 from collections import Counter
 
 from tests.faults.chaos.checker import Rule, Violation
-from tests.faults.chaos.history import APPROVED, Disturbance, Exchange, History, Route
+from tests.faults.chaos.history import APPROVED, REJECTED, Disturbance, Exchange, History, Route
 from tests.faults.chaos.live.journal import Deed
 from tests.faults.machines.report import Report
 
@@ -22,8 +22,13 @@ def test_a_time_in_which_no_order_is_even_accepted_is_a_gap():
     exchanges = order("a", 0, 1), order("b", 2, 3, status=""), order("a", 7, 8), order("b", 13, 14)
     *_, phase, failure, summary = report(*exchanges, healed_at_s=15).lines()
     assert phase == "longest gap  13.0 s, slowest order  12.0 s: w1 is dead"
-    assert failure == "STALLED: no order completed in 13.0 s, and 10 are allowed"
+    assert failure == "STALLED: no order was approved in 13.0 s, and 10 are allowed"
     assert json.loads(summary)["longest_gap_s"] == 13
+
+
+def test_a_shop_that_only_rejects_orders_does_not_sell():
+    exchanges = order("a", 0, 1), order("b", 5, 6, status=REJECTED), order("c", 11, 12)
+    assert report(*exchanges, healed_at_s=12).longest_gap_s == 11
 
 
 def test_a_shop_that_never_sells_again_fails_the_run():
