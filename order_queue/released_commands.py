@@ -210,8 +210,10 @@ def _parts(old: Change) -> tuple[TypedChange, int, str]:  # noqa: C901 - one cas
             return _EraseWithoutTexts(), 0, ""
         case AddBooking():
             return money.Book(old.booking), old.at_ms, old.operator
+        case ChangeBill(event=bill_events.Withdraw() | bill_events.CustomerCancel()):
+            return customer.GiveUp(isinstance(old.event, bill_events.CustomerCancel)), old.at_ms, old.operator
         case ChangeBill():
-            # This command has any event, and its operator tells whose it is.
+            # Only the operator tells whose event it is.
             event: Any = old.event
             is_owners = old.operator and not isinstance(event, bill_events.Disputed)
             return (money.EditBill if is_owners else money.ReportOnBill)(event), old.at_ms, old.operator

@@ -20,6 +20,7 @@ from utils.domain.entries import EntrySum, merged
 from utils.domain.ledger import entries_of, sum_of
 from utils.domain.order import TEXT_LENGTH_MAX
 from utils.domain.order_filter import OrderFilter
+from utils.domain.order_lists import LISTS
 from utils.domain.order_record import OrderRecord
 from utils.domain.sales import sales_from
 from utils.pb import fulfilment_pb2 as pb
@@ -151,7 +152,10 @@ class ListingServicer(NodeServicer):
 
 def _filter(request: pb.ListOrdersRequest) -> OrderFilter:
     texts = (request.packing_list, request.status, request.title_part, request.id_prefix, request.customer_hash)
+    more_texts = (request.book_key, request.document, *request.bill_states, *request.lists)
     # PostgreSQL refuses a NUL, and that error would be reported as an outage.
-    if any(len(text) > TEXT_LENGTH_MAX or "\0" in text for text in (*texts, request.book_key, *request.bill_states)):
+    if any(len(text) > TEXT_LENGTH_MAX or "\0" in text for text in (*texts, *more_texts)):
         raise InvalidArgument(f"a search can have at most {TEXT_LENGTH_MAX} characters, and no NUL")
+    if unknown := sorted(set(request.lists) - LISTS.keys()):
+        raise InvalidArgument(f"this version of the queue has no list {unknown[0]!r}")
     return replace(struct_from_proto(request, OrderFilter), title_part=spelling.key(request.title_part))

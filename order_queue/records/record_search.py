@@ -1,8 +1,8 @@
 """Searches and sums the orders in PostgreSQL. A page of results costs about the same for any number of orders.
 
 Each filter has an index that is sorted by position, so a search reads only the rows of its page. The exceptions are a
-range of days, a part of a title, a book and a period of entries, which are explained below. Rules that SQL cannot
-easily express are evaluated when a row is written, and stored in `COLUMNS`.
+range of days, a part of a title, a book, a tag and a period of entries, which are explained below. Rules that SQL
+cannot easily express are evaluated when a row is written, and stored in `COLUMNS`.
 """
 
 # Queries are put together from the constants of this file. Values are always passed as parameters.
@@ -17,12 +17,12 @@ import psycopg
 from psycopg.types.json import Jsonb
 
 from utils.domain.copies import changing_copies, committed_copies
-from utils.domain.lab_orders import is_lab_order
 from utils.domain.ledger import entries_of, is_simulated
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order_filter import OrderFilter, titles_of
+from utils.domain.order_lists import LISTS, documents_of
 from utils.domain.order_record import OrderRecord
-from utils.domain.order_status import has_waiting_mail, needs_attention, needs_review, status_of
+from utils.domain.order_status import status_of
 from utils.domain.sales import sale_of_record
 
 _Row = dict[str, Any]
@@ -32,11 +32,11 @@ _Cursor = psycopg.AsyncCursor[_Row]
 COLUMNS: Final = (
     "status", "needs_attention", "needs_review", "has_waiting_mail", "titles", "title_trigrams", "paid_cents",
     "refunded_cents", "tax_refunded_cents", "committed_copies", "changing_copies", "implied_entries", "entry_times",
-    "is_simulated", "is_to_be_packed", "is_ready",
+    "is_simulated", "is_to_be_packed", "is_ready", "tags",
 )  # fmt: skip
 # The year 9000, which Python and PostgreSQL can both represent.
 TIME_MS_MAX: Final = 222 * 10**12
-# A search for a title, a book or entries reads this many orders before it uses a GIN or GiST index.
+# A search for a title, a book, a tag or entries reads this many orders before it uses a GIN or GiST index.
 _NEARBY: Final = 2_000
 # A sum uses the index of books for at most this many. PostgreSQL compares each row that it finds there with every key.
 _INDEXED_KEYS_MAX: Final = 20
@@ -58,14 +58,11 @@ NEEDS_PERSONAL_DATA: Final = f"coalesce(needs_personal_data, {TO_BE_SENT} OR nee
 _CONDITIONS: Final[dict[str, str]] = {
     "after": "position > %(after)s",
     "before": "position < %(before)s",
-    # This includes the condition of the index order_records_to_be_sent.
-    "to_be_sent": f"{TO_BE_SENT} AND NOT {_IS_FROM_LAB}",
     "packing_list": (
         "(sent IS NOT NULL AND sent->>'packing_list' = %(packing_list)s"
         " OR ready IS NOT NULL AND ready->>'packing_list' = %(packing_list)s)"
     ),
     "bill_states": "bill_state = ANY(%(bill_states)s)",
-    "is_sent": "sent IS NOT NULL",
     "placed_from_ms": "accepted_at >= %(start)s",
     "placed_before_ms": "accepted_at > 'epoch' AND accepted_at < %(end)s",
     "id_prefix": "starts_with(order_id, %(id_prefix)s)",
@@ -73,15 +70,24 @@ _CONDITIONS: Final[dict[str, str]] = {
 _DERIVED_CONDITIONS: Final[dict[str, str]] = {
     "status": "status = %(status)s",
     "due_before_ms": "status = 'unpaid' AND coalesce((bill->>'due_at_ms')::bigint, 0) < %(due_before_ms)s",
-    "needs_attention": "needs_attention AND " + _IS_NO_TEST,
-    "needs_review": "needs_review AND " + _IS_NO_TEST,
-    "has_waiting_mail": "has_waiting_mail",
     "has_committed_copies": "committed_copies IS NOT NULL",
-    "to_be_packed": f"is_to_be_packed AND {_IS_NO_TEST}",
-    "is_ready": f"is_ready AND {_IS_NO_TEST}",
-    # This also finds the few orders that have a closed withdrawal and another problem. The queue drops those.
-    "has_open_withdrawal": f"needs_attention AND withdrawals IS NOT NULL AND {_IS_NO_TEST}",
 }
+# These lists have released columns with sorted indexes. All other lists are in the column `tags`.
+_LISTS: Final = {
+    # This includes the condition of the index order_records_to_be_sent.
+    "to-send": f"{TO_BE_SENT} AND NOT {_IS_FROM_LAB}",
+    "sent": "sent IS NOT NULL",
+}
+_DERIVED_LISTS: Final = {
+    "attention": f"needs_attention AND {_IS_NO_TEST}",
+    "review": f"needs_review AND {_IS_NO_TEST}",
+    "mail-waiting": "has_waiting_mail",
+    "to-pack": f"is_to_be_packed AND {_IS_NO_TEST}",
+    "ready": f"is_ready AND {_IS_NO_TEST}",
+    # This also finds the few orders that have a closed withdrawal and another problem. The queue drops those.
+    "withdrawn": f"needs_attention AND withdrawals IS NOT NULL AND {_IS_NO_TEST}",
+}
+_TAGGED: Final = [name for name in LISTS if name not in _LISTS | _DERIVED_LISTS]
 
 _DAY: Final = "(accepted_at AT TIME ZONE 'UTC')::date"
 _BLOCK_DAYS: Final = 32
@@ -134,9 +140,9 @@ def columns(record: OrderRecord) -> _Row:
     entries = entries_of(record)
     return {
         "status": status_of(record),
-        "needs_attention": needs_attention(record),
-        "needs_review": needs_review(record),
-        "has_waiting_mail": has_waiting_mail(record),
+        "needs_attention": LISTS["attention"](record),
+        "needs_review": LISTS["review"](record),
+        "has_waiting_mail": LISTS["mail-waiting"](record),
         "titles": titles,
         "title_trigrams": " ".join(trigrams),
         # Only earlier versions read these three, which they may do during an upgrade.
@@ -148,8 +154,9 @@ def columns(record: OrderRecord) -> _Row:
         "implied_entries": Jsonb(msgspec.to_builtins(entries)) if entries and not record.entries else None,
         "entry_times": f"[{entries[0].at_ms},{entries[-1].at_ms}]" if entries else None,
         "is_simulated": is_simulated(record),
-        "is_to_be_packed": record.is_to_be_packed and not is_lab_order(record.order),
-        "is_ready": record.is_ready,
+        "is_to_be_packed": LISTS["to-pack"](record),
+        "is_ready": LISTS["ready"](record),
+        "tags": [*(name for name in _TAGGED if LISTS[name](record)), *documents_of(record)] or None,
     }
 
 
@@ -157,10 +164,12 @@ async def find(cursor: _Cursor, wanted: OrderFilter, count: int, *, is_derived: 
     """Returns the first `count` rows and their ties. Unless `is_derived`, the conditions on `COLUMNS` are left out."""
     known = _CONDITIONS | _DERIVED_CONDITIONS if is_derived else _CONDITIONS
     conditions = [condition for name, condition in known.items() if getattr(wanted, name)]
+    lists = _LISTS | _DERIVED_LISTS if is_derived else _LISTS
+    conditions += [lists[name] for name in wanted.all_lists if name in lists]
     if wanted.from_lab is not None:
         conditions.append(_IS_FROM_LAB if wanted.from_lab else f"NOT {_IS_FROM_LAB}")
     values = msgspec.structs.asdict(wanted) | _period(wanted.placed_from_ms, wanted.placed_before_ms or TIME_MS_MAX)
-    values |= {"count": count, "nearby": _NEARBY, "trigrams": _trigram_query(wanted.title_part)}
+    values |= {"count": count, "nearby": _NEARBY, "trigrams": _trigram_query(wanted.title_part), "tags": _tags(wanted)}
     entries_end = min(wanted.entries_before_ms, TIME_MS_MAX)
     values |= {"entries_start": min(wanted.entries_from_ms, entries_end), "entries_end": entries_end}
     if wanted.placed_from_ms or wanted.placed_before_ms:
@@ -222,6 +231,8 @@ def _unsorted_conditions(wanted: OrderFilter, *, is_derived: bool) -> dict[str, 
     conditions: dict[str, str] = {}
     if wanted.title_part and is_derived:
         conditions["strpos(titles, %(title_part)s) > 0"] = "title_trigrams @@ %(trigrams)s"
+    if _tags(wanted) and is_derived:
+        conditions["tags @> %(tags)s::text[]"] = "tags @> %(tags)s::text[]"
     if wanted.book_key:
         has_book = f"{_BOOK_KEYS} ? %(book_key)s"
         is_committed = wanted.has_committed_copies and is_derived
@@ -231,6 +242,10 @@ def _unsorted_conditions(wanted: OrderFilter, *, is_derived: bool) -> dict[str, 
         overlaps = "entry_times && int8range(%(entries_start)s, %(entries_end)s)"
         conditions[overlaps] = overlaps
     return conditions
+
+
+def _tags(wanted: OrderFilter) -> list[str]:
+    return [*(name for name in wanted.lists if name in _TAGGED), *filter(None, [wanted.document])]
 
 
 def _trigram_query(title: str) -> str:
@@ -245,7 +260,7 @@ async def _first(cursor: _Cursor, where: str, order: str, unsorted: dict[str, st
     # A GIN or GiST index returns all matches, unsorted. That is slow for a bestseller, but a bestseller fills the
     # page from the nearest orders. PostgreSQL's statistics cannot tell the two cases apart.
     matches, is_candidate = " AND ".join(unsorted), " AND ".join(unsorted.values())
-    select = f"SELECT position, titles, items, committed_copies, entry_times FROM order_records WHERE {where}"
+    select = f"SELECT position, titles, items, committed_copies, entry_times, tags FROM order_records WHERE {where}"
     nearby, indexed = f"{select} {order} LIMIT %(nearby)s", f"{select} AND {is_candidate} OFFSET 0"
     for candidates in (nearby, indexed):
         query = f"SELECT position FROM ({candidates}) AS candidates WHERE {matches} {order} LIMIT %(count)s"

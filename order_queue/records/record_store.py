@@ -19,6 +19,7 @@ from order_queue.records.record_schema import COMPONENT as COMPONENT, STEPS as S
 from utils.domain.entries import EntrySum
 from utils.domain.order import QueuedOrder
 from utils.domain.order_filter import OrderFilter as OrderFilter  # noqa: PLC0414
+from utils.domain.order_lists import TO_ERASE_AGAIN
 from utils.domain.order_record import OrderRecord
 from utils.observe import metrics
 from utils.observe.logging import get_logger
@@ -46,7 +47,7 @@ _DERIVED: Final = ("is_to_be_sent", "needs_personal_data")
 _CHANGING: Final = (
     "refund", "story", "changed_index", "delivery", "customer_hash", "sent", "erased_index", "mails", "revised_index",
     "terms", "bill", "bill_state", *_DERIVED, "review_reasons", *search.COLUMNS, "derived_index", "copies_index",
-    "ledger_index", "entries", "ready", "note", "withdrawals",
+    "ledger_index", "tags_index", "entries", "ready", "note", "withdrawals", "more_fields",
 )  # fmt: skip
 # Each field of an order is stored in the column of the same name, except for these two.
 _ORDER_COLUMNS: Final = [name for name in QueuedOrder.__struct_fields__ if name not in ("instrument", "accepted_at_ms")]
@@ -54,6 +55,12 @@ _COLUMNS: Final = sorted({
     "state", "position", "ended_index", "fingerprint", "reasons", "confirmation_code", "payment_method",
     "payment_brand", "payment_last_four", "accepted_at", *_ORDER_COLUMNS, *_CHANGING,
 })  # fmt: skip
+# All other stored fields of a record share the column `more_fields`, which omits these defaults.
+_MORE_FIELDS: Final = {
+    field.name: field.default
+    for field in msgspec.structs.fields(OrderRecord)
+    if field.name not in (*_COLUMNS, "order", "is_test", "orders_ahead")
+}
 
 # The `changed_index` check stops a deposed leader from overwriting a newer record.
 _INSERT: Final = SQL("""
@@ -67,17 +74,19 @@ WHERE EXCLUDED.changed_index > EXCLUDED.ended_index AND order_records.changed_in
 )
 
 # Every search runs this query. PostgreSQL expects nearly all rows to match, and would scan the table if any index but
-# those of the rows to derive had this sort order. The condition is that of order_records_to_derive_with_ledger.
+# those of the rows to derive had this sort order. The condition is that of order_records_to_derive_with_tags.
 _UNDERIVED: Final = """
 SELECT * FROM order_records
 WHERE derived_index IS DISTINCT FROM changed_index
     OR state = 'approved'
-    AND (copies_index IS DISTINCT FROM changed_index OR ledger_index IS DISTINCT FROM changed_index)
+    AND (copies_index IS DISTINCT FROM changed_index OR ledger_index IS DISTINCT FROM changed_index
+        OR tags_index IS DISTINCT FROM changed_index AND (bill IS NOT NULL OR erased_index > 0))
 ORDER BY changed_index DESC LIMIT %s
 """
 # The `changed_index` check skips a row that was changed after it was read.
 _DERIVE: Final = SQL("""
-UPDATE order_records SET {}, derived_index = changed_index, copies_index = changed_index, ledger_index = changed_index
+UPDATE order_records SET {}, derived_index = changed_index, copies_index = changed_index, ledger_index = changed_index,
+    tags_index = changed_index
 WHERE order_id = %(order_id)s AND changed_index = %(read)s
 """).format(SQL(", ").join(SQL("{} = {}").format(Identifier(name), Placeholder(name)) for name in search.COLUMNS))
 
@@ -88,7 +97,8 @@ SELECT order_id FROM order_records
 WHERE recorded_at < now() - make_interval(secs => %(age_s)s)
     AND coalesce(to_timestamp((sent->>'sent_at_ms')::bigint / 1000.0), recorded_at)
         < now() - make_interval(secs => %(age_s)s)
-    AND (customer_hash <> '' OR note IS NOT NULL OR withdrawals @? '$[*].statement') AND NOT {}
+    AND (customer_hash <> '' OR note IS NOT NULL OR withdrawals @? '$[*].statement' OR tags @> %(again)s::text[])
+    AND NOT {}
 ORDER BY recorded_at LIMIT %(count)s
 """).format(SQL(search.NEEDS_PERSONAL_DATA))
 
@@ -172,7 +182,8 @@ class RecordStore:
 
         These orders are more than `age_s` seconds old, and the shop no longer needs their personal data.
         """
-        rows = await self._query(_ERASABLE, {"age_s": age_s, "count": count, "test_below": test_below})
+        values = {"age_s": age_s, "count": count, "test_below": test_below, "again": [TO_ERASE_AGAIN]}
+        rows = await self._query(_ERASABLE, values)
         return [row["order_id"] for row in rows]
 
     async def recorded_before(self, age_s: float) -> int:
@@ -295,7 +306,10 @@ def _row(record: OrderRecord) -> dict[str, Any]:
     if (bill := record.bill) is not None:
         row |= {"bill": _json(bill), "bill_state": bill.state.value}
         row |= {name: getattr(record, name) for name in _DERIVED}
+    more = {name: row[name] for name, default in _MORE_FIELDS.items() if row[name] != default}
     return row | {
+        "more_fields": _json(more) if more else None,
+        "tags_index": record.changed_index,
         "state": record.state.value,
         "reasons": _json(record.reasons),
         "story": list(record.story),
@@ -320,7 +334,7 @@ def _json(value: object) -> Jsonb:
 def _record(row: dict[str, Any]) -> OrderRecord:
     # Rows written by earlier versions have NULL in the newer columns. Omit those values, so that the fields get their
     # defaults.
-    values = {name: value for name, value in row.items() if value is not None}
+    values = {name: value for name, value in row.items() if value is not None} | (row["more_fields"] or {})
     if "items" in values:
         values["order"] = values | {
             "instrument": {name: row[f"payment_{name}"] for name in ("method", "brand", "last_four")},

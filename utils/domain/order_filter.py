@@ -1,13 +1,22 @@
 """Which orders a list includes. order_queue/records/record_search.py has the same conditions in SQL."""
 
+from typing import Final
+
 import msgspec
 
 from utils.domain import spelling
 from utils.domain.copies import committed_copies
 from utils.domain.lab_orders import is_lab_order
 from utils.domain.ledger import entries_of
+from utils.domain.order_lists import LISTS, documents_of
 from utils.domain.order_record import OrderRecord
-from utils.domain.order_status import has_waiting_mail, is_due_before, needs_attention, needs_review, status_of
+from utils.domain.order_status import is_due_before, status_of
+
+_RELEASED_FIELDS: Final = {
+    "to_be_packed": "to-pack", "is_ready": "ready", "to_be_sent": "to-send", "is_sent": "sent",
+    "needs_review": "review", "has_open_withdrawal": "withdrawn", "needs_attention": "attention",
+    "has_waiting_mail": "mail-waiting",
+}  # fmt: skip
 
 
 class OrderFilter(msgspec.Struct, frozen=True):
@@ -45,36 +54,37 @@ class OrderFilter(msgspec.Struct, frozen=True):
     entries_from_ms: int = 0
     entries_before_ms: int = 0
     has_open_withdrawal: bool = False
+    lists: tuple[str, ...] = ()
+    document: str = ""
+
+    @property
+    def all_lists(self) -> list[str]:
+        """The names of `lists`, and of the lists that have a released field of their own."""
+        return [*self.lists, *(name for field, name in _RELEASED_FIELDS.items() if getattr(self, field))]
 
     def includes(self, record: OrderRecord) -> bool:
-        bill, placed_ms, is_from_lab = record.bill, record.accepted_at_ms, is_lab_order(record.order)
+        bill, placed_ms = record.bill, record.accepted_at_ms
         return (
             (not self.after or record.position > self.after)
             and (not self.before or record.position < self.before)
-            and self.from_lab in (None, is_from_lab)
-            and (not self.to_be_sent or (record.is_to_be_sent and not is_from_lab))
+            and self.from_lab in (None, is_lab_order(record.order))
+            and all(LISTS[name](record) for name in self.all_lists)
+            and (not self.document or self.document in documents_of(record))
             and (
                 not self.packing_list
                 or self.packing_list in (record.packing_list, record.ready and record.ready.packing_list)
             )
             and (not self.bill_states or (bill is not None and bill.state in self.bill_states))
             and (not self.status or status_of(record) == self.status)
-            and (not self.is_sent or record.is_sent)
             and placed_ms >= self.placed_from_ms
             and (not self.placed_before_ms or 0 < placed_ms < self.placed_before_ms)
             and (not self.title_part or self.title_part in titles_of(record))
             and record.order_id.startswith(self.id_prefix)
             and (self.customer_hash in ("", record.customer_hash) or (self.or_with_address and record.delivery != b""))
             and (not self.due_before_ms or is_due_before(record, self.due_before_ms))
-            and (not self.needs_attention or needs_attention(record))
-            and (not self.needs_review or needs_review(record))
-            and (not self.has_waiting_mail or has_waiting_mail(record))
             and (not self.book_key or any(item.title == self.book_key for item in record.items))
             and (not self.has_committed_copies or self._has_committed_copies(record))
-            and (not self.to_be_packed or (record.is_to_be_packed and not is_from_lab))
-            and (not self.is_ready or record.is_ready)
             and (not self.entries_before_ms or self._has_entries(record))
-            and (not self.has_open_withdrawal or bool(record.open_withdrawals))
         )
 
     def _has_entries(self, record: OrderRecord) -> bool:

@@ -12,6 +12,7 @@ from bookstore.shop.sales.orders import OrderFilter, OrderOutcome, get_order, li
 from utils.domain import spelling
 from utils.domain.bill import BillState, DisputeState
 from utils.domain.changes.personal_data import Erase
+from utils.domain.order_lists import TO_ERASE_AGAIN
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.verification.phones import phone_of
@@ -42,6 +43,10 @@ def erase_customer(
     # A filter without a contact would match every customer.
     records = list_orders(shop, OrderFilter(contact=contact, lab=None)) if spelling.key(contact) else []
     _require_one_customer(customers, records, contact)
+    if "@" in contact:
+        # An erased order has no contact, so only the address in a later withdrawal says whose it is.
+        erased = list_orders(shop, OrderFilter(lists=(TO_ERASE_AGAIN,), lab=None))
+        records += (record for record in erased if _has_statement_by(customers, record, contact))
     for record in records:
         try:
             erase_order(shop, record.order_id)
@@ -54,15 +59,20 @@ def erase_customer(
     return outcomes
 
 
-def erase_order(shop: Shop, order_id: str, operator: str = "the owner") -> OrderRecord:
+def erase_order(shop: Shop, order_id: str) -> OrderRecord:
     """Erases the personal data of one order, with its note, statements, refund reasons, tracking and waiting email.
 
     Idempotent. Raises RefusedError, which says what to do, if the shop still needs the data.
     """
     try:
-        return shop.change(order_id, Erase(), operator=operator)
+        return shop.change(order_id, Erase(), operator="owner")
     except RefusedError as error:
         raise _explained(get_order(shop, order_id), error) from error
+
+
+def _has_statement_by(customers: CustomerData, record: OrderRecord, email: str) -> bool:
+    statements = filter(None, (customers.statement(record, one) for one in record.withdrawals))
+    return any(customers.hash_of(statement.email) == customers.hash_of(email) for statement in statements)
 
 
 def _require_one_customer(customers: CustomerData, records: list[OrderRecord], contact: str) -> None:

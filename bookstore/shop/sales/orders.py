@@ -14,6 +14,7 @@ from bookstore.shop.sales.order_facts import day_start_ms
 from utils.domain import order_filter, spelling
 from utils.domain.bill import BillState
 from utils.domain.order import LABEL_LENGTH_MAX, ORDER_ID
+from utils.domain.order_lists import LISTS
 from utils.domain.order_number import order_number, position_of
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_status import Status
@@ -28,16 +29,16 @@ PAGE_SIZE_MAX: Final = 100
 _ADDRESSES_COMPARED_MAX: Final = 2_000
 _SEARCH_TIMEOUT_S: Final = 30.0
 _POSITION_MAX: Final = 2**63 - 1
+_FLAGS: Final = ("attention", "review", "mail_waiting", "to_pack", "ready", "withdrawn")
 
 
 class OrderFilter(msgspec.Struct, frozen=True):
     """An order must match every field that is set. `sent=False` selects the paid orders that are still in the shop.
 
-    `state` is compared with `status_of`. `overdue` selects unpaid orders past their deadline, and `attention` the
-    orders that have `problems`. `first_day` and `last_day` are inclusive. `review` selects the orders that fraud
-    detection marked and that still await a decision, and `mail_waiting` those with an email that has not been sent yet.
-    `to_pack` selects the orders that need their packing slip, and `ready` those that are packed and await collection.
-    `withdrawn` selects the orders with an open withdrawal, whether or not it is verified.
+    `state` is compared with `status_of`. `overdue` selects unpaid orders past their deadline. `first_day` and
+    `last_day` are inclusive. `lists` has names from utils/domain/order_lists.py. The released flags `sent`,
+    `attention`, `review`, `mail_waiting`, `to_pack`, `ready` and `withdrawn` each stand for one of them. `document` is
+    the exact number of an invoice or a credit note.
 
     `contact` is a whole email address or phone number. `customer` is one of these, a name or a postcode, so it can
     match several people.
@@ -62,6 +63,8 @@ class OrderFilter(msgspec.Struct, frozen=True):
     to_pack: bool = False
     ready: bool = False
     withdrawn: bool = False
+    lists: tuple[str, ...] = ()
+    document: str = ""
 
 
 class OrderPage(msgspec.Struct, frozen=True):
@@ -204,10 +207,15 @@ def _request(shop: Shop, wanted: OrderFilter, time_zone: str) -> ListOrdersReque
         check_days(wanted.first_day, wanted.last_day)
     first = max(filter(None, (wanted.day, wanted.first_day)), default=None)
     last = min(filter(None, (wanted.day, wanted.last_day)), default=None)
+    lists = [*wanted.lists, *(name.replace("_", "-") for name in _FLAGS if getattr(wanted, name))]
+    if wanted.sent is not None:
+        lists.append("sent" if wanted.sent else "to-send")
+    if unknown := sorted(set(lists) - LISTS.keys()):
+        raise InvalidInputError(f"there is no list {unknown[0]!r}", argument="lists")
     return ListOrdersRequest(
         status=wanted.state or "",
-        to_be_sent=wanted.sent is False,
-        is_sent=bool(wanted.sent),
+        lists=lists,
+        document=wanted.document,
         placed_from_ms=day_start_ms(first, time_zone) if first else 0,
         placed_before_ms=day_start_ms(last, time_zone, days_later=1) if last else 0,
         title_part=spelling.key(wanted.title_part or ""),
@@ -216,13 +224,6 @@ def _request(shop: Shop, wanted: OrderFilter, time_zone: str) -> ListOrdersReque
         # Only an email address has one spelling, and so one hash. Anything else needs the decrypted address.
         or_with_address=person != "" and "@" not in person,
         due_before_ms=time.time_ns() // 1_000_000 if wanted.overdue else 0,
-        # An older queue does not know the second filter, and would otherwise return every order.
-        needs_attention=wanted.attention or wanted.withdrawn,
-        has_open_withdrawal=wanted.withdrawn,
-        needs_review=wanted.review,
-        has_waiting_mail=wanted.mail_waiting,
-        to_be_packed=wanted.to_pack,
-        is_ready=wanted.ready,
         from_lab=None if wanted.id_prefix and not wanted.lab else wanted.lab,
     )
 

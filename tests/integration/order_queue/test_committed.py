@@ -30,6 +30,7 @@ from utils.rpc.errors import Unavailable
 NEW_COLUMNS = (
     "committed_copies", "changing_copies", "copies_index", "entries", "ready", "note", "implied_entries",
     "is_simulated", "entry_times", "is_to_be_packed", "is_ready", "ledger_index", "withdrawals",
+    "more_fields", "tags", "tags_index",
 )  # fmt: skip
 
 

@@ -121,6 +121,9 @@ async def test_orders_are_stored_with_all_their_fields_and_can_be_read(
         "is_simulated": True,
         **dict.fromkeys(("is_to_be_packed", "is_ready"), False),
         "ledger_index": 3,
+        "tags": None,
+        "tags_index": 3,
+        "more_fields": None,
     }
     assert rejected["state"] == "rejected"
     assert [reason["code"] for reason in rejected["reasons"]] == ["out_of_stock"]

@@ -33,9 +33,12 @@ from tests.unit.bookstore.local_queue import ADA, KEY, LAB_BOOK, NOW_MS, LocalQu
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context
 from utils.domain import bill_events as events, bookings
+from utils.domain.changes.customer import Withdraw
+from utils.domain.changes.personal_data import Erase
 from utils.domain.entries import EntryKind, EntrySum
 from utils.domain.mail import MailState
-from utils.domain.order import BillTerms, Customer, PricedItem, Reason
+from utils.domain.order import BillTerms, Customer, PricedItem, Reason, Seller
+from utils.domain.order_lists import TO_ERASE_AGAIN
 from utils.domain.order_number import order_number
 from utils.domain.order_record import Ready, Sent
 from utils.domain.sales import Sales
@@ -413,3 +416,27 @@ def test_postgres_gets_a_corrected_contact_and_the_copy_of_a_message(history: Hi
     assert history.pages(OrderFilter(contact="new@example.com"), 9) == ["bounced"]
     assert history.pages(OrderFilter(attention=True), 9) == ["held underpaid"]
     assert history.shop.run(history.store.read, bounced).mails == harness.machine.record(bounced).mails
+
+
+def test_a_document_and_a_list_without_a_column_are_found_also_in_old_rows(
+    history: History, postgres: PostgresServer
+) -> None:
+    queue, shipped = history.queue, history.ids["shipped"]
+    number = queue.paid_order(terms=BillTerms(due_at_ms=1, seller=Seller("1 Quay")))
+    history.ids["invoiced"] = queue.record(number).order_id
+    queue.harness.commit(commands.ChangeOrder(shipped, Erase()))
+    queue.harness.commit(commands.ChangeOrder(shipped, Withdraw(False, "key", b"sealed"), NOW_MS))
+    history.record()
+    with psycopg.connect(postgres.dsn) as database:
+        database.execute("UPDATE order_records SET tags = NULL, tags_index = NULL")
+    for wanted, expected in (
+        (OrderFilter(document="INV-000001"), ["invoiced"]),
+        (OrderFilter(document="INV-000002"), []),
+        (OrderFilter(lists=(TO_ERASE_AGAIN,)), ["shipped"]),
+        (OrderFilter(lists=(TO_ERASE_AGAIN, "ready")), []),
+    ):
+        history.page_sizes.clear()
+        assert history.names(orders.list_orders(history.shop, wanted)).split() == expected
+        assert history.page_sizes == [len(expected)]
+    with pytest.raises(InvalidInputError, match="no list 'other'"):
+        orders.list_orders(history.shop, OrderFilter(lists=("other",)))

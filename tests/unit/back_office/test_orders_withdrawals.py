@@ -82,3 +82,14 @@ def test_the_terminal_shows_closes_and_erases_a_withdrawal(office: LocalOffice) 
     assert "has no open withdrawal" in queue.output("close-withdrawal", number)
     press(office, number, "Erase customer")
     assert "the statement is erased" in queue.output("show", number)
+
+
+def test_an_erased_customer_who_withdraws_is_erased_again_by_their_address(office: LocalOffice) -> None:
+    queue, number = office.queue, office.queue.paid_order()
+    queue.output("ship", number)
+    queue.output("erase", "--order", number)
+    queue.output("close-withdrawal", withdraw(office, number))
+    assert "No order" in queue.run("erase", "somebody@example.com")[1]
+    assert "<i>Ada</i> other@example.com" in opened(office, number).text
+    queue.output("erase", "Other@example.com")
+    assert not any(text in opened(office, number).text for text in ("Ada", "other@example.com"))
