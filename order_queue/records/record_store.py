@@ -49,17 +49,21 @@ _CHANGING: Final = (
     "terms", "bill", "bill_state", *_DERIVED, "review_reasons", *search.COLUMNS, "derived_index", "copies_index",
     "ledger_index", "tags_index", "entries", "ready", "note", "withdrawals", "more_fields",
 )  # fmt: skip
-# Each field of an order is stored in the column of the same name, except for these two.
-_ORDER_COLUMNS: Final = [name for name in QueuedOrder.__struct_fields__ if name not in ("instrument", "accepted_at_ms")]
+# These fields of an order are stored in the columns of the same names.
+_ORDER_COLUMNS: Final = (
+    "order_id", "items", "shipping_cents", "amount_cents", "suggested_books", "risk_score", "discount_code", "clock",
+    "customer_hash", "currency", "tax_cents", "tax_percent", "notify", "terms", "review_reasons", "adjustments",
+    "from_lab",
+)  # fmt: skip
 _COLUMNS: Final = sorted({
     "state", "position", "ended_index", "fingerprint", "reasons", "confirmation_code", "payment_method",
     "payment_brand", "payment_last_four", "accepted_at", *_ORDER_COLUMNS, *_CHANGING,
 })  # fmt: skip
-# All other stored fields of a record share the column `more_fields`, which omits these defaults.
+# All other stored fields of a record and of its order share the column `more_fields`, which omits these defaults.
 _MORE_FIELDS: Final = {
     field.name: field.default
-    for field in msgspec.structs.fields(OrderRecord)
-    if field.name not in (*_COLUMNS, "order", "is_test", "orders_ahead")
+    for field in (*msgspec.structs.fields(OrderRecord), *msgspec.structs.fields(QueuedOrder))
+    if field.name not in (*_COLUMNS, "order", "instrument", "accepted_at_ms", "is_test", "orders_ahead")
 }
 
 # The `changed_index` check stops a deposed leader from overwriting a newer record.
@@ -306,7 +310,7 @@ def _row(record: OrderRecord) -> dict[str, Any]:
     if (bill := record.bill) is not None:
         row |= {"bill": _json(bill), "bill_state": bill.state.value}
         row |= {name: getattr(record, name) for name in _DERIVED}
-    more = {name: row[name] for name, default in _MORE_FIELDS.items() if row[name] != default}
+    more = {name: row[name] for name, default in _MORE_FIELDS.items() if row.get(name, default) != default}
     return row | {
         "more_fields": _json(more) if more else None,
         "tags_index": record.changed_index,
