@@ -17,10 +17,12 @@ from bookstore.back_office.till import current_till
 from bookstore.shop import storage
 from bookstore.shop.books import browsing, levels, stock, stocktake
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
-from bookstore.shop.sales import accounts, counter, owner_orders
+from bookstore.shop.sales import accounts, counter, order_facts, owner_orders
 from bookstore.shop.shop_book import ShopBook
+from utils.domain import ledger
 from utils.domain.copies import MovementKind
-from utils.domain.order import QUANTITY_MAX
+from utils.domain.order import QUANTITY_MAX, Tender
+from utils.domain.order_record import OrderRecord
 
 blueprint = Blueprint("counter", __name__, url_prefix="/counter")
 # The recent scans must fit into a cookie of 4 kB, also if every title is in a script that JSON escapes.
@@ -52,6 +54,15 @@ class _Scanned(TypedDict):
     name: str
     difference: int
     mode: str
+
+
+class _Sale(NamedTuple):
+    buyer: str
+    paid_by: str
+    is_simulated: bool
+    objection: str
+    # How the money is paid back by default. It is None if Stripe refunds it.
+    tender: Tender | None
 
 
 @blueprint.get("/")
@@ -87,9 +98,21 @@ def _shown_in(mode: str, code: str) -> dict[str, object]:
             "claims_on": claims_on,
         }
     if mode == "return":
-        sales = counter.find_sales(shop(), code) if code else []
-        return {"sales": sales, "tender_of": counter.tender_of, "method_label": accounts.method_label}
+        found = counter.find_sales(shop(), code) if code else []
+        tenders = [(tender, accounts.method_label(tender)) for tender in Tender]
+        return {"sales": [(_sale(record), record, lines) for record, lines in found], "tenders": tenders}
     return {"counts": stocktake.list_counts(shop())} if mode == "count" else {"recent": _recent()}
+
+
+def _sale(record: OrderRecord) -> _Sale:
+    delivery = shop().require_customers().delivery(record) if record.delivery else None
+    return _Sale(
+        delivery.customer.name if delivery else order_facts.origin(record),
+        accounts.method_label(ledger.paid_by(record)),
+        record.bill is not None and ledger.is_simulated(record),
+        counter.why_no_return(record),
+        None if counter.is_refunded_by_stripe(record) else ledger.refund_tender(record),
+    )
 
 
 @blueprint.post("/")

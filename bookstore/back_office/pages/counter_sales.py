@@ -4,6 +4,7 @@ A form that changes the till does not use up its token. A lost response also los
 """
 
 from datetime import date
+from typing import Final
 
 from flask import abort, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
@@ -16,16 +17,23 @@ from bookstore.back_office.stock_display import stock_text
 from bookstore.back_office.till import LastSale, Payment, current_till
 from bookstore.shop.books import browsing, levels, stock
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError
-from bookstore.shop.sales import accounts, counter, owner_orders, reports
+from bookstore.shop.sales import accounts, bills, counter, owner_orders, reports
 from utils.domain import spelling
+from utils.domain.bill import OWED, RETURNED, BillRefund
 from utils.domain.copies import MovementKind
 from utils.domain.entries import EntryKind
-from utils.domain.ledger import entries_of, is_simulated
+from utils.domain.ledger import entries_of, is_simulated, paid_by
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, Tender
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.i18n.money_text import parse_amount
+
+_HOW: Final[dict[str, str]] = {
+    Tender.CASH: " in cash",
+    Tender.TERMINAL: " by card terminal",
+    Tender.TRANSFER: " by bank transfer",
+}
 
 
 @blueprint.post("/basket")
@@ -117,10 +125,12 @@ def confirm() -> ResponseReturnValue:
 @forms.once_for_each("line")
 def take_return(order_id: str) -> ResponseReturnValue:
     """If the outcome is unknown, the error page offers the same form again."""
+    if (tender := next((it for it in Tender if it == forms.text("tender")), None)) is None and forms.text("tender"):
+        abort(400)
     try:
         line, copies = forms.whole_number("line", 1, ITEMS_MAX), forms.whole_number("copies", 1, QUANTITY_MAX)
         sale, refund = counter.return_copies(
-            shop(), order_id, line, copies, key=forms.form_token(), operator=operator()
+            shop(), order_id, line, copies, key=forms.form_token(), operator=operator(), tender=tender
         )
     except (InvalidInputError, RefusedError) as error:
         forms.show_error(error)
@@ -128,9 +138,12 @@ def take_return(order_id: str) -> ResponseReturnValue:
     number = order_number(sale.position)
     message = (
         f"Returned {count(copies, 'copy', 'copies')} of “{sale.items[line - 1].display_title}” from order {number}. "
-        f"Pay back {_money_text(sale, refund.amount_cents)}."
+        f"{_refund_text(sale, refund)}"
     )
-    return forms.done(message, url_for(".index", mode="return", code=number), link=_url(sale))
+    if not sale.items_left and (rest_cents := bills.require_bill(sale).refundable_cents):
+        message += f" The other {money(rest_cents, sale.currency)} can be refunded on the order’s page."
+    # The choice stays, because the customer may return another line.
+    return forms.done(message, url_for(".index", mode="return", code=number, tender=tender), link=_url(sale))
 
 
 @blueprint.get("/takings")
@@ -173,7 +186,10 @@ def _keep_unsold(payment: Payment, sale: OrderRecord) -> None:
 
 def _finish(sale: OrderRecord, change_cents: int | None) -> None:
     assert sale.order is not None, "an approved order has its content"
-    copies, paid = count(sale.order.quantity, "copy", "copies"), _money_text(sale, sale.order.amount_cents)
+    copies, paid = (
+        count(sale.order.quantity, "copy", "copies"),
+        _money_text(sale, sale.order.amount_cents, paid_by(sale)),
+    )
     text = f"Sold {copies} for {paid}, as order {order_number(sale.position)}."
     receipt = next((n for n, it in enumerate(entries_of(sale), 1) if it.kind is EntryKind.SALE and it.document), 0)
     till = current_till()
@@ -182,9 +198,20 @@ def _finish(sale: OrderRecord, change_cents: int | None) -> None:
         record(text, _url(sale))
 
 
-def _money_text(sale: OrderRecord, amount_cents: int) -> str:
-    how = "in cash" if counter.tender_of(sale) is Tender.CASH else "by card terminal"
-    return f"{money(amount_cents, sale.currency)} {how}" + " (simulated)" * is_simulated(sale)
+def _refund_text(sale: OrderRecord, refund: BillRefund) -> str:
+    """The text follows from the ledger, and not from the form, which may repeat an earlier one."""
+    entries = (it for it in entries_of(sale) if it.kind is EntryKind.REFUND and it.reference == refund.refund_id)
+    amount = _money_text(sale, refund.amount_cents, next((entry.method for entry in entries), ""))
+    if not counter.is_refunded_by_stripe(sale):
+        owed = f"Transfer {amount} to the customer, and then confirm that on the order’s page."
+        return f"Pay back {amount}." if refund.state in RETURNED else owed
+    if refund.state in OWED:
+        return f"Stripe has not refunded {amount}. See the order’s page before you pay anything back."
+    return f"Stripe refunds {amount} to the customer’s card, so do not pay it back yourself."
+
+
+def _money_text(sale: OrderRecord, amount_cents: int, method: str) -> str:
+    return money(amount_cents, sale.currency) + _HOW.get(method, "") + " (simulated)" * is_simulated(sale)
 
 
 def _url(sale: OrderRecord) -> str:

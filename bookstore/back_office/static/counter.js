@@ -88,9 +88,10 @@ async function sendScan(fields, repeated) {
 // `answered` is the scan whose question the button answers.
 async function sendButton(url, fields, answered) {
   if (unsettled !== answered) reportUnsettled();
-  const result = await request(url, fields, fields.has("tender") ? "The sale" : "The change");
+  const isSale = fields.has("total");
+  const result = await request(url, fields, isSale ? "The sale" : "The change");
   // After a sale, the same code is the next customer's copy, and not a repeat.
-  if (result !== "failed" && (unsettled === answered || fields.has("tender"))) unsettled = null;
+  if (result !== "failed" && (unsettled === answered || isSale)) unsettled = null;
   // A request that is already waiting must not wipe out a refusal, or the amount to pay back.
   if (result === "failed" || (fields.has("line") && waiting > 1)) {
     for (const banner of document.querySelectorAll(BANNERS)) banner.classList.toggle("kept", banner.matches(".bad, .good"));

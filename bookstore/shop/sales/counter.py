@@ -12,9 +12,11 @@ from bookstore.shop.sales import accounts, bills, orders, refunds
 from bookstore.shop.sales.owner_orders import WAIT_S
 from utils.domain.bill import RETURNED, BillRefund
 from utils.domain.entries import EntryKind, EntrySum
+from utils.domain.ledger import refund_tender
 from utils.domain.order import ORDER_ID, PaymentMethod, Tender
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
+from utils.domain.order_states import WITH_CUSTOMER, PaymentState
 
 SALES_MAX: Final = 10
 _BOOKS_MAX: Final = 10
@@ -58,12 +60,27 @@ def takings(shop: Shop, day: date, time_zone: str = "") -> list[Takings]:
 
 
 def tender_of(record: OrderRecord) -> Tender | None:
-    """Returns None unless the order is an approved sale at the counter."""
+    """Returns the button that made a counter sale, or else None. `ledger.paid_by` includes later corrections."""
     return record.order.terms.tender if record.bill and record.order and record.order.terms else None
 
 
+def why_no_return(record: OrderRecord) -> str:
+    """Returns "" if the counter can take back copies of the order. Anything else is done on the order's page."""
+    if record.payment is PaymentState.DUE:
+        return "it is not paid"
+    if record.fulfilment not in WITH_CUSTOMER:
+        return "its books are not marked as shipped or collected"
+    if record.bill is None:
+        return "its payment was simulated"
+    return "its payment is disputed" if record.bill.is_disputed else ""
+
+
+def is_refunded_by_stripe(record: OrderRecord) -> bool:
+    return record.order is not None and record.order.instrument.method.is_hosted
+
+
 def find_sales(shop: Shop, code: str) -> list[FoundSale]:
-    """Returns any order with this number, and then the latest counter sales of this ISBN, SKU or title."""
+    """Returns the order with this number or document, and then the latest sales of this ISBN, SKU or title."""
     found: dict[str, FoundSale] = {}
     with contextlib.suppress(InvalidInputError, NotFoundError):
         if ORDER_ID.fullmatch(order_id := orders.resolve_order_id(shop, code)):
@@ -71,7 +88,7 @@ def find_sales(shop: Shop, code: str) -> list[FoundSale]:
             found[order_id] = FoundSale(record, list(range(1, len(record.items) + 1)))
     books = browsing.identify(shop, code, is_sale=False).items or browsing.find_books(shop, code).books[:_BOOKS_MAX]
     keys = {book.key for book in books}
-    records = [record for key in keys for record in levels.orders_of(shop, key) if tender_of(record)]
+    records = [it for key in keys for it in levels.orders_of(shop, key) if it.fulfilment in WITH_CUSTOMER]
     for record in sorted(records, key=lambda record: -record.position):
         left = keys & {item.title for item in record.items_left}
         if lines := [number for number, item in enumerate(record.items, 1) if item.title in left]:
@@ -80,16 +97,27 @@ def find_sales(shop: Shop, code: str) -> list[FoundSale]:
 
 
 def return_copies(
-    shop: Shop, order_id: str, line: int, copies: int, *, key: str, operator: str, wait_s: float = WAIT_S
+    shop: Shop,
+    order_id: str,
+    line: int,
+    copies: int,
+    *,
+    key: str,
+    operator: str,
+    wait_s: float = WAIT_S,
+    tender: Tender | None = None,
 ) -> tuple[OrderRecord, BillRefund]:
-    """Refunds and restocks copies of a counter sale, and records that the customer got the money back.
+    """Refunds and restocks copies that a customer brings back.
+
+    Stripe refunds its own payments, whatever `tender` says. Otherwise, `tender` defaults to `ledger.refund_tender`.
+    Cash or the terminal is recorded as paid back, and a bank transfer stays owed until the owner confirms it.
 
     Only the first return of a line with a `key` takes effect. After UnavailableError, repeat the call. Otherwise the
     refund may stay owed, which the order then shows as a problem.
     """
     before = orders.get_order(shop, order_id)
-    if not tender_of(before):
-        raise RefusedError(f"order {order_number(before.position)} is not a counter sale, so refund it on its own page")
+    if cause := why_no_return(before):
+        raise RefusedError(f"order {order_number(before.position)} cannot be returned at the counter: {cause}")
     if not 1 <= line <= len(before.items):
         raise InvalidInputError(f"the sale has no line {line}")
     requested = refunds.refund_part(
@@ -101,9 +129,12 @@ def return_copies(
         key=f"{key} {line}",
         wait_s=wait_s,
     )
-    record = bills.confirm_refunds(shop, order_id, [requested.refund_id], operator=operator)
+    record, tender = requested.record, tender or refund_tender(before)
+    is_handed_over = not is_refunded_by_stripe(before) and tender is not Tender.TRANSFER
+    if is_handed_over:
+        record = bills.confirm_refunds(shop, order_id, [requested.refund_id], operator=operator, tender=tender)
     (refund,) = (it for it in bills.require_bill(record).refunds if it.refund_id == requested.refund_id)
-    if refund.state not in RETURNED:
+    if is_handed_over and refund.state not in RETURNED:
         raise UnavailableError(
             "the return is recorded, but its refund is still being processed. Try again before you hand over the "
             "money: the book will not be returned twice"

@@ -197,7 +197,7 @@ def serve_at_the_counter(owner: Bookseller) -> None:
     owner.sees("change due £5.00", "Sold 2 copies for £25.00 in cash, as order")
     press("Shift+Tab", "Shift+Tab", "ArrowRight", "Tab", "Tab")
     scan(ISBN, "2 sold")
-    press("Tab", "Tab", "Enter")
+    press("Tab", "Tab", "Tab", "Enter")
     owner.sees("Pay back £12.50 in cash.")
     owner.look("return")
     press("Shift+Tab", "Shift+Tab", "ArrowRight", "Tab", "3", "Tab")

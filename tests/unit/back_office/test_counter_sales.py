@@ -11,6 +11,7 @@ import pytest
 from bookstore.back_office.till import current_till
 from bookstore.shop.books import catalogue
 from bookstore.shop.errors import InvalidInputError
+from bookstore.shop.sales import bills
 from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.back_office.test_counter_page import copies, scan, sell
 from tests.unit.back_office.test_owner_orders import LIVE, website_sells_first
@@ -19,6 +20,8 @@ from tests.unit.bookstore.local_executors import LocalExecutors
 from tests.unit.bookstore.test_books import HOBBIT, add
 from tests.unit.bookstore.test_settings_import import store
 from utils.catalogue.details import own_book_id
+from utils.domain import bill_events as events
+from utils.domain.bill import DisputeState, RefundState
 from utils.domain.order import ITEMS_MAX, PricedItem, Tender
 from utils.domain.order_number import order_number
 from utils.domain.settings import ShopSettings
@@ -168,7 +171,7 @@ def test_a_return_refunds_and_restocks_once(office: LocalOffice, kelp: str, faul
     with mock.patch.object(office.queue, *fault):
         failed = office.submit(scan(office, mode="return"), "Return 1 of Kelp")
     page = office.submit(failed, "Try again")
-    assert re.search("Pay back €12.50 by card terminal.*€12.50 refunded Kelp 3 sold, 1 returned", page.text)
+    assert re.search("Pay back €12.50 by card terminal.*€12.50 refunded .* Kelp 3 sold, 1 returned", page.text)
     assert "only 2 × Kelp left" in office.submit(page, "Return 1 of Kelp", copies="3").text
     assert copies(office) == 3
     by = r"\d+ \w+ \d+, \d\d:\d\d Owner \(back office\)"
@@ -184,7 +187,7 @@ def test_a_sale_is_found_by_its_number_or_its_book(office: LocalOffice, executor
     add(office.shop, isbn=HOBBIT, condition="Good")
     office.submit(scan(office, mode="return"), "Return 1 of Kelp")
     assert "No sale found" in scan(office, mode="return").text
-    assert "Refund it on its own page" in scan(office, online, mode="return").text
+    assert "are not marked as shipped or collected. Open its own page." in scan(office, online, mode="return").text
     assert office.post(f"{COUNTER}/returns/{office.queue.record(online).order_id}", line=1, copies=1).status == 409
 
 
@@ -209,3 +212,48 @@ def test_two_lines_of_one_page_are_each_returned_once(office: LocalOffice, execu
     page = scan(office, order_number(executors.records[0].position), mode="return")
     *_, page = [office.submit(page, f"Return 1 of {title}") for title in ("Emma", "Kelp") * 2]
     assert re.search("already been sent.*Emma 2 sold, 1 returned.*Kelp 2 sold, 1 returned", page.text)
+
+
+def test_a_return_follows_a_corrected_payment_unless_the_owner_chooses_otherwise(
+    office: LocalOffice, executors: LocalExecutors
+) -> None:
+    sell(office, copies="3")
+    order_id = executors.records[0].order_id
+    bills.reverse_entry(office.shop, order_id, 1, operator="Ada")
+    assert "because it is not paid. Open its own page." in scan(office, mode="return").text
+    bills.add_payment(office.shop, order_id, "37.50", key="again", operator="Ada", tender=Tender.TERMINAL)
+    page = office.submit(scan(office, mode="return"), "Return 1 of Kelp")
+    assert re.search("Pay back €12.50 by card terminal.*Counter sale · Card terminal", page.text)
+    page = office.submit(page, "Return 1 of Kelp", tender="cash")
+    assert ("Pay back €12.50 in cash." in page.text, page.value("tender")) == (True, "cash")
+    assert "Transfer €12.50 to the customer" in office.submit(page, "Return 1 of Kelp", tender="transfer").text
+    assert "You owe the customer €12.50" in office.get(f"/office/orders/{order_id}").text
+    assert re.search(r"Cash \S+ \S+ -€12.50 Card terminal €37.50 €12.50 €25.00", office.get(f"{COUNTER}/takings").text)
+
+
+def shipped(office: LocalOffice) -> str:
+    number = office.queue.paid_order(items=(PricedItem("Kelp", 1, 2_500),))
+    office.queue.output("ship", number)
+    return number
+
+
+@pytest.mark.parametrize(
+    ("state", "words"),
+    [(RefundState.SUCCEEDED, "Stripe refunds £25.00 to"), (RefundState.OWED, "Stripe has not refunded £25.00")],
+)
+def test_a_payment_by_stripe_is_never_paid_back_at_the_counter(
+    office: LocalOffice, state: RefundState, words: str
+) -> None:
+    number, office.queue.stripe_refunds = shipped(office), state
+    page = scan(office, mode="return")
+    assert re.search(f"Order {number} .* Ada · Stripe · £27.90 Stripe refunds", page.text)
+    page = office.submit(page, "Return 1 of Kelp", tender="cash")
+    assert re.search(f"{words}.*The other £2.90 can be refunded on the order’s page.", page.text)
+    assert [(it.state, it.restocked) for it in office.queue.bill(number).refunds] == [(state, True)]
+
+
+def test_a_disputed_payment_is_not_refunded_at_the_counter(office: LocalOffice) -> None:
+    number, page = shipped(office), scan(office, mode="return")
+    office.queue.happens(number, events.Disputed("du_1", DisputeState.OPEN, 2_790))
+    assert "its payment is disputed" in office.submit(page, "Return 1 of Kelp").text
+    assert office.queue.bill(number).refunds == ()
