@@ -7,9 +7,11 @@ from playwright.sync_api import Browser, Page, expect
 
 from tests.support.chromium import TIMEOUT_MS, needs_chromium
 from tests.unit.back_office.local_office import LocalOffice
+from tests.unit.back_office.test_counter_page import scan, sell
 from tests.unit.bookstore.local_executors import LocalExecutors
 from tests.unit.bookstore.test_books import HOBBIT, add
 from utils.db_client.keys import stock_key
+from utils.domain.order_number import order_number
 
 pytestmark = needs_chromium
 UNKNOWN = "9780156027601"
@@ -84,3 +86,12 @@ def test_no_scan_is_lost_during_a_payment_and_none_hides_its_outcome(page: Page,
     expect(page.get_by_role("alert")).to_have_count(0)
     expect(page.get_by_label("Cash received")).to_have_value("")
     assert office.database.value(stock_key("Kelp")) == 2
+
+
+def test_two_quick_returns_both_show_their_amounts(page: Page, office: LocalOffice, executors: LocalExecutors) -> None:
+    add(office.shop, "Emma", sku="E-1", price="4")
+    scan(office, "E-1")
+    sell(office)
+    page.goto(f"/office/counter/?mode=return&code={order_number(executors.records[0].position)}")
+    page.locator("[name=line]").evaluate_all("buttons => buttons.forEach((button) => button.click())")
+    sees(page, "Pay back €4.00 in cash", "Pay back €12.50 in cash")

@@ -240,8 +240,11 @@ def test_a_count_that_is_discarded_or_old_is_not_added_to(office: LocalOffice, p
         assert "Counted 1 copy of “Kelp” so far." in scan(office, mode="count").text
 
 
-def test_a_full_tally_must_be_saved_first(office: LocalOffice, path: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(stocktake, "BOOKS_MAX", 1)
+@pytest.mark.parametrize("limit", [("BOOKS_MAX", 1), ("_LENGTH_MAX", 200)])
+def test_a_full_tally_must_be_saved_first(
+    office: LocalOffice, path: str, monkeypatch: pytest.MonkeyPatch, limit: tuple[str, int]
+) -> None:
+    monkeypatch.setattr(stocktake, *limit)
     catalogue.add_book(office.shop, "Emma", price="5", copies="1", sku="E-1")
     scan(office, mode="count")
     assert "save their counts, and then scan on" in scan(office, "E-1", mode="count").text
