@@ -33,6 +33,9 @@ _SHOP: Final = _any_of(
     r"\b(sender|outgoing|outbound|authenticat\w+|log ?[io]n|not verified|your (account|domain|ip))\b",
     r"\b(sending|daily|hourly|message) (\w+ )?(limit|quota|rate|paused|suspended)|per (hour|day)|not allowed to send",
 )
+_NO_PASSWORDS: Final = _any_of(
+    r"^5\.7\.30 ", r"(basic authentication|SmtpClientAuthentication) is (not supported|disabled)"
+)
 _BUSY_RECIPIENT: Final = _any_of(r"^[45]\.2\.2 ", r"gr[ae]y-?list|mailbox (is )?full|over quota|receiving mail")
 # The class 5.7 is about security and policy, so a "mailbox" or "user" in such a reply may be the shop's.
 _DOUBT: Final = _any_of(
@@ -47,6 +50,11 @@ _RECIPIENT: Final = _any_of(
     r"(user|recipient|mailbox|domain) (is |was )?(unknown|not found|does not exist)",
     r"\bno mailbox|account that you tried to reach|mailbox (is |has been )?disabled|invalid DNS MX",
 )
+
+
+def refuses_passwords(text: str) -> bool:
+    """Whether the server has switched off logins with a password, so that no password would work."""
+    return bool(_NO_PASSWORDS.search(text))
 
 
 def blame(code: int, text: str) -> Blame:

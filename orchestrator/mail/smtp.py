@@ -11,7 +11,7 @@ from typing import Final
 import aiosmtplib
 
 from orchestrator.mail.message import Message
-from orchestrator.mail.replies import STATUS, Blame, blame
+from orchestrator.mail.replies import STATUS, Blame, blame, refuses_passwords
 from orchestrator.mail.smtp_url import Security, SmtpServer
 
 # A whole attempt must end before the queue hands the message out again, which it does after 60 s.
@@ -26,6 +26,10 @@ _UNKNOWN_MECHANISM: Final = 504
 _SET_URL: Final = "run `bookstore secrets set SMTP_URL`."
 _IF_IT_LASTS: Final = f"The shop keeps trying. If the server's name or port is wrong, {_SET_URL}"
 _ASK_PROVIDER: Final = f"Ask your mail provider whether the account may send. To use another account, {_SET_URL}"
+_OTHER_ACCOUNT: Final = (
+    "The shop cannot log in with OAuth, and a new password will not help. Ask your mail administrator to allow SMTP "
+    f"with a password, or send through a relay or a mail service that accepts one. To use that, {_SET_URL}"
+)
 
 
 class SendError(Exception):
@@ -138,7 +142,7 @@ class SmtpClient:
                     self.pause_logins(LOGIN_PAUSE_S)
                     raise
                 return
-        raise ServerUnusableError("the mail server offers no login with a password", _ASK_PROVIDER)
+        raise ServerUnusableError("the mail server offers no login with a password", _OTHER_ACCOUNT)
 
 
 async def _start_message(smtp: aiosmtplib.SMTP, sender: str, *, needs_utf8: bool) -> None:
@@ -149,6 +153,8 @@ async def _start_message(smtp: aiosmtplib.SMTP, sender: str, *, needs_utf8: bool
 
 
 def _refusal(error: aiosmtplib.SMTPResponseException) -> Exception:
+    if refuses_passwords(error.message):
+        return ServerUnusableError(*_explained(error))
     blames, reply = blame(error.code, error.message), _reply(error)
     # After the content, a bad address may also be the one in From or Reply-To.
     if blames is Blame.RECIPIENT and isinstance(error, aiosmtplib.SMTPRecipientRefused):
@@ -164,8 +170,9 @@ def _reply(error: aiosmtplib.SMTPResponseException) -> str:
     return f"{error.code} {status[0]}" if status else str(error.code)
 
 
-def _explained(error: BaseException) -> tuple[str, str]:
-    """Returns the cause and the remedy."""
+def _explained_reply(error: aiosmtplib.SMTPResponseException) -> tuple[str, str]:
+    if refuses_passwords(error.message):
+        return f"your mail provider has switched off logins with a password ({_reply(error)})", _OTHER_ACCOUNT
     match error:
         case aiosmtplib.SMTPAuthenticationError() if error.code < 500:
             cause = f"the mail server cannot check the login now ({_reply(error)})"
@@ -176,8 +183,14 @@ def _explained(error: BaseException) -> tuple[str, str]:
         case aiosmtplib.SMTPSenderRefused():
             cause = f"the mail server refused the shop's address as the sender, or wants a login ({_reply(error)})"
             return cause, f"Check that your account may send from the address in the settings. To change it, {_SET_URL}"
+    return f"the mail server refused the connection ({_reply(error)})", _IF_IT_LASTS
+
+
+def _explained(error: BaseException) -> tuple[str, str]:
+    """Returns the cause and the remedy."""
+    match error:
         case aiosmtplib.SMTPResponseException():
-            return f"the mail server refused the connection ({_reply(error)})", _IF_IT_LASTS
+            return _explained_reply(error)
         case ssl.SSLCertVerificationError():
             cause = f"the mail server's certificate is not trusted ({error.verify_message.rstrip('.')})"
             return cause, f"Ask your mail provider for the server's name. If yours differs, {_SET_URL}"

@@ -91,6 +91,7 @@ class MailServer:
         # Includes the messages that arrived twice.
         self.messages: list[ReceivedMail] = []
         # Replies by address, such as {"gone@example.org": "550 5.1.1 No such user"}, for senders and recipients.
+        # The key "login" refuses every login.
         self.refusals: dict[str, str] = {}
         # How often each fault has happened.
         self.faults: Counter[MailFault] = Counter()
@@ -187,6 +188,8 @@ class MailServer:
 
     def _authenticate(self, _smtp: SMTP, _session: Session, _envelope: Envelope, _how: str, given: LoginPassword):
         self.login_attempts += 1
+        if "login" in self.refusals:
+            return AuthResult(success=False, handled=False, message=self.refusals["login"])
         is_right = (given.login.decode(), given.password.decode()) == self._login
         self.failed_logins += not is_right
         return AuthResult(success=is_right, handled=False)

@@ -97,6 +97,22 @@ async def test_a_failed_login_keeps_the_message(login: tuple[str, ...], cause: s
         await send(SmtpServer(HOST, server.port, Security.NONE, *login))
 
 
+@pytest.mark.parametrize("refused", ["login", SHOP, ANN])
+@pytest.mark.parametrize(
+    "reply",
+    [
+        "550 5.7.30 Basic authentication is not supported for Client Submission.",
+        "535 5.7.139 Authentication unsuccessful, SmtpClientAuthentication is disabled for the Tenant.",
+    ],
+)
+async def test_a_provider_that_has_switched_off_passwords_is_not_a_wrong_password(refused: str, reply: str) -> None:
+    with MailServer("plain", LOGIN) as server:
+        server.refusals[refused] = reply
+        with pytest.raises(ServerUnusableError, match="has switched off logins with a password") as raised:
+            await send(server)
+    assert "a new password will not help" in raised.value.problem
+
+
 async def test_concurrent_messages_try_a_wrong_password_once_although_the_server_offers_two_mechanisms() -> None:
     with MailServer("plain", LOGIN) as server:
         client = SmtpClient(SmtpServer(HOST, server.port, Security.NONE, SHOP, "wrong"))
