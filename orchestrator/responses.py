@@ -17,8 +17,8 @@ from utils.domain.order import Book, PaymentMethod, QueuedOrder, Reason
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState, Refund
 from utils.domain.settings import DEMONSTRATION, ShopSettings
-from utils.i18n.countries import country_of_address
 from utils.observe import tracing
+from utils.settings.country import home_country
 
 # The `status` field of a response for each order state.
 STATUSES: Final = {
@@ -164,6 +164,11 @@ def shop_response(
                 "priceCents": option.price_cents,
                 "eachFurtherBookCents": option.each_further_book_cents,
                 "freeFromCents": option.free_from_cents,
+                **(
+                    {}
+                    if option.flat_from_cents is None
+                    else {"flatFromCents": option.flat_from_cents, "flatPriceCents": option.flat_price_cents}
+                ),
                 "collect": option.collect,
                 "time": option.time,
             }
@@ -179,12 +184,6 @@ def shop_response(
     if country := home_country(settings):
         body["homeCountry"] = country
     return body
-
-
-def home_country(settings: ShopSettings) -> str | None:
-    """If the settings do not name the shop's country, returns the first country that a delivery option lists."""
-    named = settings.tax.home_country or country_of_address(settings.address)
-    return named or next((country for option in settings.delivery for country in option.countries), None)
 
 
 def refund_response(refund: Refund) -> dict[str, str]:

@@ -13,6 +13,7 @@ import contextlib
 import sys
 import time
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -22,6 +23,8 @@ from bookstore.cli.book_output import console
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, parse_addresses, write_export
 from bookstore.launcher.system import ORCHESTRATOR, PAYMENT
 from bookstore.shop import settings
+from bookstore.shop.books.publishers import books_by_publisher
+from bookstore.shop.checks import duties
 from bookstore.shop.checks.settings_checklist import stripe_problem
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
@@ -89,7 +92,8 @@ def _import(data_directory: Path, arguments: argparse.Namespace) -> None:
             settings.check_settings(preview, keep_prices=arguments.keep_prices)
         except RefusedError as error:
             sys.exit(f"{error}.\nNothing was changed. To go ahead, add --keep-prices. Immediately after, {_REPRICE}.")
-        for warning in _warnings(preview):
+        unmet = duties.warnings(preview.before, preview.after, partial(books_by_publisher, shop))
+        for warning in (*_warnings(preview), *unmet):
             console.print(warning, style="yellow")
         if preview.needs_stripe_check:
             unchecked = "Stripe is not checked with --nodes. The shop needs STRIPE_SECRET_KEY."
@@ -119,7 +123,7 @@ def _read(path: Path) -> ShopSettings:
 
 
 def _describe(change: Difference) -> str:
-    if change.key.startswith("texts."):
+    if change.key.startswith(("texts.", "notice.text")):
         return f"a new text of {len(change.after):,} characters" if change.after else "removed"
     before, after = (text.replace("\n", ", ") or "none" for text in (change.before, change.after))
     return f"{before} → {after}"
@@ -151,6 +155,8 @@ def _warnings(preview: SettingsPreview) -> Iterator[str]:
         yield "The shop stops being live: payments are simulated again, so anybody can order without paying."
     if before.logo and not after.logo:
         yield "The file has no logo, so the shop's logo is removed. To keep it, start from `settings export`."
+    if removed := len({each.name for each in before.publishers} - {each.name for each in after.publishers}):
+        yield f"The file lacks {removed:,} of your publishers. To keep their addresses, start from `settings export`."
     if notice := settings.language_notice(after.locale):
         yield notice
     if after.pause.active:

@@ -4,14 +4,12 @@ from urllib.parse import urlencode
 
 from flask import Blueprint, Response, request
 
-from orchestrator.storefront import delivery_terms
 from orchestrator.storefront.site import Site
 
 
 class BasketPage:
     def __init__(self, site: Site) -> None:
         self._site = site
-        site.templates.globals |= delivery_terms.GLOBALS
 
     def blueprint(self) -> Blueprint:
         routes = self._site.blueprint("basket")

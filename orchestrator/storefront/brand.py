@@ -1,4 +1,4 @@
-"""The shop's logo, its icon for browser tabs, and the stylesheet with its colours."""
+"""The shop's logo, its icon for browser tabs, the stylesheet with its colours, and the image of its notice."""
 
 import io
 from typing import Final
@@ -23,6 +23,7 @@ class Brand:
         routes.get("/brand/logo.png")(self.get_logo)
         routes.get("/brand/icon.png")(self.get_icon)
         routes.get("/brand/theme.css")(self.get_theme)
+        routes.get("/brand/notice.png")(self.get_notice)
         return routes
 
     def get_logo(self) -> Response:
@@ -41,8 +42,12 @@ class Brand:
         accent = self._site.shop.accent
         return self._versioned(theme.stylesheet(accent).encode() if accent else b"", "text/css")
 
-    def _versioned(self, content: bytes, media_type: str) -> Response:
+    def get_notice(self) -> Response:
+        notice = self._site.shop.notice
+        return self._versioned(notice.image or abort(404), "image/png", notice.image_version)
+
+    def _versioned(self, content: bytes, media_type: str, version: str = "") -> Response:
         # Another orchestrator may have rendered the page from newer settings. Never cache old content under its URL.
-        is_current = request.args.get("v") == self._site.shop.brand_version
+        is_current = request.args.get("v") == (version or self._site.shop.brand_version)
         headers = {"Cache-Control": _FOR_A_WEEK if is_current else "no-cache"}
         return Response(content, headers=headers, mimetype=media_type)

@@ -1,6 +1,5 @@
-"""A page for each of the shop's texts, such as its terms."""
+"""A page for each of the shop's texts, such as its terms, and one for its delivery costs."""
 
-import re
 from typing import Final
 
 from flask import Blueprint, Response
@@ -28,7 +27,9 @@ class Info:
         return routes
 
     def get_text(self, path: str) -> Response:
+        if path.removesuffix("/") == "delivery":
+            return self._site.page("info.html", name="delivery", text="")
         name = _NAMES_BY_PATH.get(path.removesuffix("/"))
         if not (text := name and getattr(self._site.shop.texts, name)):
             raise TextNotFound(_("The shop has no page at this address."))
-        return self._site.page("info.html", name=name, paragraphs=re.split(r"\n\s*\n", text))
+        return self._site.page("info.html", name=name, text=text)

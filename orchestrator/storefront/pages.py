@@ -8,7 +8,7 @@ from orchestrator.catalogue.catalogue_cache import CatalogueCache
 from orchestrator.catalogue.discovery import Discovery
 from orchestrator.catalogue.similar_books import SimilarBooks
 from orchestrator.model.problems import BookNotFound
-from orchestrator.storefront import book_markup, delivery_terms, list_markup
+from orchestrator.storefront import book_markup, list_markup
 from orchestrator.storefront.book_lists import BookLists
 from orchestrator.storefront.list_address import ListAddress
 from orchestrator.storefront.site import Site
@@ -24,7 +24,6 @@ class Pages:
         self._catalogue = catalogue
         self._lists = BookLists(catalogue, SimilarBooks(discovery))
         site.templates.filters |= {**book_markup.FILTERS, **list_markup.FILTERS}
-        site.templates.globals |= delivery_terms.GLOBALS
 
     def blueprint(self) -> Blueprint:
         routes = self._site.blueprint("pages")

@@ -1,5 +1,6 @@
 """What all pages of the storefront share: the templates, the shop's language, and the page for errors."""
 
+import re
 from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
@@ -9,6 +10,8 @@ from flask import Blueprint, Response, g, request
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from orchestrator.model.problems import ComponentUnavailable, Problem, RequestInvalid
+from orchestrator.storefront import delivery_terms
+from utils import links
 from utils.api.web_page import HOST, security_headers
 from utils.domain.settings import ShopSettings
 from utils.i18n import translation
@@ -38,7 +41,9 @@ class Site:
         )
         translation.install(self.templates)
         self.templates.filters["money"] = lambda cents, shop: display_amount(cents, shop.currency, shop.locale)
+        self.templates.filters |= {"paragraphs": _paragraphs, "with_links": links.as_html, "plain": links.as_text}
         self.templates.globals |= {
+            **delivery_terms.GLOBALS,
             "language": translation.current_language,
             "script_messages": translation.script_messages,
             "site": self,
@@ -93,6 +98,10 @@ class Site:
     def _begin(self) -> None:
         g.language = ExitStack()
         g.language.enter_context(translation.use_locale(self.shop.locale))
+
+
+def _paragraphs(text: str) -> list[str]:
+    return re.split(r"\n\s*\n", text)
 
 
 def _end(_error: BaseException | None) -> None:

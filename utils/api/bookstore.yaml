@@ -1022,6 +1022,12 @@ components:
               priceCents: {$ref: "#/components/schemas/Cents"}
               eachFurtherBookCents: {$ref: "#/components/schemas/Cents"}
               freeFromCents: {description: Delivery is free if the books cost this much., type: [integer, "null"]}
+              flatFromCents:
+                description: |
+                  If the books cost this much, delivery costs `flatPriceCents`, unless it is free. Both are absent if the
+                  option has no flat price.
+                $ref: "#/components/schemas/Cents"
+              flatPriceCents: {$ref: "#/components/schemas/Cents"}
               collect: {description: Whether the customer collects the books in the shop., type: boolean}
         paymentMethods:
           type: array

@@ -43,10 +43,9 @@ def charges_for(
     settings: ShopSettings,
     adjustments: tuple[AmountLine, ...] = (),
 ) -> Amounts:
-    """Whether delivery is free depends on the price of the books before any adjustments."""
-    books_cents, further_books = items_cents(items), max(0, sum(item.quantity for item in items) - 1)
-    is_free = option.free_from_cents is not None and books_cents >= option.free_from_cents
-    shipping_cents = 0 if is_free else option.price_cents + further_books * option.each_further_book_cents
+    """The thresholds of delivery apply to the price of the books before any adjustments."""
+    books_cents = items_cents(items)
+    shipping_cents = option.cents_for(books_cents, sum(item.quantity for item in items))
     tax = settings.tax
     percent = tax.percent if option.collect else tax.percent_for(country)
     has_tax = tax.percent != "0" or tax.by_country

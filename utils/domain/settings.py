@@ -3,16 +3,18 @@
 The defaults describe the demonstration shop. Amounts include tax.
 """
 
+import functools
 import zlib
 from typing import Final, Literal
 
 import msgspec
 
+from utils.domain import spelling
 from utils.domain.money import CURRENCY_CODE, SHIPPING_CENTS
 from utils.domain.order import PaymentMethod, UnpaidLimits
 
 # The newest version of the stored settings. A new field needs the next one, and a case in `format_version`.
-SETTINGS_VERSION: Final = 3
+SETTINGS_VERSION: Final = 4
 # Among countries, this stands for all that are not listed.
 EVERYWHERE: Final = "*"
 TEXT_LENGTH_MAX: Final = 100_000
@@ -23,13 +25,49 @@ STRIPE_MINUTES_MAX: Final = 23 * 60
 
 
 class Texts(msgspec.Struct, frozen=True):
-    """Plain text, in which an empty line starts a new paragraph."""
+    """Plain text with links (`utils.links`), in which an empty line starts a new paragraph."""
 
     terms: str = ""
     returns: str = ""
     privacy: str = ""
     about: str = ""
     legal_notice: str = ""
+
+
+class Notice(msgspec.Struct, frozen=True):
+    """What customers see before they order. The text is like those of `Texts`, and says what the image shows."""
+
+    title: str = ""
+    text: str = ""
+    # A PNG file, or empty.
+    image: bytes = b""
+
+    @property
+    def image_size(self) -> tuple[int, int]:
+        return png_size(self.image)
+
+    @property
+    def image_version(self) -> str:
+        return f"{zlib.crc32(self.image):08x}"
+
+
+class Publisher(msgspec.Struct, frozen=True):
+    name: str
+    # The postal address, in lines.
+    address: str
+    # An email address or a web address.
+    contact: str
+
+
+@functools.lru_cache(maxsize=16_384)
+def publisher_key(name: str) -> str:
+    """Returns the same key for names that differ only in case, accents and punctuation."""
+    return spelling.key(name) or name
+
+
+def png_size(png: bytes) -> tuple[int, int]:
+    """Returns the width and height in the file's header, or zeros for an empty file."""
+    return int.from_bytes(png[16:20]), int.from_bytes(png[20:24])
 
 
 class Tax(msgspec.Struct, frozen=True):
@@ -75,6 +113,22 @@ class DeliveryOption(msgspec.Struct, frozen=True):
     collect: bool = False
     # The delivery time in the owner's words, such as "2–4 working days".
     time: str = ""
+    # If the books cost at least this much, `flat_price_cents` replaces both prices above. Free delivery comes first.
+    flat_from_cents: int | None = None
+    flat_price_cents: int = 0
+
+    def cents_for(self, books_cents: int, copies: int) -> int:
+        if self.free_from_cents is not None and books_cents >= self.free_from_cents:
+            return 0
+        if self.flat_from_cents is not None and books_cents >= self.flat_from_cents:
+            return self.flat_price_cents
+        return self.price_cents + max(0, copies - 1) * self.each_further_book_cents
+
+    @property
+    def is_always_free(self) -> bool:
+        return self.free_from_cents == 0 or not (
+            self.price_cents or self.each_further_book_cents or self.flat_price_cents
+        )
 
 
 class Stripe(msgspec.Struct, frozen=True):
@@ -126,10 +180,19 @@ class ShopSettings(msgspec.Struct, frozen=True):
     opening_hours: str = ""
     # The ids of the books at the top of the home page. `preview_settings` replaces other names of books with ids.
     featured: tuple[str, ...] = ()
+    notice: Notice = Notice()
+    publishers: tuple[Publisher, ...] = ()
+
+    def publisher_named(self, name: str) -> Publisher | None:
+        key = publisher_key(name)
+        return next((each for each in self.publishers if publisher_key(each.name) == key), None)
 
     @property
     def format_version(self) -> int:
         """The oldest stored format that holds these settings, so that older nodes can read them during an upgrade."""
+        has_flat_price = any(option.flat_from_cents is not None for option in self.delivery)
+        if has_flat_price or self.notice != Notice() or self.publishers:
+            return 4
         storefront = (self.logo, self.accent, self.welcome, self.opening_hours, self.featured)
         if any((*storefront, self.texts.about, self.texts.legal_notice, *(option.time for option in self.delivery))):
             return 3
@@ -154,8 +217,7 @@ class ShopSettings(msgspec.Struct, frozen=True):
 
     @property
     def logo_size(self) -> tuple[int, int]:
-        """The width and height in the PNG file's header, or zeros without a logo."""
-        return int.from_bytes(self.logo[16:20]), int.from_bytes(self.logo[20:24])
+        return png_size(self.logo)
 
     @property
     def brand_version(self) -> str:
@@ -171,7 +233,7 @@ class Setting(msgspec.Struct, frozen=True):
     # The kind selects the parser and the form control. Only a delivery option can have an amount.
     kind: Literal[
         "line", "lines", "email", "phone", "url", "currency", "locale", "time_zone", "country", "countries", "amount",
-        "percent", "whole_number", "boolean", "iban", "bic", "colour", "image", "books", "table",
+        "percent", "whole_number", "boolean", "iban", "bic", "colour", "image", "graphic", "contact", "books", "table",
     ] = "line"  # fmt: skip
     hint: str = ""
     # The range of a whole number. The maximum also limits the characters of a line or of lines, or counts books.
@@ -257,11 +319,30 @@ SETTINGS: Final = {
         rows=6,
     ),
     "texts.about": Setting("About us", "lines", maximum=TEXT_LENGTH_MAX, rows=6),
+    "notice.title": Setting("Title of the notice", hint="For example: Your legal guarantee"),
+    "notice.text": Setting(
+        "Text of the notice",
+        "lines",
+        "With an image, write here all that it says, for customers who cannot read it.",
+        maximum=5000,
+        rows=5,
+    ),
+    "notice.image": Setting(
+        "Image of the notice",
+        "graphic",
+        "Optional. A PNG, JPEG or WebP image, at least 600 pixels on its longer side. It is never cropped.",
+    ),
+    "publishers": Setting("Publishers", "table"),
+    "publishers.name": Setting("Name", is_required=True, maximum=500),
+    "publishers.address": Setting("Postal address", "lines", maximum=500, is_required=True, is_narrow=True),
+    "publishers.contact": Setting("Email or web address", "contact", is_required=True, is_narrow=True),
     "tax.percent": Setting(
         "Standard rate (%)", "percent", "It applies to sales in your shop, and to parcels that have no other rate."
     ),
-    "tax.number": Setting("Tax number", hint="Optional. Invoices show it, such as: VAT GB123456789"),
-    "tax.home_country": Setting("Home country", "country", "It is not part of the rest of the world."),
+    "tax.number": Setting("Tax number", hint="Invoices show it, such as: VAT GB123456789"),
+    "tax.home_country": Setting(
+        "Home country", "country", "The setup guide checks its rules. It is not part of the rest of the world."
+    ),
     "delivery": Setting("Delivery", "table"),
     "delivery.name": Setting("Name", is_required=True),
     "delivery.countries": Setting(
@@ -271,6 +352,8 @@ SETTINGS: Final = {
     "delivery.each_further_book": Setting("Each further book", "amount", "Optional.", is_narrow=True),
     "delivery.free_from": Setting("Free from", "amount", "Optional. The books’ total.", is_narrow=True),
     "delivery.time": Setting("Delivery time", hint="Optional. For example: 2–4 working days", maximum=60),
+    "delivery.flat_from": Setting("Flat price from", "amount", "Optional. The books’ total.", is_narrow=True),
+    "delivery.flat_price": Setting("Flat price", "amount", "For orders from that total.", is_narrow=True),
     "delivery.collect": Setting("Collection in the shop", "boolean"),
     "payment.stripe": Setting(
         "Card, through Stripe",

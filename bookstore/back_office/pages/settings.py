@@ -10,9 +10,11 @@
 
 import hashlib
 from collections.abc import Sequence
+from functools import partial
+from typing import Final
 
 import msgspec
-from flask import Blueprint, g, render_template, request, url_for
+from flask import Blueprint, Response, abort, g, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from bookstore.back_office import forms
@@ -20,16 +22,22 @@ from bookstore.back_office.context import display_settings, shop
 from bookstore.back_office.pages import settings_words as words
 from bookstore.shop import settings, storage
 from bookstore.shop.books.cover_images import FILE_BYTES_MAX
+from bookstore.shop.books.publishers import books_by_publisher
+from bookstore.shop.checks import duties
 from bookstore.shop.checks.settings_checklist import checklist
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError
 from bookstore.shop.settings import SettingsPreview
-from bookstore.shop.settings_file import featured, form
-from bookstore.shop.settings_file.logo import encode_logo, to_data_url
+from bookstore.shop.settings_file import featured, form, logo
 from bookstore.shop.settings_file.reading import InvalidSettingsError
-from utils.domain.settings import ShopSettings
+from utils.domain.settings import Publisher, ShopSettings, publisher_key
+from utils.i18n.countries import country_name
+from utils.settings.country import home_country
 
 blueprint = Blueprint("settings", __name__, url_prefix="/settings")
 _SECTION = f"/<any({', '.join(form.SECTIONS)}):section>"
+# For each setting that holds an image: the name of its fields in the form, and how it is converted.
+_IMAGES: Final = {"logo": ("logo", logo.LOGO), "notice.image": ("notice", logo.GRAPHIC)}
+_PUBLISHERS_SHOWN: Final = 20
 
 
 class Review(msgspec.Struct, frozen=True):
@@ -46,16 +54,32 @@ class Review(msgspec.Struct, frozen=True):
 @blueprint.get("/")
 def index() -> str:
     current = _current()
-    if current.is_live:
+    found = {duty.rule.check: duty for duty in duties.duties(current, partial(books_by_publisher, shop()))}
+    steps = msgspec.structs.asdict(checklist(shop(), current)) | {check: it.is_met for check, it in found.items()}
+    if current.is_live and all(steps.values()) and "guide" not in request.args:
         return edit("details")
-    steps = msgspec.structs.asdict(checklist(shop(), current))
-    return render_template("settings/checklist.html", steps=steps, words=words, is_live=False)
+    return render_template(
+        "settings/checklist.html",
+        steps=steps,
+        duties=found,
+        country=country_name(home_country(current) or ""),
+        disclaimer=duties.DISCLAIMER,
+        words=words,
+        is_live=current.is_live,
+    )
+
+
+@blueprint.get("/notice.png")
+def notice_image() -> Response:
+    return Response(display_settings().notice.image or abort(404), mimetype="image/png")
 
 
 @blueprint.get(_SECTION)
 def edit(section: str) -> str:
     current = _current()
     fields = form.fields_of(current, section) | {"seen": form.fingerprint(current, section)}
+    if section == "publishers":
+        return _edit_publishers(current, fields["seen"])
     if "featured" in fields:
         fields["featured"] = "\n".join(featured.names_of(shop(), current.featured))
     return _render(section, fields)
@@ -67,7 +91,7 @@ def edit(section: str) -> str:
 def save(section: str) -> ResponseReturnValue:
     fields = request.form.to_dict()
     try:
-        fields |= _new_logo()
+        fields |= _new_images()
         review = _review(section, fields)
         if (review.warnings or review.is_stale) and forms.text("confirmed") != review.digest:
             if review.is_stale:
@@ -87,14 +111,26 @@ def save(section: str) -> ResponseReturnValue:
     return _render(section, fields)
 
 
-def _new_logo() -> dict[str, str]:
-    """Returns the field "logo" if the form uploads or removes the logo. An upload takes precedence."""
-    if file := request.files.get("logo_file"):
-        try:
-            return {"logo": to_data_url(encode_logo(file.stream))}
-        except InvalidInputError as error:
-            raise InvalidInputError(str(error), argument="logo_file") from None
-    return {"logo": forms.text("logo")} if "remove_logo" in request.form else {}
+def _edit_publishers(current: ShopSettings, seen: str) -> str:
+    books, wanted = books_by_publisher(shop()), request.args.get("q", "").strip()
+    listed = (*(Publisher(name, "", "") for name in books.without_address(current)), *current.publishers)
+    found = [each for each in listed if publisher_key(wanted) in publisher_key(each.name)]
+    fields = form.publisher_fields(found[:_PUBLISHERS_SHOWN]) | {"seen": seen}
+    return _render("publishers", fields, books=books, hidden_count=len(found[_PUBLISHERS_SHOWN:]))
+
+
+def _new_images() -> dict[str, str]:
+    """Returns the field of each image that the form uploads or removes. An upload takes precedence."""
+    fields = {}
+    for key, (name, kind) in _IMAGES.items():
+        if file := request.files.get(f"{name}_file"):
+            try:
+                fields[key] = logo.to_data_url(kind.encode(file.stream))
+            except InvalidInputError as error:
+                raise InvalidInputError(str(error), argument=f"{name}_file") from None
+        elif f"remove_{name}" in request.form:
+            fields[key] = forms.text(key)
+    return fields
 
 
 def _current() -> ShopSettings:
@@ -114,7 +150,7 @@ def _review(section: str, fields: form.Fields) -> Review:
     return Review(preview, list(words.warnings(shop(), preview)), is_stale)
 
 
-def _render(section: str, fields: form.Fields, review: Review | None = None) -> str:
+def _render(section: str, fields: form.Fields, review: Review | None = None, **values: object) -> str:
     return render_template(
         f"settings/{section}.html",
         section=section,
@@ -124,4 +160,5 @@ def _render(section: str, fields: form.Fields, review: Review | None = None) -> 
         language_notice=settings.language_notice(display_settings().locale),
         words=words,
         form=form,
+        **values,
     )

@@ -2,13 +2,15 @@
 
 import re
 from collections.abc import Collection, Iterator
-from functools import cache
+from functools import cache, partial
 from itertools import groupby
 from typing import Final
 
 import msgspec
 import pycountry
 
+from bookstore.shop.books.publishers import books_by_publisher
+from bookstore.shop.checks import duties
 from bookstore.shop.checks.settings_checklist import checklist, stripe_problem
 from bookstore.shop.connection import Shop
 from bookstore.shop.settings import SettingsPreview
@@ -28,6 +30,7 @@ SECTIONS: Final = {
     "delivery": "Currency and delivery",
     "tax": "Tax",
     "policies": "Policies",
+    "publishers": "Publishers",
     "payments": "Payments",
     "pause": "Holiday",
 }
@@ -38,6 +41,15 @@ STEPS: Final = {
     "terms": "Write your terms",
     "email": "Check that email works",
     "backup": "Take a backup",
+}
+# The step for each check of a duty, and the section in which it is done.
+DUTIES: Final[dict[duties.Check, tuple[str, str]]] = {
+    "country": ("Choose your home country", "tax"),
+    "tax_number": ("Enter your tax number", "tax"),
+    "time_zone": ("Choose your time zone", "details"),
+    "notice": ("Upload the notice for your checkout", "policies"),
+    "publishers": ("Enter your publishers’ addresses", "publishers"),
+    "delivery_price": ("Charge the minimum for delivery", "delivery"),
 }
 # These fields exist only in the forms.
 _FORM_FIELDS: Final = {
@@ -55,6 +67,8 @@ def setting(field: str) -> Setting:
         return Setting(f"{country_name(field.removeprefix(form.RATE_PREFIX))} (%)", "percent")
     if option := re.fullmatch(r"delivery\[([0-9]+)\]", field):
         return Setting(f"Delivery option {option[1]}", "table")
+    if publisher := re.fullmatch(r"publishers\[(.+)\]", field):
+        return Setting(f"Addresses of {publisher[1]}", "table")
     return (SETTINGS | _FORM_FIELDS).get(re.sub(r"\[[0-9]+\]", "", field)) or Setting(field)
 
 
@@ -97,6 +111,7 @@ def warnings(shop: Shop, preview: SettingsPreview) -> Iterator[str]:
             yield f"Sample books are still on sale ({len(preview.sample_books):,}), and customers can order them."
         steps = msgspec.structs.asdict(checklist(shop, after))
         yield from (f"Still to do: {STEPS[step].lower()}." for step, is_done in steps.items() if not is_done)
+    yield from duties.warnings(before, after, partial(books_by_publisher, shop))
     if before.is_live and not after.is_live:
         yield "Your shop returns to test mode: payments are simulated, so anybody can order without paying."
     if preview.needs_stripe_check and (problem := stripe_problem(shop, after.currency)):

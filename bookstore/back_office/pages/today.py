@@ -11,14 +11,15 @@ from typing import Any, Final
 from flask import Blueprint, render_template
 
 from bookstore.back_office.context import config, display_settings, shop
-from bookstore.shop.books import browsing, levels
-from bookstore.shop.checks import health, public_certificate
+from bookstore.shop.books import browsing, levels, publishers
+from bookstore.shop.checks import duties, health, public_certificate
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from bookstore.shop.sales import accounts, order_facts, orders, reports, withdrawals
 from bookstore.shop.sales.orders import OrderFilter
 from utils.cluster.topology import split_addresses
 from utils.domain.order_record import OrderRecord
+from utils.domain.settings import ShopSettings
 
 blueprint = Blueprint("today", __name__)
 
@@ -50,7 +51,7 @@ class _Chart:
 
 @blueprint.get("/")
 def index() -> str:
-    connection, pool = shop(), concurrent.futures.ThreadPoolExecutor(len(_LISTS) + 7)
+    connection, pool = shop(), concurrent.futures.ThreadPoolExecutor(len(_LISTS) + 8)
     calls: dict[str, concurrent.futures.Future[Any]] = {
         name: pool.submit(orders.find_orders, connection, wanted, count=orders.PAGE_SIZE_MAX - 1)
         for name, wanted in _LISTS.items()
@@ -62,6 +63,8 @@ def index() -> str:
     calls["missing"] = pool.submit(_missing, connection)
     settings = display_settings()
     calls["problems"] = pool.submit(health.problems, connection, _nodes(), settings)
+    if settings.is_live:
+        calls["unmet_duties"] = pool.submit(_unmet_duties, connection, settings)
     today = reports.today(settings.time_zone)
     calls["sales"] = pool.submit(accounts.daily_totals, connection, today, _CHART_DAYS, settings)
     pool.shutdown(wait=False)
@@ -95,6 +98,10 @@ def _missing(connection: Shop) -> tuple[browsing.BookPage, list[str]]:
     """Returns the books with missing copies, and for each the orders that cannot be filled."""
     page = browsing.find_books(connection, selection="missing", count=_SHOWN)
     return page, [levels.claims(connection, book) for book in page.books]
+
+
+def _unmet_duties(connection: Shop, settings: ShopSettings) -> list[duties.Duty]:
+    return [duty for duty in duties.duties(settings, lambda: publishers.books_by_publisher(connection)) if duty.gap]
 
 
 def _nodes() -> health.Nodes:

@@ -5,7 +5,7 @@ A field has the name of its key in the file, such as "delivery[2].price". Its va
 
 import hashlib
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
 import msgspec
@@ -13,7 +13,7 @@ import msgspec
 from bookstore.shop.settings_file.problems import Problem, problem
 from bookstore.shop.settings_file.reading import InvalidSettingsError, read_document
 from bookstore.shop.settings_file.writing import as_document, leaves
-from utils.domain.settings import EVERYWHERE, SETTINGS, ShopSettings, settings_in
+from utils.domain.settings import EVERYWHERE, SETTINGS, Publisher, ShopSettings, publisher_key, settings_in
 from utils.i18n.countries import country_code, country_name
 
 Fields = Mapping[str, str]
@@ -23,7 +23,8 @@ _TABLES: Final = {
     "storefront": (),
     "delivery": ("delivery",),
     "tax": ("tax",),
-    "policies": ("texts",),
+    "policies": ("texts", "notice"),
+    "publishers": ("publishers",),
     "payments": ("payment", "limits"),
     "pause": ("pause",),
 }
@@ -43,6 +44,8 @@ METHODS: Final = tuple(key for key in SETTINGS if key.rpartition(".")[0] == "pay
 
 def fields_of(settings: ShopSettings, section: str) -> dict[str, str]:
     """Returns what a form shows for these settings."""
+    if section == "publishers":
+        return publisher_fields(settings.publishers)
     document = {key: value for key, value in as_document(settings).items() if key in SECTIONS[section]}
     options = document.pop("delivery", ())
     fields = dict(leaves(document)) | {f"payment.{method}": "on" for method in document.get("payment", ())}
@@ -54,6 +57,11 @@ def fields_of(settings: ShopSettings, section: str) -> dict[str, str]:
         shown = {key: option.get(key, "") for key in _OPTION_KEYS} | {"kind": kind, "countries": names}
         fields |= {f"delivery[{number}].{key}": value for key, value in shown.items()}
     return fields
+
+
+def publisher_fields(publishers: Iterable[Publisher]) -> dict[str, str]:
+    """A shop may have thousands of publishers, so their form may show any few. `read_form` keeps the others."""
+    return dict(leaves({f"publishers[{n}]": msgspec.structs.asdict(each) for n, each in enumerate(publishers, 1)}))
 
 
 def fingerprint(settings: ShopSettings, section: str) -> str:
@@ -72,6 +80,9 @@ def read_form(settings: ShopSettings, section: str, fields: Fields) -> ShopSetti
             document["tax"] = _typed(fields, "tax") | {"by_country": _rates(fields, problems)}
         case "policies":
             document["texts"] = _typed(fields, "texts")
+            document["notice"] |= _typed(fields, "notice")
+        case "publishers":
+            document["publishers"] = _publishers(fields, settings)
         case "pause":
             document["pause"] = _typed(fields, "pause")
         case "payments":
@@ -97,7 +108,11 @@ def section_of(field: str) -> str:
 
 def delivery_rows(fields: Fields) -> list[str]:
     """Returns the prefix of each delivery option's fields, such as "delivery[2]"."""
-    return [found[1] for key in fields if (found := re.fullmatch(r"(delivery\[[0-9]{1,4}\])\.name", key))]
+    return rows_of(fields, "delivery")
+
+
+def rows_of(fields: Fields, array: str) -> list[str]:
+    return [found[1] for key in fields if (found := re.fullmatch(rf"({array}\[[0-9]{{1,4}}\])\.name", key))]
 
 
 def _typed(fields: Fields, table: str) -> dict[str, object]:
@@ -105,9 +120,20 @@ def _typed(fields: Fields, table: str) -> dict[str, object]:
     typed: dict[str, object] = {}
     for key, setting in settings_in(table).items():
         name = f"{table}.{key}" if table else key
-        if setting.kind != "image" or name in fields:
+        if setting.kind not in ("image", "graphic") or name in fields:
             typed[key] = fields.get(name) == TICKED if setting.kind == "boolean" else fields.get(name, "")
     return typed
+
+
+def _publishers(fields: Fields, settings: ShopSettings) -> list[dict[str, str] | None]:
+    """The form's rows come first, and an empty one is None, so that each has the same number in messages."""
+    rows = [
+        {key: fields.get(f"{row}.{key}", "") for key in settings_in("publishers")}
+        for row in rows_of(fields, "publishers")
+    ]
+    shown = {publisher_key(row["name"]) for row in rows}
+    others = (msgspec.structs.asdict(each) for each in settings.publishers if publisher_key(each.name) not in shown)
+    return [*(row if (row["address"] + row["contact"]).strip() else None for row in rows), *others]
 
 
 def _options(fields: Fields) -> list[dict[str, Any] | None]:

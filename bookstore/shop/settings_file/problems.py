@@ -23,6 +23,7 @@ MESSAGES: Final = {
     "email": "{value} is not one plain email address, such as orders@example.com",
     "phone": "{value} is not a telephone number",
     "url": "{value} is not a web address such as https://shop.example.com, without ? or #",
+    "contact": "{value} is neither an email address nor a web address",
     "port": "the port must be from 1 to 65535",
     "currency": "{value} is not a current ISO 4217 code, such as EUR, GBP, JPY or USD",
     "not_spendable": "{value} is not a currency in which customers can pay",
@@ -56,6 +57,10 @@ MESSAGES: Final = {
     "collection_name": "delivery[{other}] is also called {name}, and a collection option needs a name of its own",
     "shared_countries": "delivery[{other}] is also called {name} and also serves {countries}",
     "shared_elsewhere": "delivery[{other}] is also called {name} and also serves *",
+    "flat_pair": "{field} is missing: a flat price and the total from which it applies belong together",
+    "flat_never": "{field} must be below the total from which delivery is free",
+    "notice_part": "{field} is missing: a notice needs a title, and a text for customers who cannot read an image",
+    "second_publisher": "{name} is listed twice",
     "no_collection": "needs a [[delivery]] option with collect = true",
     "too_large": "{cause}",
     # A library has refused the value in its own words.

@@ -2,7 +2,7 @@
 
 import re
 import tomllib
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from decimal import Decimal
 from functools import partial, reduce
 from pathlib import Path
@@ -19,14 +19,17 @@ from utils.domain.settings import (
     EVERYWHERE,
     NEEDED_LIVE,
     DeliveryOption,
+    Notice,
     OnCollection,
     Pause,
     Prepayment,
+    Publisher,
     Setting,
     ShopSettings,
     Stripe,
     Tax,
     Texts,
+    publisher_key,
     settings_in,
 )
 from utils.i18n.countries import country_of_address
@@ -47,7 +50,7 @@ class InvalidSettingsError(InvalidInputError):
 def read_file(file: IO[bytes], directory: Path | None = None) -> ShopSettings:
     """Raises InvalidInputError, whose message lists every wrong key with its cause.
 
-    The logo may be a path, which starts at `directory`. Pass no directory for a file that must not read other files.
+    An image may be a path, which starts at `directory`. Pass no directory for a file that must not read other files.
     """
     return read_document(_document(file), directory)
 
@@ -102,11 +105,14 @@ def _syntax_hint(text: str, error: str) -> str:
 
 
 def _settings(root: Table, directory: Path | None) -> ShopSettings:
-    fields = _fields(root, "", tables=("texts", "tax", "delivery", "payment", "limits", "pause"), directory=directory)
+    tables = ("texts", "notice", "tax", "delivery", "payment", "limits", "pause", "publishers")
+    fields = _fields(root, "", tables=tables, directory=directory)
     # Amounts cannot be checked if the currency is invalid.
     currency = fields.get("currency", None if root.has("currency") else CURRENCY_CODE)
     fields |= {
         "texts": Texts(**_fields(root.table("texts"), "texts")),
+        "notice": _notice(root.table("notice"), directory),
+        "publishers": _publishers(root.tables("publishers")),
         "tax": _tax(root.table("tax"), fields.get("address", "")),
         "pause": Pause(**_fields(root.table("pause"), "pause")),
     }
@@ -149,11 +155,29 @@ def _parser(setting: Setting, currency: str | None, directory: Path | None) -> P
             return partial(parse, minimum=setting.minimum, maximum=setting.maximum)
         case "books":
             return partial(parse, count_max=setting.maximum)
-        case "image":
+        case "image" | "graphic":
             return partial(parse, directory=directory)
         case "amount":
             return partial(parse, currency_code=currency) if currency else lambda _: 0
     return parse
+
+
+def _notice(table: Table, directory: Path | None) -> Notice:
+    notice = Notice(**_fields(table, "notice", directory=directory))
+    for key in ("title", "text") if notice != Notice() else ():
+        if not table.has(key):
+            table.refuse(key, problem("notice_part"))
+    return notice
+
+
+def _publishers(tables: Sequence[Table]) -> tuple[Publisher, ...]:
+    """Sorts them, so that their order in a file or a form is no change."""
+    by_key: dict[str, Publisher] = {}
+    for table in tables:
+        publisher = Publisher(**_fields(table, "publishers"))
+        if by_key.setdefault(publisher_key(publisher.name), publisher) is not publisher:
+            table.refuse("name", problem("second_publisher", name=values.quoted(publisher.name)))
+    return tuple(by_key[key] for key in sorted(by_key))
 
 
 def _tax(table: Table, address: str) -> Tax:
@@ -206,6 +230,14 @@ def _option(table: Table, currency: str | None) -> DeliveryOption:
         table.refuse("countries", problem("collection_countries"))
     elif not option.collect and not table.has("countries"):
         table.refuse("countries", problem("no_countries"))
+    if table.has("flat_from") != table.has("flat_price"):
+        table.refuse("flat_price" if table.has("flat_from") else "flat_from", problem("flat_pair"))
+    elif (
+        option.flat_from_cents
+        and option.free_from_cents is not None
+        and option.free_from_cents <= option.flat_from_cents
+    ):
+        table.refuse("flat_from", problem("flat_never"))
     return option
 
 

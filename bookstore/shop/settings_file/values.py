@@ -76,6 +76,17 @@ def url(value: object) -> str:
     return f"{parts.scheme}://{parts.netloc.lower()}{parts.path.rstrip('/')}"
 
 
+def contact(value: object) -> str:
+    """Takes an email address, or a web address, which may lack its scheme."""
+    written = spelling.code(line(value, 254))
+    if _EMAIL.fullmatch(address := written.removeprefix("mailto:")):
+        return address
+    address = written if "://" in written else f"https://{written}"
+    if not re.fullmatch(rf"(?i:https?)://{_HOST}+(:[0-9]+)?([/?#][^\s<>\"]*)?", address):
+        raise ValueError(problem("contact", value=quoted(written)))
+    return address
+
+
 def currency(value: object) -> str:
     code = spelling.code(line(value)).upper()
     if code in NOT_SPENDABLE:
@@ -200,20 +211,24 @@ def colour(value: object) -> str:
     return f"#{bytes(ImageColor.getrgb(written)).hex()}"
 
 
-def image(value: object, directory: Path | None) -> bytes:
+def image(value: object, directory: Path | None, kind: logo.ImageKind = logo.LOGO) -> bytes:
     """Takes a data URL, or a path relative to `directory`. Without a directory, as in a form, no file is read."""
     try:
         if isinstance(value, str) and value.lstrip().startswith("data:"):
-            return logo.from_data_url(value)
+            return logo.from_data_url(value, kind)
         name = _text(value, 1000, controls="")
         if directory is None:
             raise ValueError(problem("not_embedded"))
         with (directory / name).open("rb") as file:
-            return logo.encode_logo(file)
+            return kind.encode(file)
     except OSError as error:
         raise ValueError(problem("unreadable_file", value=quoted(str(value)), cause=error.strerror)) from None
     except InvalidInputError as error:
         raise ValueError(problem("invalid", cause=error)) from None
+
+
+def graphic(value: object, directory: Path | None) -> bytes:
+    return image(value, directory, logo.GRAPHIC)
 
 
 def books(value: object, count_max: int) -> tuple[str, ...]:

@@ -10,7 +10,7 @@ import tomlkit
 from bookstore.shop import owner_money
 from bookstore.shop.settings_file.logo import to_data_url
 from utils.domain.money import format_cents
-from utils.domain.settings import EVERYWHERE, DeliveryOption, ShopSettings, settings_in
+from utils.domain.settings import EVERYWHERE, DeliveryOption, ShopSettings, png_size, settings_in
 
 
 class Difference(msgspec.Struct, frozen=True):
@@ -42,11 +42,13 @@ def as_document(settings: ShopSettings) -> dict[str, Any]:
             "logo": to_data_url(settings.logo),
             "featured": list(settings.featured),
             "texts": settings.texts,
+            "notice": msgspec.structs.asdict(settings.notice) | {"image": to_data_url(settings.notice.image)},
             "tax": settings.tax,
             "delivery": [_option(option, settings.currency) for option in settings.delivery],
             **({"payment": payment} if payment else {}),
             "limits": settings.unpaid_limits,
             "pause": settings.pause,
+            **({"publishers": list(settings.publishers)} if settings.publishers else {}),
         }
     )
     return document
@@ -57,6 +59,8 @@ def _option(option: DeliveryOption, currency: str) -> dict[str, object]:
         "price": option.price_cents,
         "each_further_book": option.each_further_book_cents or None,
         "free_from": option.free_from_cents,
+        "flat_from": option.flat_from_cents,
+        "flat_price": None if option.flat_from_cents is None else option.flat_price_cents,
     }
     return {
         "name": option.name,
@@ -78,10 +82,15 @@ def _flat(settings: ShopSettings) -> dict[str, str]:
         f"delivery[{number}]": _described(option, settings.currency)
         for number, option in enumerate(settings.delivery, 1)
     }
-    width, height = settings.logo_size
-    # The checksum tells two logos of the same size apart.
-    logo = f"an image of {width} × {height} pixels ({zlib.crc32(settings.logo):08x})" if settings.logo else ""
-    return dict(leaves(as_document(settings) | {"delivery": {}, "logo": logo})) | options
+    publishers = {f"publishers[{each.name}]": f"{each.address}\n{each.contact}" for each in settings.publishers}
+    images = {"logo": _described_image(settings.logo), "notice.image": _described_image(settings.notice.image)}
+    return dict(leaves(as_document(settings) | {"delivery": {}, "publishers": {}})) | images | options | publishers
+
+
+def _described_image(png: bytes) -> str:
+    width, height = png_size(png)
+    # The checksum tells two images of the same size apart.
+    return f"an image of {width} × {height} pixels ({zlib.crc32(png):08x})" if png else ""
 
 
 def leaves(table: Mapping[str, object], prefix: str = "") -> Iterator[tuple[str, str]]:
@@ -98,6 +107,11 @@ def _described(option: DeliveryOption, currency: str) -> str:
     parts = [f"{option.name} {place}", owner_money.amount(option.price_cents, currency)]
     if option.each_further_book_cents:
         parts.append(f"{owner_money.amount(option.each_further_book_cents, currency)} for each further book")
+    if option.flat_from_cents is not None:
+        price, total = (
+            owner_money.amount(each, currency) for each in (option.flat_price_cents, option.flat_from_cents)
+        )
+        parts.append(f"{price} from {total}")
     if option.free_from_cents is not None:
         parts.append(f"free from {owner_money.amount(option.free_from_cents, currency)}")
     return ", ".join(filter(None, [*parts, option.time]))

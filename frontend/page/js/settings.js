@@ -51,7 +51,7 @@ export async function checkCurrency(currency) {
 // Whether this is the demonstration shop as it is without settings: untaxed euros, and one price for each delivery.
 export function isDefaultShop() {
   const { name, live, currency, tax, delivery } = settings;
-  const isFlat = (option) => !option.countries.length && !option.eachFurtherBookCents && option.freeFromCents === null && !option.collect;
+  const isFlat = (option) => !option.countries.length && !option.eachFurtherBookCents && option.freeFromCents === null && !("flatFromCents" in option) && !option.collect;
   const isUntaxed = !Number(tax.percent) && !Object.keys(tax.byCountry).length;
   return name === "Bookstore" && !live && currency === "EUR" && isUntaxed && delivery.every(isFlat);
 }

@@ -128,9 +128,11 @@ export class Totals extends EventTarget {
     write($("total-shipping"), fee(shippingCents));
     write($("total"), amount(totalCents));
     const percent = Number(taxPercent).toLocaleString(settings.locale);
-    const tax = taxCents ? _("Includes %(amount)s tax (%(percent)s%%).", { amount: money(taxCents), percent }) : _("Prices include tax.");
+    // The general sentence holds the place of the amount, so that the order button does not jump when the total arrives.
+    const awaitedTax = !this.#option && Number(settings.tax.percent) ? _("Prices include tax.") : "";
+    const tax = taxCents ? _("Includes %(amount)s tax (%(percent)s%%).", { amount: money(taxCents), percent }) : awaitedTax;
     const hasFailed = this.#hasPrices ? this.#error : this.#books.isUnavailable;
-    write($("total-note"), hasFailed ? _("The total is not available at the moment.") : isDefaultShop() ? "" : tax);
+    write($("total-note"), hasFailed ? _("The total is not available at the moment.") : tax);
     write($("delivery-hint"), this.#hint());
     write($("basket-subtotal"), amount(this.#quote?.itemsCents));
     write($("basket-delivery"), fee(shippingCents));

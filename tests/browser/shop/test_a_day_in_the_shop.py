@@ -163,7 +163,7 @@ def add_books(owner: Bookseller) -> None:
 
 def go_live(owner: Bookseller) -> None:
     owner.open("Settings")
-    owner.sees("4 of 6 steps done")
+    owner.sees("5 of 8 steps done", "Source: VAT Regulations 1995")
     owner.look("setup-guide")
     owner.follow("Set up payments")
     owner.page.get_by_label("Card, through Stripe").check()

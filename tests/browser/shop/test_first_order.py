@@ -46,7 +46,7 @@ POUNDS = Case(
     address={"Street": "1 High Street", "Postal code": "SY1 1SP", "City": "Shrewsbury"},
     price="£12.50",
     total="£28.40",
-    tax_note="Prices include tax.",
+    tax_note="",
     total_at_stripe="28.40 GBP",
     ledger=("gbp", [2840], [1250]),
 )

@@ -109,7 +109,7 @@ def test_order_button_is_disabled_until_the_total_arrives_and_a_failure_is_shown
     expect(hook(page, "submit-button")).to_be_disabled()
     page.unroute_all()
     expect(hook(page, "submit-button")).to_be_enabled()
-    expect(page.locator("#total-note")).to_have_text("Prices include tax.")
+    expect(page.locator("#total-note")).to_be_empty()
     assert page.evaluate("[...totalsWhileEnabled]") == ["£14.90"]
 
 

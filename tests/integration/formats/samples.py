@@ -39,7 +39,18 @@ from utils.domain.order import (
     UnpaidLimits,
 )
 from utils.domain.order_record import OrderResult, Ready, Sent
-from utils.domain.settings import DeliveryOption, OnCollection, Pause, Prepayment, ShopSettings, Stripe, Tax, Texts
+from utils.domain.settings import (
+    DeliveryOption,
+    Notice as ShopNotice,
+    OnCollection,
+    Pause,
+    Prepayment,
+    Publisher,
+    ShopSettings,
+    Stripe,
+    Tax,
+    Texts,
+)
 from utils.domain.withdrawal import Withdrawal
 from utils.etcd.layout import EtcdLeader, SnapshotPointer
 from utils.raft.core.configuration import Configuration
@@ -395,3 +406,16 @@ SHOP_SETTINGS_BY_VERSION: Final = {
         featured=("own-0123456789abcdef01234567",),
     ),
 }
+SHOP_SETTINGS_BY_VERSION[4] = replace(
+    SHOP_SETTINGS_BY_VERSION[3],
+    delivery=(DeliveryOption("Post", ("CH",), 700, time="2–4 Werktage", flat_from_cents=3500, flat_price_cents=1),),
+    notice=ShopNotice(
+        "Gewährleistung",
+        "Zwei Jahre.",
+        base64.b64decode(
+            "iVBORw0KGgoAAAANSUhEUgAAAlgAAAABCAIAAACNGkedAAAAGUlEQVR42mNkMJ7J"
+            "MApGwSgYBaNgFIxUAACnWADOxy8oLQAAAABJRU5ErkJggg=="
+        ),
+    ),
+    publishers=(Publisher("S. Fischer", "Uferweg 8\n8032 Zürich", "info@fischer.example"),),
+)

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from tests.integration.formats.samples import SHOP_SETTINGS as SAMPLE, SHOP_SETTINGS_BY_VERSION
 from tests.integration.formats.written import GOLDEN
-from utils.domain.settings import DeliveryOption, Pause, ShopSettings, Tax, Texts
+from utils.domain.settings import DeliveryOption, Notice, Pause, ShopSettings, Tax, Texts
 from utils.settings.stored import HEADER_KEY, VERSION, decode, encode
 from utils.storage.formats import FormatTooNewError
 
@@ -34,6 +34,9 @@ def test_settings_of_every_version_are_read(version: int) -> None:
         (3, ShopSettings(texts=Texts(about="Us"))),
         (3, ShopSettings(texts=Texts(legal_notice="Us"))),
         (3, ShopSettings(delivery=(DeliveryOption("Post", time="2 days"),))),
+        (4, ShopSettings(delivery=(DeliveryOption("Post", flat_from_cents=0),))),
+        (4, ShopSettings(notice=Notice("Guarantee", "Two years."))),
+        (4, ShopSettings(publishers=SHOP_SETTINGS_BY_VERSION[4].publishers)),
     ],
 )
 def test_settings_are_written_in_the_oldest_version_that_holds_them(version: int, settings: ShopSettings) -> None:

@@ -18,7 +18,7 @@ from tests.unit.back_office.local_office import LocalOffice, Page
 from tests.unit.bookstore.test_logo import WORDMARK, file_of
 from tests.unit.bookstore.test_settings_form import SHOP
 from utils.domain.mail import MailState
-from utils.domain.settings import DeliveryOption, Pause, ShopSettings, Stripe, Tax
+from utils.domain.settings import DeliveryOption, Notice, Pause, Publisher, ShopSettings, Stripe, Tax
 from utils.rpc.errors import Unavailable
 from utils.settings import stored
 
@@ -71,6 +71,33 @@ def test_a_stale_form_keeps_a_newer_logo(office: LocalOffice) -> None:
     store(office, ShopSettings(logo=SHOP.logo))
     office.submit(office.submit(stale, "Save", welcome="Hello"), "Replace the newer settings")
     assert read_settings(office.shop) == ShopSettings(logo=SHOP.logo, welcome="Hello")
+
+
+def test_a_notice_is_uploaded_with_its_text_and_removed(office: LocalOffice) -> None:
+    page = save(office, "policies", {"notice_file": (file_of(WORDMARK), "notice.png"), "notice.title": "Guarantee"})
+    assert "“Text of the notice” is missing" in page.text
+    page = office.submit(page, "Save", **{"notice.text": "Two years."})
+    notice = read_settings(office.shop).notice
+    (shown,) = re.findall(r'class="shop-notice" src="(.*?)"', page.html)
+    assert (notice.image_size, office.client.get(shown).data) == (WORDMARK.size, notice.image)
+    office.submit(page, "Save", remove_notice="on")
+    assert read_settings(office.shop).notice == Notice("Guarantee", "Two years.")
+
+
+def test_the_publishers_form_shows_a_few_and_keeps_the_others(office: LocalOffice) -> None:
+    known = tuple(Publisher(f"Press {number:02}", "Here", "a@b.example") for number in range(25))
+    store(office, ShopSettings(publishers=known))
+    catalogue.add_book(office.shop, "Emma", price="1", copies="1", publisher="S. <Fischer>")
+    page = office.get("/office/settings/publishers")
+    assert re.search("6 more are not shown.* S. <Fischer> · 1 book", page.text)
+    page = office.submit(page, "Save", **{"publishers[1].address": "Frankfurt"})
+    assert 'id="publishers[1].contact-error">“Email or web address” is missing.' in page.html
+    page = office.submit(page, "Save", **{"publishers[1].contact": "www.fischer.example/kontakt"})
+    assert "Saved Publishers: Addresses of S. <Fischer>." in page.text
+    found = office.get("/office/settings/publishers?q=press+24")
+    office.submit(found, "Save", **{"publishers[1].address": "", "publishers[1].contact": ""})
+    added = Publisher("S. <Fischer>", "Frankfurt", "https://www.fischer.example/kontakt")
+    assert read_settings(office.shop).publishers == (*known[:24], added)
 
 
 def test_featured_books_are_shown_by_title_where_it_identifies_them(office: LocalOffice) -> None:
@@ -172,6 +199,7 @@ def test_going_live_is_confirmed_with_what_is_still_to_do(office: LocalOffice, *
     office.shop.provider.CheckProvider.side_effect = None if has_key else Unavailable("no key")
     page = save(office, "payments", {"payment.stripe": "on"})
     assert "Still to do: take a backup." in page.text
+    assert re.search("Your invoices have no tax number.* Source: VAT Regulations 1995.* not legal advice", page.text)
     assert ("cannot pay by card yet. no key" in page.text) != has_key
     assert office.shop.provider.CheckProvider.call_args.args[0].with_page
     assert not read_settings(office.shop).is_live
@@ -179,7 +207,6 @@ def test_going_live_is_confirmed_with_what_is_still_to_do(office: LocalOffice, *
     assert "Your shop is live." in office.submit(page, "Go live").text
     assert read_settings(office.shop).stripe == Stripe()
     assert office.queue.record(office.queue.order("card")).is_test
-    assert "Setup guide" not in office.get("/office/settings/").text
     assert "anybody can order without paying" in save(office, "payments", {"payment.stripe": None}).text
 
 
@@ -203,14 +230,19 @@ def test_the_setup_guide_follows_the_facts(office: LocalOffice) -> None:
     def guide() -> str:
         return office.get("/office/settings/").text
 
-    assert "0 of 6 steps done" in guide()
+    assert "0 of 7 steps done" in guide()
     store(office, NOT_YET_LIVE)
-    catalogue.add_book(office.shop, "Emma", price="12.50", copies="3")
+    catalogue.add_book(office.shop, "Emma", price="12.50", copies="3", publisher="S. Fischer")
     record = office.queue.record(office.queue.order("card", notify=True))
-    assert "4 of 6 steps done" in guide()
+    assert "8 of 11 steps done" in guide()
     office.queue.harness.commit(FinishMail(record.order_id, 0, MailState.SENT, None))
-    assert "5 of 6 steps done" in guide()
+    assert "9 of 11 steps done" in guide()
     with mock.patch("bookstore.shop.checks.health.last_backup_ms", return_value=1):
-        assert "6 of 6 steps done" in guide()
+        store(office, SHOP)
+        assert re.search("Your shop is live.* 10 of 11 steps done.* no tax number", guide())
+        assert "does not meet 1 rule for online shops" in office.get("/office/").text
+        store(office, replace(SHOP, tax=replace(SHOP.tax, number="GB123")))
+        assert ("steps done" in guide(), "does not meet" in office.get("/office/").text) == (False, False)
+        assert "11 of 11 steps done" in office.get("/office/settings/?guide=1").text
     office.queue.lose = "ListOrders"
     assert "Cannot check now" in guide()

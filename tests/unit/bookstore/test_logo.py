@@ -9,10 +9,17 @@ import pytest
 from PIL import Image, ImageOps
 
 from bookstore.shop.errors import InvalidInputError
-from bookstore.shop.settings_file.logo import BYTES_MAX, encode_logo, from_data_url, to_data_url
+from bookstore.shop.settings_file.logo import (
+    BYTES_MAX,
+    GRAPHIC_BYTES_MAX,
+    encode_graphic,
+    encode_logo,
+    from_data_url,
+    to_data_url,
+)
 from db_node.database_machine import DatabaseMachine, WriteAll, encode
 from db_node.remembered_requests import RequestId
-from utils.domain.settings import TEXT_LENGTH_MAX, ShopSettings, Texts
+from utils.domain.settings import TEXT_LENGTH_MAX, Notice, ShopSettings, Texts
 from utils.settings import stored
 
 GREEN, CLEAR = (31, 92, 77, 255), (0, 0, 0, 0)
@@ -86,8 +93,22 @@ def test_an_embedded_image_is_converted_unless_it_is_a_stored_logo() -> None:
     assert ShopSettings(logo=from_data_url(photo)).logo_size == (600, 150)
 
 
-def test_the_largest_logo_fits_beside_the_longest_texts_and_survives_a_snapshot() -> None:
-    settings = ShopSettings(logo=encode_logo(file_of(NOISE)), texts=Texts(*["x" * TEXT_LENGTH_MAX] * 5))
+def test_a_graphic_keeps_its_margins_and_its_pixels_and_gives_up_colours_to_fit() -> None:
+    page = Image.new("RGB", (700, 990), "white")
+    page.paste(NOISE.convert("RGB"), (50, 50))
+    png = encode_graphic(file_of(page))
+    assert (Notice(image=png).image_size, len(png) <= GRAPHIC_BYTES_MAX) == (page.size, True)
+
+
+@pytest.mark.parametrize(("side", "cause"), [(599, "only 599 × 599 pixels"), (800, "too much detail for 200 kB")])
+def test_a_graphic_that_would_be_illegible_is_refused(side: int, cause: str) -> None:
+    with pytest.raises(InvalidInputError, match=cause):
+        encode_graphic(file_of(Image.frombytes("L", (side, side), random.Random(1).randbytes(side**2))))
+
+
+def test_the_largest_images_fit_beside_the_longest_texts_and_survive_a_snapshot() -> None:
+    texts, notice = Texts(*["x" * TEXT_LENGTH_MAX] * 5), Notice(image=bytes(GRAPHIC_BYTES_MAX))
+    settings = ShopSettings(logo=encode_logo(file_of(NOISE)), texts=texts, notice=notice)
     assert BYTES_MAX / 2 < len(settings.logo) <= BYTES_MAX
     entries, original, restored = stored.encode(settings), DatabaseMachine(), DatabaseMachine()
     original.apply(1, encode(WriteAll(dict(entries), RequestId("an import", 1))))

@@ -8,15 +8,18 @@ from msgspec.structs import replace
 
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.settings import export_settings, read_file
+from bookstore.shop.settings_file.logo import to_data_url
 from bookstore.shop.settings_file.reading import InvalidSettingsError
 from tests.integration.formats.samples import SHOP_SETTINGS_BY_VERSION
 from utils.domain.order import UnpaidLimits
 from utils.domain.settings import (
     SETTINGS_VERSION,
     DeliveryOption,
+    Notice,
     OnCollection,
     Pause,
     Prepayment,
+    Publisher,
     ShopSettings,
     Stripe,
     Tax,
@@ -124,6 +127,12 @@ MISTAKES = [
     ("collect = true", 'collect = true\ncountries = ["GB"]', "delivery[4].countries: cannot limit a collection option"),
     ("account_holder =", "# ", "payment.prepayment.account_holder: is missing"),
     ("5555 55", "5555 5!", "is not an IBAN: use `account`"),
+    ('free_from = "35.00"', "flat_from = 35", "delivery[1].flat_price: is missing: a flat price and the total"),
+    ('"35.00"', "35\nflat_from = 35\nflat_price = 1", "delivery[1].flat_from: must be below the total"),
+    (EXAMPLE, f'[notice]\nimage = "{to_data_url(SAMPLE.notice.image)}"', "notice.text: is missing: a notice needs"),
+    (EXAMPLE, '[[publishers]]\nname = "Insel"', "publishers[1].address: is missing"),
+    (EXAMPLE, '[[publishers]]\ncontact = "javascript:x.y"', "contact: “javascript:x.y” is neither an email address"),
+    (EXAMPLE, 'publishers = [{name = "Insel"}, {name = "INSEL"}]', "publishers[2].name: “INSEL” is listed twice"),
     (EXAMPLE, "[delivery]", "delivery: each entry must start with the line [[delivery]]"),
     (EXAMPLE, "delivery = []", "delivery: must have from 1 to 500 options"),
 ]  # fmt: skip
@@ -208,10 +217,11 @@ def test_the_table_has_a_row_for_every_field_and_the_guide_names_it() -> None:
     structs = {
         "": ShopSettings, "texts": Texts, "tax": Tax, "delivery": DeliveryOption, "limits": UnpaidLimits,
         "payment.stripe": Stripe, "payment.prepayment": Prepayment, "payment.onCollection": OnCollection,
-        "pause": Pause,
+        "pause": Pause, "notice": Notice, "publishers": Publisher,
     }  # fmt: skip
     tables = {
         "texts", "tax", "by_country", "delivery", "stripe", "prepayment", "on_collection", "unpaid_limits", "pause",
+        "notice", "publishers",
     }  # fmt: skip
     guide = EXAMPLE_FILE.with_name("settings.md").read_text()
     for table, struct in structs.items():

@@ -9,7 +9,12 @@ from tests.unit.bookstore.test_settings_file import EXAMPLE, SAMPLE, read
 from utils.domain.settings import DeliveryOption, ShopSettings, Tax
 from utils.i18n.countries import CODES
 
-SHOP = replace(read(EXAMPLE + "[payment.stripe]\nminutes = 60\n[limits]\nin_total = 70"), logo=SAMPLE.logo)
+SHOP = replace(
+    read(EXAMPLE + "[payment.stripe]\nminutes = 60\n[limits]\nin_total = 70"),
+    logo=SAMPLE.logo,
+    notice=SAMPLE.notice,
+    publishers=SAMPLE.publishers,
+)
 
 
 def edited(typed: dict[str, str]) -> ShopSettings:

@@ -82,6 +82,9 @@ def test_the_preview_explains_going_live_and_changes_nothing(
         "The shop goes live",
         "`orders refund` returns their copies",
         "Sample books are still on sale (1)",
+        "Your invoices have no tax number",
+        "Source: VAT Regulations 1995",
+        "not legal advice",
         "needs STRIPE_SECRET_KEY",
         "add --yes",
     ):

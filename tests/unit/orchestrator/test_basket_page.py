@@ -1,4 +1,4 @@
-"""Where each kind of shop has its checkout, and what a book's page says about delivery."""
+"""Where each kind of shop has its checkout, and what its pages say before an order."""
 
 import html
 import re
@@ -6,28 +6,43 @@ import re
 import pytest
 from flask import Flask
 from flask.testing import FlaskClient
+from msgspec.structs import replace
 
 from orchestrator.storefront.basket import BasketPage
+from orchestrator.storefront.brand import Brand
+from orchestrator.storefront.info import Info
 from orchestrator.storefront.pages import Pages
 from orchestrator.storefront.site import Site
+from tests.support.logos import logo
 from tests.unit.frontend.fake_catalogue import FakeCatalogue
-from utils.domain.settings import DEMONSTRATION, DeliveryOption, ShopSettings, Stripe
+from utils.catalogue import CatalogueBook
+from utils.domain.settings import DEMONSTRATION, DeliveryOption, Notice, Publisher, ShopSettings, Stripe, Tax
 
 LIVE = ShopSettings(
     address="Ring 1\nGermany",
     stripe=Stripe(),
+    tax=Tax("7"),
     delivery=(
-        DeliveryOption("<b>Post</b>", ("FR", "AT"), 750, time="1 week"),
+        DeliveryOption("<b>Post</b>", ("FR", "AT"), 750, time="1 week", flat_from_cents=3500, flat_price_cents=1),
         DeliveryOption("<b>Post</b>", ("DE",), 290, 50, 3000, time="<i>2 days</i>"),
         DeliveryOption("<b>Post</b>", (), 1500),
         DeliveryOption("Collection", collect=True),
     ),
 )
+# Two editions of one work.
+BOOKS = (
+    CatalogueBook("book-a", "Kelp", "Mari Tamm", 2019, 650, 2, (), "", publisher="TIDE press"),
+    CatalogueBook("book-b", "Kelp", "Mari Tamm", 2020, 950, 2, (), "", key="Kelp 2", publisher="Other"),
+)
+
+
+def words(markup: str) -> str:
+    return " ".join(html.unescape(re.sub(r"<[^>]*>", "", markup)).split())
 
 
 def client(settings: ShopSettings) -> FlaskClient:
-    app, site, books = Flask(__name__), Site(lambda: settings), FakeCatalogue(settings=settings)
-    for group in (Pages(site, books.cache, books.discovery), BasketPage(site)):
+    app, site, books = Flask(__name__), Site(lambda: settings), FakeCatalogue(BOOKS, settings=settings)
+    for group in (Pages(site, books.cache, books.discovery), BasketPage(site), Info(site), Brand(site)):
         app.register_blueprint(group.blueprint())
     return app.test_client()
 
@@ -49,11 +64,54 @@ def test_basket_of_the_demonstration_leads_to_its_one_screen(path: str, location
     assert (response.status_code, response.location) == (302, location)
 
 
-def test_book_page_lists_the_delivery_options_of_the_home_country_first() -> None:
-    terms = client(LIVE).get("/book/book-a").text.partition('id="delivery-terms">')[2].partition("</div>")[0]
-    assert " ".join(html.unescape(re.sub(r"<[^>]*>", "", terms)).split()) == (
+@pytest.mark.parametrize("path", ["/book/book-a", "/info/delivery"])
+def test_the_delivery_options_of_the_home_country_are_listed_first(path: str) -> None:
+    terms = client(LIVE).get(path).text.partition('id="delivery-terms">')[2].partition("</div>")[0]
+    assert words(terms) == (
         "Delivery (Germany) <b>Post</b> · <i>2 days</i> €2.90 Each further book adds €0.50. "
         "Free for orders of €30.00 or more. Collection free "
-        "Delivery to other countries <b>Post</b> · 1 week €7.50 France, Austria <b>Post</b> €15.00 All other countries "
-        "Prices include tax."
+        "Delivery to other countries <b>Post</b> · 1 week €7.50 France, Austria €0.01 for orders of €35.00 or more. "
+        "<b>Post</b> €15.00 All other countries Prices include tax."
+    )
+
+
+@pytest.mark.parametrize("path", ["/home", "/book/book-a"])
+@pytest.mark.parametrize(
+    ("settings", "note"),
+    [
+        (replace(LIVE, locale="de"), "inkl. MwSt., zzgl. Versandkosten"),
+        (replace(LIVE, tax=Tax("0", {"FR": "5.5"})), "plus delivery"),
+        (replace(LIVE, delivery=LIVE.delivery[3:]), "incl. tax, no delivery costs"),
+    ],
+)
+def test_each_price_with_a_button_says_what_it_includes(settings: ShopSettings, note: str, path: str) -> None:
+    page = client(settings).get(path).text
+    notes = re.findall(r'class="price-note">(.*?<a href="/info/delivery">.*?)</p>', page)
+    assert list(map(words, notes)) == [note] * 2 == [note] * page.count('class="add-button"')
+
+
+@pytest.mark.parametrize("path", ["/home", "/book/book-a", "/basket", "/info/delivery"])
+def test_a_shop_without_tax_mentions_none(path: str) -> None:
+    page = client(replace(LIVE, locale="de", tax=Tax())).get(path).text
+    assert "MwSt" not in page.partition("<body")[2]
+
+
+@pytest.mark.parametrize(
+    ("contact", "target"), [("a&b@tide.example", "mailto:a%26b@tide.example"), ("https://tide.example",) * 2]
+)
+def test_a_book_shows_the_addresses_of_its_own_publisher(contact: str, target: str) -> None:
+    shop = client(replace(LIVE, publishers=(Publisher("Tide Press", "<b>Quay 1\nTallinn", contact),)))
+    section = shop.get("/book/book-a").text.partition('id="publisher-heading">')[2].partition("</section>")[0]
+    assert words(section) == f"Manufacturer and product safety Tide Press <b>Quay 1 Tallinn {contact}"
+    assert f'href="{target}"' in section
+    assert "Tallinn" not in shop.get("/book/book-b").text
+
+
+@pytest.mark.parametrize("image", [logo(), b""], ids=["image", "text"])
+def test_the_notice_comes_before_the_order_button(image: bytes) -> None:
+    shop = client(replace(LIVE, notice=Notice("<b>Guarantee", "Two <i>years.", image)))
+    before = shop.get("/basket").text.partition('id="submit-button"')[0]
+    assert re.search("<b>Guarantee .*Two <i>years.", words(before))
+    assert [shop.get(path).data for path in re.findall('<img src="(/brand/notice.*?)"', before)] == [image] * bool(
+        image
     )

@@ -97,7 +97,7 @@ def test_each_text_has_a_page_in_paragraphs_and_the_footer_links_only_to_written
     page = client(texts=texts).get(f"/info/{path}").text
     assert f"<h1>{title}</h1>" in page
     assert re.findall(r'dir="auto">(.*?)</p>', page, re.DOTALL) == ["One.\nTwo.", "Three."]
-    assert re.findall(r'href="/info/(.*?)"', page.partition("<footer")[2]) == [path.strip("/")]
+    assert set(re.findall(r'href="/info/(.*?)"', page.partition("<footer")[2])) == {path.strip("/"), "delivery"}
 
 
 @pytest.mark.parametrize("path", ["", "terms", "legal_notice", "about/us"])
@@ -106,6 +106,11 @@ def test_a_missing_text_gets_a_page_that_still_offers_withdrawal(path: str) -> N
     assert response.status_code == 404
     assert "The shop has no page at this address." in response.text
     assert 'href="/withdraw"' in response.text
+
+
+def test_a_text_has_links() -> None:
+    page = client(texts=Texts("See [returns](/info/returns).")).get("/info/terms").text
+    assert 'See <a href="/info/returns">returns</a>.' in page
 
 
 def test_a_phone_link_can_be_dialled_from_abroad() -> None:

@@ -16,6 +16,7 @@ from utils.domain.settings import DeliveryOption, OnCollection, Prepayment, Shop
 COLLECTION = DeliveryOption("Collection", collect=True)
 HOME = DeliveryOption("Standard", ("GB",), 290, 50, free_from_cents=4000)
 EUROPE = DeliveryOption("Standard", ("DE", "FR"), 750, 200)
+FLAT = DeliveryOption("Standard", ("FR",), 300, 100, 10_000, flat_from_cents=3500, flat_price_cents=1)
 WORLD = DeliveryOption("Standard", (), 1500)
 COURIER = DeliveryOption("宅配便", ("JP",), 900)
 SETTINGS = ShopSettings(
@@ -41,6 +42,9 @@ def request(country: str = "UK", **changes: Any) -> dict[str, Any]:
         (4, 1000, HOME, "GB", Amounts(0, 4000, 667, "20")),
         (2, 1000, EUROPE, "DE", Amounts(950, 2950, 193, "7")),
         (1, 305, EUROPE, "FR", Amounts(750, 1055, 55, "5.5")),
+        (2, 1749, FLAT, "FR", Amounts(400, 3898, 203, "5.5")),
+        (2, 1750, FLAT, "FR", Amounts(1, 3501, 183, "5.5")),
+        (2, 5000, FLAT, "FR", Amounts(0, 10_000, 521, "5.5")),
         # The tax is exactly 2.5 cents.
         (1, 15, COLLECTION, "DE", Amounts(0, 15, 3, "20")),
     ],

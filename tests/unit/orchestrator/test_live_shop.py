@@ -123,9 +123,14 @@ def test_an_order_is_refused_if_the_currency_changes_while_it_is_priced(shop: Li
 def test_a_quote_has_the_totals_that_a_checkout_charges(shop: LiveShop) -> None:
     standard = {"shippingCents": 1150, "totalCents": 2650, "taxCents": 173, "taxPercent": "7"}
     collection = {"shippingCents": 0, "totalCents": 1500, "taxCents": 0, "taxPercent": "0"}
-    options = (replace(SETTINGS.delivery[0], time="4–6 days", free_from_cents=9000), *SETTINGS.delivery[1:])
+    options = (
+        replace(SETTINGS.delivery[0], time="4–6 days", free_from_cents=9000, flat_from_cents=5000, flat_price_cents=1),
+        *SETTINGS.delivery[1:],
+    )
     shop.import_settings(replace(SETTINGS, delivery=options))
-    assert [option["time"] for option in shop.get("/shop").get_json()["delivery"]] == ["4–6 days", "", ""]
+    listed = shop.get("/shop").get_json()["delivery"]
+    assert [option["time"] for option in listed] == ["4–6 days", "", ""]
+    assert (listed[0]["flatFromCents"], listed[0]["flatPriceCents"], "flatFromCents" in listed[1]) == (5000, 1, False)
     assert shop.quote(country="Germany").get_json() == {
         "currency": "GBP",
         "itemsCents": 1500,
