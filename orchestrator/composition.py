@@ -126,7 +126,14 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         Brand(site).blueprint(),
         Info(site).blueprint(),
         *customer_area(
-            site, queue, sealer, config.order_id_key, visitors, sends_email=checkout.sends_email, shutdown=shutdown
+            site,
+            queue,
+            sealer,
+            config.order_id_key,
+            visitors,
+            sends_email=checkout.sends_email,
+            shutdown=shutdown,
+            acknowledge=mail.acknowledge,
         ),
     )
     return create_app(routes, *blueprints, cors_origins=config.cors_origins, shop_url=catalogue.shop_url), stack

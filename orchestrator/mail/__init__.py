@@ -3,17 +3,21 @@
 import asyncio
 import hmac
 from collections.abc import Callable, Coroutine, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from orchestrator.mail import no_server
 from orchestrator.mail.outbox import Outbox
 from orchestrator.mail.smtp_url import is_off, parse_smtp_url
 from orchestrator.order_links import OrderLinks
 from utils.domain.settings import ShopSettings
+from utils.domain.withdrawal import Statement
 from utils.pb.outbox_pb2_grpc import OutboxServiceStub
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.cluster import ClusterChannel
 from utils.storage.sealing import Sealer
+
+if TYPE_CHECKING:
+    from orchestrator.mail.mailer import Mailer
 
 _Loops = list[Coroutine[Any, Any, None]]
 
@@ -21,16 +25,24 @@ _Loops = list[Coroutine[Any, Any, None]]
 class MailTasks:
     """Runs loops on the runtime's event loop until it is closed."""
 
-    def __init__(self, runtime: BlockingRuntime, loops: Callable[[], _Loops]) -> None:
-        self._runtime = runtime
+    def __init__(self, runtime: BlockingRuntime, loops: Callable[[], _Loops], mailer: "Mailer | None" = None) -> None:
+        self._runtime, self._mailer = runtime, mailer
+        self._tasks: set[asyncio.Task[None]] = set()
         runtime.run(self._start(loops))
+
+    def acknowledge(self, number: str, statement: Statement, at_ms: int) -> None:
+        """Starts `Mailer.acknowledge`, if the shop sends email."""
+        if mailer := self._mailer:
+            self._runtime.run(self._start(lambda: [mailer.acknowledge(number, statement, at_ms)]))
 
     def close(self) -> None:
         """Does not wait for the mail server. The queue hands an interrupted message out again."""
         self._runtime.run(self._stop())
 
     async def _start(self, loops: Callable[[], _Loops]) -> None:
-        self._tasks = [asyncio.create_task(loop) for loop in loops()]
+        for task in map(asyncio.create_task, loops()):
+            self._tasks.add(task)
+            task.add_done_callback(self._tasks.discard)
 
     async def _stop(self) -> None:
         # The timeouts in a library can swallow a cancellation that arrives together with a response.
@@ -56,14 +68,18 @@ def start_mailer(
     account = hmac.new(key.encode(), f"mail account\0{smtp_url}".encode(), "sha256").hexdigest()[:32]
     outbox = Outbox(OutboxServiceStub(runtime.open(ClusterChannel, queue_addresses)), account)  # type: ignore[arg-type]
 
-    def loops() -> _Loops:
-        if not smtp_url:
-            return [no_server.keep_reporting(outbox, settings, no_server.NO_SERVER)]
-        if is_off(smtp_url):
-            return [no_server.keep_reporting(outbox, settings, ""), no_server.keep_skipping(outbox)]
-        from orchestrator.mail.mailer import Mailer  # noqa: PLC0415 - a shop without email does not load its libraries
+    if not smtp_url:
+        return MailTasks(runtime, lambda: [no_server.keep_reporting(outbox, settings, no_server.NO_SERVER)])
+    if is_off(smtp_url):
+        return MailTasks(
+            runtime, lambda: [no_server.keep_reporting(outbox, settings, ""), no_server.keep_skipping(outbox)]
+        )
+    from orchestrator.mail.mailer import Mailer  # noqa: PLC0415 - a shop without email does not load its libraries
 
+    async def create() -> Mailer:
+        # It reads the event loop's clock.
         links = OrderLinks(key) if key else None
-        return Mailer(outbox, parse_smtp_url(smtp_url), sealer, settings, back_office_url, links=links).loops()
+        return Mailer(outbox, parse_smtp_url(smtp_url), sealer, settings, back_office_url, links=links)
 
-    return MailTasks(runtime, loops)
+    mailer = runtime.run(create())
+    return MailTasks(runtime, mailer.loops, mailer)

@@ -6,6 +6,7 @@ Each kind has one template, which is rendered twice: with the macros of text.jin
 import functools
 import re
 import textwrap
+from collections.abc import Mapping
 from datetime import UTC
 from typing import Any
 from zoneinfo import ZoneInfo
@@ -19,7 +20,6 @@ from utils.domain.bill_terms import payee_of
 from utils.domain.delivery import Delivery, is_tracking_url
 from utils.domain.ledger import entries_of
 from utils.domain.mail import MailState
-from utils.domain.mailbox import mailbox
 from utils.domain.money import format_cents
 from utils.domain.order import Confidential
 from utils.domain.order_number import order_number
@@ -38,6 +38,7 @@ from utils.i18n.display import display_date, display_rate, display_time, display
 from utils.i18n.money_text import display_amount
 from utils.invoices.document import title_of
 from utils.invoices.logo import Logo
+from utils.links import as_html, as_text
 
 
 class Content(Confidential, frozen=True):
@@ -60,30 +61,25 @@ def render(
     """A customer's message is in the shop's language, and the owner's is English. `statement` is the withdrawal's."""
     order, mail = record.order, record.mails[number]
     assert order is not None, "only an approved order has mail"
-    zone, locale = ZoneInfo(settings.time_zone) if settings.time_zone else UTC, settings.locale
+    locale = settings.locale
     earlier = (it for it in record.mails[:number] if not it.kind.is_for_owner)
     original = next((it for it in record.mails[:number] if it.resent_as == number), None)
     number_text = order_number(record.position)
     then = moment_of(record, mail)
-    # Otherwise the message goes to an address that somebody has typed into the withdrawal form.
-    is_own_address = delivery is not None and bool(mailbox(delivery.customer.contact))
-    site = settings.url if is_own_address else ""
+    site = settings.url
     values: dict[str, object] = {
         "record": record,
         "order": order,
         "bill": record.bill,
         "then": then,
         "missing_cents": Moment(record, entries_of(record)).missing_cents,
-        "is_own_address": is_own_address,
         "order_link": site and links and site + links.page_path(record.order_id),
         "withdrawal": withdrawal_of(record, mail),
         "statement": statement,
         "payee": payee_of(order, settings),
-        "logo": Logo.of(settings, f"cid:{logo_id(settings)}"),
         "method": order.instrument.method,
         "refund": refund_of(record, mail),
         "delivery": delivery,
-        "shop": settings,
         "number": number_text,
         "office_link": back_office_url and f"{back_office_url.rstrip('/')}/office/orders/{number_text}",
         "is_for_owner": mail.kind.is_for_owner,
@@ -92,15 +88,31 @@ def render(
         "is_repeat": original is not None and original.state is MailState.SENT,
         "money": lambda cents: display_amount(cents, order.currency, locale),
         "plain_amount": lambda cents: format_cents(cents, order.currency),
-        "date": lambda at_ms: display_date(at_ms, zone, locale),
-        "date_time": lambda at_ms: display_time(at_ms, zone, locale),
     }
-    text: Any
     with translation.use_locale(translation.ENGLISH if mail.kind.is_for_owner else locale):
         values["document_link"] = _document_link(record, then.document, site, links)
-        text, html = (
-            _environment(form).get_template(f"{mail.kind}.jinja").make_module(values) for form in ("text", "html")
-        )
+        return _rendered(mail.kind, values, settings)
+
+
+def render_acknowledgement(number: str, statement: Statement, at_ms: int, settings: ShopSettings) -> Content:
+    """Returns the acknowledgement of a withdrawal for an address that is not the order's."""
+    absent = ("order", "is_for_owner", "is_repeat", "has_terms", "document_link", "order_link")
+    values = {"number": number, "statement": statement, "at_ms": at_ms} | dict.fromkeys(absent)
+    with translation.use_locale(settings.locale):
+        return _rendered("acknowledgement", values, settings)
+
+
+def _rendered(template: str, values: Mapping[str, object], settings: ShopSettings) -> Content:
+    zone = ZoneInfo(settings.time_zone) if settings.time_zone else UTC
+    values = {
+        **values,
+        "shop": settings,
+        "logo": Logo.of(settings, f"cid:{logo_id(settings)}"),
+        "date": lambda at_ms: display_date(at_ms, zone, settings.locale),
+        "date_time": lambda at_ms: display_time(at_ms, zone, settings.locale),
+    }
+    text: Any
+    text, html = (_environment(form).get_template(f"{template}.jinja").make_module(values) for form in ("text", "html"))
     return Content(text.subject, re.sub(r"\n{3,}", "\n\n", str(text)).strip() + "\n", str(html))
 
 
@@ -136,6 +148,8 @@ def _environment(form: str) -> jinja2.Environment:
     environment.filters |= {
         "one_line": _one_line,
         "wrap": wrap,
+        "with_links": as_html,
+        "plain": as_text,
         "rate": display_rate,
         "display_title": display_title,
         "delivery_label": delivery_label,

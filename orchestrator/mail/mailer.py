@@ -1,11 +1,13 @@
 """Takes messages from the queue's outbox, sends them, and reports each outcome. It stores nothing."""
 
 import asyncio
+import secrets
 import traceback
 from collections.abc import Callable, Coroutine
+from functools import partial
 from typing import Any, Final
 
-from orchestrator.mail.message import SkippedError, compose, sender_of
+from orchestrator.mail.message import Message, SkippedError, compose, compose_acknowledgement, sender_of
 from orchestrator.mail.monitor import PAUSE_S_FIRST, PAUSE_S_MAX, Monitor
 from orchestrator.mail.outbox import Outbox
 from orchestrator.mail.replies import Blame
@@ -14,6 +16,7 @@ from orchestrator.mail.smtp_url import SmtpServer
 from orchestrator.order_links import OrderLinks
 from utils.domain.mail import MailState
 from utils.domain.settings import ShopSettings
+from utils.domain.withdrawal import Statement
 from utils.observe.logging import get_logger
 from utils.pb import outbox_pb2 as pb
 from utils.rpc.convert import order_record_from_proto
@@ -24,6 +27,9 @@ log = get_logger()
 
 # A message that hangs occupies one sender. Some providers allow an account only three connections.
 SENDERS: Final = 3
+# The page tells a customer to write to the shop if no acknowledgement has arrived by then.
+ACKNOWLEDGE_WITHIN_S: Final = 3600.0
+RETRY_S: Final = 60.0
 
 
 class Mailer:
@@ -41,13 +47,28 @@ class Mailer:
     ) -> None:
         self._outbox, self._server, self._sealer, self._settings = outbox, server, sealer, settings
         self._back_office_url, self._links = back_office_url, links
-        self._smtp = SmtpClient(server)
+        self._smtp, self._connections = SmtpClient(server), asyncio.Semaphore(SENDERS)
         self._monitor = Monitor(outbox, self._smtp, lambda: sender_of(it, server) if (it := settings()) else None)
 
     def loops(self) -> list[Coroutine[Any, Any, None]]:
         """Returns the loops, which must all run until they are cancelled."""
         senders = (self._keep_sending() for _ in range(SENDERS))
         return [self._monitor.keep_reporting(), self._monitor.keep_checking(), *senders]
+
+    async def acknowledge(self, number: str, statement: Statement, at_ms: int) -> None:
+        """Sends a message that is in no outbox, and retries for an hour. It is lost if the process stops meanwhile."""
+        about = log.bind(kind="acknowledgement")
+        build = partial(
+            compose_acknowledgement, number, statement, at_ms, server=self._server, token=secrets.token_hex()
+        )
+        try:
+            async with asyncio.timeout(ACKNOWLEDGE_WITHIN_S):
+                while await self._monitor.is_usable.wait():
+                    if (await self._send(build, about))[0] is not MailState.WAITING:
+                        return
+                    await asyncio.sleep(RETRY_S)
+        except TimeoutError:
+            about.warning("email is undeliverable", why="it has waited for an hour")
 
     async def _keep_sending(self) -> None:
         pause_s = PAUSE_S_FIRST
@@ -63,14 +84,9 @@ class Mailer:
                 pause_s = min(2 * pause_s, PAUSE_S_MAX)
 
     async def _attempt(self, mail: pb.WaitingMail) -> tuple[MailState, pb.MailRefusal | None]:
-        """Returns the message's new state, and the server's refusal if that may concern the whole shop."""
-        about = log.bind(order_id=mail.record.order_id, mail=mail.number)
-        if (settings := self._settings()) is None or not self._monitor.is_usable.is_set():
-            return MailState.WAITING, None
-        try:
+        def build(settings: ShopSettings) -> Message:
             record = order_record_from_proto(mail.record)
-            message = await asyncio.to_thread(
-                compose,
+            return compose(
                 record,
                 mail.number,
                 settings,
@@ -79,7 +95,20 @@ class Mailer:
                 back_office_url=self._back_office_url,
                 links=self._links,
             )
-            await self._smtp.send(message)
+
+        about = log.bind(order_id=mail.record.order_id, mail=mail.number, kind=mail.record.mails[mail.number].kind)
+        return await self._send(build, about)
+
+    async def _send(
+        self, build: Callable[[ShopSettings], Message], about: Any
+    ) -> tuple[MailState, pb.MailRefusal | None]:
+        """Returns the message's new state, and the server's refusal if that may concern the whole shop."""
+        if (settings := self._settings()) is None or not self._monitor.is_usable.is_set():
+            return MailState.WAITING, None
+        try:
+            message = await asyncio.to_thread(build, settings)
+            async with self._connections:
+                await self._smtp.send(message)
         except SkippedError as error:
             about.info("email skipped", why=str(error))
             return MailState.SKIPPED, None
@@ -102,6 +131,6 @@ class Mailer:
             about.error("alarm: an email cannot be prepared", error=type(error).__name__, where=where)
         else:
             self._monitor.note_sent()
-            about.info("email sent", kind=record.mails[mail.number].kind)
+            about.info("email sent")
             return MailState.SENT, None
         return MailState.WAITING, None

@@ -12,13 +12,14 @@ from email.message import EmailMessage
 from email.utils import format_datetime
 from typing import Final
 
-from orchestrator.mail.content import Content, logo_id, render
+from orchestrator.mail.content import Content, logo_id, render, render_acknowledgement
 from orchestrator.mail.smtp_url import SmtpServer
 from orchestrator.order_links import OrderLinks
 from utils.domain.delivery import Delivery
 from utils.domain.mail import Mail, MailKind
 from utils.domain.mailbox import mailbox
 from utils.domain.order import Confidential
+from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.outbox import is_current, withdrawal_of
 from utils.domain.settings import ShopSettings
@@ -66,20 +67,56 @@ def compose(
         raise SkippedError("the order has changed since")
     delivery, statement = _personal_data(record, mail, sealer)
     owner = mailbox(settings.email)
-    customer = (delivery and mailbox(delivery.customer.contact)) or (statement and mailbox(statement.email))
+    own = delivery and not (statement and statement.is_other_address) and mailbox(delivery.customer.contact)
+    customer = own or (statement and mailbox(statement.email)) or None
     recipient, reply_to = (owner, customer) if mail.kind.is_for_owner else (customer, owner)
     if not recipient:
         raise SkippedError(
             "the settings have no email" if mail.kind.is_for_owner else "the contact is no email address"
         )
+    if (withdrawal := withdrawal_of(record, mail)) and statement and not (own or mail.kind.is_for_owner):
+        content = render_acknowledgement(order_number(record.position), statement, withdrawal.at_ms, settings)
+    else:
+        content = render(record, number, delivery, settings, back_office_url, links=links, statement=statement)
+    return _message(content, message_id(record.order_id, number), recipient, reply_to, settings=settings, server=server)
+
+
+def compose_acknowledgement(
+    number: str, statement: Statement, at_ms: int, settings: ShopSettings, *, server: SmtpServer, token: str
+) -> Message:
+    """Builds the message about a withdrawal that matches no order's contact. Raises SkippedError.
+
+    The Message-ID follows from `token`, which must be random, and the same for every attempt.
+    """
+    if not (recipient := mailbox(statement.email)):
+        raise SkippedError("the contact is no email address")
+    content = render_acknowledgement(number, statement, at_ms, settings)
+    return _message(
+        content,
+        message_id(token, 0),
+        recipient,
+        mailbox(settings.email),
+        settings=settings,
+        server=server,
+    )
+
+
+def _message(
+    content: Content,
+    identifier: str,
+    recipient: str,
+    reply_to: str | None,
+    *,
+    settings: ShopSettings,
+    server: SmtpServer,
+) -> Message:
     sender = sender_of(settings, server)
-    content = render(record, number, delivery, settings, back_office_url, links=links, statement=statement)
     headers = {
         "From": f"{_phrase(settings.name)} <{sender}>",
         "To": recipient,
         "Subject": content.subject if content.subject.isascii() else _encoded("Subject", content.subject),
         "Date": format_datetime(datetime.now(UTC)),
-        "Message-ID": message_id(record.order_id, number),
+        "Message-ID": identifier,
         # These ask for no out-of-office reply (RFC 3834, and Exchange).
         "Auto-Submitted": "auto-generated",
         "X-Auto-Response-Suppress": "OOF, AutoReply",

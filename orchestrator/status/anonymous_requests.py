@@ -9,12 +9,19 @@ from contextlib import contextmanager, suppress
 from typing import Final
 
 from orchestrator.model.problems import ComponentUnavailable, OrderNotFound
+from orchestrator.status.acknowledgements import AcknowledgementLimit
 from orchestrator.status.customer_requests import CustomerRequests
 from utils.domain.mailbox import mailbox
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.withdrawal import Statement
+from utils.observe.logging import get_logger
 from utils.verification.phones import has_phone
+
+log = get_logger()
+
+# Emails the acknowledgement of a statement about an order number, with its time. It must not wait for the mail server.
+Acknowledge = Callable[[str, Statement, int], None]
 
 # A request takes a multiple of this time, which is far longer than a write to the queue's log.
 STEP_S: Final = 0.5
@@ -22,8 +29,14 @@ _UNUSED_NUMBER: Final = order_number(10**16)
 
 
 class AnonymousRequests:
-    def __init__(self, requests: CustomerRequests, sleep: Callable[[float], object] = time.sleep) -> None:
-        self._requests, self._sleep = requests, sleep
+    def __init__(
+        self,
+        requests: CustomerRequests,
+        sleep: Callable[[float], object] = time.sleep,
+        acknowledge: Acknowledge | None = None,
+    ) -> None:
+        self._requests, self._sleep, self._acknowledge = requests, sleep, acknowledge
+        self._limit = AcknowledgementLimit(time.monotonic)
 
     def send_link(self, number: str, email: str) -> None:
         """Emails the order's link if the address is the order's. Raises ComponentUnavailable."""
@@ -32,15 +45,27 @@ class AnonymousRequests:
             if (record := self._requests.find(number)) and self._is_contact(record, email):
                 self._requests.send_link(record.order_id)
 
-    def withdraw(self, number: str, statement: Statement, phone: str = "") -> None:
+    def withdraw(self, number: str, statement: Statement, phone: str, at_ms: int) -> None:
         """Records the withdrawal if the order exists, as unverified unless the address or `phone` is the order's.
+
+        The queue acknowledges a verified withdrawal. Any other is acknowledged from here, because an order that does
+        not exist has no outbox, and the message must not differ.
 
         Raises ComponentUnavailable, also if only the write fails: a customer must never rely on a lost withdrawal.
         """
         with self._uniform():
-            if record := self._requests.find(number):
-                is_verified = self._is_contact(record, statement.email, phone)
-                self._requests.withdraw(record.order_id, statement, is_verified=is_verified)
+            is_verified = False
+            with suppress(OrderNotFound):
+                if record := self._requests.find(number):
+                    is_verified = self._is_contact(record, statement.email, phone)
+                    self._requests.withdraw(record.order_id, statement, is_verified=is_verified)
+            # A verified withdrawal counts too, or the messages that are left would reveal that it was verified.
+            is_allowed = self._limit.allows(statement.email)
+            if self._acknowledge and not is_verified:
+                if is_allowed:
+                    self._acknowledge(number, statement, at_ms)
+                else:
+                    log.warning("an unverified withdrawal is not acknowledged, because there have been too many")
 
     def _is_contact(self, record: OrderRecord, email: str, phone: str = "") -> bool:
         if (delivery := self._requests.delivery_of(record)) is None:

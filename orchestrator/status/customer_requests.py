@@ -3,8 +3,6 @@
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
-import msgspec
-
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.identity import Identities
 from orchestrator.model.problems import ComponentUnavailable, OrderNotFound
@@ -60,7 +58,7 @@ class CustomerRequests:
         self, order_id: str, statement: Statement, *, is_verified: bool
     ) -> tuple[OrderRecord, Withdrawal | None]:
         """Returns the order and the withdrawal, which is None if the order has too many. Raises OrderNotFound."""
-        key = self._identities.fingerprint({order_id: msgspec.structs.astuple(statement)}).hex()[:32]
+        key = self._identities.fingerprint({order_id: (statement.name, statement.comment, statement.email)}).hex()[:32]
         sealed = self._sealer.seal(statement.encoded(), statement_owner(order_id))
         change = Withdraw(is_verified, key, sealed, self._sends_email)
         with _problems():

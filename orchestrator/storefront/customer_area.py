@@ -10,7 +10,7 @@ from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.deadline import ShutdownDeadline
 from orchestrator.identity import Identities
 from orchestrator.order_links import OrderLinks
-from orchestrator.status.anonymous_requests import AnonymousRequests
+from orchestrator.status.anonymous_requests import Acknowledge, AnonymousRequests
 from orchestrator.status.customer_requests import CustomerRequests
 from orchestrator.status.order_lookup import CheckoutLimits, OrderLookup
 from orchestrator.storefront.invoices import Invoices
@@ -34,6 +34,7 @@ def customer_area(
     sends_email: bool,
     shutdown: ShutdownDeadline | None = None,
     sleep: Callable[[float], object] = time.sleep,
+    acknowledge: Acknowledge | None = None,
 ) -> tuple[Blueprint, ...]:
     """`key` is ORDER_ID_KEY."""
     identities, links = Identities(key), OrderLinks(key)
@@ -45,6 +46,6 @@ def customer_area(
     requests = CustomerRequests(queue, identities, sealer, sends_email=sends_email)
     lookup = OrderLookup(identities=identities, queue=queue, limits=_LIMITS, shutdown=shutdown)
     pages = OrderPages(site, lookup, requests, links)
-    anonymous = AnonymousRequests(requests, sleep)
+    anonymous = AnonymousRequests(requests, sleep, acknowledge)
     forms = OrderForms(site, pages, requests, anonymous, visitor=visitor, sends_email=sends_email)
     return pages.blueprint(), forms.blueprint(), Invoices(site, queue, links, sealer).blueprint()

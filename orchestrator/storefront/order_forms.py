@@ -10,6 +10,7 @@ from functools import partial
 from typing import Final
 
 from flask import Blueprint, Response, request
+from msgspec.structs import replace
 
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.status.anonymous_requests import AnonymousRequests
@@ -82,7 +83,7 @@ class OrderForms:
         # The time that the queue has recorded for a repeat would reveal that the order exists.
         at_ms = time.time_ns() // 1_000_000
         try:
-            self._anonymous.withdraw(form.number, form.statement, form.phone)
+            self._anonymous.withdraw(form.number, form.statement, form.phone, at_ms)
         except ComponentUnavailable:
             return self._review(form, None, "unavailable")
         return self._page("withdraw_result.html", form, own=None, at_ms=at_ms)
@@ -94,16 +95,19 @@ class OrderForms:
         except ComponentUnavailable:
             if request.method != "POST":
                 raise
-            return self._page("withdraw.html", form, own=None, own_email="", problem="unavailable")
+            return self._page("withdraw.html", form, own=None, problem="unavailable")
         if own.record.state is not OrderState.APPROVED:
             return see_other(own.path)
         if request.method != "POST" and own.delivery:
-            form = TypedForm(name=own.delivery.customer.name)
-        form = form.with_order(own.number, _email_of(own))
+            form = TypedForm(name=own.delivery.customer.name, email=_email_of(own))
+        form = form.with_order(own.number)
         if earlier_step := self._before_confirmation(form, own):
             return earlier_step
+        own_email = (mailbox(_email_of(own)) or "").lower()
+        is_other = bool(own_email) and own_email != (mailbox(form.email) or "").lower()
+        statement = replace(form.statement, is_other_address=is_other)
         try:
-            record, withdrawal = self._requests.withdraw(order_id, form.statement, is_verified=True)
+            record, withdrawal = self._requests.withdraw(order_id, statement, is_verified=True)
         except ComponentUnavailable:
             return self._review(form, own, "unavailable")
         if withdrawal is None:
@@ -117,7 +121,7 @@ class OrderForms:
         step = request.form.get("step") if request.method == "POST" else "edit"
         errors = {} if step == "edit" else form.withdrawal_errors()
         if step == "edit" or errors:
-            return self._page("withdraw.html", form, errors=errors, own=own, own_email=_email_of(own))
+            return self._page("withdraw.html", form, errors=errors, own=own)
         return None if step == "confirm" else self._review(form, own)
 
     def _review(self, form: TypedForm, own: OwnOrder | None, problem: str = "") -> Response:
@@ -147,7 +151,7 @@ class OrderForms:
         return response
 
 
-def _email_of(own: OwnOrder | None) -> str:
+def _email_of(own: OwnOrder) -> str:
     """Returns the address to which the order's email goes, or "" if it has none."""
-    contact = own.delivery.customer.contact if own and own.delivery else ""
+    contact = own.delivery.customer.contact if own.delivery else ""
     return contact if mailbox(contact) else ""

@@ -48,9 +48,9 @@ class TypedForm(Confidential, frozen=True):
     def statement(self) -> Statement:
         return Statement(self.name, self.comment, self.email)
 
-    def with_order(self, number: str, email: str) -> "TypedForm":
-        """Replaces what the customer cannot change. `email` is empty if the order has no address."""
-        return msgspec.structs.replace(self, number=number, email=email or self.email, phone="")
+    def with_order(self, number: str) -> "TypedForm":
+        """Replaces what the order's link decides."""
+        return msgspec.structs.replace(self, number=number, phone="")
 
     def lookup_errors(self) -> dict[str, str]:
         """Returns a message for each wrong field. None depends on the shop's orders."""

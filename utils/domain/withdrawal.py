@@ -16,8 +16,10 @@ class Statement(Confidential, frozen=True):
     name: str
     # Which books, or a reason. It is never compulsory.
     comment: str = ""
-    # The acknowledgement goes here only if the order has no email address of its own.
     email: str = ""
+    # True if the customer has replaced the order's email address. Otherwise the acknowledgement follows a correction
+    # of that address, and goes to `email` only if the order has none.
+    is_other_address: bool = False
 
     def encoded(self) -> bytes:
         return msgspec.msgpack.encode(self)
@@ -33,7 +35,7 @@ class Withdrawal(msgspec.Struct, frozen=True, omit_defaults=True):
     # When the shop received it, on the clock of the queue's leader.
     at_ms: int = 0
     # False if the sender knew only the order number, which anybody can guess. The owner sees such a withdrawal, but it
-    # holds nothing, cancels nothing and causes no email.
+    # holds nothing, cancels nothing and queues no email.
     is_verified: bool = False
     # A keyed hash of the statement, by which a repeat is recognised. Both are empty once personal data is erased.
     key: str = ""

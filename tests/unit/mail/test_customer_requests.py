@@ -3,8 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
-from orchestrator.mail.message import SkippedError
-from tests.unit.mail.examples import DELIVERY, LINKS
+from orchestrator.mail.message import SkippedError, compose_acknowledgement
+from orchestrator.mail.smtp_url import parse_smtp_url
+from tests.support.mail_server import ReceivedMail
+from tests.unit.mail.examples import DELIVERY, LINKS, SHOP
 from tests.unit.mail.test_history import ID, IN_FULL, Order
 from tests.unit.mail.test_messages import COLLECTION, expect
 from utils.domain.bill_events import Opened
@@ -82,6 +84,24 @@ def test_a_typed_address_gets_no_link_no_books_and_no_stored_name(is_erased: boo
     expect(mail, "Hello A. Reader,", "I withdraw", never=("Ann", "Emma", "View your order"))
     assert ID not in mail.text + mail.html
     assert order.mail(MailKind.NEW_WITHDRAWAL).message["Reply-To"] == "typed@example.net"
+
+
+def test_a_chosen_address_gets_the_same_message_as_a_stranger_who_names_no_order() -> None:
+    order = Order().then(IN_FULL, "shipped", replace(STATEMENT, is_other_address=True))
+    chosen = order.mail(MailKind.WITHDRAWAL)
+    message = compose_acknowledgement(
+        "000-013", STATEMENT, order.now_ms, SHOP, server=parse_smtp_url("smtp://localhost"), token="x"
+    )
+    stranger = ReceivedMail(message.sender, (message.recipient,), message.content)
+    seen = [
+        (it.recipients, it.subject, it.text, it.html, it.message.keys(), len(it.message_id))
+        for it in (chosen, stranger)
+    ]
+    assert seen[0] == seen[1]
+    assert chosen.recipients == ("typed@example.net",)
+    expect(
+        chosen, "for order 000-013.", "4 July 2026, 00:30:00 (UTC+01:00)", STATEMENT.comment, never=("1 July", "return")
+    )
 
 
 @pytest.mark.parametrize("typed", ["", "ann@example.net, eve@example.net"])

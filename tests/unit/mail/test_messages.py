@@ -15,7 +15,7 @@ from utils.domain.mail import Mail, MailKind, MailState
 from utils.domain.order import Address, Customer, PaymentMethod, Reason
 from utils.domain.order_record import OrderRecord, Sent
 from utils.domain.outbox import is_true
-from utils.domain.settings import ShopSettings
+from utils.domain.settings import ShopSettings, Texts
 
 CARD, STRIPE, PREPAYMENT = PaymentMethod.CARD, PaymentMethod.STRIPE, PaymentMethod.PREPAYMENT
 OPENED = events.Opened("cs_1", "https://pay.example/cs_1")
@@ -39,6 +39,12 @@ def expect(mail: ReceivedMail, *phrases: str, never: tuple[str, ...] = ()) -> No
         seen = " ".join(body.replace(": ", " ").split())
         assert [phrase for phrase in phrases if phrase not in seen] == [], seen
         assert [phrase for phrase in never if phrase in seen] == [], seen
+
+
+def test_the_links_in_the_terms_lead_to_the_shop() -> None:
+    mail = mail_about(record_of(CARD), MailKind.RECEIPT, replace(SHOP, texts=Texts("<See> [this](/info/about).")))
+    assert f"<See> this ({SHOP.url}/info/about)." in mail.text
+    assert f'&lt;See&gt; <a href="{SHOP.url}/info/about">this</a>.' in mail.html
 
 
 def test_a_receipt_lists_adjustments() -> None:

@@ -20,6 +20,7 @@ from utils.domain.bill_events import BillEvent, Received, RefundReported
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, Sent
 from utils.domain.settings import ShopSettings
+from utils.domain.withdrawal import Statement
 from utils.storage.sealing import Sealer
 
 KEY = "a secret of some length"
@@ -36,8 +37,19 @@ class Customer:
         self.shop = LiveShop(settings, sends_email=sends_email)
         self.queue, self.client = self.shop.queue, self.shop.client
         self.sleeps: list[float] = []
+        # The order number and the statement of each acknowledgement that does not go through the queue.
+        self.acknowledged: list[tuple[str, Statement]] = []
         site, visitors = Site(self.shop.catalogue.listed_settings), Visitors(["127.0.0.1"])
-        area = customer_area(site, self.queue, sealer, KEY, visitors, sends_email=sends_email, sleep=self.sleeps.append)
+        area = customer_area(
+            site,
+            self.queue,
+            sealer,
+            KEY,
+            visitors,
+            sends_email=sends_email,
+            sleep=self.sleeps.append,
+            acknowledge=lambda number, statement, _at_ms: self.acknowledged.append((number, statement)),
+        )
         for blueprint in (*area, Brand(site).blueprint()):
             self.shop.app.register_blueprint(blueprint)
         self.order_id = ""

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from structlog.testing import capture_logs
 from werkzeug.test import TestResponse
 
+from orchestrator.status.acknowledgements import AcknowledgementLimit
 from orchestrator.status.anonymous_requests import STEP_S
 from orchestrator.storefront.order_forms import BURST
 from orchestrator.storefront.typed_form import TypedForm
@@ -18,11 +19,12 @@ from order_queue.fulfilment.customer_servicer import CustomerServicer
 from tests.support.order_queue import NO_BOUNDS
 from tests.support.pseudo_locale import pseudo_locale, untranslated
 from tests.unit.orchestrator.customer_area import JULY_MS, Customer, main_of, text_of
-from tests.unit.orchestrator.fakes import fail_first
+from tests.unit.orchestrator.fakes import SEALER, fail_first
 from tests.unit.orchestrator.shop import SETTINGS
 from utils.domain.changes.customer import OPEN_UNVERIFIED_MAX, WITHDRAWALS_MAX
 from utils.domain.mail import MailKind, MailState
 from utils.domain.order_number import order_number
+from utils.domain.withdrawal import Statement, statement_owner
 from utils.rpc.errors import DeadlineExceeded, Unavailable
 
 ADA, EVE, UNKNOWN = "ada@example.com", "eve@example.com", order_number(777)
@@ -229,8 +231,44 @@ def test_the_orders_link_fills_in_the_form_and_verifies_it() -> None:
     values = re.findall('<input value="([^"]*)"', main_of(customer.client.get(path)))
     assert values == ["Ada Lovelace", customer.number, ADA]
     text = text_of(send(customer, path, number=UNKNOWN, email=EVE))
-    assert re.match(f"We have received your withdrawal .* {customer.number}.* order is cancelled.* to {ADA}", text)
+    assert re.match(f"We have received your withdrawal .* {customer.number}.* order is cancelled.* to {EVE}", text)
     assert [one.is_verified for one in customer.record.withdrawals] == [True]
+
+
+@pytest.mark.parametrize(("typed", "is_other"), [(ADA.upper(), False), (EVE, True)])
+def test_the_orders_link_lets_the_customer_choose_the_address(customer: Customer, typed: str, is_other: bool) -> None:
+    assert (
+        "readonly"
+        not in re.findall('<input[^>]*name="email"[^>]*>', customer.client.get(f"{customer.path}/withdraw").text)[0]
+    )
+    send(customer, f"{customer.path}/withdraw", email=typed)
+    opened = SEALER.open(customer.record.withdrawals[0].statement, statement_owner(customer.order_id))
+    assert Statement.decoded(opened) == Statement("Ada L.", "", typed, is_other)
+
+
+def test_a_withdrawal_that_is_not_verified_is_acknowledged_whether_or_not_the_order_exists(customer: Customer) -> None:
+    for number, email in ((customer.number, ADA), (customer.number, EVE), (UNKNOWN, EVE)):
+        send(customer, "/withdraw", number=number, email=email)
+    assert customer.acknowledged == [(number, Statement("Ada L.", "", EVE)) for number in (customer.number, UNKNOWN)]
+    with mock.patch.object(customer.queue, "change", side_effect=DOWN):
+        send(customer, "/withdraw", email=EVE)
+    assert len(customer.acknowledged) == 2
+
+
+def test_a_mailbox_gets_few_acknowledgements_and_a_verified_withdrawal_counts_too(customer: Customer) -> None:
+    send(customer, "/withdraw")
+    spellings = ("ADA@example.com", "a.da+1@example.com", "ada+2@EXAMPLE.com", EVE)
+    statuses = {send(customer, "/withdraw", number=UNKNOWN, email=email).status_code for email in spellings}
+    assert (statuses, [said.email for _, said in customer.acknowledged]) == ({200}, [*spellings[:2], EVE])
+
+
+def test_the_whole_shop_sends_few_such_acknowledgements_and_one_mailbox_cannot_use_them_up() -> None:
+    limit = AcknowledgementLimit(lambda: now_s)
+    now_s = 0
+    assert sum(limit.allows(EVE) for _ in range(30)) == 3
+    assert sum(limit.allows(f"{number}@example.com") for number in range(30)) == 17
+    now_s = 600
+    assert [limit.allows(email) for email in (EVE, ADA, "bob@example.com")] == [False, True, False]
 
 
 def test_an_order_without_an_address_asks_for_one(customer: Customer) -> None:

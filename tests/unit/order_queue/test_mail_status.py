@@ -22,6 +22,7 @@ from tests.unit.order_queue.harness import Context, Harness
 from utils.domain.mail import MailState
 from utils.domain.order_record import OrderRecord
 from utils.domain.settings import ShopSettings
+from utils.domain.withdrawal import Statement
 from utils.pb import outbox_pb2 as pb
 from utils.rpc.errors import Unimplemented
 
@@ -42,6 +43,7 @@ class Server:
         self.is_down, self.greeting_s, self.login_code = False, 0.1, 235
         self.refusals: dict[str, tuple[int, str]] = {}
         self.failed_logins: list[float] = []
+        self.recipients: list[str] = []
 
     async def connect(self) -> None:
         await asyncio.sleep(self.greeting_s)
@@ -57,6 +59,7 @@ class Server:
     async def rcpt(self, recipient: str, **_: object) -> None:
         if recipient in self.refusals:
             raise aiosmtplib.SMTPRecipientRefused(*self.refusals[recipient], recipient)
+        self.recipients.append(recipient)
 
     async def mail(self, *_: object, **__: object) -> None: ...
 
@@ -112,14 +115,18 @@ class Queue(Harness):
 
 @pytest.fixture
 def server(monkeypatch: pytest.MonkeyPatch) -> Server:
-    async def composed(_compose: object, record: OrderRecord, number: int, *_: object, **__: object) -> Message:
+    def composed(record: OrderRecord, number: int, *_: object, **__: object) -> Message:
         is_for_owner = record.mails[number].kind.is_for_owner
         return Message(SHOP.email, OWNER if is_for_owner else str(words.number_of(record.order_id)), b"")
 
+    async def inline(function: Callable[..., Message], *arguments: object) -> Message:
+        return function(*arguments)
+
     server = Server()
+    monkeypatch.setattr(mailer, "compose", composed)
     monkeypatch.setattr(aiosmtplib, "SMTP", lambda **_: server)
     # Virtual time does not wait for threads.
-    monkeypatch.setattr(asyncio, "to_thread", composed)
+    monkeypatch.setattr(asyncio, "to_thread", inline)
     monkeypatch.setattr("ssl.create_default_context", lambda: None)
     return server
 
@@ -284,3 +291,16 @@ async def test_a_shop_that_was_stopped_for_months_sends_no_old_mail(server: Serv
     async with running(*orchestrators(queue)):
         await asyncio.sleep(5)
     assert (queue.states(1), queue.states(2)) == ({MailState.UNDELIVERABLE}, {MailState.SENT})
+
+
+@pytest.mark.parametrize(("outage_s", "expected"), [(3_000, ["eve@example.org"]), (4_000, [])])
+async def test_an_acknowledgement_outside_the_outbox_is_retried_for_an_hour(
+    server: Server, outage_s: int, expected: list[str]
+) -> None:
+    sender = mailer.Mailer(Outbox(Queue(), ""), parse_smtp_url("smtp://mail.example"), SEALER, lambda: SHOP)
+    server.refusals["eve@example.org"] = (450, "Greylisted")
+    async with running(*sender.loops(), sender.acknowledge("001-041", Statement("Eve", "", "eve@example.org"), 0)):
+        await asyncio.sleep(outage_s)
+        server.refusals.clear()
+        await asyncio.sleep(300)
+    assert server.recipients == expected
