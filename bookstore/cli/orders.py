@@ -25,7 +25,7 @@
     python -m bookstore orders refund ORDER --reason "The cover is torn." --amount 3.00
     python -m bookstore orders refunded ORDER
 
-ORDER is an order number, such as 001-041, or an order id. Amounts are in the order's currency.
+ORDER is an order number such as 001-041, an invoice number or an order id. Amounts are in the order's currency.
 
 `refund` returns the full amount unless you name books or an amount. The copies are restocked unless you pass
 --no-restock. A requested refund continues even if you stop the command; repeat it to see the status. Repeating a

@@ -1,4 +1,4 @@
-"""Finds orders by whatever the owner types: an order number or id, a title, or a customer's details."""
+"""Finds orders by whatever the owner types: an order or invoice number, an id, a title, or a customer's details."""
 
 import contextlib
 import re

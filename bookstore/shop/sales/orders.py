@@ -13,6 +13,7 @@ from bookstore.shop.errors import InvalidInputError, NotFoundError, ShopError, U
 from bookstore.shop.sales.order_facts import day_start_ms
 from utils.domain import order_filter, spelling
 from utils.domain.bill import BillState
+from utils.domain.entries import document_number
 from utils.domain.order import LABEL_LENGTH_MAX, ORDER_ID
 from utils.domain.order_lists import LISTS
 from utils.domain.order_number import order_number, position_of
@@ -29,6 +30,8 @@ PAGE_SIZE_MAX: Final = 100
 _ADDRESSES_COMPARED_MAX: Final = 2_000
 _SEARCH_TIMEOUT_S: Final = 30.0
 _POSITION_MAX: Final = 2**63 - 1
+# The middle number is the series that a restore begins.
+_DOCUMENT: Final = re.compile(r"(?:(test)[- ]?)?(inv|cn)[- ]?(?:([0-9]{12})[- ])?([0-9]{1,9})")
 _FLAGS: Final = ("attention", "review", "mail_waiting", "to_pack", "ready", "withdrawn")
 
 
@@ -91,13 +94,18 @@ class OrderOutcome(msgspec.Struct, frozen=True):
 
 
 def resolve_order_id(shop: Shop, reference: str) -> str:
-    """Returns the id for an order id or an order number, as people type them. All other operations take ids.
+    """Returns the id for an id or the number of an order or a document, as people type them. Other operations take ids.
 
     Raises InvalidInputError if a number's check digit is wrong, and NotFoundError if no order has the number.
     """
     text = spelling.code(reference).lower()
     if ORDER_ID.fullmatch(text):
         return text
+    if parts := _DOCUMENT.fullmatch(text):
+        number = document_number("-".join(filter(None, parts.groups()[:3])).upper(), int(parts[4]))
+        if not (found := find_orders(shop, OrderFilter(document=number), count=1).orders):
+            raise NotFoundError(f"no invoice or credit note has the number {number}")
+        return found[0].order_id
     digits = spelling.compact(re.sub(r"^(order)?\s*(no\b|nr\b|number|#)?[\s.:#]*", "", text))
     if (position := position_of(digits)) is None:
         if re.fullmatch(r"[0-9]{3,18}", digits):

@@ -226,7 +226,9 @@ def test_a_return_follows_a_corrected_payment_unless_the_owner_chooses_otherwise
     assert re.search("Pay back €12.50 by card terminal.*Counter sale · Card terminal", page.text)
     page = office.submit(page, "Return 1 of Kelp", tender="cash")
     assert ("Pay back €12.50 in cash." in page.text, page.value("tender")) == (True, "cash")
-    assert "Transfer €12.50 to the customer" in office.submit(page, "Return 1 of Kelp", tender=Tender.TRANSFER.value).text
+    assert (
+        "Transfer €12.50 to the customer" in office.submit(page, "Return 1 of Kelp", tender=Tender.TRANSFER.value).text
+    )
     assert "You owe the customer €12.50" in office.get(f"/office/orders/{order_id}").text
     assert re.search(r"Cash \S+ \S+ -€12.50 Card terminal €37.50 €12.50 €25.00", office.get(f"{COUNTER}/takings").text)
 

@@ -170,3 +170,16 @@ def test_a_period_that_cannot_be_shown_says_why(
     sale(office)
     monkeypatch.setattr(invoices, "DOCUMENTS_MAX", 0)
     assert error in office.get(PERIOD, first_day="2030-03-01", last_day=last_day).text
+
+
+def test_the_number_of_a_document_finds_its_order(office: LocalOffice) -> None:
+    first, second = sale(office), sale(office)
+    office.queue.run("refund", first, "--reason", "Lost.")
+    office.queue.harness.machine.ledger.series = "300317174600"
+    restored = sale(office)
+    for typed, number in (("INV-000002", second), (" inv 1", first), ("CN1", first), ("INV-300317174600-1", restored)):
+        page = office.submit(office.get("/office/orders"), "Search", q=typed)
+        assert [each for each in (first, second, restored) if each in page.text] == [number]
+        assert f"order number {number}" in office.queue.output("show", typed)
+        assert f"Order {number}" in office.get("/office/counter", mode="return", code=typed).text
+    assert "credit note has the number TEST-INV-000001" in office.queue.run("show", "test-inv-1")[1]
