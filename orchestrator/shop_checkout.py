@@ -13,6 +13,7 @@ from orchestrator.identity import Client, Identities
 from orchestrator.model import problems
 from orchestrator.model.schemas import CheckoutRequest, PricedCheckout, parse_checkout
 from orchestrator.pricing import Books, check_currency, price_items
+from orchestrator.status.cancellation import CancellingLookup
 from orchestrator.status.order_lookup import CheckoutLimits, Sleep
 from utils.domain.charges import charges_for
 from utils.domain.money import AMOUNT_CENTS_MAX
@@ -22,7 +23,7 @@ from utils.rpc.errors import ResourceExhausted
 from utils.storage.sealing import Sealer
 
 
-class ShopCheckout(CheckoutFlow):
+class ShopCheckout(CheckoutFlow, CancellingLookup):
     def __init__(
         self,
         *,

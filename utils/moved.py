@@ -70,6 +70,10 @@ MOVED_NAMES: Final = {
             *("MarkSent", "RequestRefund", "SendLink", "SendMailAgain", "SetNote", "TakeBackSent"),
         )
     },
+    **{
+        f"order_queue.order_filter:{name}": f"utils.domain.order_status:{name}"
+        for name in ("has_waiting_mail", "needs_attention", "needs_review")
+    },
     "order_queue.commands:COMMAND": "order_queue.log_format:COMMAND",
     "order_queue.commands:encode": "order_queue.log_format:encode",
     "order_queue.commands:opens_ledger": "order_queue.released_versions:opens_ledger",

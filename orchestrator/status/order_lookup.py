@@ -1,4 +1,4 @@
-"""Finds an accepted order, waits for it to complete, and cancels it for the customer."""
+"""Finds an accepted order, and waits for it to complete."""
 
 import threading
 from collections.abc import Callable, Iterator
@@ -11,21 +11,17 @@ from orchestrator.deadline import Deadline, ShutdownDeadline
 from orchestrator.identity import Identities
 from orchestrator.model.problems import (
     ComponentUnavailable,
-    NotCancellable,
     OrderNotFound,
 )
 from orchestrator.status.single_flight import SingleFlight
-from utils.domain.changes.customer import GiveUp
 from utils.domain.order import ORDER_ID, Reason
-from utils.domain.order_record import OrderRecord, OrderState
+from utils.domain.order_record import OrderRecord
 from utils.observe.logging import get_logger
 from utils.rpc.errors import (
     DeadlineExceeded,
-    FailedPrecondition,
     NotFound,
     ResourceExhausted,
     Unavailable,
-    Unimplemented,
 )
 from utils.rpc.transport import backoff_s
 
@@ -42,7 +38,6 @@ _WITHDRAWN: Final = Reason(
     "withdrawn", "This order was cancelled because it had not arrived when its status was requested."
 )
 
-_ASK_THE_SHOP: Final = "Only the shop can cancel this order. Please contact the shop."
 
 Sleep = Callable[[float], object]
 
@@ -130,35 +125,6 @@ class OrderLookup:
         if with_delivery and latest is not record:
             return self._find(order_id, check_bill=False, with_delivery=True)
         return latest
-
-    def cancel(self, order_id: str, *, any_method: bool = False) -> OrderRecord:
-        """Cancels an unpaid order, and waits until its bill has lapsed or has turned out to be paid.
-
-        Order ids appear in logs, so an id alone cancels only a Stripe order, which would soon expire anyway. Pass
-        `any_method` for a customer who has the secret of the order's link.
-
-        Raises OrderNotFound, NotCancellable, ComponentUnavailable.
-        """
-        deadline = Deadline(self._limits.wait_s, self._shutdown)
-        record = self._find(order_id, check_bill=False)
-        is_hosted = record.order is None or record.order.instrument.method.is_hosted
-        if not (is_hosted or any_method):
-            raise NotCancellable(_ASK_THE_SHOP)
-        if record.state is OrderState.PENDING:
-            record = self.wait_for_completion(record, deadline)
-        if record.state is OrderState.REJECTED:
-            return record
-        if record.state is OrderState.PENDING:
-            raise ComponentUnavailable("The order is still being processed, and was not cancelled. Please try again.")
-        try:
-            record = self._queue.change(order_id, GiveUp(any_method=not is_hosted), timeout_s=CALL_TIMEOUT_S)
-        except FailedPrecondition as error:
-            raise NotCancellable(_ASK_THE_SHOP) from error
-        except (*TRANSIENT, ResourceExhausted, Unimplemented) as error:
-            raise ComponentUnavailable(
-                "We do not know yet whether the order was cancelled. Please try again."
-            ) from error
-        return self.wait_for_completion(record, deadline)
 
     def _find(self, order_id: str, *, check_bill: bool, with_delivery: bool = False) -> OrderRecord:
         if not ORDER_ID.fullmatch(order_id):

@@ -11,8 +11,9 @@ from orchestrator.deadline import ShutdownDeadline
 from orchestrator.identity import Identities
 from orchestrator.order_links import OrderLinks
 from orchestrator.status.anonymous_requests import Acknowledge, AnonymousRequests
+from orchestrator.status.cancellation import CancellingLookup
 from orchestrator.status.customer_requests import CustomerRequests
-from orchestrator.status.order_lookup import CheckoutLimits, OrderLookup
+from orchestrator.status.order_lookup import CheckoutLimits
 from orchestrator.storefront.invoices import Invoices
 from orchestrator.storefront.order_forms import OrderForms
 from orchestrator.storefront.order_pages import OrderPages
@@ -44,7 +45,7 @@ def customer_area(
         return identities.client_hash(address)
 
     requests = CustomerRequests(queue, identities, sealer, sends_email=sends_email)
-    lookup = OrderLookup(identities=identities, queue=queue, limits=_LIMITS, shutdown=shutdown)
+    lookup = CancellingLookup(identities=identities, queue=queue, limits=_LIMITS, shutdown=shutdown)
     pages = OrderPages(site, lookup, requests, links)
     anonymous = AnonymousRequests(requests, sleep, acknowledge)
     forms = OrderForms(site, pages, requests, anonymous, visitor=visitor, sends_email=sends_email)

@@ -10,8 +10,8 @@ from orchestrator.mail.moment import Moment
 from orchestrator.model.problems import ComponentUnavailable, NotCancellable, OrderNotFound
 from orchestrator.order_links import OrderLinks
 from orchestrator.order_summary import after_withdrawal, is_for_collection, refunding_cents, summary_of
+from orchestrator.status.cancellation import CancellingLookup
 from orchestrator.status.customer_requests import CustomerRequests
-from orchestrator.status.order_lookup import OrderLookup
 from orchestrator.storefront.private import private_blueprint
 from orchestrator.storefront.site import Site
 from utils.domain.delivery import Delivery, is_tracking_url
@@ -43,7 +43,7 @@ class OwnOrder:
 class OrderPages:
     """`lookup` must wait for less time than the web server does."""
 
-    def __init__(self, site: Site, lookup: OrderLookup, requests: CustomerRequests, links: OrderLinks) -> None:
+    def __init__(self, site: Site, lookup: CancellingLookup, requests: CustomerRequests, links: OrderLinks) -> None:
         self._site, self._lookup, self._requests, self._links = site, lookup, requests, links
         site.templates.globals |= {
             "address_lines": address_lines,

@@ -4,8 +4,8 @@ import pytest
 
 from orchestrator.identity import Identities
 from orchestrator.model.problems import ComponentUnavailable, NotCancellable
+from orchestrator.status.cancellation import CancellingLookup
 from orchestrator.status.customer_requests import CustomerRequests
-from orchestrator.status.order_lookup import OrderLookup
 from tests.unit.orchestrator.fakes import SEALER, FakeQueue, fail_first
 from tests.unit.order_queue import words
 from utils.domain import bill_events
@@ -45,7 +45,7 @@ def test_a_withdrawal_whose_response_is_lost_can_be_sent_again(queue: FakeQueue,
 
 
 def test_an_id_alone_does_not_cancel_a_transfer(queue: FakeQueue) -> None:
-    lookup = OrderLookup(identities=IDENTITIES, queue=queue)
+    lookup = CancellingLookup(identities=IDENTITIES, queue=queue)
     queue.on_wait = lambda _: queue.change_bill(ID, bill_events.Restocked())
     with pytest.raises(NotCancellable):
         lookup.cancel(ID)
