@@ -101,9 +101,8 @@ class _Words:
                 return _("We have received your withdrawal"), after_withdrawal(record), self._paid(), self._handover()
             case PaymentState.DUE:
                 return self._due_heading(), self._how_to_pay(), self._handover()
-            case PaymentState.PAID:
-                heading, what_next = self._progress()
-                return heading, self._paid(), self._handover(), what_next
+        heading, what_next = self._progress()
+        return heading, self._paid(), self._handover(), what_next
 
     def refunds(self) -> Iterator[str]:
         bill = self._bill

@@ -24,6 +24,7 @@ from utils.clocks.history import DATABASE, PAYMENT
 from utils.domain.bill_events import BillEvent, NotOpened, Restocked
 from utils.domain.bill_steps import Step, StepKind
 from utils.domain.order_record import OrderRecord
+from utils.domain.order_states import PaymentState
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import billing_pb2 as pb
@@ -110,7 +111,7 @@ class Bills:
             part = replace(whole, items=items, refund_id=refund_id)
         await self._participants[DATABASE].compensate(part)
         # Other participants can undo only a whole order.
-        if not record.is_sold:
+        if record.payment is not PaymentState.PAID:
             for name in self._participants.keys() - {DATABASE, PAYMENT}:
                 await self._participants[name].compensate(whole)
         return Restocked(refund_id)

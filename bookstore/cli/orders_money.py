@@ -19,6 +19,7 @@ from utils.domain.money import format_cents
 from utils.domain.order import PaymentMethod, Tender
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
+from utils.domain.order_states import FulfilmentState
 
 TENDERS: Final = {tender.name.lower(): tender for tender in Tender}
 _WAIT_S: Final = 30.0
@@ -55,7 +56,8 @@ def add_parsers(actions: Commands) -> None:
     how.add_argument("--repay", metavar="AMOUNT", help="owe the customer the amount that was paid too much")
     paid = add("paid", "set the total that an unpaid order has received")
     paid.add_argument("--amount", required=True, help="the total received so far, in the order's currency")
-    add("cancel", "cancel an unpaid order, and return its copies to stock")
+    cancel = add("cancel", "cancel an unpaid order, and return its copies to stock")
+    cancel.add_argument("--returned", action="store_true", help="its books had left the shop, and have come back")
     refund = add("refund", "refund an approved order, in full or in part")
     refund.add_argument("--reason", required=True, help="private in a live shop; otherwise shown to the customer")
     refund.add_argument("--no-restock", action="store_true", help="do not return the copies of a paid order to stock")
@@ -173,7 +175,8 @@ def _how_to_reverse(number: str) -> str:
 
 
 def _cancel(shop: Shop, given: argparse.Namespace, operator: str) -> None:
-    record = bills.cancel_order(shop, given.order_id, operator=operator, wait_s=given.wait)
+    cancel = bills.return_unpaid if given.returned else bills.cancel_order
+    record = cancel(shop, given.order_id, operator=operator, wait_s=given.wait)
     bill = bills.require_bill(record)
     _report(record, bill, bill.refunds, given.wait)
 
@@ -278,7 +281,7 @@ def _release(shop: Shop, given: argparse.Namespace, operator: str) -> None:
         say(f"Released: {notice.text}")
     if bills.require_bill(record).open_notices:
         sys.exit(f"A new notice holds order {number}: see `orders show {number}`.")
-    if orders.get_order(shop, given.order_id).is_to_be_packed:
+    if orders.get_order(shop, given.order_id).fulfilment is FulfilmentState.TO_PACK:
         print(f"Order {number} can be packed.")
 
 

@@ -22,7 +22,7 @@ from bookstore.shop.sales.order_facts import (
     sandbox_warning,
 )
 from bookstore.shop.sales.order_timeline import CLOSINGS
-from bookstore.shop.sales.withdrawals import refund_by_ms
+from bookstore.shop.sales.withdrawals import refund_by_ms, unsettled
 from bookstore.shop.settings import read_settings
 from utils.domain.bill import OWED, Bill, BillRefund, BillState, RefundState
 from utils.domain.entries import EntryKind
@@ -31,6 +31,7 @@ from utils.domain.money import CURRENCY_CODE, format_cents
 from utils.domain.order import QueuedOrder
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState
+from utils.domain.order_states import UNSENT, FulfilmentState
 from utils.domain.order_status import status_of
 from utils.domain.settings import ShopSettings
 from utils.i18n import addresses
@@ -83,9 +84,9 @@ def show_list(records: list[OrderRecord], time_zone: str) -> None:
 
 
 def _handover(record: OrderRecord) -> str:
-    if record.is_collected:
+    if record.fulfilment is FulfilmentState.COLLECTED:
         return "counter" if is_counter_sale(record) else "collected"
-    return "ready" if record.is_ready else ""
+    return "ready" if record.ready and record.fulfilment in UNSENT else ""
 
 
 def _payment(record: OrderRecord) -> str:
@@ -204,7 +205,13 @@ def _show_bill(record: OrderRecord, bill: Bill, time_zone: str) -> None:
     for refund in bill.refunds:
         _show_refund(record, bill, refund, time_zone)
     for notice in bill.notices:
-        state = "released" if notice.released else "open" if bill.closing else "holds the order"
+        state = (
+            "released"
+            if notice.released
+            else "holds the order"
+            if record.fulfilment is FulfilmentState.HELD
+            else "open"
+        )
         say(f"  notice ({state}): {notice.text}")
 
 
@@ -228,7 +235,7 @@ def _show_refund(record: OrderRecord, bill: Bill, refund: BillRefund, time_zone:
 
 def show_withdrawals(record: OrderRecord, customers: CustomerData | None, time_zone: str) -> None:
     for one in record.withdrawals:
-        state = "open" if one in record.open_withdrawals else "the order is cancelled or refunded"
+        state = "open" if one in unsettled(record) else "the order is cancelled or refunded"
         if one.closed_at_ms:
             state = f"dealt with by {one.closed_by} at {local_time(one.closed_at_ms, time_zone)}"
         kind = "withdrawal" if one.is_verified else "unverified withdrawal"

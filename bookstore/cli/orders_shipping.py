@@ -15,6 +15,7 @@ from bookstore.shop.sales import notes, orders, withdrawals
 from bookstore.shop.sales.order_facts import due_cents, money
 from utils.domain.order import Address
 from utils.domain.order_number import order_number
+from utils.domain.order_states import FulfilmentState
 
 
 def add_parsers(actions: Commands) -> None:
@@ -43,7 +44,7 @@ def _ship(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     record = packing.mark_shipped(shop, given.order_id, operator=operator, tracking_url=given.tracking.strip())
     if tracking := record.tracking_url:
         tracking = f" {packing.tracking_label(tracking).capitalize()}: {tracking}"
-    mark = "collected" if record.is_collected else "shipped"
+    mark = "collected" if record.fulfilment is FulfilmentState.COLLECTED else "shipped"
     say(f"Order {order_number(record.position)} is marked as {mark}.{tracking}")
 
 
@@ -78,15 +79,16 @@ def _note(shop: Shop, given: argparse.Namespace, operator: str) -> None:
 def _close_withdrawal(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     record = orders.get_order(shop, given.order_id)
     number = order_number(record.position)
-    if not record.open_withdrawals:
+    if not withdrawals.unsettled(record):
         print(f"Order {number} has no open withdrawal.")
         return
     withdrawals.close_withdrawals(shop, given.order_id, len(record.withdrawals), operator=operator)
     record = orders.get_order(shop, given.order_id)
     show_withdrawals(record, shop.customers, read_settings_or_warn(shop).time_zone)
-    if record.open_withdrawals:
+    if withdrawals.unsettled(record):
         sys.exit(f"Order {number} has a new withdrawal, which stays open.")
-    print(f"The withdrawal from order {number} is dealt with.{' The order can be packed.' * record.is_to_be_packed}")
+    packing_note = " The order can be packed." if record.fulfilment is FulfilmentState.TO_PACK else ""
+    print(f"The withdrawal from order {number} is dealt with.{packing_note}")
 
 
 def _address(shop: Shop, given: argparse.Namespace, operator: str) -> None:

@@ -54,8 +54,10 @@ class FulfilmentState(enum.StrEnum):
 
 
 class HoldReason(enum.StrEnum):
+    """A value completes the phrase "held by a"."""
+
     WITHDRAWAL = "withdrawal"
-    REVIEW = "review"
+    REVIEW = "fraud review"
     NOTICE = "notice"
 
 
@@ -97,7 +99,7 @@ class Transition(enum.StrEnum):
     MARK_NOT_READY = "mark as not ready"
     HAND_OVER = "ship or collect"
     UNDO_HAND_OVER = "mark as not shipped or collected"
-    TAKE_BACK = "take the books back"
+    RETURN_UNPAID = "return unpaid"
     CLOSE = "close the order"
 
     INQUIRE = "inquire"
@@ -152,7 +154,7 @@ TRANSITIONS: Final = {
     Transition.MARK_NOT_READY: Row((_F.READY,), (_F.WAITING, _F.TO_PACK)),
     Transition.HAND_OVER: Row((_F.TO_PACK, _F.READY), WITH_CUSTOMER, only_if=(_P.PAID,), needs_address=True),
     Transition.UNDO_HAND_OVER: Row(WITH_CUSTOMER, UNSENT, only_if=(_P.DUE, _P.PAID), needs_address=True),
-    Transition.TAKE_BACK: Row(WITH_CUSTOMER, (_F.RETURNED,), only_if=(_P.DUE,)),
+    Transition.RETURN_UNPAID: Row(WITH_CUSTOMER, (_F.RETURNED,), only_if=(_P.DUE,)),
     Transition.CLOSE: Row(UNSENT, (_F.NONE,)),
     # One dispute. A report can skip states, because earlier reports may be late.
     # An inquiry is open again if the refund that closed it fails.

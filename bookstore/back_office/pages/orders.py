@@ -26,6 +26,7 @@ from utils.domain.ledger import entries_of, paid_by, refund_tender
 from utils.domain.order import ORDER_ID, Tender
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
+from utils.domain.order_states import UNSENT, FulfilmentState, HoldReason, Transition
 from utils.domain.order_status import needs_attention, status_of
 from utils.domain.outbox import acknowledgement_of, undelivered
 from utils.domain.sales import sale_of_record
@@ -50,6 +51,13 @@ _VIEWS: Final = {
     "cancelled": ("Cancelled", OrderFilter(state="lapsed"), "No cancelled orders"),
     "rejected": ("Rejected", OrderFilter(state="rejected"), "No rejected orders"),
     "lab": ("Lab tests", OrderFilter(lab=True), "The lab has placed no test orders"),
+}
+_PARCEL_BADGES: Final = {
+    FulfilmentState.TO_PACK: ("To pack", "warning"),
+    FulfilmentState.READY: ("Ready", "good"),
+    FulfilmentState.SHIPPED: ("Shipped", ""),
+    FulfilmentState.COLLECTED: ("Collected", ""),
+    FulfilmentState.RETURNED: ("Returned", ""),
 }
 _BILL_BADGES: Final = {
     BillState.DUE: ("Unpaid", "warning"),
@@ -77,7 +85,7 @@ class Order:
         self.version = order_timeline.version(record)
         self.has_slip = self.delivery is not None and not parcels.why_no_slip(record)
         self.holds = [notice for notice in (self.bill or Bill()).open_notices if notice.key != REVIEW]
-        self.refund_by_ms = withdrawals.refund_by_ms(record)
+        self.withdrawals, self.refund_by_ms = withdrawals.unsettled(record), withdrawals.refund_by_ms(record)
 
     @property
     def method(self) -> str:
@@ -102,8 +110,7 @@ class Order:
 
     @property
     def can_be_readdressed(self) -> bool:
-        will_ship = (self.state == "unpaid" or self.record.is_sold) and not self.record.is_sent
-        return will_ship and self.delivery is not None and not self.delivery.collect
+        return self.record.fulfilment in UNSENT and self.delivery is not None and not self.delivery.collect
 
     @property
     def address(self) -> list[str]:
@@ -119,20 +126,18 @@ class Order:
         record, badges = self.record, [self._payment_badge()]
         if record.is_withdrawn:
             badges.append(("Withdrawn", "bad"))
-        elif record.is_held_for_review:
+        elif record.has_hold(HoldReason.REVIEW):
             badges.append(("Fraud review", "bad"))
-        elif self.holds:
+        elif record.fulfilment is FulfilmentState.HELD:
             badges.append(("On hold", "bad"))
         elif needs_attention(record) and badges[0][1] != "bad":
             badges.append(("Needs attention", "bad"))
         elif record.order and record.order.review_reasons and self.bill is None:
             badges.append(("Fraud risk", "bad"))
-        if record.is_sent and not self.is_counter_sale:
-            badges.append(("Collected" if record.is_collected else "Shipped", ""))
-        elif record.is_ready:
-            badges.append(("Ready", "good"))
-        elif record.is_to_be_packed:
-            badges.append(("To pack", "warning"))
+        # Packed books stay ready while something holds them.
+        parcel = FulfilmentState.READY if record.ready and record.fulfilment in UNSENT else record.fulfilment
+        if parcel in _PARCEL_BADGES and not (self.is_counter_sale and parcel is FulfilmentState.COLLECTED):
+            badges.append(_PARCEL_BADGES[parcel])
         return badges
 
     def _payment_badge(self) -> tuple[str, str]:
@@ -263,7 +268,11 @@ def print_slips() -> ResponseReturnValue:
     return render_template(
         "orders/slips.html",
         printout=printout,
-        unmarked=[order for order in map(Order, printout.records) if order.record.is_to_be_packed or new_link(order)],
+        unmarked=[
+            order
+            for order in map(Order, printout.records)
+            if order.record.allows(Transition.MARK_READY) or new_link(order)
+        ],
         without_slip=[(order_number(record.position), cause) for record, cause in printout.without_slip],
         sandbox=[order_number(record.position) for record in printout.records if order_facts.sandbox_warning(record)],
         has_more="more" in request.args,

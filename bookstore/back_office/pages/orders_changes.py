@@ -21,9 +21,9 @@ from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, Un
 from bookstore.shop.fulfilment import collection, delivery, packing, parcels, privacy
 from bookstore.shop.sales import bills, emails, notes, refunds, withdrawals
 from utils.domain.bill import RETURNED, REVIEW
-from utils.domain.bill_events import WHOLE, refund_id_of
 from utils.domain.ledger import entries_of
 from utils.domain.order import QUANTITY_MAX, TEXT_LENGTH_MAX, Address, Tender
+from utils.domain.order_states import FulfilmentState
 
 # How long a form waits for a refund or a cancellation, which then continues in the background.
 _WAIT_S: Final = 5.0
@@ -115,6 +115,12 @@ def cancel(order: Order) -> str:
     return f"Cancelled order {order.number}."
 
 
+@_change("returned")
+def return_unpaid(order: Order) -> str:
+    bills.return_unpaid(shop(), order.id, operator=operator(), wait_s=_WAIT_S)
+    return f"Cancelled order {order.number}, whose books have come back."
+
+
 @_change("approve")
 def approve(order: Order) -> str:
     bills.release_notices(shop(), order.id, [REVIEW], operator=operator())
@@ -152,7 +158,7 @@ def _packed(order: Order, link: str = "") -> str:
 
 def _mark(order: Order) -> str:
     if order.record.is_sent:
-        return "collected" if order.record.is_collected else "shipped"
+        return "collected" if order.record.fulfilment is FulfilmentState.COLLECTED else "shipped"
     return "ready for collection" if order.is_for_collection else "shipped"
 
 
@@ -200,7 +206,7 @@ def ship_many() -> ResponseReturnValue:
     # Each order is read again, because it can change while the earlier ones are marked.
     for order in map(load, order_ids):
         field, link = f"tracking_url_{order.id}", new_link(order)
-        if (order.record.is_sent or order.record.is_ready) and not link:
+        if (order.record.is_sent or order.record.ready) and not link:
             flash(f"Order {order.number} was already marked as {_mark(order)}.", "notice")
             continue
         try:
@@ -285,7 +291,7 @@ def refund(order: Order) -> str:
                 "you entered copies, the delivery or an amount. Choose “Part of the order”, or clear them"
             )
         changed = refunds.refund_order(shop(), order.id, **how)
-        refund_id = refund_id_of(order.id, WHOLE)
+        refund_id = changed.bill.refunds[-1].refund_id if changed.bill and changed.bill.refunds else ""
     else:
         is_all = sum(counts.values()) == sum(item.quantity for item in order.record.items_left)
         how["delivery"] = forms.text("delivery") == "yes" or (forms.text("delivery") == "with-all" and is_all)

@@ -17,14 +17,14 @@ from utils.domain.money import format_cents
 from utils.domain.order import Tender
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
-from utils.domain.order_status import status_of
+from utils.domain.order_states import UNSENT, FulfilmentState, PaymentState
 
 _POSTED: Final = "it is not for collection"
 
 
 def mark_ready(shop: Shop, order_id: str, *, operator: str, packing_list: str) -> OrderRecord:
     """Raises RefusedError if the order is not for collection, or cannot be packed."""
-    if (record := get_order(shop, order_id)).is_ready:
+    if (record := get_order(shop, order_id)).ready and record.fulfilment in UNSENT:
         return record
     if cause := parcels.why_no_slip(record) or _why_not_here(shop, record):
         raise _refused(record, "ready", cause)
@@ -48,7 +48,7 @@ def mark_collected(
 
     These are two changes. After a failure between them the order is paid, so a repeated call only hands it over.
     """
-    if (record := get_order(shop, order_id)).is_collected:
+    if (record := get_order(shop, order_id)).fulfilment is FulfilmentState.COLLECTED:
         return record
     if cause := _why_not_payable(record) or _why_not_here(shop, record):
         raise _refused(record, "collected", cause)
@@ -66,7 +66,7 @@ def mark_not_collected(shop: Shop, order_id: str, *, operator: str) -> OrderReco
     """The payment stays, and so does the mark "ready"."""
     record = get_order(shop, order_id)
     if is_counter_sale(record):
-        raise _refused(record, "not collected", "it is a counter sale, so refund it instead")
+        raise _refused(record, "not collected", "it is a counter sale, so record its return instead")
     if not parcels.is_for_collection(shop, record):
         raise _refused(record, "not collected", _POSTED)
     if not record.is_sent:
@@ -76,7 +76,7 @@ def mark_not_collected(shop: Shop, order_id: str, *, operator: str) -> OrderReco
 
 def _why_not_payable(record: OrderRecord) -> str:
     """Checks in advance what the queue would refuse only after the payment has been recorded."""
-    if record.bill is None or status_of(record) != "unpaid":
+    if record.payment is not PaymentState.DUE:
         return parcels.why_no_slip(record)
     if hold := parcels.hold_of(record):
         return f"it is {hold}"

@@ -22,12 +22,11 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
 from bookstore.shop.fulfilment import collection
 from bookstore.shop.fulfilment.parcels import (
-    HELD,
     MISSING,
     UNPAID,
-    WITHDRAWN,
     WRONG_KEY,
     Printout,
+    hold_of,
     is_for_collection,
     is_paid_on_collection,
     printout,
@@ -47,6 +46,7 @@ from utils.domain.changes.fulfilment import Ship, Unship
 from utils.domain.delivery import TRACKING_URL_LENGTH_MAX, is_tracking, is_tracking_url
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
+from utils.domain.order_states import UNSENT, FulfilmentState, PaymentState
 from utils.domain.settings import ShopSettings
 from utils.storage.durable_files import sync_directory, write_durably
 
@@ -97,7 +97,7 @@ def pack(
                 notes.append(f"Order {number} was not packed: {MISSING}.")
                 continue
             try:
-                if mark_packed(shop, record, operator=operator, packing_list=name).is_ready:
+                if mark_packed(shop, record, operator=operator, packing_list=name).fulfilment is FulfilmentState.READY:
                     notes.append(f"Order {number} is marked as ready for collection.")
             except RefusedError as error:
                 # The order was refunded or held after we fetched the unshipped orders.
@@ -149,9 +149,9 @@ def mark_shipped(
     number = order_number(record.position)
     if is_for_collection(shop, record) and not (tracking_url or record.is_sent):
         return collection.mark_collected(shop, order_id, operator=operator, packing_list=name)
-    if record.is_withdrawn and not record.is_sent:
-        raise RefusedError(f"order {number} cannot be shipped: it is {WITHDRAWN}")
-    if record.is_collected and tracking_url:
+    if record.fulfilment is FulfilmentState.HELD:
+        raise RefusedError(f"order {number} cannot be shipped: it is {hold_of(record)}")
+    if record.fulfilment is FulfilmentState.COLLECTED and tracking_url:
         raise RefusedError(f"order {number} was collected, so it has no parcel to track")
     if order_id in unfillable_orders(shop, [record]):
         raise RefusedError(f"order {number} cannot be shipped: {MISSING}")
@@ -212,9 +212,8 @@ def mark_not_shipped(
 
 def _unpack(shop: Shop, record: OrderRecord, operator: str, expected: str) -> OrderRecord:
     if is_counter_sale(record):
-        raise RefusedError(f"order {order_number(record.position)} is a counter sale, so refund it instead")
-    # The queue refuses this call for an unpaid order that never left the shop.
-    if not (record.is_ready or record.is_to_be_packed):
+        raise RefusedError(f"order {order_number(record.position)} is a counter sale, so record its return instead")
+    if record.fulfilment not in UNSENT:
         record = shop.change(record.order_id, Unship(expected), operator=operator)
     if record.ready and expected in ("", record.ready.packing_list):
         return collection.mark_not_ready(shop, record.order_id, operator=operator)
@@ -244,15 +243,12 @@ def _blocked_orders(shop: Shop) -> dict[str, str]:
     """Returns the ids of the orders that will need packing later, each with the cause."""
     blocked = {}
     states = (BillState.DUE, BillState.PAID, BillState.REFUNDING, BillState.REFUND_OWED)
-    for record in iter_orders(shop, bill_states=states):
-        if record.is_sent or record.is_ready or record.is_to_be_packed or (bill := record.bill) is None:
-            continue
-        if bill.state is BillState.DUE:
-            blocked[record.order_id] = HELD if bill.open_notices and is_paid_on_collection(record) else UNPAID
-        elif bill.open_notices and record.is_sold:
-            blocked[record.order_id] = HELD
-    withdrawn = iter_matching(shop, OrderFilter(withdrawn=True))
-    return blocked | {record.order_id: WITHDRAWN for record in withdrawn if record.is_withdrawn and not record.is_sent}
+    # An order with a simulated payment has no bill, and only a withdrawal holds it.
+    for record in (*iter_orders(shop, bill_states=states), *iter_matching(shop, OrderFilter(withdrawn=True))):
+        if record.fulfilment in (FulfilmentState.WAITING, FulfilmentState.HELD):
+            is_unpaid = record.payment is PaymentState.DUE and not is_paid_on_collection(record)
+            blocked[record.order_id] = UNPAID if is_unpaid and not record.is_withdrawn else hold_of(record)
+    return blocked
 
 
 @contextlib.contextmanager

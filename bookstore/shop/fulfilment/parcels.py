@@ -21,13 +21,12 @@ from utils.domain.ledger import country_of
 from utils.domain.order import IN_SHOP, PaymentMethod
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
+from utils.domain.order_states import PaymentState
 from utils.domain.order_status import status_of
 from utils.domain.settings import ShopSettings
 from utils.i18n.money_text import display_amount
 from utils.i18n.translation import _, use_locale
 
-HELD: Final = "held by a notice"
-WITHDRAWN: Final = "held by a withdrawal"
 UNPAID: Final = "waiting for payment"
 MISSING: Final = "a count did not find its copies. If they exist, count the book again"
 WRONG_KEY: Final = "its address cannot be decrypted with this key"
@@ -82,13 +81,12 @@ def why_no_slip(record: OrderRecord) -> str:
         return "it is a test order"
     if is_counter_sale(record):
         return "it is a counter sale"
-    if (state := status_of(record)) == "unpaid":
-        if not (is_paid_on_collection(record) or record.is_ready):
-            return f"it is {UNPAID}"
-    elif state != "approved":
-        return f"it is {state}"
-    elif record.refund or not record.is_sold:
+    if (payment := record.payment) is PaymentState.REFUNDED:
         return "it was refunded"
+    if not payment.is_standing:
+        return f"it is {status_of(record)}"
+    if payment is PaymentState.DUE and not (is_paid_on_collection(record) or (record.ready and not record.is_sent)):
+        return f"it is {UNPAID}"
     if hold := hold_of(record):
         return f"it is {hold}"
     if not record.delivery:
@@ -97,10 +95,8 @@ def why_no_slip(record: OrderRecord) -> str:
 
 
 def hold_of(record: OrderRecord) -> str:
-    """Returns WITHDRAWN, HELD, or "" if nothing holds the order."""
-    if record.is_withdrawn:
-        return WITHDRAWN
-    return HELD if record.bill and record.bill.open_notices else ""
+    """Returns a text such as "held by a notice", or "" if nothing holds the order."""
+    return next((f"held by a {hold.reason}" for hold in record.holds), "")
 
 
 def is_for_collection(shop: Shop, record: OrderRecord) -> bool:

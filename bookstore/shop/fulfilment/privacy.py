@@ -97,7 +97,7 @@ def _explained(record: OrderRecord, error: RefusedError) -> RefusedError:
         cause = f"order {number} {state}"
     elif bill is not None and bill.difference_cents > 0:
         cause, advice = f"order {number} has received too much", "Repay or keep the difference"
-    elif record.is_ready:
+    elif record.can_be_collected:
         cause, advice = f"order {number} waits for collection", "Mark it as collected, or refund it"
     elif bill is not None and bill.unreturned_cents and bill.dispute is DisputeState.OPEN:
         cause = f"order {number} has a disputed payment"

@@ -18,6 +18,7 @@ from utils.domain import bookings, spelling
 from utils.domain.bill import Bill
 from utils.domain.bill_events import BillRefusedError, Cancel, OwnerRequest, Received, Release, Repaid
 from utils.domain.bookings import Booking, Payment, Reversal, Settlement
+from utils.domain.changes.fulfilment import ReturnUnpaid
 from utils.domain.changes.money import Book, EditBill
 from utils.domain.entries import EntryKind
 from utils.domain.ledger import entries_of
@@ -121,6 +122,11 @@ def cancel_order(shop: Shop, order_id: str, *, operator: str, wait_s: float = 0)
     """Cancels an unpaid order, and waits up to `wait_s` until its copies are back. Money that arrived is refunded."""
     require_bill(get_order(shop, order_id))
     return change_bill(shop, order_id, Cancel(), operator, wait_s)
+
+
+def return_unpaid(shop: Shop, order_id: str, *, operator: str, wait_s: float = 0) -> OrderRecord:
+    """Like `cancel_order`, for an unpaid order whose books had left the shop and have come back."""
+    return shop.change(order_id, ReturnUnpaid(), operator=operator, wait_s=wait_s)
 
 
 def confirm_refunds(

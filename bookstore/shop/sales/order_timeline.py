@@ -79,7 +79,9 @@ def version(record: OrderRecord) -> str:
     bill = record.bill or Bill()
     money_facts = (bill.received_cents, bill.price_cents, bill.closing, len(bill.refunds), record.refund is not None)
     parcel_facts = (record.packing_list, record.tracking_url, record.delivery, record.ready, len(record.withdrawals))
-    return hashlib.sha256(msgspec.json.encode((money_facts, parcel_facts, bill.dispute))).hexdigest()[:16]
+    return hashlib.sha256(
+        msgspec.json.encode((money_facts, parcel_facts, record.fulfilment, bill.dispute))
+    ).hexdigest()[:16]
 
 
 def _events(record: OrderRecord) -> Iterator[Event]:
@@ -154,7 +156,7 @@ def _money_events(record: OrderRecord, bill: Bill) -> list[Event]:
         if entry.kind is not EntryKind.SALE and not is_requested:
             (returned if entry.kind is EntryKind.REFUND else received).append(_entry_event(record, bill, entry))
     if bill.closing:
-        stock = "The books were restocked." * bill.restocked
+        stock = f"The books {'came back, and ' * record.is_sent}were restocked." * bill.restocked
         closed.append(_event(f"{CLOSINGS[bill.closing].capitalize()}.", bill.closed_at_ms, bill.closed_by, stock))
     # An earlier version's cancellation has no time, but it refunded the money that came before it.
     is_money_first = any(refund.requested_at_ms > bill.received_at_ms for refund in bill.refunds)

@@ -5,14 +5,23 @@ from typing import Final
 from bookstore.shop.connection import Shop
 from utils.domain.changes.customer import CloseWithdrawals
 from utils.domain.order_record import OrderRecord
+from utils.domain.order_status import Problem, has_problem
+from utils.domain.withdrawal import Withdrawal
 
 # Article 13(1) of the Consumer Rights Directive.
 _REFUND_WITHIN_MS: Final = 14 * 86_400_000
 
 
+def unsettled(record: OrderRecord) -> tuple[Withdrawal, ...]:
+    """Returns the open withdrawals, or those for which the copies are refunded but some money is not."""
+    if record.withdrawals and has_problem(record, Problem.WITHDRAWAL_UNREFUNDED):
+        return tuple(one for one in record.withdrawals if not one.closed_at_ms)
+    return record.open_withdrawals
+
+
 def refund_by_ms(record: OrderRecord) -> int:
     """Returns the time by which the oldest open, verified withdrawal must be refunded, or 0 if there is none."""
-    return next((one.at_ms + _REFUND_WITHIN_MS for one in record.open_withdrawals if one.is_verified), 0)
+    return next((one.at_ms + _REFUND_WITHIN_MS for one in unsettled(record) if one.is_verified), 0)
 
 
 def close_withdrawals(shop: Shop, order_id: str, count: int, *, operator: str) -> OrderRecord:

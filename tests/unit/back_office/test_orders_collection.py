@@ -14,6 +14,8 @@ from tests.unit.back_office.test_orders import listed
 from tests.unit.back_office.test_orders_changes import opened, press
 from tests.unit.bookstore.local_queue import ADA
 from tests.unit.bookstore.test_books import add
+from utils.domain.copies import taken_copies
+from utils.domain.entries import standing
 from utils.domain.mail import MailKind
 from utils.domain.order import BillTerms, Reason, Tender
 
@@ -60,7 +62,11 @@ def test_an_interrupted_collection_takes_the_rest_once(office: LocalOffice, lost
 def test_no_payment_is_taken_for_an_order_that_cannot_be_handed_over(office: LocalOffice) -> None:
     queue, held, cancelled = office.queue, order(office, review_reasons=(Reason("a", "Odd."),)), order(office)
     queue.output("cancel", cancelled)
-    for number, cause in ((held, "held by a notice"), (cancelled, "lapsed"), (queue.order(), "not for collection")):
+    for number, cause in (
+        (held, "held by a fraud review"),
+        (cancelled, "lapsed"),
+        (queue.order(), "not for collection"),
+    ):
         assert queue.run("collected", number, "--method", "cash")[1].endswith(cause)
         assert queue.bill(number).received_cents == 0
         assert "as collected" not in opened(office, number).text
@@ -113,7 +119,26 @@ def test_the_owners_orders_say_where_they_come_from(office: LocalOffice) -> None
     assert not [word for word in ("Mark as", "packing slip", "Packing list") if word in page.text]
     assert "Telephone order, entered by Bob." in opened(office, call).text
     assert "counter sale, entered by Ann" in office.queue.output("show", sale)
-    assert "refund it instead" in office.queue.output("unsend", sale)
+    assert "record its return instead" in office.queue.output("unsend", sale)
+
+
+@pytest.mark.parametrize("in_terminal", [False, True])
+def test_the_books_of_a_declined_counter_sale_go_back_on_sale(office: LocalOffice, in_terminal: bool) -> None:
+    queue, sale = office.queue, order(office, terms=BillTerms(operator="Ann", tender=Tender.TERMINAL))
+    assert "it is not an unpaid order whose books have left the shop" in queue.run("cancel", sale, "--returned")[1]
+    queue.output("reverse", sale, 1)
+    assert "record its payment or their return" in queue.run("cancel", sale)[1]
+    if in_terminal:
+        queue.run("cancel", sale, "--returned")
+    else:
+        press(office, sale, "The books have come back")
+    assert queue.record(sale).fulfilment == "returned"
+    queue.work()
+    assert "is cancelled, and its copies are back in stock" in queue.output("cancel", sale, "--returned")
+    text = opened(office, sale).text
+    assert ("Cancelled Returned" in text, "The books came back, and were restocked." in text) == (True, True)
+    assert sale not in queue.output("list", "--attention")
+    assert (taken_copies(queue.record(sale)), standing(queue.record(sale).entries)) == ({}, {})
 
 
 def test_an_order_that_cannot_be_filled_waits_until_its_copy_is_found(office: LocalOffice) -> None:

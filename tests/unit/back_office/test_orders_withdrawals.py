@@ -1,11 +1,13 @@
 """A customer's withdrawal, as the owner sees it in the back office and in the terminal."""
 
+import pytest
 from msgspec.structs import replace
 
 from order_queue import commands
 from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.back_office.test_orders_changes import opened, press
 from tests.unit.bookstore.local_queue import ADA, KEY, NOW_MS
+from utils.domain.bill_events import Refund
 from utils.domain.withdrawal import Statement, Withdrawal, statement_owner
 from utils.storage.sealing import Sealer
 
@@ -93,3 +95,26 @@ def test_an_erased_customer_who_withdraws_is_erased_again_by_their_address(offic
     assert "<i>Ada</i> other@example.com" in opened(office, number).text
     queue.output("erase", "Other@example.com")
     assert not any(text in opened(office, number).text for text in ("Ada", "other@example.com"))
+
+
+@pytest.mark.parametrize("is_refunded", [True, False])
+def test_a_withdrawn_order_stays_listed_while_the_shop_keeps_its_delivery(
+    office: LocalOffice, is_refunded: bool
+) -> None:
+    queue, number = office.queue, office.queue.paid_order()
+    queue.output("ship", number)
+    withdraw(office, number)
+    copies = {item.title: item.quantity for item in queue.record(number).items}
+    queue.happens(number, Refund("books", "olga", copies=copies))
+    queue.work()
+    assert "the customer has withdrawn, but £2.90 is not refunded" in queue.output("list", "--attention")
+    assert "Refund it by 31 Mar 2030." in office.get("/office/").text
+    page = opened(office, number)
+    assert "The customer has withdrawn, but £2.90 is not refunded" in page.text
+    if is_refunded:
+        queue.run("refund", number, "--reason", "Withdrawn")
+        queue.work()
+        assert queue.bill(number).refunded_cents == 2_790
+    else:
+        office.submit(page, "Mark as dealt with")
+    assert number not in queue.output("list", "--attention")

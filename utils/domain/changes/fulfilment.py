@@ -1,11 +1,14 @@
-"""Changes to where an order's books are: packed for collection, shipped or collected."""
+"""Changes to where an order's books are: packed for collection, shipped, collected or returned."""
 
 from msgspec.structs import replace
 
+from utils.domain import bill_events
 from utils.domain.changes.change import Cause, Change, ChangeRefusedError, Role, require_text
+from utils.domain.changes.money import with_event
 from utils.domain.delivery import TRACKING_URL_LENGTH_MAX, is_tracking
 from utils.domain.lab_orders import is_lab_order
 from utils.domain.order_record import OrderRecord, Ready, Sent
+from utils.domain.order_states import UNSENT, FulfilmentState, Transition
 
 
 class Ship(Change, frozen=True, tag="ship"):
@@ -29,7 +32,7 @@ class Ship(Change, frozen=True, tag="ship"):
 
     def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
         if record.sent is None or not record.is_sent:
-            if not record.is_to_be_sent:
+            if not record.allows(Transition.HAND_OVER):
                 raise _refused("it need not be sent", record)
             sent = Sent(cause.operator, self.packing_list, cause.at_ms, cause.index)
             return replace(record, sent=replace(sent, tracking_url=self.tracking_url, is_collected=self.is_collected))
@@ -53,10 +56,10 @@ class Unship(Change, frozen=True, tag="unship"):
             require_text("packing_list", self.packing_list)
 
     def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
-        is_sent_unpaid = record.sent is not None and record.bill is not None and not record.bill.is_paid
-        if not (record.is_sold or is_sent_unpaid) or not record.delivery:
-            raise ChangeRefusedError("it cannot be sent again: it was refunded, or its address is erased")
-        if record.sent is None or record.sent.taken_back or self.packing_list not in ("", record.sent.packing_list):
+        is_undone = record.fulfilment in UNSENT and record.delivery != b""
+        if not (is_undone or record.allows(Transition.UNDO_HAND_OVER)):
+            raise ChangeRefusedError("it cannot be sent again: it was refunded or cancelled, or its address is erased")
+        if record.sent is None or is_undone or self.packing_list not in ("", record.sent.packing_list):
             return record
         return replace(record, sent=replace(record.sent, sent_index=cause.index, taken_back=True))
 
@@ -74,7 +77,7 @@ class Pack(Change, frozen=True, tag="pack"):
     def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
         if record.ready:
             return record
-        if not record.is_to_be_packed:
+        if not record.allows(Transition.MARK_READY):
             raise _refused("it need not be packed", record)
         return replace(record, ready=Ready(cause.operator, self.packing_list, cause.at_ms))
 
@@ -90,11 +93,24 @@ class Unpack(Change, frozen=True, tag="unpack"):
         return replace(record, ready=None)
 
 
+class ReturnUnpaid(Change, frozen=True, tag="return_unpaid"):
+    """Cancels an order whose payment was reversed and whose books have come back. The shipment stays on record."""
+
+    by, since, is_always_accepted = Role.OWNER, 14, True
+
+    def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
+        if record.fulfilment is FulfilmentState.RETURNED:
+            return record
+        if not record.allows(Transition.RETURN_UNPAID):
+            raise _refused("it is not an unpaid order whose books have left the shop", record)
+        return replace(with_event(replace(record, sent=None), bill_events.Cancel(), cause), sent=record.sent)
+
+
 def _refused(refusal: str, record: OrderRecord) -> ChangeRefusedError:
-    if record.is_withdrawn:
-        state = "withdrawn by the customer"
+    if record.fulfilment is FulfilmentState.HELD:
+        state = f"held by a {record.holds[0].reason}"
     elif record.bill is not None:
-        state = "held by a notice" if record.bill.open_notices else f"bill {record.bill.state}"
+        state = f"bill {record.bill.state}"
     else:
         state = "refunded" if record.refund else "a test order" if record.is_test else record.state
     return ChangeRefusedError(f"{refusal} ({state})")

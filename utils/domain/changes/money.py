@@ -6,13 +6,14 @@ from msgspec.structs import replace
 
 from utils.clocks.history import ORDER_QUEUE, append_event
 from utils.clocks.vector_clock import VectorClock
-from utils.domain import bill_events, bookings
+from utils.domain import bill_events, bookings, released
 from utils.domain.bill import REVIEW, Bill
 from utils.domain.bill_events import BillEvent, BillRefusedError
 from utils.domain.changes.change import Cause, Change, ChangeRefusedError, Role, require_text
 from utils.domain.ledger import Posting, entries_of
 from utils.domain.order import TEXT_LENGTH_MAX, QueuedOrder
 from utils.domain.order_record import OrderRecord, OrderState, Refund
+from utils.domain.order_states import WITH_CUSTOMER, HoldReason, PaymentState
 from utils.domain.released.disputes import newly_lost
 
 # An order with this many entries takes no further payment or reversal. This bounds the size of its record.
@@ -36,7 +37,12 @@ class RefundAll(Change, frozen=True, tag="refund_all"):
     def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
         if record.bill is not None:
             whole = bill_events.Refund(bill_events.WHOLE, cause.operator, self.reason, self.restock)
-            return with_event(record, whole, cause)
+            after = with_event(record, whole, cause)
+            is_left = record.bill.cancelled_cents < record.bill.price_cents
+            if after is not record or not is_left or cause.format <= released.LAST_FORMAT:
+                return after
+            # If a part of the sale is left after a whole refund, the owner has since reversed a partial one.
+            return with_event(record, replace(whole, key=f"{whole.key} {len(record.entries)}"), cause)
         if record.refund is not None:
             return record
         if record.state is not OrderState.APPROVED:
@@ -128,9 +134,9 @@ def with_event(record: OrderRecord, event: BillEvent, cause: Cause) -> OrderReco
         raise ChangeRefusedError(str(error)) from None
     if bill == before:
         return record
-    if bill.closing and record.is_sent:
+    if bill.closing and record.fulfilment in WITH_CUSTOMER:
         # Its payment was reversed. A cancellation would put copies on sale that are not in the shop.
-        raise ChangeRefusedError("its books have left the shop, so record its payment or write it off")
+        raise ChangeRefusedError("its books have left the shop, so record its payment or their return, or write it off")
     if isinstance(event, bill_events.Received):
         _require_room(record)
     if isinstance(event, bill_events.CustomerCancel) and record.ready:
@@ -143,7 +149,7 @@ def with_event(record: OrderRecord, event: BillEvent, cause: Cause) -> OrderReco
     after = replace(record, bill=bill)
     # A cancellation or a whole refund ends the fraud review. A withdrawn order can still be paid, so it stays held.
     is_cancelled = bill.closing is not None and not bill.can_be_revived
-    if after.is_held_for_review and (is_cancelled or (bill.is_paid and not after.is_sold)):
+    if after.has_hold(HoldReason.REVIEW) and (is_cancelled or after.payment is PaymentState.REFUNDED):
         return with_event(after, bill_events.Release((REVIEW,)), cause)
     return after
 
