@@ -7,6 +7,9 @@ from textwrap import indent
 
 import pytest
 
+from utils.domain.disputes import DisputeStatus
+from utils.domain.order_states import TRANSITIONS, FulfilmentState, PaymentState
+
 ROOT = Path(__file__).parents[2]
 PATTERNS = ("*.md", "docs/*.md", "utils/*/*.md", "deploy/*/*.md", "tests/*.md", "tests/*/*.md")
 PAGES = sorted(page for pattern in PATTERNS for page in ROOT.glob(pattern))
@@ -28,6 +31,15 @@ def test_the_development_guide_explains_every_dependency():
     # A requirement with a marker only limits the version of another dependency.
     required = {re.match(r"[\w-]+", line)[0] for line in PROJECT["project"]["dependencies"] if ";" not in line}
     assert {re.sub(r"^opentelemetry-.*", "opentelemetry-*", name) for name in required} <= explained
+
+
+def test_the_guide_to_orders_has_the_transitions_of_the_code():
+    section = (ROOT / "docs/orders.md").read_text().partition("## States")[2].partition("\n## ")[0]
+    for state in (*PaymentState, *FulfilmentState):
+        targets = {target for row in TRANSITIONS.values() if state in row.sources for target in row.targets}
+        (shown,) = re.findall(rf"^\| {state} \|.*\|(.*)\|$", section, re.MULTILINE)
+        assert shown.strip() == ", ".join(other for other in type(state) if other in targets), state
+    assert ", ".join(DisputeStatus) in " ".join(section.split())
 
 
 def excerpts():

@@ -1,4 +1,4 @@
-"""Model-checks the order protocol and the rules of bills by exploring every reachable state."""
+"""Model-checks the order protocol, the rules of bills and the states of orders by exploring every reachable state."""
 
 import argparse
 import sys
@@ -8,6 +8,8 @@ from pathlib import Path
 from tests.faults.model.bill_explorer import BILL_SCENARIOS, SHORT_BILLS, explore_bill
 from tests.faults.model.bill_mutants import BILL_MUTANTS
 from tests.faults.model.drawing import save_counterexample
+from tests.faults.model.order_explorer import ORDER_SCENARIOS, SHORT_ORDERS, explore_order
+from tests.faults.model.order_mutants import ORDER_MUTANTS
 from tests.faults.model.payment_explorer import PAYMENT_MUTANTS, PAYMENT_SCENARIOS, explore_payment
 from tests.faults.model.rules import RULES, Rule
 from tests.faults.model.scenarios import SCENARIOS, SHORT, VIOLATIONS, explore, explore_without, world_without
@@ -18,12 +20,14 @@ QUIET_S = 10
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.faults.model", description=__doc__)
-    known = [*SCENARIOS, *BILL_SCENARIOS, *PAYMENT_SCENARIOS]
+    known = [*SCENARIOS, *BILL_SCENARIOS, *ORDER_SCENARIOS, *PAYMENT_SCENARIOS]
     parser.add_argument("scenarios", nargs="*", help=f"{', '.join(known)}, or all (default: the short ones)")
     parser.add_argument("--list", action="store_true", help="list the rules that can be disabled")
     parser.add_argument("--without", type=Rule, metavar="RULE", help="print what breaks without this rule")
     parser.add_argument("--save", type=Path, metavar="FILE", help="with --without, save the trace as an HTML file")
-    parser.add_argument("--mutant", choices=[*BILL_MUTANTS, *PAYMENT_MUTANTS], help="print what this mutant breaks")
+    parser.add_argument(
+        "--mutant", choices=[*BILL_MUTANTS, *ORDER_MUTANTS, *PAYMENT_MUTANTS], help="print what this mutant breaks"
+    )
     parser.add_argument("--model-only", action="store_true", help="do not run the real code beside the model")
     arguments = parser.parse_args()
     if arguments.save and arguments.without is None:
@@ -40,7 +44,7 @@ def main() -> int:
     unknown = [name for name in names if name not in known]
     if unknown:
         parser.error(f"there is no scenario {unknown[0]}")
-    names = names or [*(it.name for it in (*SHORT, *SHORT_BILLS)), *PAYMENT_SCENARIOS]
+    names = names or [*(it.name for it in (*SHORT, *SHORT_BILLS, *SHORT_ORDERS)), *PAYMENT_SCENARIOS]
     return max(_explore(name, with_code=not arguments.model_only) for name in names)
 
 
@@ -48,6 +52,9 @@ def _print_mutant(name: str) -> int:
     if name in PAYMENT_MUTANTS:
         scenario = next(iter(PAYMENT_SCENARIOS))
         explored = explore_payment(scenario, PAYMENT_MUTANTS[name][0])
+    elif name in ORDER_MUTANTS:
+        scenario = ORDER_MUTANTS[name].scenario
+        explored = explore_order(ORDER_SCENARIOS[scenario], ORDER_MUTANTS[name].rules).explored
     else:
         scenario = BILL_MUTANTS[name].scenario
         explored = explore_bill(BILL_SCENARIOS[scenario], BILL_MUTANTS[name].rules)
@@ -79,6 +86,8 @@ def _explore(name: str, *, with_code: bool) -> int:
 
     if name in BILL_SCENARIOS:
         explored = explore_bill(BILL_SCENARIOS[name])
+    elif name in ORDER_SCENARIOS:
+        explored = explore_order(ORDER_SCENARIOS[name]).explored
     elif name in PAYMENT_SCENARIOS:
         explored = explore_payment(name)
     else:

@@ -1,0 +1,51 @@
+"""Mutants of an order's rules. Each names the guarantee that the checker must find broken."""
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from tests.faults.model import order_explorer as guarantees
+from tests.faults.model.order_world import OrderRules
+from utils.domain.changes.change import Cause, Change, changed
+from utils.domain.changes.fulfilment import ReturnUnpaid, Ship
+from utils.domain.changes.money import RefundAll
+from utils.domain.order_record import OrderRecord
+from utils.domain.order_status import Problem, findings
+
+
+class OrderMutant(NamedTuple):
+    scenario: str
+    guarantee: str
+    rules: OrderRules
+
+
+def on(kind: type[Change], mistake: Callable[[OrderRecord, Change, Cause], OrderRecord | None]) -> OrderRules:
+    def rule(record: OrderRecord, change: Change, cause: Cause) -> OrderRecord | None:
+        return (mistake if isinstance(change, kind) else changed)(record, change, cause)
+
+    return OrderRules(changed=rule)
+
+
+def without(problem: Problem) -> OrderRules:
+    return OrderRules(findings=lambda record: (it for it in findings(record) if it.problem is not problem))
+
+
+def ships_a_withdrawn_order(record: OrderRecord, change: Change, cause: Cause) -> OrderRecord | None:
+    after = changed(replace(record, withdrawals=()), change, cause)
+    return after and replace(after, withdrawals=record.withdrawals)
+
+
+def refunds_the_rest_only_once(record: OrderRecord, change: Change, cause: Cause) -> OrderRecord | None:
+    return changed(record, change, replace(cause, format=13))
+
+
+ORDER_MUTANTS = {
+    "ships_a_withdrawn_order": OrderMutant("order-stripe", guarantees.IN_THE_TABLE, on(Ship, ships_a_withdrawn_order)),
+    "has_no_unpaid_return": OrderMutant("order-counter", guarantees.NO_DEAD_END, on(ReturnUnpaid, lambda *_: None)),
+    "refunds_the_rest_only_once": OrderMutant(
+        "order-erased", guarantees.NO_DEAD_END, on(RefundAll, refunds_the_rest_only_once)
+    ),
+    "forgets_the_delivery": OrderMutant("order-stripe", guarantees.LISTED, without(Problem.WITHDRAWAL_UNREFUNDED)),
+    "forgets_an_erased_sale": OrderMutant("order-erased", guarantees.LISTED, without(Problem.NO_ADDRESS)),
+}
