@@ -117,7 +117,9 @@ def _listening(port: int) -> socket.socket | None:
 
 def why_no_packet_loss() -> str:
     """Returns the reason why lab/faults/packet_loss.py cannot work on this system, or "" if it can."""
-    return "" if is_linux() and hasattr(os, "pidfd_open") else "only Linux can drop the packets of a process"
+    if not is_linux():
+        return "only Linux can drop the packets of a process"
+    return "" if hasattr(os, "pidfd_open") else "this Python was built without os.pidfd_open"
 
 
 def open_pidfd(pid: int) -> int:

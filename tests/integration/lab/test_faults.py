@@ -17,10 +17,10 @@ from lab.faults.fault import Fault, FaultKind
 from lab.faults.injector import Faults
 from lab.timeline import Timeline
 from tests.integration.bookstore.test_supervisor import WAIT_S, FakeProber
-from tests.support.platforms import needs_linux
 from tests.support.waiting import eventually_async
+from utils.portability import why_no_packet_loss
 
-needs_packet_loss = needs_linux("socket filters")
+needs_packet_loss = pytest.mark.skipif(bool(why_no_packet_loss()), reason=why_no_packet_loss())
 
 NAME = "echo"
 POINT = "queue-dequeue-before-service"
