@@ -1,5 +1,5 @@
 # Each target installs what it needs. It requires only Python 3.11+, make and a package registry.
-.PHONY: bench-ratios bench-rush bench-against bench-catalogue bench-orders bench-pages bench-growth bench-telemetry sbom audit help setup up down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-outages chaos-compose chaos-machines last-copy sim mutants planted model linearizability golden messages
+.PHONY: bench-ratios bench-rush bench-against bench-catalogue bench-orders bench-pages bench-growth bench-telemetry sbom audit help setup up up-bully site animation down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-outages chaos-compose chaos-machines last-copy sim mutants planted model linearizability golden messages
 .DEFAULT_GOAL := help
 
 export UV_PYTHON_DOWNLOADS := never
@@ -30,6 +30,10 @@ $(VENV)/.complete: pyproject.toml uv.lock
 
 up: setup ## Starts the bookstore on http://localhost:8080 and stops it on Ctrl-C
 	@$(PYTHON) -m bookstore up
+
+# Each election method has its own decision log, so this bookstore needs its own data.
+up-bully: setup ## Starts a second bookstore on free ports, whose executors elect their leader by Bully
+	@EXECUTOR_ELECTION=bully $(PYTHON) -m bookstore --data-dir .data-bully up --free-ports
 
 down: setup ## Stops the running bookstore
 	@$(PYTHON) -m bookstore down
@@ -134,6 +138,12 @@ proto: setup ## Generates the code of utils/pb/*.proto
 
 messages: setup ## Adds new texts for customers to the translation catalogues (docs/storefront.md)
 	@$(PYTHON) -m utils.i18n.extract
+
+site: setup ## Records all experiments of the lab as a static site in build/site
+	@$(PYTHON) -m tests.browser.lab.static_site build/site
+
+animation: setup ## Draws the README's animation from the site's first experiment (RECORDING=file)
+	@$(PYTHON) -m tests.browser.lab.animation "$(or $(RECORDING),build/site/lab-queue-leader.html)" docs/images/lab.gif
 
 golden: setup ## Writes the golden files of new formats (docs/formats.md)
 	@$(PYTHON) -m tests.integration.formats

@@ -1,4 +1,4 @@
-"""Polls what the services do not record: the queue's list, and the nodes that use Bully or etcd instead of Raft."""
+"""Polls what the services do not record: the queue's list, and the nodes that use etcd."""
 
 import asyncio
 import contextlib
@@ -7,7 +7,6 @@ from typing import Any, Final
 
 from lab.board import Board
 from lab.timeline import Timeline
-from utils.cluster.node_status import status_or_none
 from utils.observe.recording import NodeState
 from utils.pb import order_queue_pb2, order_queue_pb2_grpc, raft_pb2, raft_pb2_grpc
 from utils.rpc.channel import Channel
@@ -18,14 +17,21 @@ SAMPLE_INTERVAL_S: Final = 0.5
 QUEUE_SHOWN: Final = 12
 
 
-async def watch_unless_raft(timeline: Timeline, name: str, address: str) -> None:
-    """Adds the node's role, term and leader to the timeline. Returns if it runs our Raft, which records itself."""
+async def watch_if_etcd(timeline: Timeline, name: str, address: str) -> None:
+    """Adds the node's role, term and leader to the timeline. Returns for Raft and Bully, which record themselves."""
     async with contextlib.aclosing(Channel(address)) as channel:
         if await runs_raft(channel):
             return
+        stub = raft_pb2_grpc.RaftServiceStub(channel)  # type: ignore[arg-type]
         while True:
-            if status := await status_or_none(channel, timeout_s=1):
-                timeline.add(NodeState(status.role, status.term, status.leader_id, node=name))
+            try:
+                status = await stub.GetRaftStatus(raft_pb2.GetRaftStatusRequest(), timeout=1)
+            except Unimplemented:
+                return
+            except ServiceError:
+                pass  # The timeline reports a node that stays silent.
+            else:
+                timeline.add(NodeState(status.role, status.term, status.leader_id, engine="etcd", node=name))
             await asyncio.sleep(SAMPLE_INTERVAL_S)
 
 

@@ -12,7 +12,7 @@ from lab.customers import Customers
 from lab.faults.fault import FaultKind, unavailable_faults
 from lab.faults.injector import Faults
 from lab.promises import Promises
-from lab.scenarios import commit, services
+from lab.scenarios import bully, commit, services
 from lab.scenarios.events import either, happened, state
 from lab.scenarios.run import Disturbed, NotObserved, Run, Step, listed
 from lab.timing import now_ms
@@ -29,7 +29,18 @@ SCENARIOS: Final[Mapping[str, Callable[[Run], Awaitable[None]]]] = {
     "majority": services.majority,
     "slow-verification": services.slow_verification,
     "partitioned-leader": commit.partitioned_leader,
+    "bully": bully.leader_returns,
 }
+# The experiments that need a certain engine, and the cluster that must run it.
+NEEDS: Final = {
+    **dict.fromkeys(
+        ("before-decision", "after-decision", "late-leader", "partitioned-leader"), (commit.EXECUTORS, "raft")
+    ),
+    "majority": (services.QUEUE, "raft"),
+    "bully": (commit.EXECUTORS, "bully"),
+}
+_ENGINES: Final = {"raft": "Raft", "bully": "Bully", "etcd": "etcd"}
+_COMMANDS: Final = {"raft": "make up", "bully": "make up-bully"}
 
 
 class ExperimentProgress(msgspec.Struct, frozen=True):
@@ -79,6 +90,7 @@ class Experiments:
 
     async def _run(self, name: str) -> None:
         try:
+            await self._check_engine(name)
             for _ in range(RUNS_MAX - 1):
                 try:
                     return await self._run_once(name)
@@ -88,6 +100,15 @@ class Experiments:
         except (NotObserved, ServiceError) as error:
             self.faults.heal()
             self._show(state="failed", failure=str(error))
+
+    async def _check_engine(self, name: str) -> None:
+        if name in NEEDS:
+            cluster, needed = NEEDS[name]
+            if (engine := await self._new_run().engine(cluster)) != needed:
+                raise NotObserved(
+                    f"This experiment needs {_ENGINES[needed]}, but the {cluster} nodes use {_ENGINES[engine]}. "
+                    f'Run "{_COMMANDS[needed]}", and open the lab that it prints.'
+                )
 
     async def _run_once(self, name: str) -> None:
         self._show(steps=(), order_id="")

@@ -13,7 +13,7 @@ import uvicorn
 
 from lab.app import Views, lab_app
 from lab.board import Audience, Board
-from lab.clusters import watch_queue, watch_unless_raft
+from lab.clusters import watch_if_etcd, watch_queue
 from lab.customers import Customers
 from lab.experiments import Experiments
 from lab.faults.fault import unavailable_faults
@@ -62,7 +62,7 @@ async def run(
     watches = [
         board.timeline.run,
         *(
-            partial(watch_unless_raft, board.timeline, *node)
+            partial(watch_if_etcd, board.timeline, *node)
             for nodes in addresses.nodes.values()
             for node in nodes.items()
         ),

@@ -150,6 +150,8 @@ class Timeline:
             case _ if event["what"] in _TOPICS:
                 self._take_landmark(event)
                 return
+            case _ if event["what"] == "epoch raised":
+                self.orders.add_landmark(event)
         if order_id:
             self.orders.add(order_id, event, self._in_effect())
 
@@ -169,7 +171,9 @@ class Timeline:
 
     def _take_state(self, state: Event) -> None:
         previous, self.states[state["node"]] = self.states.get(state["node"], state), state
-        if state["role"] == "leader" and (previous["role"], previous["term"]) != ("leader", state["term"]):
+        # Bully's leader cannot act until it has raised the epoch, so that event is its landmark.
+        is_leading = state["role"] == "leader" and state.get("engine") != "bully"
+        if is_leading and (previous["role"], previous["term"]) != ("leader", state["term"]):
             self.orders.add_landmark(state)
 
     def _take_landmark(self, event: Event) -> None:

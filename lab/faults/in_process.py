@@ -192,14 +192,16 @@ def _wrap_calls(trap: _Trap, services: Mapping[str, str]) -> None:
 
 
 def _wrap_log(trap: _Trap) -> None:
+    from order_executor.bully.election import BullyElection  # noqa: PLC0415
     from order_executor.consensus_election import ConsensusElection  # noqa: PLC0415
     from utils.two_phase_commit.decision_log import Command, RecordDecision  # noqa: PLC0415
 
-    def call_of(_: ConsensusElection, commands: Sequence[Command]) -> tuple[str, str]:
+    def call_of(_: object, commands: Sequence[Command]) -> tuple[str, str]:
         # The log also records that an earlier order is fully acknowledged, which is no crash point.
         return "log", "record" if any(isinstance(command, RecordDecision) for command in commands) else "other"
 
-    _trap_call(trap, ConsensusElection, "record", "executor", call_of)
+    for election in (ConsensusElection, BullyElection):
+        _trap_call(trap, election, "record", "executor", call_of)
 
 
 def _wrap_service(trap: _Trap, service: str) -> None:

@@ -7,16 +7,15 @@ from lab.customers import Purchase
 from lab.faults.fault import FaultKind
 from lab.scenarios.elections import tell_election
 from lab.scenarios.events import Event, happened, received, sent, state
-from lab.scenarios.run import Run, short
+from lab.scenarios.run import Run, listed, short
 from utils.cluster.topology import PAYMENT
 
 EXECUTORS: Final = "order_executor"
-_PARTICIPANTS: Final = ("database", "payment")
 
 
 @dataclass(frozen=True)
 class _Interrupted:
-    """An order whose coordinator `leader` had both votes in `term` when the fault began."""
+    """An order whose coordinator `leader` had all votes in `term` when the fault began."""
 
     purchase: Purchase
     leader: str
@@ -27,7 +26,8 @@ class _Interrupted:
 async def before_decision(run: Run) -> None:
     order = await _interrupt(run, FaultKind.DIE_AT, "before")
     await run.until_exit(order.fault)
-    run.tell(f"{order.leader} crashes before it has recorded a decision. Both participants are in doubt.", order.fault)
+    everyone = _everyone(run).capitalize()
+    run.tell(f"{order.leader} crashes before it has recorded a decision. {everyone} are in doubt.", order.fault)
     await _new_attempt(run, order)
 
 
@@ -51,10 +51,10 @@ async def after_decision(run: Run) -> None:
         found,
         *(
             run.last(f"Decide to {name}", sent("Decide", successor, participant=name, **decision))
-            for name in _PARTICIPANTS
+            for name in _participants(run)
         ),
     )
-    _tell_commit(run, order.term, outcome)
+    await _tell_commit(run, order.term, outcome)
 
 
 async def late_leader(run: Run) -> None:
@@ -108,7 +108,8 @@ async def payment(run: Run) -> None:
     decide = run.last("payment to get Decide", received("Decide", commit=True, **of_order), before=crash)
     term = decide["fields"]["epoch"]
     run.tell(
-        f"{decide['peer']} has decided to commit order {short(run.order_id)} in term {term}. Payment receives Decide.",
+        f"{decide['peer']} has decided to commit order {short(run.order_id)} in {await _named(run, term)}. Payment "
+        "receives Decide.",
         decide,
     )
     committed = run.last("payment to commit", sent("Acknowledgement", epoch=term, done=True, **of_order), before=crash)
@@ -124,7 +125,7 @@ async def payment(run: Run) -> None:
         run.last("the second Decide", received("Decide", epoch=term, **of_order), after=exited),
         run.last("its acknowledgement", sent("Acknowledgement", done=True, **of_order), after=exited),
     )
-    _tell_commit(run, term, outcome)
+    await _tell_commit(run, term, outcome)
 
 
 async def _interrupt(run: Run, kind: FaultKind, moment: str) -> _Interrupted:
@@ -143,11 +144,11 @@ async def _interrupt(run: Run, kind: FaultKind, moment: str) -> _Interrupted:
     term = prepare["fields"]["epoch"]
     prepares, votes = _voting(run, prepare, before=fault)
     run.tell(
-        f"{leader} leads the executors in term {term}. It sends Prepare for order {short(run.order_id)} to the "
-        "database and to payment.",
+        f"{leader} leads the executors in term {term}. It sends Prepare for order {short(run.order_id)} to "
+        f"{listed('the database' if name == 'database' else name for name in _participants(run))}.",
         *prepares,
     )
-    run.tell(f"The database and payment both vote to commit the attempt of term {term}.", *votes)
+    run.tell(f"{_everyone(run).capitalize()} vote to commit the attempt of term {term}.", *votes)
     return _Interrupted(purchase, leader, term, fault)
 
 
@@ -155,7 +156,7 @@ def _voting(run: Run, attempt: Event, *, before: Event) -> tuple[list[Event], li
     """Returns the Prepares and the votes to commit of the attempt that a coordinator's event names."""
     node, fields = attempt["node"], {name: attempt["fields"][name] for name in ("order_id", "epoch", "attempt")}
     prepares, votes = [], []
-    for name in _PARTICIPANTS:
+    for name in _participants(run):
         what = f"{name} to vote to commit"
         votes.append(run.last(what, received("Vote", node, participant=name, vote="commit", **fields), before=before))
         prepares.append(run.last(what, sent("Prepare", node, participant=name, **fields), before=votes[-1]))
@@ -171,26 +172,46 @@ async def _new_attempt(run: Run, order: _Interrupted) -> Event:
     tell_election(run, EXECUTORS, successor, term, after=order.fault)
     prepares, votes = _voting(run, decided, before=decided)
     run.tell(
-        f"{successor} has no decision for the order in its log. It makes a new attempt in term {term}, and both "
-        "participants vote to commit again.",
+        f"{successor} has no decision for the order in its log. It makes a new attempt in term {term}, and "
+        f"{_everyone(run)} vote to commit again.",
         *prepares,
         *votes,
     )
     run.tell(f"{successor} records the decision to commit the attempt of term {term}.", decided)
-    _tell_commit(run, term, outcome)
+    await _tell_commit(run, term, outcome)
     return decided
 
 
-def _tell_commit(run: Run, term: int, outcome: Event) -> None:
+async def _tell_commit(run: Run, term: int, outcome: Event) -> None:
     commits = run.seen(received("Decide", order_id=run.order_id, commit=True))
     run.require("a commit of one attempt only", {commit["fields"]["epoch"] for commit in commits} == {term})
     run.require("the order to be approved", outcome["fields"]["state"] == "approved")
     done = {"order_id": run.order_id, "epoch": term, "done": True}
+    # Only the coordinator is sure to record, because a further participant may run outside the lab.
+    acknowledgements = [
+        await run.expect(f"{name} to commit", received("Acknowledgement", participant=name, **done))
+        for name in _participants(run)
+    ]
     run.tell(
-        f"Both participants have committed the attempt of term {term}, and no other. The order is approved.",
-        *(run.last(f"{name} to commit", sent("Acknowledgement", participant=name, **done)) for name in _PARTICIPANTS),
+        f"{_everyone(run).capitalize()} have committed the attempt of {await _named(run, term)}, and no other. The "
+        "order is approved.",
+        *acknowledgements,
         outcome,
     )
+
+
+def _participants(run: Run) -> list[str]:
+    """Returns those that were asked to vote on the run's order. PARTICIPANTS can add to the database and payment."""
+    return sorted({event["fields"]["participant"] for event in run.seen(sent("Prepare", order_id=run.order_id))})
+
+
+def _everyone(run: Run) -> str:
+    count = len(_participants(run))
+    return "both participants" if count == 2 else f"all {count} participants"
+
+
+async def _named(run: Run, term: int) -> str:
+    return f"epoch {term}" if await run.engine(EXECUTORS) == "bully" else f"term {term}"
 
 
 async def _tell_stale_attempt(run: Run, order: _Interrupted, committed: int, healed: Event) -> None:

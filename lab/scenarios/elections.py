@@ -13,7 +13,7 @@ def tell_election(run: Run, cluster: str, winner: str, term: int, *, after: Even
     run.require(what, leads)
     won = leads[0]
     if not won.get("voted_for"):
-        # Bully and etcd report no votes.
+        # etcd reports no votes.
         run.tell(f"{winner} is the new leader.", won)
         return
     campaigns = run.seen(state(nodes, role="candidate"), after=after, before=won)

@@ -25,6 +25,10 @@ def state(of: Nodes, *, term_above: int = -1, **fields: object) -> Condition:
     return lambda event: event["kind"] == "state" and event["term"] > term_above and _has(event, of, event, fields)
 
 
+def to(peer: str, is_sent: Condition) -> Condition:
+    return lambda event: is_sent(event) and event["peer"] == peer
+
+
 def either(*conditions: Condition) -> Condition:
     return lambda event: any(condition(event) for condition in conditions)
 

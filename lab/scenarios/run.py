@@ -97,6 +97,12 @@ class Run:
     def state_of(self, node: str) -> Event:
         return self.timeline.states[node]
 
+    async def engine(self, cluster: str) -> str:
+        """Returns "raft", "etcd" or "bully"."""
+        is_node = state(self.clusters[cluster])
+        known = next(filter(is_node, self.timeline.states.values()), None)
+        return str((known or await self.expect(f"a node of {cluster} to run", is_node)).get("engine", "raft"))
+
     async def leader(self, cluster: str) -> Event:
         """Returns the state of the cluster's leader. If two nodes claim to lead, the one with the higher term does."""
         leads = state(self.clusters[cluster], role="leader")

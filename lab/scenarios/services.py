@@ -7,7 +7,7 @@ from typing import Final
 from lab.customers import CUSTOMERS
 from lab.faults.fault import FaultKind
 from lab.scenarios.elections import tell_election, tell_probes
-from lab.scenarios.events import Event, happened, received, sent, state
+from lab.scenarios.events import Event, happened, received, sent, state, to
 from lab.scenarios.run import Run, listed, short
 from utils.cluster.topology import ORCHESTRATOR, PAYMENT
 from utils.verification.events import CAUSAL_ORDER, FRAUD_DETECTION, SERVICES
@@ -95,10 +95,7 @@ async def majority(run: Run) -> None:
     node, term = first["node"], first["fields"]["term"] - 1
     tell_probes(run, [node], after=kills[0], before=first)
     # A pre-vote has one request for each peer, so another request to the same peer belongs to the next pre-vote.
-    is_pre_vote = sent("PreVote", node, term=term + 1)
-    second = await run.expect(
-        "a second pre-vote", lambda event: is_pre_vote(event) and event["peer"] == first["peer"], after=first
-    )
+    second = await run.expect("a second pre-vote", to(first["peer"], sent("PreVote", node, term=term + 1)), after=first)
     run.tell(
         f"{node} starts one pre-vote after another. No majority responds, so its term stays {term}.", first, second
     )
@@ -160,6 +157,23 @@ async def slow_verification(run: Run) -> None:
             f"and ticks its own entry: {_clock(event)}.",
             event,
         )
+    await _tell_final_clock(run, late[-1])
+
+
+async def _tell_final_clock(run: Run, last: Event) -> None:
+    evictions = [
+        await run.expect(f"{name} to delete the order", happened("evicted", name, order_id=run.order_id), after=last)
+        for name in SERVICES
+    ]
+    found = [(event["fields"]["final_clock"], event["fields"]["is_ahead"]) for event in evictions]
+    run.require(
+        "every service to confirm the final clock", all(each == (last["fields"]["clock"], False) for each in found)
+    )
+    run.tell(
+        f"The orchestrator broadcasts the final clock {_clock(last)}. No service's own clock is ahead of it, and each "
+        "deletes the order.",
+        *evictions,
+    )
 
 
 async def _pause_payment(run: Run) -> None:

@@ -90,6 +90,17 @@ class BullyCore:
         self._timing = timing
         self._ticks_left = 0
 
+    @property
+    def timer(self) -> tuple[int, int]:
+        """The length of the timeout that this node waits for, and what is left of it. A leader waits for none."""
+        length = {
+            Role.FOLLOWER: self._timing.leader_silence,
+            Role.CANDIDATE: self._timing.answer,
+            Role.WAITING: self._timing.takeover,
+            Role.FENCED: self._timing.fenced,
+        }.get(self.role, 0)
+        return length, min(length, self._ticks_left)
+
     def start(self) -> list[Message]:
         """Starts an election, because this node may be the highest-ranked one."""
         return self._call_election()

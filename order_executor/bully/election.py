@@ -18,7 +18,7 @@ from order_executor.config import ExecutorConfig
 from order_executor.ports import LeaderStatus
 from order_executor.recorder import record_decided
 from order_executor.retry_policy import DRAIN_TIMEOUT_S, EPOCH_CHECK_S, until_answered
-from utils.observe import metrics
+from utils.observe import metrics, recording
 from utils.observe.logging import get_logger
 from utils.pb.bully_pb2_grpc import add_BullyServiceServicer_to_server
 from utils.raft.io.failure import INVARIANT_BROKEN, end_process
@@ -42,7 +42,8 @@ class BullyElection:
         self._core = BullyCore(config.node_id, config.peers, _timing(config))
         self._servicer = BullyServicer(config.node_id, config.peers, self._receive)
         self._messenger = Messenger(config.node_id, config.peers, config.election_timeout_ms / 1_000)
-        self._ticker = Ticker(config.heartbeat_interval_ms / 1_000, self._tick)
+        self._tick_ms = config.heartbeat_interval_ms
+        self._ticker = Ticker(self._tick_ms / 1_000, self._tick)
         # The epoch that this node holds. It stays None until the node has read all earlier decisions.
         self._epoch: Epoch | None = None
         self._epoch_seen = 0
@@ -137,6 +138,12 @@ class BullyElection:
 
     def _publish(self) -> None:
         status = self.status
+        if recording.is_on():
+            state = recording.NodeState(
+                self._core.role.name.lower(), status.epoch, status.leader_id or "", engine="bully"
+            )
+            state.timeout_ms, state.timer_ms = (ticks * self._tick_ms for ticks in self._core.timer)
+            recording.record(state)
         if status != self._last:
             if self._last is None or status.leader_id != self._last.leader_id:
                 log.info("leader changed", leader_id=status.leader_id, role=self._core.role.name.lower())
@@ -149,6 +156,7 @@ class BullyElection:
             epoch = await until_answered("acquire the epoch", partial(self._begin, secrets.token_hex(16)))
             if epoch is not None:
                 log.info("this node leads and is ready", epoch=epoch.number, decisions=self.decisions.retained_count)
+                recording.happened("epoch raised", epoch=epoch.number)
                 self._epoch, self._epoch_seen = epoch, max(self._epoch_seen, epoch.number)
                 self._publish()
                 await self._watch(epoch)

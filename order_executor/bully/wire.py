@@ -6,10 +6,14 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from order_executor.bully.core import Kind, Message
+from utils.observe import recording
+from utils.observe.logging import get_logger
 from utils.pb import bully_pb2 as pb, bully_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.errors import InvalidArgument, ServiceError
 from utils.rpc.gate import check_sender
+
+log = get_logger()
 
 # At most this many calls to one peer run concurrently. Further messages are dropped, because a frozen peer never
 # responds.
@@ -34,7 +38,11 @@ class BullyServicer(bully_pb2_grpc.BullyServiceServicer):
             raise InvalidArgument(f"unknown message kind {request.kind}")
         if request.sender not in self._others:
             raise InvalidArgument("the sender is not a peer of this executor")
-        self._receive(Message(request.sender, self._node_id, kind, request.leads), request.epoch)
+        message = Message(request.sender, self._node_id, kind, request.leads)
+        if kind not in (Kind.PING, Kind.PONG):
+            log.debug("an election message arrived", kind=kind.name, sender=message.sender)
+        _record(recording.Received, message, request.epoch, message.sender)
+        self._receive(message, request.epoch)
         return pb.BullyMessageTaken()
 
 
@@ -65,5 +73,12 @@ class Messenger:
         request = pb.BullyMessage(
             sender=message.sender, kind=_KINDS_TO_PROTO[message.kind], leads=message.leads, epoch=epoch
         )
+        _record(recording.Sent, message, epoch, message.recipient)
         with contextlib.suppress(ServiceError):
             await stub.Tell(request, timeout=self._timeout_s)
+
+
+def _record(event: type[recording.Sent | recording.Received], message: Message, epoch: int, peer: str) -> None:
+    if recording.is_on():
+        fields = {"epoch": epoch} | ({"leads": message.leads} if message.kind is Kind.PONG else {})
+        recording.record(event(message.kind.name.title(), fields, peer))

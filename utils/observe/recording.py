@@ -51,6 +51,8 @@ class NodeState(_Event, tag="state"):
     timer_ms: int = 0
     # True if the process read `voted_for` from its disk. It may then name a leader that the node only followed.
     is_vote_restored: bool = False
+    # "raft", "etcd" or "bully". With Bully, `term` is the highest epoch that the node knows.
+    engine: str = "raft"
 
 
 class Sent(_Event, tag="sent"):

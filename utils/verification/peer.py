@@ -126,6 +126,11 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
         if not within_final:
             clocks = {"clock": clock.entries, "final_clock": final_clock.entries}
             log.error("the clock exceeds the final clock", **run_id._asdict(), **clocks)
+        if recording.is_on():
+            own, final = (dict(tracing.without_entry(each.entries)) for each in (clock, final_clock))
+            recording.happened(
+                "evicted", order_id=run_id.order_id, clock=own, final_clock=final, is_ahead=not within_final
+            )
         return pb.ForgetResponse(within_final=within_final, clock=clock_to_proto(clock.entries))
 
     def _receive(self, notification: pb.Notification) -> None:

@@ -1,5 +1,6 @@
 // Draws each cluster: its nodes in a ring with their roles, terms and election timers, its logs, and its elections.
 
+import { engineOf, termWord } from "./frames.js";
 import { drawLogs, logTable } from "./logs.js";
 import { byId, draw, make, setData, setRows, setText } from "./page.js";
 import { faultText, processButton } from "./processes.js";
@@ -13,6 +14,7 @@ const TITLES = {
   node: ["Raft", "in the simulator"],
   leader: ["Leaders", "in the model checker"],
 };
+const ENGINES = { bully: "elected by Bully", etcd: "elected through etcd" };
 const ELECTIONS_SHOWN = 2;
 // The live view shows a timer with this much left as full. Otherwise each heartbeat would make it flicker.
 const LIVE_FULL = 0.5;
@@ -28,6 +30,7 @@ export function showClusters(value) {
         make("h2", { id: `${cluster}-heading` }, title, make("small", {}, purpose)),
         make("div", { class: names.length > 3 ? "ring crowded" : "ring" }, ...names.map(nodeButton)),
         logTable(cluster, names),
+        ...cluster === "order_executor" ? [byId("bully-legend")] : [],
         make("ol", { class: "elections", id: `${cluster}-elections`, "aria-label": "Latest elections" })));
     byId("follow").append(make("option", { value: cluster }, title));
   }
@@ -48,6 +51,9 @@ export function drawClusters(frame) {
   for (const [cluster, names] of Object.entries(clusters)) {
     const nodes = new Map(names.filter((name) => frame.nodes[name]).map((name) => [name, frame.nodes[name]]));
     for (const name of names) drawNode(name, nodes.get(name), names.length, frame);
+    const engine = engineOf(frame, cluster);
+    setData(byId(cluster), { engine });
+    setText(byId(`${cluster}-heading`).lastChild, ENGINES[engine] ?? TITLES[cluster][1]);
     drawLogs(cluster, names, nodes, frame);
     drawElections(cluster, names.length, nodes);
   }
@@ -60,7 +66,7 @@ function drawNode(name, node, size, frame) {
   const fault = node ? faultText(node, frame) : "";
   setData(button, { role, condition, probed: Boolean(node?.hasProbed), colour: role ? node.term % 6 : "" });
   setText(button.querySelector(".term"), role ? String(node.term) : condition === "down" ? "✕" : "?");
-  setText(button.querySelector(".role"), role ? `${role}, term ${node.term}` : node?.role ? `was ${node.role}` : "not seen yet");
+  setText(button.querySelector(".role"), role ? `${role}, ${termWord(node.engine)} ${node.term}` : node?.role ? `was ${node.role}` : "not seen yet");
   setText(button.querySelector(".note"), fault || (role ? voteText(name, node, size) : ""));
   const timer = button.querySelector(".timer");
   const dashes = `${role ? Math.round(100 * timerLeft(node, frame)) : 0} 100`;
@@ -76,6 +82,7 @@ function timerLeft(node, frame) {
 }
 
 function voteText(name, node, size) {
+  if (node.engine === "bully") return { follower: `follows ${node.leader.at(-1)}`, candidate: "no Answer yet", waiting: "has an Answer" }[node.role] ?? "";
   const election = node.elections.at(-1);
   if (node.role === "candidate" && election?.term === node.term) return `${voters(election, "granted").length} of ${size} votes`;
   if (node.hasProbed) return "probe refused";

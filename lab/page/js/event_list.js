@@ -18,11 +18,11 @@ export function drawEvents(frame) {
   const listed = milestones.slice(Math.max(0, past - LISTED), past + LISTED).reverse();
   const list = byId("events");
   byId("no-events").hidden = listed.length > 0;
-  setRows(list, listed, (entry) => entry.event.number, eventRow, (row, entry) => setData(row, { future: entry.event.number > frame.number }));
+  setRows(list, listed, (entry) => entry.event.number, eventRow, (row, entry) => setData(row, { future: entry.event.number > frame.number, shown: entry.event.number === frame.number }));
   if (latest !== milestones[past - 1]) {
     latest = milestones[past - 1];
     const row = list.children[listed.indexOf(latest)] ?? list.lastChild;
-    if (row) list.scrollTop = row.offsetTop - list.clientHeight / 2;
+    if (row) list.scrollTop = row.offsetTop - Math.max(0, list.clientHeight - row.offsetHeight) / 2;
     if (latest && recording.mode === "live") announce(describe(latest));
   }
   drawDetails(recording.mode === "live" ? null : stepAt(recording.place));
@@ -68,6 +68,7 @@ function contentsOf({ event, before, frame }) {
 
 function fieldsOf({ event, frame }) {
   if (["entries created", "standing"].includes(event.what)) return [];
+  if (event.engine === "bully") return [["role", event.role], ["epoch", event.term], ["leader", event.leader ?? ""]];
   if (event.kind === "state") return STATE_FIELDS.map((name) => [name, frame.nodes[event.node][name]]);
   const sender = event.kind === "sent" ? event.node : event.peer ?? "order_executor";
   return Object.entries(event.fields ?? {}).map(([name, value]) => [name, name === "clock" ? withOwnCount(value, sender) : value]);

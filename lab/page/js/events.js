@@ -1,6 +1,6 @@
 // Says how important a recorded event is, and puts it into words. This module does not touch the DOM.
 
-import { splitBetween } from "./frames.js";
+import { splitBetween, termWord } from "./frames.js";
 import { pointsOf } from "./points.js";
 
 /** Levels of detail. Each includes the ones before it. SILENT events, such as a timer's restart, are never a step. */
@@ -10,8 +10,11 @@ export const [MILESTONE, PROTOCOL, REPLICATION, HEARTBEAT, SILENT] = [0, 1, 2, 3
 export const LATE_MS = 500;
 
 const PARTICIPANTS = { database: "db_node", payment: "payment-service" };
-const ORDER_EVENTS = ["received", "verified", "accepted", "completed", "decided", "resolved", "standing", "response", "outcome", "promises checked"];
+const ORDER_EVENTS = ["received", "verified", "evicted", "accepted", "completed", "decided", "resolved", "standing", "response", "outcome", "promises checked"];
 const ROLES = { leader: "becomes leader", candidate: "becomes a candidate", "pre-candidate": "starts a pre-vote", follower: "becomes a follower" };
+const BULLY_ROLES = {
+  candidate: "starts an election", waiting: "waits for an announcement", leader: "makes itself the leader", fenced: "steps down, because another node has raised the epoch", resigned: "resigns",
+};
 const FAULTS = {
   kill: "is killed", down: "is killed and kept down", pause: "is paused", cut: "is partitioned", deafen: "is partitioned one way",
   slow: "has a slow network", disk: "has a slow disk", "die-at": "dies", "pause-at": "is paused",
@@ -40,6 +43,8 @@ const HAPPENINGS = {
   "snapshot installed": ({ index }) => `installs a snapshot up to index ${number(index)}`,
   received: (fields) => `receives ${order(fields)}`,
   verified: (fields) => `completes step ${fields.event} of ${order(fields)}`,
+  evicted: (fields) => `${Object.keys(fields.final_clock).length ? `receives the final clock, ${fields.is_ahead ? "is" : "is not"} ahead of it, and ` : ""}deletes ${order(fields)}`,
+  "epoch raised": ({ epoch }) => `has raised the epoch in the database to ${epoch}`,
   accepted: (fields) => `accepts ${order(fields)}`,
   completed: (fields) => `records ${order(fields)} as ${fields.approved ? "approved" : "rejected"}`,
   decided: (fields) => `has durably decided to ${decision(fields)} ${order(fields)}`,
@@ -72,11 +77,14 @@ export function levelOf(event, before, after) {
   if (event.kind === "happened") return ORDER_EVENTS.includes(event.what) ? PROTOCOL : MILESTONE;
   if (event.kind === "state") {
     if (!before?.role || !after.isRunning) return SILENT;
+    if (after.engine === "bully") return before.role !== after.role || before.leader !== after.leader || !before.isRunning ? MILESTONE : before.term !== after.term ? PROTOCOL : SILENT;
     if (before.role !== after.role || !before.isRunning || after.term > before.term + 1) return MILESTONE;
     if (before.term !== after.term || before.voted_for !== after.voted_for) return PROTOCOL;
     return stateChanges(before, after).length ? REPLICATION : SILENT;
   }
   if (event.message === "AppendEntries") return event.fields.entries?.length ? REPLICATION : HEARTBEAT;
+  if (event.message === "Ping" || event.message === "Pong") return event.fields.leads === false ? PROTOCOL : HEARTBEAT;
+  if (event.message === "Coordinator") return before?.announced === after?.announced ? HEARTBEAT : PROTOCOL;
   // A read changes no state, like the heartbeats that confirm it.
   if (event.message.startsWith("ReadIndex")) return HEARTBEAT;
   if (event.message !== "AppendEntriesResponse") return PROTOCOL;
@@ -97,6 +105,12 @@ function stateChanges(before, after) {
   ].filter(Boolean);
 }
 
+function bullyChanges(before, after) {
+  const role = after.role === "follower" ? `follows ${after.leader}` : BULLY_ROLES[after.role];
+  if (!before.isRunning) return [`recovers, and ${role}`];
+  return [(before.role !== after.role || before.leader !== after.leader) && role, before.term !== after.term && `now knows epoch ${after.term}`].filter(Boolean);
+}
+
 /** Returns a message's name with its gist, such as "RequestVoteResponse (granted)". */
 export function titleOf({ message, fields }) {
   const gist =
@@ -105,6 +119,8 @@ export function titleOf({ message, fields }) {
     : message.endsWith("VoteResponse") ? (fields.granted ? "granted" : "refused")
     : message === "Decide" ? decision(fields)
     : message === "Probe" ? "refused"
+    : message === "Coordinator" ? "announcement"
+    : message === "Pong" ? !fields.leads && "refused: it does not lead"
     : fields.vote ?? fields.resolution;
   return gist ? `${message} (${gist})` : message;
 }
@@ -130,8 +146,9 @@ export function describe(entry) {
   if (event.kind === "sent") return `${node} sends ${titleOf(event)} to ${recipientOf(entry)}`;
   if (event.kind === "received") return `${node} receives ${titleOf(event)}${event.peer ? ` from ${event.peer}` : ""}`;
   if (event.kind === "happened") return `${node} ${HAPPENINGS[event.what]?.(fields, node) ?? event.what}`;
-  if (!before?.role) return `${node} is ${event.role} in term ${event.term}`;
-  return `${node} ${[...failedElection(entry), ...stateChanges(before, frame.nodes[node])].join(", ") || `is ${event.role} in term ${event.term}`}`;
+  const after = frame.nodes[node];
+  const changes = !before?.role ? [] : event.engine === "bully" ? bullyChanges(before, after) : [...failedElection(entry), ...stateChanges(before, after)];
+  return `${node} ${changes.join(", ") || `is ${event.role} in ${termWord(event.engine)} ${event.term}`}`;
 }
 
 function failedElection({ event, before, frame }) {

@@ -32,10 +32,13 @@ const EXPERIMENTS = {
     "A minority cannot tell dead peers from a partition, behind which a majority may continue. So it commits nothing. The shop holds a request for up to 20 seconds in case a leader is elected, and then responds with an error that the customer may retry.",
     "order_queue"],
   "slow-verification": ["Pause fraud detection for a second", "How do services order events without a common clock?",
-    "Each event waits for a message from the event before it, and that message carries a vector clock. The order of events therefore depends on messages, and not on how long a service takes.",
+    "Each event waits for a message from the event before it, and that message carries a vector clock. The order of events therefore depends on messages, and not on how long a service takes. The final clock covers every event, so a service whose clock is ahead of it would reveal an event that the orchestrator has missed.",
     "order_queue"],
   "partitioned-leader": ["Partition the executors' leader during an order", "What becomes of a partitioned leader's entries?",
     "A leader can append without a majority, but it cannot commit. When logs conflict, the current leader's log wins, and a follower deletes its conflicting entries. Only entries that were never committed can conflict.",
+    "order_executor"],
+  bully: ["Kill the leader that Bully has elected, and let it return", "Who leads if nobody counts votes?",
+    "With Bully, the highest node that responds leads, and no majority is needed. A partition can therefore leave two leaders. Each leader first raises an epoch in the database, which then refuses the decisions of earlier epochs.",
     "order_executor"],
 };
 const NEEDS_PARTITIONS = "partitioned-leader";

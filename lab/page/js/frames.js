@@ -19,6 +19,7 @@ const NEW_NODE = { ...DEFAULTS, role: "", term: 0, condition: "up", since_ms: 0,
  * - `elections`: its latest candidacies, as { term, votes, isWon };
  * - `acknowledged`: the highest index that it has confirmed to this term's leader;
  * - `contents`: the latest entries that it has created as a leader, as [index, term, summary];
+ * - `announced`: with Bully, the peers to which a further Coordinator of this leader is only a repetition;
  * - `hasProbed`: true from a refused probe of its leader until its election timer restarts;
  * - `truncated`: the entries that it deleted last, as { first_index, last_index, at_ms, number }.
  */
@@ -43,6 +44,7 @@ const CHANGES = {
     // A fault is recorded just before its signal is sent, so a killed node may still record one last state.
     const node = { ...before, ...DEFAULTS, ...state, isRunning: !before.isKilled };
     node.hasProbed &&= node.role === "follower" && node.term === before.term && node.timer_ms <= before.timer_ms;
+    if (node.announced && (node.role !== "leader" || !before.isRunning)) node.announced = [];
     if (node.term !== before.term) node.acknowledged = before.role ? 0 : node.last_index;
     if (node.role === "candidate" && node.voted_for === name && node.elections.at(-1)?.term !== node.term) {
       node.elections = [...node.elections, { term: node.term, votes: { [name]: "granted" }, isWon: false }].slice(-ELECTIONS_KEPT);
@@ -50,7 +52,8 @@ const CHANGES = {
     return node.role === "leader" && before.role !== "leader" ? withElection(node, node.term, () => ({ isWon: true })) : node;
   },
 
-  sent(node, { message, fields, at_ms }) {
+  sent(node, { message, fields, peer, at_ms }) {
+    if (message === "Coordinator") return node.announced?.includes(peer) ? node : { ...node, announced: [...node.announced ?? [], peer] };
     if (message === "Probe") return { ...node, hasProbed: true, timer_ms: fields.timer_ms, at_ms };
     const isProgress = message === "AppendEntriesResponse" && fields.match_index > node.acknowledged;
     return isProgress ? { ...node, acknowledged: fields.match_index } : node;
@@ -58,6 +61,7 @@ const CHANGES = {
 
   // Only the responses that reach the candidate count. A vote that arrives after the win does not change the result.
   received(node, { message, fields, peer }) {
+    if (node.announced && (message === "Election" || message === "Coordinator")) return { ...node, announced: node.announced.filter((each) => each !== peer) };
     if (message !== "RequestVoteResponse") return node;
     return withElection(node, fields.term, ({ votes, isWon }) => (
       { votes: { [peer]: !fields.granted ? "refused" : isWon ? "late" : "granted", ...votes } }));
@@ -120,6 +124,12 @@ export function contentOf(frame, name, index, term) {
   }
   return undefined;
 }
+
+/** Returns "bully" or "etcd" if the cluster's nodes have reported that engine. Otherwise it is taken for Raft. */
+export const engineOf = (frame, cluster) => Object.entries(frame?.nodes ?? {}).find(([name, node]) => node.engine && clusterOf(name) === cluster)?.[1].engine ?? "raft";
+
+/** Bully has no terms. Its nodes report the highest epoch that they know instead. */
+export const termWord = (engine) => (engine === "bully" ? "epoch" : "term");
 
 /** Returns "db_node" for "db-node2", as utils/cluster/topology.py does. */
 export const clusterOf = (name) => name.replace(/_?\d+$/, "").replace("db-node", "db_node");

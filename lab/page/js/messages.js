@@ -15,6 +15,7 @@ import { TRAVEL_MS } from "./slow_motion.js";
 const LOOKS = {
   Probe: ["vote", "!"], PreVote: ["pre-vote", "?"], PreVoteResponse: ["pre-vote"], RequestVote: ["vote", "V"], RequestVoteResponse: ["vote"], TimeoutNow: ["vote", "T"],
   AppendEntries: ["append", "A"], AppendEntriesResponse: ["append"], InstallSnapshot: ["append", "S"], InstallSnapshotResponse: ["append"],
+  Election: ["vote", "E"], Answer: ["vote"], Coordinator: ["append", "C"], Ping: ["append", "?"], Pong: ["append"],
   ReadIndex: ["append", "I"], ReadIndexResponse: ["append"],
   Prepare: ["commit", "P"], Vote: ["commit"], Decide: ["commit", "D"], Acknowledgement: ["commit"], Resolve: ["commit", "R"], Resolution: ["commit"],
 };

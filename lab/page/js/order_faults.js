@@ -54,6 +54,7 @@ export function faultRows(recorded) {
     else if (what === "started") end("restarts");
     else if (what in CONDITIONS && !isDown) begin(CONDITIONS[what], CONDITIONS[what].begins);
     else if (outage && !isDown && what === (outage.fault.endedBy ?? "fault ended")) end(outage.fault.ends);
+    else if (what === "epoch raised") add("leader", `leads, and raises the epoch to ${fields.epoch}`);
     else if (event.kind === "state") add("leader", `becomes the leader in term ${event.term}`);
   }
   return rows;

@@ -3,7 +3,7 @@
 // The stored history says nothing about a message that was lost or repeated, because such a message changes no clock.
 // Only those messages get rows. The others are the arrows between the stored events.
 
-import { EXECUTOR, attemptOf, hostOf, isSameAttempt } from "./order_words.js";
+import { EXECUTOR, attemptOf, epochText, hostOf, isSameAttempt } from "./order_words.js";
 
 const RESPONSES = { Prepare: "Vote", Decide: "Acknowledgement" };
 const EFFECTS = { Prepare: ["prepared", "declined", "busy"], Decide: ["committed", "aborted"] };
@@ -83,7 +83,7 @@ export function messageRows(recorded, events, isCompleted) {
     else if (event.kind === "sent" && event.message in RESPONSES) request(event);
     else if (isMessage(event, "received", "Resolution")) addOrCount(event, `${event.node} is in doubt, asks, and is told: ${event.fields.resolution}`);
     else if (event.what === "decision found") rows.push(rowAt(event, `${event.node} finds the decision in its log`, { finds: decided }));
-    else if (event.what === "decision refused") rows.push(rowAt(event, `${event.node} cannot record a decision: term ${event.fields.epoch} is over`));
+    else if (event.what === "decision refused") rows.push(rowAt(event, `${event.node} cannot record a decision: ${epochText(event.fields.epoch)} is over`));
   }
   return rows;
 }

@@ -7,7 +7,7 @@
 import { connect } from "./order_arrows.js";
 import { faultRows } from "./order_faults.js";
 import { isMessage, messageRows, reports } from "./order_messages.js";
-import { EXECUTOR, HOSTS, VERIFICATION, attemptNamer, attemptOf, eventText, hostOf, isSameAttempt } from "./order_words.js";
+import { EXECUTOR, HOSTS, VERIFICATION, attemptNamer, attemptOf, epochText, eventText, hostOf, isSameAttempt } from "./order_words.js";
 import { seconds } from "./page.js";
 import { epochOf, relation } from "./vector_clocks.js";
 
@@ -47,7 +47,7 @@ function laneOf({ node = "", host, attempt }, leaderOf) {
 /** Executors keep their attempts in memory, so each leader needs its own lane even if its name is unknown. */
 function leaderLane(epoch, recorded) {
   const leads = (each) => hostOf(each.node) === EXECUTOR && (isMessage(each, "sent", "Prepare") ? each.fields.epoch : each.term) === epoch;
-  return recorded.find(leads)?.node ?? `${EXECUTOR}_term_${epoch}`;
+  return recorded.find(leads)?.node ?? `${EXECUTOR}_${epochText(epoch).replace(" ", "_")}`;
 }
 
 /** Returns the lane in which the host acted last before this row, or else the first in which it appears. */

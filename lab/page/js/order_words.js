@@ -1,5 +1,8 @@
 // The hosts of an order, and the words for its events and commit attempts.
 
+import { engineOf, termWord } from "./frames.js";
+import { recording } from "./recording.js";
+
 export const EXECUTOR = "order_executor";
 export const QUEUE = "order_queue";
 export const VERIFIERS = ["transaction_verification", "fraud_detection", "suggestions"];
@@ -46,6 +49,9 @@ export function eventText({ event, host, node }) {
   return event in STEPS ? `${event}: ${STEPS[event]}` : `${node ?? host} ${EVENTS[event] ?? event}`;
 }
 
+/** Returns "term 5", or "epoch 5" if the executors use Bully. */
+export const epochText = (epoch) => `${termWord(engineOf(recording.newest?.frame, EXECUTOR))} ${epoch}`;
+
 const ORDINALS = ["first", "second", "third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth", "tenth"];
 
 /**
@@ -57,7 +63,7 @@ export function attemptNamer(attempts) {
   for (const { epoch, number } of attempts) perEpoch.set(epoch, Math.max(number, perEpoch.get(epoch) ?? 0));
   return ({ epoch, number }) => {
     const place = [...perEpoch].reduce((sum, [other, count]) => sum + (other < epoch ? count : 0), number);
-    return `${place <= ORDINALS.length ? `${ORDINALS[place - 1]} attempt` : `attempt ${place}`} (term ${epoch})`;
+    return `${place <= ORDINALS.length ? `${ORDINALS[place - 1]} attempt` : `attempt ${place}`} (${epochText(epoch)})`;
   };
 }
 

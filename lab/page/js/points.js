@@ -27,9 +27,7 @@ export function pointsOf(process) {
 }
 
 const RAFT = ["AppendEntries", "Heartbeat", "AppendEntriesResponse", "PreVote", "PreVoteResponse", "RequestVote", "RequestVoteResponse"];
-const MESSAGES = {
-  order_queue: RAFT, order_executor: [...RAFT, "Vote", "Acknowledgement"], "db-node": [...RAFT, "Prepare", "Decide"], "payment-service": ["Prepare", "Decide"],
-};
+const OF_COMMIT = { order_executor: ["Vote", "Acknowledgement"], "db-node": ["Prepare", "Decide"], "payment-service": ["Prepare", "Decide"] };
 
-/** Returns the kinds of message that a process receives. */
-export const messagesOf = (process) => Object.entries(MESSAGES).find(([name]) => process.startsWith(name))?.[1] ?? [];
+/** Returns the kinds of message that a process can lose. */
+export const messagesOf = (process, runsRaft) => [...runsRaft ? RAFT : [], ...Object.entries(OF_COMMIT).find(([name]) => process.startsWith(name))?.[1] ?? []];

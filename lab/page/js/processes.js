@@ -1,6 +1,6 @@
 // Shows each process as a button with its condition. The button opens a dialog for injecting faults.
 
-import { emptyFrame } from "./frames.js";
+import { clusterOf, emptyFrame, engineOf } from "./frames.js";
 import { byId, clockTime, count, make, post, setData, setText } from "./page.js";
 import { isOpen, phaseOf, standingsOf } from "./participants.js";
 import { messagesOf, pointsOf } from "./points.js";
@@ -101,11 +101,18 @@ export function showFaults(value) {
 function choose(name) {
   chosen = name;
   setText(byId("process-name"), name);
-  const points = pointsOf(name);
+  const present = recording.newest?.frame;
+  const engine = byId(name).closest(".ring") && engineOf(present, clusterOf(name));
+  // Only a leader reaches a crash point, and the lab cannot choose Bully's leader.
+  const points = engine === "bully" && present.nodes[name]?.role !== "leader" ? [] : pointsOf(name);
+  const messages = messagesOf(name, engine === "raft");
   byId("point").replaceChildren(...points.map(([value, words]) => make("option", { value }, words)));
-  for (const part of document.querySelectorAll(".inner")) part.hidden = !points.length;
-  byId("message").replaceChildren(...messagesOf(name).map((message) => make("option", {}, message)));
-  byId("faults-of-elections").hidden = !byId(name).closest(".ring");
+  byId("message").replaceChildren(...messages.map((message) => make("option", {}, message)));
+  byId("inner").hidden = !points.length;
+  // With Bully or etcd, a node has no log on its own disk.
+  byId("faults-disk").parentElement.hidden = !points.length || ["bully", "etcd"].includes(engine);
+  byId("faults-of-elections").hidden = engine !== "raft";
+  byId("faults-of-messages").hidden = byId("message").parentElement.hidden = !messages.length;
   showChosen();
   byId("process").showModal();
 }
@@ -122,7 +129,7 @@ function showChosen() {
 
 for (const [list, kinds] of Object.entries(LISTS)) {
   byId(list).append(...Object.entries(kinds).map(([kind, [name, effect]]) =>
-    make("li", { class: kind === "disk" && "inner" },
+    make("li", {},
       make("button", { type: "button", "aria-describedby": `${list}-${kind}`, click: () => inject(kind, kinds === FAULTS_AT_POINT) }, name),
       make("span", { id: `${list}-${kind}` }, effect))));
 }

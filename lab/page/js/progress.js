@@ -1,6 +1,6 @@
 // Draws how far the latest orders have come: the verification steps with their clocks, and each participant's state.
 
-import { STEPS, VERIFICATION, VERIFIERS, hostOf } from "./order_words.js";
+import { STEPS, VERIFICATION, VERIFIERS, epochText, hostOf } from "./order_words.js";
 import { byId, count, make, setData, setRows, setText } from "./page.js";
 import { isOpen, phaseOf, standingsOf } from "./participants.js";
 import { faultText } from "./processes.js";
@@ -41,12 +41,13 @@ function drawParticipant(participant, frame) {
   const unlisted = standings.slice(STANDINGS_SHOWN).filter(isOpen).length;
   setText(byId(participant).querySelector("small"), fault || (unlisted ? count(unlisted, "more open order") : standings.length ? "participant" : "no order yet"));
   setRows(byId(participant).querySelector("ul"), standings.slice(0, STANDINGS_SHOWN), (standing) => standing.order_id,
-    ({ order_id }) => make("li", {}, make("code", {}, order_id.slice(0, 8)), " ", make("strong"), " ", make("span"), " ", make("span", { class: "hint", title: "The attempt: term.number" })),
+    ({ order_id }) => make("li", {}, make("code", {}, order_id.slice(0, 8)), " ", make("strong"), " ", make("span"), " ", make("span", { class: "hint" })),
     (row, standing) => {
       const [, phase, holding, attempt] = row.children;
       setData(row, { phase: phaseOf(standing, frame) });
       setText(phase, row.dataset.phase);
       setText(holding, HOLDINGS[participant](standing) || "holds nothing");
+      attempt.title = `Attempt ${standing.attempt} of ${epochText(standing.epoch)}`;
       setText(attempt, standing.attempt ? `${standing.epoch}.${standing.attempt}` : "");
     });
 }

@@ -1,4 +1,4 @@
-"""Checks Raft's invariants (Ongaro & Ousterhout 2014, figure 3) on the frames that the lab's page draws.
+"""Checks Raft's invariants (Ongaro & Ousterhout 2014, figure 3) and Bully's on the frames of the lab's page.
 
 A frame maps each node's name to its fields in lab/page/js/frames.js.
 """
@@ -18,11 +18,15 @@ _MAJORITY = CLUSTER_NODES // 2 + 1
 def check_frames(changes: Iterable[tuple[Event, Mapping[str, Node]]]) -> None:
     """`changes` has each event with the nodes that differ between its frame and the previous one."""
     clusters: defaultdict[str, _Cluster] = defaultdict(_Cluster)
+    bully = _Bully()
     for event, nodes in changes:
         try:
+            bully.note(event)
             clusters[cluster_of(event["node"])].note(event)
             for name, node in nodes.items():
-                if node["role"]:
+                if node.get("engine") == "bully":
+                    bully.check(name, node)
+                elif node["role"]:
                     clusters[cluster_of(name)].check(name, node)
         except AssertionError as error:
             raise AssertionError(f"{error}, in the frame of {event}") from None
@@ -33,6 +37,26 @@ def term_at(node: Node, index: int) -> int | None:
     if index > node["last_index"]:
         return None
     return next((term for first, term in reversed(node["terms"]) if first <= index), 0)
+
+
+class _Bully:
+    """Two nodes may lead at once, but each epoch has one holder, and messages follow the ranks."""
+
+    def __init__(self) -> None:
+        self._holders: dict[int, str] = {}
+
+    def note(self, event: Event) -> None:
+        node, message = event["node"], event["kind"] == "sent" and event["message"]
+        if event.get("what") == "epoch raised":
+            assert event["fields"]["epoch"] not in self._holders, "an epoch is raised twice"
+            self._holders[event["fields"]["epoch"]] = node
+        elif message == "Prepare":
+            assert self._holders.get(event["fields"]["epoch"], node) == node, f"{node} uses another node's epoch"
+        elif message in ("Election", "Answer"):
+            assert (event["peer"] > node) is (message == "Election"), f"{message} goes in the wrong direction"
+
+    def check(self, name: str, node: Node) -> None:
+        assert node["role"] != "follower" or node["leader"] > name, f"{name} follows a lower node"
 
 
 class _Cluster:

@@ -53,6 +53,16 @@ class Logs:
         roles = [each for each in self._lines[node] if each["event"] == ROLE and each["at_ms"] < line["at_ms"]]
         return roles[-1]["role"], roles[-1]["term"]
 
+    def term_word(self) -> str:
+        """Only Raft's executors log their roles. With Bully, an attempt belongs to an epoch."""
+        return "term" if any(line["event"] == ROLE for line in self._lines["order_executor_1"]) else "epoch"
+
+    def before_the_run(self) -> Self:
+        earlier = {
+            name: [line for line in lines if line["at_ms"] < self._began_ms] for name, lines in self._lines.items()
+        }
+        return type(self)(earlier, 0, "")
+
     def restarts(self, process: str) -> list[Line]:
         return self.all(process, "serving" if cluster_of(process) == process else "this node has read its log")
 

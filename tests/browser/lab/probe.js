@@ -47,6 +47,7 @@ window.compareWithDom = () => {
         compare("role", button.dataset.role, node.role);
         compare("term", button.querySelector(".term").textContent, node.term);
       }
+      if (node.engine === "bully") continue;
       compare("commit index", numbers(row.querySelector(".commit").textContent), node.commit_index);
       if (node.role === "leader") compare("lag", row.querySelector(".lag").textContent, "");
       const table = row.closest("table");

@@ -25,13 +25,14 @@ from utils.cluster.topology import NODE_PREFIXES
 pytestmark = [pytest.mark.system, needs_chromium, pytest.mark.timeout(600)]
 
 # What the participants' cards must show while a step has these words.
-PHASES = {"both vote to commit": "prepared", "are in doubt": "in doubt", "have committed": "committed"}
+PHASES = {"vote to commit the": "prepared", "are in doubt": "in doubt", "have committed": "committed"}
 
 
 @pytest.fixture(scope="module")
-def system(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningSystem]:
+def system(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningSystem]:
     """At DEBUG, the services log the events A to F, and a killed process loses no line."""
-    with RunningSystem(tmp_path_factory.mktemp("experiments"), {"LOG_LEVEL": "DEBUG"}) as system:
+    settings = {"LOG_LEVEL": "DEBUG", "EXECUTOR_ELECTION": request.param}
+    with RunningSystem(tmp_path_factory.mktemp("experiments"), settings) as system:
         yield system
 
 
@@ -52,7 +53,12 @@ def page(browser: Browser, system: RunningSystem) -> Iterator[Page]:
     assert not errors
 
 
-@pytest.mark.parametrize("name", SCENARIOS)
+@pytest.mark.parametrize(
+    ("system", "name"),
+    [*(("raft", name) for name in SCENARIOS if name != "bully"), ("bully", "bully"), ("bully", "payment")],
+    indirect=["system"],
+    scope="module",
+)
 def test_an_experiment_draws_and_says_only_what_happened(
     page: Page, system: RunningSystem, name: str, tmp_path: Path
 ) -> None:
@@ -91,6 +97,7 @@ def test_an_experiment_draws_and_says_only_what_happened(
         assert read_diagram(replay, progress) == diagram
 
 
+@pytest.mark.parametrize("system", ["raft"], indirect=True)
 def test_a_stopped_experiment_says_so_and_its_steps_can_still_be_read(page: Page) -> None:
     page.locator("#experiment-majority").click()
     page.get_by_role("button", name="Run it").click()

@@ -115,10 +115,66 @@ def test_everything_works_by_keyboard_and_only_changes_are_drawn(page: Page, lab
 
 def test_a_lecture_needs_no_scrolling(page: Page) -> None:
     logs = (f"#{cluster}-logs" for cluster in CLUSTERS)
-    for part in ("header", "#experiments", "#payment-service", *logs, ".legend", "#events", "#details", "#latest"):
+    for part in (
+        "header",
+        "#experiments",
+        "#payment-service",
+        *logs,
+        "section.legend",
+        "#events",
+        "#details",
+        "#latest",
+    ):
         box = page.locator(part).bounding_box()
         assert box
         assert box["y"] + box["height"] <= SCREENS["desktop"][1], part
+
+
+def test_the_nodes_stay_in_view_with_the_selected_event_on_a_small_screen(page: Page) -> None:
+    page.set_viewport_size({"width": 1280, "height": 720})
+    go_to(page, "becomes a candidate")
+    for part in page.locator(".ring, #events [data-shown=true], #sentence").all():
+        expect(part).to_be_in_viewport(ratio=0.99)
+    expect(page.locator("#events [data-shown=true]")).to_contain_text("becomes a candidate")
+
+
+def test_bully_is_drawn_in_its_own_words_and_is_offered_only_its_own_faults(page: Page, lab: FakeLab) -> None:
+    show_last(page, lab, scenes.bully_election())
+    expect(page.locator("#order_executor h2")).to_contain_text("Bully")
+    expect(page.locator("#order_executor .role")).to_have_text(["follower, epoch 4", "leader, epoch 5", "was follower"])
+    go_to(page, "order_executor_1 starts an election")
+    sentences = []
+    for _ in range(13):
+        page.keyboard.press("ArrowRight")
+        sentences.append(page.locator("#sentence").inner_text().replace("order_executor_", ""))
+        assert page.locator("#messages [data-current=true]").count() == (
+            "sends" in sentences[-1] or "receives" in sentences[-1]
+        )
+    assert sentences == [
+        "1 sends Election to 2",
+        "2 receives Election from 1",
+        "2 starts an election",
+        "2 sends Answer to 1",
+        "1 receives Answer from 2",
+        "1 waits for an announcement",
+        "2 makes itself the leader",
+        "2 sends Coordinator (announcement) to 1",
+        "1 receives Coordinator (announcement) from 2",
+        "1 follows 2",
+        "2 has raised the epoch in the database to 5",
+        # The repeated announcement counts as a heartbeat, so it is no step.
+        *["2 now knows epoch 5"] * 2,
+    ]
+    faults = page.get_by_role("dialog").locator(".faults button:visible")
+    anywhere = ["Kill it", "Keep it down", "Pause it", "Partition it", "One-way partition", "Slow network"]
+    page.locator("#order_executor_1").click()
+    expect(faults).to_have_text(anywhere)
+    page.keyboard.press("Escape")
+    page.locator("#order_executor_2").click()
+    expect(faults).to_have_text(
+        [*anywhere, "Drop the next one", "Let it die there", "Freeze it there", "Partition it there"]
+    )
+    expect(page.locator("#message option")).to_have_text(["Vote", "Acknowledgement"])
 
 
 def test_a_partitioned_leaders_log_diverges_and_is_repaired(page: Page, lab: FakeLab) -> None:

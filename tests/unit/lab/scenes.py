@@ -102,6 +102,30 @@ def split_vote() -> list[Event]:
     ]
 
 
+def bully_election() -> list[Event]:
+    """The executors use Bully. The highest one dies, and the next one takes over."""
+    low, middle, high = CLUSTERS["order_executor"]
+
+    def bully(at_ms: float, node: str, role: str, epoch: int, leader: str = "") -> NodeState:
+        return NodeState(role, epoch, leader, engine="bully", node=node, at_ms=NOW_MS + at_ms)
+
+    return [
+        happened(4_000, high, "fault began", fault="down"),
+        bully(4_000, middle, "follower", 4, high),
+        bully(4_300, low, "candidate", 4),
+        *message(4_300, low, middle, "Election", epoch=4),
+        bully(4_302, middle, "candidate", 4),
+        *message(4_302, middle, low, "Answer", epoch=4),
+        bully(4_304, low, "waiting", 4),
+        bully(4_450, middle, "leader", 4, middle),
+        *message(4_450, middle, low, "Coordinator", epoch=4),
+        bully(4_452, low, "follower", 4, middle),
+        happened(4_460, middle, "epoch raised", epoch=5),
+        bully(4_460, middle, "leader", 5, middle),
+        *message(4_800, middle, low, "Coordinator", epoch=5),
+    ]
+
+
 def purchase(key: int, state: str, reason: str = "") -> dict[str, Any]:
     return {
         "key": key, "title": "Lab Edition", "copies": key % 3 + 1, "began_ms": NOW_MS, "state": state, "reason": reason,

@@ -10,7 +10,7 @@ import pytest
 from lab.board import Board
 from lab.experiments import RUNS_MAX, Experiments
 from lab.faults.injector import Faults
-from lab.scenarios import run as run_module
+from lab.scenarios import commit, run as run_module
 from lab.scenarios.elections import tell_election
 from lab.scenarios.events import happened
 from lab.scenarios.run import Run
@@ -26,7 +26,9 @@ class Lab:
         self.note = self.board.timeline.note
         self.runs = 0
 
-    async def run(self, scenario: Callable[[Run], Awaitable[None]], *, broken: tuple[str, ...] = ()) -> dict[str, Any]:
+    async def run(
+        self, scenario: Callable[[Run], Awaitable[None]], *, broken: tuple[str, ...] = (), name: str = "test"
+    ) -> dict[str, Any]:
         """Returns the experiment's last report."""
 
         async def counted(run: Run) -> None:
@@ -38,8 +40,8 @@ class Lab:
         customers: Any = SimpleNamespace(open=[], stop_stream=lambda: None, order=lambda: asyncio.sleep(0))
         promises: Any = SimpleNamespace(note_next_check=lambda: self.note("lab", "promises checked", broken=broken))
         experiments = Experiments(self.board, Faults({}, lambda: None, timeline), customers, CLUSTERS, promises)
-        experiments.actions["test"] = counted
-        experiments.start("test")
+        experiments.actions[name] = counted
+        experiments.start(name)
         return await anext(
             parts["experiment"]
             async for parts in self.board.changes()
@@ -105,3 +107,40 @@ async def test_an_election_is_told_with_its_probe_and_every_term(rival: str, tol
     assert probe.endswith("Its election timer jumps from 375 to 100 ms.")
     assert earlier.startswith(told)
     assert "a candidate in term 6" in candidacy
+
+
+@pytest.mark.parametrize(
+    ("name", "engine", "failure"),
+    [
+        ("before-decision", "bully", 'needs Raft, but the order_executor nodes use Bully. Run "make up",'),
+        ("late-leader", "etcd", "needs Raft, but the order_executor nodes use etcd."),
+        ("bully", "raft", 'needs Bully, but the order_executor nodes use Raft. Run "make up-bully",'),
+    ],
+)
+async def test_an_experiment_that_needs_another_engine_says_so_without_a_run(
+    name: str, engine: str, failure: str
+) -> None:
+    lab = Lab()
+    lab.board.timeline.add(scenes.state(0, "order_executor_1", "leader", engine=engine))
+    report = await lab.run(tell_the_start, name=name)
+    assert (report["state"], lab.runs) == ("failed", 0)
+    assert failure in report["failure"]
+
+
+async def test_the_narration_counts_a_third_participant() -> None:
+    async def scenario(run: Run) -> None:
+        run.order_id = scenes.ORDER_ID
+        attempt = {"order_id": run.order_id, "epoch": 4}
+        run.timeline.add(scenes.state(0, "order_executor_1", "leader"))
+        for name in ("database", "payment", "loyalty"):
+            for event in (
+                *scenes.message(1, "order_executor_1", name, "Prepare", participant=name, **attempt),
+                *scenes.message(2, "order_executor_1", name, "Decide", participant=name, commit=True, **attempt),
+                *scenes.message(3, name, "order_executor_1", "Acknowledgement", participant=name, done=True, **attempt),
+            ):
+                run.timeline.add(event)
+        await commit._tell_commit(run, 4, {"number": 1, "fields": {"state": "approved"}})
+
+    step, _ = (await Lab().run(scenario))["steps"]
+    assert step["text"].startswith("All 3 participants have committed the attempt of term 4")
+    assert len(step["events"]) == 4

@@ -32,7 +32,7 @@ def _(logs: Logs, node: str, before: int, term: int) -> None:
     )
 
 
-@says("<node> leads the executors in term <n>. It sends Prepare for order <order> to the database and to payment.")
+@says("<node> leads the executors in term <n>. It sends Prepare for order <order> to the database and payment.")
 def _(logs: Logs, node: str, term: int, start: str) -> None:
     assert logs.order(start) == logs.order_id
     for participant in PARTICIPANTS:
@@ -41,7 +41,7 @@ def _(logs: Logs, node: str, term: int, start: str) -> None:
         )
 
 
-@says("The database and payment both vote to commit the attempt of term <n>.")
+@says("Both participants vote to commit the attempt of term <n>.")
 def _(logs: Logs, term: int) -> None:
     for participant in PARTICIPANTS:
         logs.first(participant, VOTED, order_id=logs.order_id, epoch=term, vote="commit")
@@ -105,8 +105,9 @@ def _(logs: Logs, node: str, term: int) -> None:
     logs.first(node, "decided", order_id=logs.order_id, epoch=term, commit=True)
 
 
-@says("Both participants have committed the attempt of term <n>, and no other. The order is approved.")
-def _(logs: Logs, term: int) -> None:
+@says("Both participants have committed the attempt of <word> <n>, and no other. The order is approved.")
+def _(logs: Logs, word: str, term: int) -> None:
+    assert word == logs.term_word()
     for participant in PARTICIPANTS:
         assert committed_terms(logs, participant, logs.order_id) == {term}
     assert outcome(logs, logs.order_id) in ("approved", None)
@@ -160,8 +161,9 @@ def _(logs: Logs, index: int, node: str) -> None:
     in_order(logs.first(EXECUTORS, "decided", order_id=logs.order_id), replaced)
 
 
-@says("<node> has decided to commit order <order> in term <n>. Payment receives Decide.")
-def _(logs: Logs, node: str, start: str, term: int) -> None:
+@says("<node> has decided to commit order <order> in <word> <n>. Payment receives Decide.")
+def _(logs: Logs, node: str, start: str, word: str, term: int) -> None:
+    assert word == logs.term_word()
     attempt = {"order_id": logs.order(start), "epoch": term, "commit": True}
     logs.first(node, "decided", **attempt)
     logs.first(PAYMENT, CARRIED_OUT, **attempt)

@@ -234,3 +234,17 @@ def _(logs: Logs, paused_ms: float) -> None:
 def _(logs: Logs, later: str, earlier: str, service: str, *clocks: list[int]) -> None:
     assert _clock(verified(logs)[earlier]) == clocks[0]
     _check_tick(logs, earlier, later, service, clocks[1])
+
+
+@says(
+    "The orchestrator broadcasts the final clock <clock>. No service's own clock is ahead of it, and each deletes the "
+    "order."
+)
+def _(logs: Logs, clock: list[int]) -> None:
+    events = verified(logs)
+    assert clock == [max(counts) for counts in zip(*map(_clock, events.values()), strict=True)]
+    for service in SERVICES:
+        confirmed = logs.first(
+            ORCHESTRATOR, "a service confirmed the final clock", order_id=logs.order_id, peer=service
+        )
+        in_order(events["F"], confirmed)
