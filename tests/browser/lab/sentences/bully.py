@@ -3,10 +3,13 @@
 from bookstore.launcher.system import BULLY_EXECUTORS
 from tests.browser.lab.logs import Line, Logs
 from tests.browser.lab.sentences.checker import EXECUTORS, PARTICIPANTS, committed_terms, in_order, outcome, says
+from tests.support.speed import PATIENCE
 from utils.cluster.topology import nodes_of
 
 NODES = list(nodes_of(EXECUTORS, BULLY_EXECUTORS))
 CHANGED, READY, ARRIVED = "leader changed", "this node leads and is ready", "an election message arrived"
+# A busy machine can stop a node for this long between its timeout and its log line.
+_PREEMPTED_MS = 50 * PATIENCE
 
 
 def _before_the_restart(logs: Logs, node: str, event: str, **fields: object) -> list[Line]:
@@ -32,7 +35,7 @@ def _(logs: Logs, node: str, epoch: int) -> None:
 @says("<node> is the first to miss its leader. It sends Election to every higher node: <list>.")
 def _(logs: Logs, node: str, higher: list[str]) -> None:
     began = _check_election(logs, node, higher)
-    # A node logs a moment after it records, so this compares causes and not the times of two timeouts.
+    assert began["at_ms"] - logs.first(EXECUTORS, CHANGED, role="candidate")["at_ms"] <= _PREEMPTED_MS
     for election in logs.all(node, ARRIVED, kind="ELECTION"):
         in_order(began, election)
 
