@@ -9,9 +9,16 @@ _CONJUNCTION: Final = re.compile(r",? (?:and|und|et|&) ")
 # These follow a whole name after a comma. Digits are the years of a life.
 _SUFFIX: Final = re.compile(r"(?:[JS]n?r|II|III|IV|Ph\.? ?D|Inc|Ltd)\.?|\(?\d.*")
 _PARTICLE: Final = "(?i:da|de|del|della|der|des|di|dos|du|la|le|ten|ter|van|von|zu)"
+# Only the words can tell two surnames and two given names from two people. These are given names, but rarely surnames.
+_LAST_GIVEN_NAME: Final = (
+    "Alberto|Ángel|Antonio|Carlos|Eduardo|Enrique|Francisco|Ignacio|Isabel|Javier|Jos[eé]|Lu[ií]s|Mar[ií]a|Pablo"
+    "|Pedro|Ram[oó]n|Teresa"
+)
 # A whole name has several words, and does not start with a particle or end with one or with an initial.
 _ONLY_SURNAME: Final = re.compile(rf"\S+|{_PARTICLE} .+")
-_ONLY_GIVEN_NAMES: Final = re.compile(rf"\S+|.+ (?:{_PARTICLE}|[^\W\d]|\S*\b[^\W\d]\.)|(?:Sir|Dame|Lord|Lady) .+")
+_ONLY_GIVEN_NAMES: Final = re.compile(
+    rf"\S+|.+ (?:{_PARTICLE}|{_LAST_GIVEN_NAME}|[^\W\d]|\S*\b[^\W\d]\.)|(?:Sir|Dame|Lord|Lady) .+"
+)
 
 
 def authors_of(text: str) -> list[str]:

@@ -5,7 +5,7 @@ import functools
 import re
 from typing import Final
 
-from utils.domain import spelling
+from utils.domain import spelling, works
 
 # Titles are compared without punctuation, except + and #: C, C++ and C# are different books.
 _PUNCTUATION: Final = re.compile(r"[^\w+#]+")
@@ -50,7 +50,7 @@ def is_typo(title: str, other: str) -> bool:
 def condition_key(condition: str) -> str:
     """Returns the same key for "Used - Good" and "Good". The key is "" if the condition is new or missing."""
     key = title_key(condition)
-    return "" if key in ("new", "brandnew") else key.removeprefix("used") or key
+    return (key.removeprefix("used") or key) if works.is_one_off(condition) else ""
 
 
 @functools.lru_cache(maxsize=256)

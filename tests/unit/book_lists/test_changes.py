@@ -89,6 +89,7 @@ def test_a_book_that_an_earlier_version_gave_a_longer_title_still_matches(key: s
         ([SOLARIS, USED], {"sku": "u1", "condition": "Poor"}, USED),
         ([SOLARIS, USED], {"book_id": USED.book_id}, USED),
         ([SOLARIS, USED], {"sku": "U2", "condition": "Good"}, None),
+        ([SOLARIS, USED], {"condition": "Neu"}, SOLARIS),
     ],
 )
 def test_a_different_sku_condition_or_format_is_a_different_item(

@@ -7,6 +7,7 @@ import re
 
 import pytest
 
+from bookstore.shop.book_lists.columns import Column, suggestion
 from bookstore.shop.errors import InvalidInputError
 from tests.unit.book_lists.reading import asked, read, values
 
@@ -240,3 +241,10 @@ def test_confirming_one_doubtful_status_keeps_the_others() -> None:
 def test_a_column_that_only_resembles_a_status_is_no_question(heading: str, cells: str) -> None:
     found = read(f"Title,Price,{heading}", *(f"Kelp,9,{cell}" for cell in cells.split()))
     assert found.notes == [f"These columns are not used: {heading}."]
+
+
+def test_the_released_suggestion_is_the_best_column_or_none() -> None:
+    note, mixed, numbers = (Column(index, name) for index, name in enumerate("ABC"))
+    body = [["Signed", "9.50", "4.00"], ["Torn", "ask", "5.00"]]
+    assert suggestion("price", [note, mixed, numbers], body) == numbers
+    assert suggestion("price", [note], body) is None

@@ -299,3 +299,9 @@ def test_a_problem_at_one_location_rejects_the_whole_item(count: str, problem: s
 
 def test_a_repeated_location_is_not_counted_twice() -> None:
     assert values(read(SHOPIFY_INVENTORY, *["kelp,Kelp,Soft,k1,Quay,3"] * 2), "copies") == [(3,), (3,)]
+
+
+def test_another_system_with_handles_and_options_is_not_shopify() -> None:
+    header = "Handle,SKU,Name,Option 1 name,Option 1 value,Price,In stock"
+    found = read(header, "reed,10001,Reed Beds,,,9.00,3")
+    assert (found.layout, values(found, "title", "copies")) == ("", [("Reed Beds", 3)])

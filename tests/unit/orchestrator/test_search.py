@@ -231,6 +231,8 @@ def test_a_stock_change_does_not_wait_for_a_running_query() -> None:
         ("Le Guin, Ursula Kroeber", ["Le Guin, Ursula Kroeber"]),
         ("Saint Exupéry, Antoine de", ["Saint Exupéry, Antoine de"]),
         ("Vargas Llosa, Mario P", ["Vargas Llosa, Mario P"]),
+        ("García Márquez, Gabriel José", ["García Márquez, Gabriel José"]),
+        ("José Saramago, María Dueñas", ["José Saramago", "María Dueñas"]),
         ("Conan Doyle, Sir Arthur", ["Conan Doyle, Sir Arthur"]),
         ("García Márquez, Gabriel José; Ann Bell", ["García Márquez, Gabriel José", "Ann Bell"]),
         ("Henry Louis Gates, Jr., Cornel West", ["Henry Louis Gates, Jr.", "Cornel West"]),
