@@ -1,9 +1,11 @@
-"""A customer of a German shop goes from a filtered list to a paid order, opens it on another device, and withdraws.
+"""A bookseller opens a German shop by the setup guide, and then a French one. Each legal duty is met or warned about.
 
-Every page must pass axe, fit the screen, and have no word beyond the German catalogue and the shop's own data. Every
-text of the shop and of the customer has markup, which must stay text.
+A customer of the German shop goes from a filtered list to a paid order, opens it on another device, and withdraws.
+Every page of that shop must pass axe, fit the screen, and have no word beyond the German catalogue and the shop's own
+data. Every text of the shop and of the customer has markup, which must stay text.
 """
 
+import io
 import re
 import subprocess
 import sys
@@ -18,15 +20,17 @@ import pytest
 import tomlkit
 from babel import Locale
 from PIL import Image, ImageDraw
-from playwright.sync_api import Browser, Page, expect
+from playwright.sync_api import Browser, FilePayload, Page, expect
 
 from bookstore.testing.running import RunningSystem
+from tests.browser.shop.bookseller import Bookseller
 from tests.browser.shop.visit import defects_of
 from tests.support.chromium import TIMEOUT_MS, hook, needs_chromium, new_page, press, violations
 from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer, ReceivedMail
 from tests.support.pseudo_locale import untranslated
 from tests.support.waiting import eventually
+from utils.domain.order_number import order_number
 from utils.i18n.translation import catalogue
 
 pytestmark = [pytest.mark.system, needs_chromium]
@@ -38,24 +42,38 @@ SETTINGS = {
     "address": f"Uferweg 3 {MARKUP}\n69117 Heidelberg",
     "currency": "EUR",
     "locale": "de-DE",
-    "time_zone": "Europe/Berlin",
     "accent": "#1f5c4d",
     "logo": "logo.png",
     "welcome": f"Neue und gebrauchte Bücher, von uns gelesen und ausgewählt. {MARKUP}",
     "opening_hours": f"Dienstag bis Samstag, 10 bis 18 Uhr {MARKUP}",
     "featured": ["Effi Briest", "Der Process"],
-    "texts": dict.fromkeys(("about", "legal_notice", "terms", "returns", "privacy"), f"Unser Text. {MARKUP}"),
+    "texts": dict.fromkeys(
+        ("about", "legal_notice", "terms", "returns", "privacy"),
+        f"Unser Text. {MARKUP} [Versandkosten](/info/delivery)",
+    ),
     "tax": {"percent": "7"},
     "delivery": [
         {"name": f"Post {MARKUP}", "countries": ["DE"], "price": "2.90", "free_from": "30", "time": "2–3 Werktage"}
     ],
-    "payment": {"stripe": {}},
 }
-BOOKS = f"""Title,Author,Price,Copies,Subjects,Language,Format,Condition,Description
-Effi Briest,Theodor Fontane,12.00,9,Roman,de,Paperback,New,Eine junge Frau heiratet zu früh.
-Der Stechlin {MARKUP},Theodor Fontane,9.50,9,Roman,de,Hardcover,Used - Good,Ein alter Herr am See.
-Der Process,Franz Kafka,14.00,9,Roman,de,Paperback,New,Jemand wird verhaftet und erfährt nie den Grund.
-Buch der Lieder,Heinrich Heine {MARKUP},8.00,9,Lyrik {MARKUP},de,Paperback,New,Gedichte über die Liebe.
+FRENCH = {
+    "name": "Librairie du Quai",
+    "email": "bonjour@quai.example",
+    "address": "3 quai de Saône\n69002 Lyon\nFrance",
+    "locale": "fr-FR",
+    "time_zone": "Europe/Paris",
+    "texts": {"terms": "Nos conditions."},
+    "tax": {"percent": "5.5"},
+    "delivery": [{"name": "Colissimo", "countries": ["FR"], "price": "3.00", "free_from": "35"}],
+}
+TAX_NUMBER = "DE123456789"
+NOTICE = {"Title of the notice": f"Gewährleistung {MARKUP}", "Text of the notice": f"Mindestens zwei Jahre. {MARKUP}"}
+PUBLISHER = {"Postal address": f"Seeweg 1 {MARKUP}\n14193 Berlin", "Email or web address": "post@aar.example"}
+BOOKS = f"""Title,Author,Price,Copies,Subjects,Language,Format,Condition,Description,Publisher
+Effi Briest,Theodor Fontane,12.00,9,Roman,de,Paperback,New,Eine junge Frau heiratet zu früh.,Aar {MARKUP}
+Der Stechlin {MARKUP},Theodor Fontane,9.50,9,Roman,de,Hardcover,Used - Good,Ein alter Herr am See.,Aar {MARKUP}
+Der Process,Franz Kafka,14.00,9,Roman,de,Paperback,New,Jemand wird verhaftet und erfährt nie den Grund.,Aar {MARKUP}
+Buch der Lieder,Heinrich Heine {MARKUP},8.00,9,Lyrik {MARKUP},de,Paperback,New,Gedichte über die Liebe.,Aar {MARKUP}
 """
 CUSTOMER = {"name": f"Greta Lenz {MARKUP}", "street": "Hauptstraße 12", "street2": f"Hinterhaus {MARKUP}"}
 PLACE = {"zip": "10115", "city": "Berlin"}
@@ -78,22 +96,33 @@ def english_words(text: str) -> list[str]:
     names = [*german.months["format"]["wide"].values(), german.territories["DE"], german.languages["de"], "UTC"]
     typed = [value for name, value in SETTINGS.items() if isinstance(value, str) and name != "logo"]
     typed += [SETTINGS["texts"]["about"], *(SETTINGS["delivery"][0][name] for name in ("name", "time"))]
+    typed += [*NOTICE.values(), *PUBLISHER.values(), TAX_NUMBER]
     books = [re.sub("Paperback|Hardcover|New|Used - Good", "", line) for line in BOOKS.splitlines()[1:]]
     known = [re.sub(r"%\(\w+\)s", "", translation) for translation in translations]
     return untranslated(text, *known, *names, *typed, *books, *CUSTOMER.values(), *PLACE.values(), COMMENT, "INV")
 
 
 @dataclass
-class GermanShop:
+class OpenShop:
     system: RunningSystem
     stripe: FakeStripe
     mail: MailServer
+    folder: Path
 
     def run(self, *arguments: object) -> str:
         command = [sys.executable, "-m", "bookstore", "--data-dir", self.system.data_directory, *arguments]
         done = subprocess.run([str(word) for word in command], capture_output=True, text=True, check=False)
         assert done.returncode == 0, done.stdout + done.stderr
         return done.stdout
+
+    def import_settings(self, settings: dict[str, object]) -> None:
+        file = self.folder / "shop.toml"
+        file.write_text(tomlkit.dumps(settings | {"url": self.system.page_url}), encoding="utf-8")
+        self.run("settings", "import", file, "--yes")
+
+    def wait_until_live(self) -> None:
+        url = f"{self.system.orchestrator_url}/shop"
+        eventually(lambda: httpx.get(url, trust_env=False, timeout=60).json().get("live"), "the storefront is live")
 
     def mailed(self, to: str, subject: str) -> ReceivedMail:
         mail = self.mail.wait_for(to=to, subject=subject, timeout_s=TIMEOUT_MS / 1_000)
@@ -103,19 +132,18 @@ class GermanShop:
 
 
 @pytest.fixture(scope="module")
-def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[GermanShop]:
+def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OpenShop]:
     folder = tmp_path_factory.mktemp("german")
     with FakeStripe(is_live=True) as stripe, MailServer() as mail:
         variables = {"STRIPE_SECRET_KEY": stripe.key, "STRIPE_API_BASE": stripe.url, **mail.environment}
         with RunningSystem(folder / "data", variables, is_empty=True) as system:
-            shop = GermanShop(system, stripe, mail)
+            shop = OpenShop(system, stripe, mail, folder)
             logo = Image.new("RGBA", (200, 200))
             ImageDraw.Draw(logo).regular_polygon((100, 100, 96), 6, fill="#2f8f78")
             logo.save(folder / "logo.png")
             (folder / "books.csv").write_text(BOOKS, encoding="utf-8")
-            (folder / "shop.toml").write_text(tomlkit.dumps(SETTINGS | {"url": system.page_url}), encoding="utf-8")
             shop.run("books", "import", folder / "books.csv", "--yes")
-            shop.run("settings", "import", folder / "shop.toml", "--yes")
+            shop.import_settings(SETTINGS)
             home = system.page_url
             eventually(lambda: 'id="featured"' in httpx.get(home, trust_env=False, timeout=60).text, "the shop is open")
             yield shop
@@ -147,10 +175,96 @@ class Device:
         page.screenshot(path=self._screenshots / f"german-{name}-{self._width}.png", full_page=True, caret="initial")
 
 
-@pytest.mark.parametrize("width", [390, 1280])
-def test_from_a_filtered_list_to_a_withdrawal(
-    shop: GermanShop, browser: Browser, screenshots: Path, width: int
-) -> None:
+def test_a_german_and_a_french_shop_open_by_the_guide(shop: OpenShop, browser: Browser, screenshots: Path) -> None:
+    owner = Bookseller(browser, screenshots)
+    owner.page.goto(shop.system.back_office_link())
+    owner.fill(dict.fromkeys(("New password", "Repeat the password"), "ein langes Kennwort"))
+    owner.press("Set password", "Low stock")
+    open_in_germany(owner)
+    shop.wait_until_live()
+    for width in (390, 1280):
+        go_from_a_filtered_list_to_a_withdrawal(shop, browser, screenshots, width)
+    # These settings have no payment method, so the shop returns to test mode.
+    shop.import_settings(FRENCH)
+    open_in_france(owner)
+    shop.wait_until_live()
+    visit_the_french_shop(shop, Device(browser, 390, screenshots))
+    owner.page.context.close()
+    assert owner.defects == []
+
+
+def open_in_germany(owner: Bookseller) -> None:
+    """Meets every duty."""
+    owner.open("Settings")
+    owner.sees("a shop in Germany", "UStG § 14(4)", "no time zone", "2025/1960", "2023/988", "not legal advice")
+    owner.look("duties")
+    owner.follow("Enter your tax number")
+    owner.fill({"Tax number": TAX_NUMBER})
+    owner.press("Save", "Saved Tax")
+    owner.follow("Shop details")
+    owner.fill({"Time zone": "Europe/Berlin"})
+    owner.press("Save", "Saved Shop details")
+    owner.follow("Policies")
+    graphic = Image.new("RGB", (1240, 1754), "white")
+    ImageDraw.Draw(graphic).text((80, 80), "Gesetzliche Gewaehrleistung\n" * 16, fill="#003399", font_size=80)
+    graphic.save(png := io.BytesIO(), "PNG")
+    owner.page.get_by_label("Image of the notice").set_input_files(
+        FilePayload(name="a.png", mimeType="", buffer=png.getvalue())
+    )
+    owner.fill(NOTICE)
+    owner.press("Save", "Saved Policies")
+    owner.follow("Publishers")
+    owner.fill(PUBLISHER)
+    owner.press("Save", f"Addresses of Aar {MARKUP}")
+    owner.look("publishers")
+    assert "Source:" not in go_live(owner)
+
+
+def open_in_france(owner: Bookseller) -> None:
+    """Meets the tariff for delivery, and goes live despite the other warnings."""
+    owner.open("Settings")
+    owner.sees("a shop in France", "“Colissimo” to France is free from 35,00", "loi 2021-1901")
+    owner.follow("Charge the minimum for delivery")
+    prices = {"Free from": "", "Flat price from": "35", "Flat price": "0,01"}
+    owner.fill(prices, owner.page.get_by_role("group", name="Option 1"))
+    owner.press("Save", "Saved Currency and delivery")
+    warnings = go_live(owner)
+    assert re.search("no tax number.*2025/1960.*Aar.*2023/988.*not legal advice", warnings, re.DOTALL)
+    assert "Colissimo" not in warnings
+    owner.open("Today")
+    owner.reloads_until("does not meet 3 rules")
+
+
+def go_live(owner: Bookseller) -> str:
+    """Returns the warnings."""
+    owner.follow("Payments")
+    owner.page.get_by_label("Card, through Stripe").check()
+    owner.press("Save", "Ready to go live?")
+    warnings = owner.page.locator(".review ul").inner_text()
+    owner.press("Go live", "Your shop is live.")
+    return warnings
+
+
+def visit_the_french_shop(shop: OpenShop, device: Device) -> None:
+    page = device.page
+    page.goto(f"{shop.system.page_url}/?q=Process")
+    card = page.locator("#book-list .book")
+    expect(card.locator(".price-note")).to_have_text("TTC, hors frais de livraison")
+    for _ in range(3):
+        card.locator(".add-button").click()
+    page.locator("a[href='/basket']:visible").first.click()
+    expect(page.locator("#total")).to_have_text("42,01 €")
+    page.locator("header a[href='/withdraw']").click()
+    device.fill({"order-name": "Inès", "order-number": order_number(9_999), "order-email": "ines@example.org"})
+    page.locator("#review-withdrawal").click()
+    page.locator("#confirm-withdrawal").click()
+    mail = shop.mail.wait_for(to="ines@example.org", subject="rétractation", timeout_s=TIMEOUT_MS / 1_000)
+    assert "n’indique pas si cette commande existe" in " ".join(mail.text.split())
+    page.context.close()
+    assert device.defects == []
+
+
+def go_from_a_filtered_list_to_a_withdrawal(shop: OpenShop, browser: Browser, screenshots: Path, width: int) -> None:
     email = f"greta{width}@example.org"
     first, second = Device(browser, width, screenshots), Device(browser, width, screenshots)
     first.page.goto(shop.system.page_url)
@@ -174,7 +288,8 @@ def find_a_book(device: Device) -> None:
     expect(page.locator("#featured h3")).to_have_text(["Effi Briest", "Der Process"])
     device.look("home")
     device.follow("Impressum")
-    expect(page.get_by_role("main")).to_contain_text(SETTINGS["texts"]["legal_notice"])
+    expect(page.get_by_role("article")).to_contain_text(f"Unser Text. {MARKUP} Versandkosten")
+    expect(page.get_by_role("article").get_by_role("link")).to_have_attribute("href", "/info/delivery")
     device.look("legal-notice")
     page.go_back()
     if not page.locator("#filter-author").is_visible():
@@ -185,9 +300,11 @@ def find_a_book(device: Device) -> None:
     expect(page).to_have_url(re.compile("sort=price"))
     page.reload()
     expect(page.locator("#book-list .price")).to_have_text(["9,50 €", "12,00 €"])
+    expect(page.locator("#book-list .price-note")).to_have_text(["inkl. MwSt., zzgl. Versandkosten"] * 2)
     device.look("list")
     device.follow("Der Stechlin")
     expect(page.get_by_role("main")).to_contain_text(re.compile("2–3 Werktage.*2,90\\s€", re.DOTALL))
+    expect(page.locator("#publisher")).to_contain_text(" ".join(PUBLISHER.values()))
     page.locator(".buy .add-button").click()
     expect(page.locator("#basket-count")).to_have_text("1")
     device.look("book")
@@ -198,6 +315,7 @@ def buy(device: Device, email: str) -> str:
     page = device.page
     page.locator("a[href='/basket']:visible").first.click()
     expect(page.locator("#free-delivery")).to_contain_text("20,50 €")
+    expect(page.get_by_alt_text(NOTICE["Title of the notice"])).to_have_js_property("naturalWidth", 1240)
     expect(hook(page, "submit-button")).to_have_text("Zahlungspflichtig bestellen")
     device.fill({"contact": "greta", "zip": "1011"})
     page.locator("#country").select_option("DE")
@@ -222,7 +340,7 @@ def buy(device: Device, email: str) -> str:
     return bill.locator("code").first.inner_text()
 
 
-def open_the_order(shop: GermanShop, device: Device, number: str, email: str) -> None:
+def open_the_order(shop: OpenShop, device: Device, number: str, email: str) -> None:
     page = device.page
     page.locator("header a[href='/order']").click()
     device.fill({"order-number": number, "order-email": email.upper()})
@@ -237,11 +355,13 @@ def open_the_order(shop: GermanShop, device: Device, number: str, email: str) ->
     device.look("order")
     page.locator("#order-documents a").click()
     expect(page.get_by_role("article")).to_contain_text(re.compile("Rechnung.*Greta Lenz.*12,40", re.DOTALL))
+    required = f"{TAX_NUMBER}.*Vorauszahlung.*8,88\\s€ netto.*mit Karte bezahlt"
+    expect(page.get_by_role("article")).to_contain_text(re.compile(required, re.DOTALL))
     device.look("invoice")
     page.go_back()
 
 
-def withdraw(shop: GermanShop, device: Device, number: str, email: str) -> None:
+def withdraw(shop: OpenShop, device: Device, number: str, email: str) -> None:
     page, order_page = device.page, device.page.url
     page.get_by_role("banner").get_by_role("link", name="Vertrag widerrufen").click()
     device.fill({"order-name": CUSTOMER["name"], "order-number": number, "order-email": email})
