@@ -341,7 +341,9 @@ SETTINGS: Final = {
     ),
     "tax.number": Setting("Tax number", hint="Invoices show it, such as: VAT GB123456789"),
     "tax.home_country": Setting(
-        "Home country", "country", "The setup guide checks its rules. It is not part of the rest of the world."
+        "Home country",
+        "country",
+        "The setup guide checks the rules of this country. If it is empty, your address decides.",
     ),
     "delivery": Setting("Delivery", "table"),
     "delivery.name": Setting("Name", is_required=True),

@@ -232,7 +232,7 @@ def open_in_france(owner: Bookseller) -> None:
     assert re.search("no tax number.*2025/1960.*Aar.*2023/988.*not legal advice", warnings, re.DOTALL)
     assert "Colissimo" not in warnings
     owner.open("Today")
-    owner.reloads_until("does not meet 3 rules")
+    owner.reloads_until("fails 3 checks")
 
 
 def go_live(owner: Bookseller) -> str:

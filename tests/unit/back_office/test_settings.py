@@ -240,9 +240,9 @@ def test_the_setup_guide_follows_the_facts(office: LocalOffice) -> None:
     with mock.patch("bookstore.shop.checks.health.last_backup_ms", return_value=1):
         store(office, SHOP)
         assert re.search("Your shop is live.* 10 of 11 steps done.* no tax number", guide())
-        assert "does not meet 1 rule for online shops" in office.get("/office/").text
+        assert "fails 1 check of the rules for online shops" in office.get("/office/").text
         store(office, replace(SHOP, tax=replace(SHOP.tax, number="GB123")))
-        assert ("steps done" in guide(), "does not meet" in office.get("/office/").text) == (False, False)
+        assert ("steps done" in guide(), "rules for online shops" in office.get("/office/").text) == (False, False)
         assert "11 of 11 steps done" in office.get("/office/settings/?guide=1").text
     office.queue.lose = "ListOrders"
     assert "Cannot check now" in guide()

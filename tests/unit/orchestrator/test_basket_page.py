@@ -70,8 +70,8 @@ def test_the_delivery_options_of_the_home_country_are_listed_first(path: str) ->
     assert words(terms) == (
         "Delivery (Germany) <b>Post</b> · <i>2 days</i> €2.90 Each further book adds €0.50. "
         "Free for orders of €30.00 or more. Collection free "
-        "Delivery to other countries <b>Post</b> · 1 week €7.50 France, Austria €0.01 for orders of €35.00 or more. "
-        "<b>Post</b> €15.00 All other countries Prices include tax."
+        "Delivery to other countries <b>Post</b> · 1 week €7.50 France, Austria "
+        "Delivery costs €0.01 for orders of €35.00 or more. <b>Post</b> €15.00 All other countries Prices include tax."
     )
 
 
