@@ -24,8 +24,9 @@ from order_queue import commands
 from order_queue.fulfilment import listing_servicer
 from tests.unit.bookstore.local_queue import NOW_MS, LocalQueue
 from tests.unit.bookstore.test_billed_orders import exported
-from utils.domain import bill_events as events, bookings
-from utils.domain.bill import RefundState
+from utils.domain import bill_events as events, bookings, sales
+from utils.domain.bill import Bill, RefundState
+from utils.domain.changes.money import Book
 from utils.domain.order import BillTerms, Seller, Tender
 from utils.domain.settings import ShopSettings
 
@@ -104,6 +105,28 @@ def test_a_past_period_has_the_same_bytes_later(queue: LocalQueue, name: str) ->
     assert file.read_bytes() == before
     ledger(queue, "export", april := queue.folder / "april.csv")
     assert cells(april, "date", "kind", "amount") == ["2030-04-01 cancellation -27.90", "2030-04-01 refund -27.90"]
+
+
+def test_a_transfer_that_arrived_in_a_closed_period_counts_when_it_is_recorded(queue: LocalQueue) -> None:
+    number, file = queue.order(), queue.folder / "ledger.csv"
+    book(queue, number, bookings.Payment("a", 1_000))
+    ledger(queue, "export", file, *MARCH)
+    march = file.read_bytes()
+    late = Book(bookings.Payment("b", 500, arrived_at_ms=NOW_MS + 2 * DAY_MS))
+    queue.harness.commit(commands.ChangeOrder(queue.record(number).order_id, late, NOW_MS + 20 * DAY_MS, "ada"))
+    ledger(queue, "export", file, *MARCH)
+    assert (file.read_bytes(), b"arrived" in march) == (march, False)
+    ledger(queue, "export", file)
+    assert cells(file, "date", "amount", "arrived") == ["2030-04-07 5.00 2030-03-20"]
+
+
+def test_the_released_summary_of_an_order_reads_the_ledger() -> None:
+    bill = Bill(12_000, received_cents=6_000, is_paid=True, written_off_cents=6_000)
+    assert sales.sale_of(12_000, 2_000, bill, is_approved=True, is_refunded=False) == sales.Sales(
+        0, "", 1, 6_000, 0, 2_000, 1_000
+    )
+    assert sales.sale_of(120, 20, None, is_approved=True, is_refunded=True) == sales.Sales(0, "", 1, 120, 120, 20, 20)
+    assert sales.sale_of(120, 20, None, is_approved=False, is_refunded=False) == sales.Sales()
 
 
 def test_a_workbook_does_not_say_when_it_was_written(queue: LocalQueue) -> None:

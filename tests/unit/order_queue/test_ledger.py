@@ -145,6 +145,24 @@ def test_refunds_in_parts_return_exactly_the_tax() -> None:
     assert [entry.tax_cents for entry in order.record.entries] == [0, 500, -167, -166, -167]
 
 
+def test_a_reversal_leaves_no_rounded_tax_on_a_sale_of_nothing() -> None:
+    order = Order(terms=replace(TERMS, edition=1)).then(Payment("a", 2_999), events.Refund("a", amount_cents=333))
+    order.then(Payment("b", 103), Settlement(103), events.Refund("b", amount_cents=2_666), Reversal(4))
+    assert [entry.tax_cents for entry in order.record.entries if entry.document] == [500, -56, 18, -445, -18, 445, -444]
+
+
+def test_a_surplus_that_format_13_kept_is_invoiced_before_it_is_credited() -> None:
+    order = Order().then(Payment("a", 3_199), Settlement(200))
+    Order(terms=replace(TERMS, edition=1), queue=order.queue)
+    assert order.then(events.Refund()).entries()[1:] == [
+        "sale 2999 INV-000001",
+        "write-off 200",
+        "reversal of 3 -200",
+        "write-off 200 INV-000002",
+        "cancellation -3199 CN-000001",
+    ]
+
+
 def test_a_lost_dispute_is_a_loss_until_it_is_won() -> None:
     order = Order("cs_live_1").then(*(events.Disputed("dp_1", state, 2_000) for state in DisputeState))
     assert order.entries()[2:] == ["chargeback -2000", "write-off -2000", "reversal of 3 2000", "reversal of 4 2000"]
