@@ -4,8 +4,8 @@ from pathlib import Path
 
 from utils.clocks.story import Story, StoryEvent, tell, unpack, unpack_clock
 
+from examples.loyalty import SCHEMA, Earned, Points
 from tests.unit.two_phase_commit_participant.builders import attempt, commit, compensation, order_id, transaction
-from tests.unit.two_phase_commit_participant.points import SCHEMA, Earned, Points
 from utils.clocks.vector_clock import VectorClock
 from utils.two_phase_commit.io.journal import Journal, JournalledParticipant, StoredBusiness
 from utils.two_phase_commit.messages import Compensated, Compensation, VoteKind

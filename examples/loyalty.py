@@ -1,12 +1,17 @@
-"""An example of an additional participant: customers earn one loyalty point per euro."""
+"""A third participant of two-phase commit, which awards one loyalty point per euro (docs/two_phase_commit.md)."""
 
+import asyncio
 import sqlite3
+from pathlib import Path
 
 import msgspec
 
-from utils.two_phase_commit.io.journal import RECORDS
+from utils.config import from_environment
+from utils.rpc.service import run_service
+from utils.two_phase_commit.io.journal import RECORDS, Journal, JournalledParticipant
+from utils.two_phase_commit.io.process import ParticipantConfig, serve_participant
 from utils.two_phase_commit.messages import Attempt, Compensated, Compensation, Transaction, VoteKind
-from utils.two_phase_commit.participant import HoldResult
+from utils.two_phase_commit.participant import HoldResult, Record
 
 SCHEMA = (
     RECORDS,
@@ -47,3 +52,14 @@ class Points:
         query = "SELECT coalesce(sum(points), 0) FROM points WHERE customer = ?"
         (balance,) = self._database.execute(query, (customer,)).fetchone()
         return int(balance)
+
+
+async def main(stopping: asyncio.Event) -> None:
+    config = from_environment(ParticipantConfig)
+    journal = Journal(Path(config.data_dir) / "loyalty.sqlite", SCHEMA)
+    participant = JournalledParticipant(journal, Points(journal.database), Record[Earned], host="loyalty")
+    await serve_participant(participant, config.server(), config, stopping)
+
+
+if __name__ == "__main__":
+    run_service(main)

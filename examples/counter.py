@@ -1,0 +1,52 @@
+"""One node of a replicated counter. utils/raft/README.md shows how to start three, and counter_client.py calls them."""
+
+import asyncio
+import json
+
+import grpc
+
+from utils.config import from_environment
+from utils.raft.config import RaftConfig
+from utils.raft.io.node import RaftNode
+from utils.raft.io.service_errors import raft_errors
+from utils.rpc.server import RpcServer
+from utils.rpc.service import run_service
+
+
+class Counter:
+    """A command is the id of a request. A retry has the same id, and gets the same number."""
+
+    def __init__(self) -> None:
+        self.numbers: dict[str, int] = {}
+
+    def apply(self, index: int, command: bytes) -> int:
+        return self.numbers.setdefault(command.hex(), len(self.numbers) + 1)
+
+    def snapshot(self) -> bytes:
+        return json.dumps(self.numbers).encode()
+
+    def restore(self, snapshot: bytes) -> None:
+        self.numbers = json.loads(snapshot)
+
+
+async def main(stopping: asyncio.Event) -> None:
+    config = from_environment(RaftConfig)
+    node = RaftNode(config, Counter())
+
+    async def increment(request_id: bytes, context: object) -> bytes:
+        with raft_errors():  # A follower's error redirects the client to the leader.
+            return b"%d" % await node.propose(request_id, timeout_s=5)
+
+    server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
+    handler = grpc.unary_unary_rpc_method_handler(increment, bytes, bytes)  # Plain bytes need no .proto file.
+    server.add_registered_method_handlers("Counter", {"Increment": handler})
+    node.add_to(server)
+    await node.start()
+    await server.start()
+    await stopping.wait()
+    await node.stop()  # This transfers the leadership, so the server must still be running.
+    await server.stop()
+
+
+if __name__ == "__main__":
+    run_service(main)
