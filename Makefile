@@ -1,5 +1,5 @@
 # Each target installs what it needs. It requires only Python 3.11+, make and a package registry.
-.PHONY: bench-ratios bench-rush bench-against bench-catalogue bench-orders bench-pages bench-growth bench-telemetry sbom audit help setup up up-bully site animation down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-outages chaos-compose chaos-machines last-copy sim mutants planted model linearizability golden messages
+.PHONY: bench-ratios bench-rush bench-against bench-catalogue bench-orders bench-pages bench-growth bench-telemetry sbom audit help setup up up-bully site animation down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-outages chaos-compose chaos-machines last-copy sim mutants planted model mark linearizability golden messages
 .DEFAULT_GOAL := help
 
 export UV_PYTHON_DOWNLOADS := never
@@ -62,7 +62,7 @@ INTEGRATION_TESTS := \
 	tests/e2e/secrets \
 	$(addprefix tests/deploy/test_,backup_schedule.py caddy.py health_checks.py https.py laptops.py ports.py served_certificate.py stack.py) \
 	$(addprefix tests/deploy/test_kubernetes_,availability.py callers.py ingress.py meaning.py renewal.py staging.py upgrade.py) \
-	$(addprefix tests/faults/,crashes machines model mutants simulation)
+	$(addprefix tests/faults/,crashes machines marking model mutants simulation)
 
 test-integration: setup ## Tests services together, the page in a browser, and faults; CI runs this fixed selection
 	@$(PYTEST) -n 3 -m "not slow" $(INTEGRATION_TESTS)
@@ -215,3 +215,6 @@ planted: mutants
 
 model: setup ## Explores every interleaving of two-phase commit, in a model and in the real code
 	@$(PYTHON) -m tests.faults.model
+
+mark: setup ## Marks a student's assignment (ASSIGNMENT=vector_clocks, raft_rules or participant; FILE=path, JSON=1)
+	@$(PYTHON) -m tests.faults.marking $(ASSIGNMENT) $(if $(FILE),"$(FILE)") $(if $(JSON),--json)

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
 from lab.pairing import Event
 from lab.player import player_html
@@ -15,6 +16,7 @@ class Handout:
 
     def __init__(self) -> None:
         self.steps: list[Step] = []
+        self.diagram: dict[str, Any] | None = None
         self._timeline = Timeline()
         self._retired: list[Event] = []
 
@@ -34,6 +36,11 @@ class Handout:
             self._retired.pop()["shown_until"] = self._timeline.number
 
     def save(self, path: Path, clusters: Mapping[str, Sequence[str]], title: str, question: str, theory: str) -> None:
+        """Writes the file, and prints its URL."""
+        self.write(path, clusters, title, question, theory)
+        print(f"Open {path.resolve().as_uri()}")
+
+    def write(self, path: Path, clusters: Mapping[str, Sequence[str]], title: str, question: str, theory: str) -> None:
         """Exits with a message if the file cannot be written."""
         run = {"name": "exercise", "state": "done", "started_ms": 0, "first_event": 1, "steps": self.steps}
         saved = {
@@ -42,10 +49,10 @@ class Handout:
             "stretches": [{"events": [event | {"at_ms": 0} for event in self._timeline.events]}],
             "experiment": run | {"texts": (title, question, theory)},
             "orders": {},
+            "diagram": self.diagram,
         }
         try:
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(player_html(saved), encoding="utf-8")
         except OSError as error:
             raise SystemExit(f"Cannot write {path}: {error.strerror}.") from None
-        print(f"Open {path.resolve().as_uri()}")

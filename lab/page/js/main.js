@@ -13,6 +13,7 @@ import { setProjector } from "./projector.js";
 import { showPromise, showQueue } from "./promises.js";
 import { recording } from "./recording.js";
 import { saved } from "./saved.js";
+import { showSavedDiagram } from "./saved_diagram.js";
 import { save } from "./saving.js";
 
 const VIEWS = {
@@ -60,7 +61,7 @@ function connect() {
   byId("save").addEventListener("click", save);
 }
 
-function replay({ clusters, processes, stretches, experiment }) {
+function replay({ clusters, processes, stretches, experiment, diagram }) {
   document.body.classList.add("saved");
   show({ clusters, processes: processes.map((name) => ({ name })) });
   recording.load(stretches);
@@ -70,6 +71,7 @@ function replay({ clusters, processes, stretches, experiment }) {
     byId("verification").hidden = true;
     setProjector(true);
   }
+  if (diagram) showSavedDiagram(diagram);
   if (experiment) showExperiment(experiment);
 }
 

@@ -12,6 +12,8 @@ from playwright.sync_api import Browser, Locator, Page, expect
 
 from bookstore.testing.running import RunningSystem
 from tests.browser.lab.saved import opened, save, steps_of
+from tests.faults.marking.mistakes import MISTAKES
+from tests.faults.marking.watchdog import mark_in_child
 from tests.faults.model.drawing import save_counterexample
 from tests.faults.model.rules import Rule
 from tests.faults.model.scenarios import explore_without, world_without
@@ -135,3 +137,24 @@ def test_every_counterexample_of_the_model_can_be_replayed(browser: Browser, tmp
         *steps, verdict = steps_of(page)
     assert len(steps) == len(example.trace)
     assert example.fault.what in verdict
+
+
+@pytest.mark.parametrize(
+    ("name", "selector", "texts"),
+    [
+        ("merge_overwrites", ".order-text", [f"your clock: [{it}]" for it in ("1 0 0", "2 0 0", "2 1 0", "1 2 0")]),
+        ("votes_twice", ".ring .role", ["follower, term 2", "leader, term 2", "leader, term 2"]),
+        ("accepts_a_lower_prepare", *ENDINGS["6-broken"]),
+    ],
+)
+def test_the_counterexample_of_an_assignment_ends_with_the_harm(
+    browser: Browser, tmp_path: Path, name: str, selector: str, texts: list[str]
+) -> None:
+    mistake = MISTAKES[name]
+    verdict = mark_in_child(mistake.assignment, mistake.write(tmp_path), tmp_path / "run.html")
+    with opened(browser, tmp_path / "run.html") as page:
+        expect(page.locator(selector)).not_to_have_text(texts)
+        *steps, last = steps_of(page)
+        expect(page.locator(selector)).to_have_text(texts)
+    assert tuple(steps) == verdict.steps
+    assert verdict.message in last

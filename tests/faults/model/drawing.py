@@ -1,5 +1,6 @@
 """Saves a counterexample of two-phase commit with the lab's player. Each line of the trace becomes one step."""
 
+from collections.abc import Iterable
 from pathlib import Path
 
 from lab.pairing import Event
@@ -8,6 +9,8 @@ from tests.faults.model.messages import (
     PARTICIPANTS,
     Acknowledged,
     Ask,
+    Completed,
+    Finished,
     HandOut,
     LostDisk,
     Message,
@@ -26,19 +29,25 @@ from tests.faults.model.trace import attempt_name, line, order_name, say
 from tests.faults.model.world import World
 from tests.support.handout import Handout
 from utils.observe.recording import Fields, Happened, NodeState, Received, Sent
-from utils.two_phase_commit.actions import Propose, SendDecision, SendPrepare, TryAgain
+from utils.two_phase_commit.actions import Propose, RecordAsFinished, SendDecision, SendPrepare, TryAgain
 from utils.two_phase_commit.messages import Attempt
 
 _THEORY = "This is a shortest trace. In the model, any message can be lost, delayed or delivered again."
 
 
 def save_counterexample(path: Path, rule: Rule, world: World, example: CounterExample) -> None:
-    drawing = _Drawing(world)
-    for move in example.moves:
-        drawing.draw(move)
-    drawing.handout.tell(f'The guarantee "{example.fault.guarantee}" is broken: {example.fault.what}.')
+    handout, leaders = draw_moves(world, example.moves)
+    handout.tell(f'The guarantee "{example.fault.guarantee}" is broken: {example.fault.what}.')
     rules = " ".join(RULES[each] for each in (rule, *sorted(VIOLATIONS[rule].also)))
-    drawing.handout.save(path, {"leader": drawing.leaders}, "A counterexample", f"Switched off: {rules}", _THEORY)
+    handout.save(path, {"leader": leaders}, "A counterexample", f"Switched off: {rules}", _THEORY)
+
+
+def draw_moves(world: World, moves: Iterable[Move]) -> tuple[Handout, list[str]]:
+    """Returns the recording, and the names of the leaders in it."""
+    drawing = _Drawing(world)
+    for move in moves:
+        drawing.draw(move)
+    return drawing.handout, drawing.leaders
 
 
 class _Drawing:
@@ -97,6 +106,10 @@ class _Drawing:
                 return f"sends {say(message)} to the log"
             case Recorded():
                 return f"has {say(message)}"
+            case RecordAsFinished():
+                return f"asks the log to {say(message)}"
+            case Completed() | Finished():
+                return f"confirms that {say(message)}"
         return f"sends {say(message)}"
 
     def _draw_state(self, state: State) -> None:

@@ -42,7 +42,9 @@ Progress = Callable[[int, int, int], None]
 class Explorer:
     """`reduces` enables state-space reduction. `checks_liveness` checks that orders can complete from every state.
 
-    If `only` names safety guarantees, the search continues past violations of the others.
+    If `only` names safety guarantees, the search continues past violations of the others. `reduction` replaces the
+    usual one. `depth_max` limits the length of a trace. Without reduction and liveness, the world needs only `initial`,
+    `steps`, `check` and `describe`, so it need not be one of two-phase commit.
     """
 
     def __init__(
@@ -53,9 +55,12 @@ class Explorer:
         checks_liveness: bool = True,
         only: Collection[str] = (),
         progress: Progress | None = None,
+        reduction: Reduction | None = None,
+        depth_max: int | None = None,
     ) -> None:
         self._world = world
-        self._reduction = Reduction(world) if reduces else None
+        self._reduction = reduction or (Reduction(world) if reduces else None)
+        self._depth_max = depth_max
         self._checks_liveness = checks_liveness and not only
         self._only = only
         self._progress = progress
@@ -65,12 +70,13 @@ class Explorer:
         self._liveness: dict[tuple[int, int, int, int], CounterExample | None] = {}
 
     def run(self) -> Explored:
-        """Stops at the first violation, when all states are explored, or at the scenario's state limit."""
-        world, came_by, states_max = self._world, self._came_by, self._world.scenario.states_max
+        """Stops at the first violation, when all states are explored, or at the limit of states or of depth."""
+        world, came_by = self._world, self._came_by
+        states_max = world.scenario.states_max if isinstance(world, World) else None
         steps_taken = depth = 0
         frontier = [world.initial()]
         came_by[frontier[0]] = None
-        while frontier:
+        while frontier and depth != self._depth_max:
             following: list[State] = []
             for state in frontier:
                 for step, following_state, found in world.steps(state):
@@ -93,7 +99,7 @@ class Explorer:
             depth += 1
             if self._progress is not None:
                 self._progress(depth, len(came_by), len(frontier))
-        return Explored(len(came_by), steps_taken, depth, is_complete=True)
+        return Explored(len(came_by), steps_taken, depth, is_complete=not frontier)
 
     @property
     def known(self) -> Iterable[State]:

@@ -1,0 +1,17 @@
+"""What the search of one assignment has found."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from tests.faults.model.invariants import Fault
+from tests.support.handout import Handout
+
+
+@dataclass(frozen=True)
+class Finding:
+    """With a fault, `handout` has the run that leads to it, and `clusters` names the nodes to draw."""
+
+    states: int
+    fault: Fault | None = None
+    handout: Handout | None = None
+    clusters: Mapping[str, Sequence[str]] = field(default_factory=dict)

@@ -1,0 +1,161 @@
+"""The marker passes the product's rules, and names the property that a wrong file breaks."""
+
+import ctypes
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.faults.marking.__main__ import ASSIGNMENTS
+from tests.faults.marking.marker import mark
+from tests.faults.marking.mistakes import MISTAKES, SOLUTIONS, Mistake
+from tests.faults.marking.verdict import Verdict
+from tests.faults.marking.watchdog import mark_in_child
+
+NAMES = ("vector_clocks", "raft_rules", "participant")
+# These need a search of most states.
+SLOW = {"needs_both", "compares_lengths_first", "takes_either", "never_releases", "collects_messages"}
+TICK = "return clock | {process: clock.get(process, 0) + 1}"
+
+
+def marked(assignment: str, path: Path, directory: Path) -> Verdict:
+    return mark(assignment, path, directory / "run.html", ctypes.c_int())
+
+
+def command(*arguments: str | Path) -> subprocess.CompletedProcess[str]:
+    marker = [sys.executable, "-m", "tests.faults.marking", *arguments]
+    return subprocess.run(marker, cwd=ASSIGNMENTS.parent, capture_output=True, text=True, check=False)
+
+
+@pytest.mark.parametrize("assignment", NAMES)
+@pytest.mark.parametrize("author", ["product", pytest.param("student", marks=pytest.mark.slow)])
+def test_a_right_file_passes(assignment: str, author: str, tmp_path: Path) -> None:
+    verdict = marked(assignment, SOLUTIONS / f"{'product' if author == 'product' else assignment}.py", tmp_path)
+    assert (verdict.property, verdict.message) == (None, None)
+    assert verdict.states > 2_000
+    assert not (tmp_path / "run.html").exists()
+
+
+@pytest.mark.parametrize("name", [pytest.param(it, marks=[pytest.mark.slow] * (it in SLOW)) for it in MISTAKES])
+def test_a_typical_mistake_breaks_its_property(name: str, tmp_path: Path) -> None:
+    mistake = MISTAKES[name]
+    verdict = marked(mistake.assignment, mistake.write(tmp_path), tmp_path)
+    assert verdict.property == mistake.breaks
+    if mistake.breaks != "finite state":
+        assert f"    {mistake.breaks}" in (ASSIGNMENTS / f"{mistake.assignment}.py").read_text()
+        assert json.dumps(verdict.steps[-1]) in Path(verdict.recording).read_text()
+
+
+@pytest.mark.parametrize(
+    ("name", "steps"), [("merge_overwrites", 4), ("votes_twice", 8), ("votes_without_holding", 2), ("commits_twice", 9)]
+)
+def test_the_counterexample_has_no_needless_step(name: str, steps: int, tmp_path: Path) -> None:
+    assert len(marked(MISTAKES[name].assignment, MISTAKES[name].write(tmp_path), tmp_path).steps) == steps
+
+
+@pytest.mark.parametrize("assignment", NAMES)
+def test_an_empty_file_and_the_unchanged_assignment_fail(assignment: str, tmp_path: Path) -> None:
+    (tmp_path / "empty.py").touch()
+    assert marked(assignment, tmp_path / "empty.py", tmp_path).message.startswith("empty.py does not define ")
+    verdict = marked(assignment, ASSIGNMENTS / f"{assignment}.py", tmp_path)
+    assert verdict.property == "valid code"
+    assert verdict.message.endswith(" is not written yet")
+
+
+@pytest.mark.parametrize(
+    ("body", "breaks", "message"),
+    [
+        ("return {", "valid code", "line 5: SyntaxError: '{' was never closed"),
+        ("return {process: clock[process]}", "no exception", "line 5: tick({}, 'A') raises KeyError: 'A'"),
+        ("raise SystemExit(0)", "no exception", "line 5: tick({}, 'A') raises SystemExit: 0"),
+        ("return tick(clock, process)", "no exception", "line 5: tick({}, 'A') raises RecursionError"),
+        ("return [1]", "valid code", "line 5: tick({}, 'A') returns [1], but must return a dict"),
+        ("clock[process] = 1\n    return clock", "valid code", "line 6: tick({}, 'A') changes its argument"),
+        ("while True: clock = {}", "termination", "line 5: tick({}, 'A') is still running after 10,000 lines"),
+        (f"{TICK}\nimport no_such_module", "no exception", "line 6: loading the file raises ModuleNotFoundError"),
+    ],
+)
+def test_faulty_code_is_reported_with_its_line(body: str, breaks: str, message: str, tmp_path: Path) -> None:
+    verdict = marked("vector_clocks", Mistake("vector_clocks", TICK, body, breaks).write(tmp_path), tmp_path)
+    assert verdict.property == breaks
+    assert verdict.message.startswith(f"mine.py, {message}")
+
+
+@pytest.mark.parametrize(
+    ("mistake", "message"),
+    [
+        (
+            Mistake("raft_rules", "return voted_for in", "voted_for in", "valid code"),
+            "line 6: grants_vote(None, [], 'node_1', 0, 0) returns None",
+        ),
+        (
+            Mistake("raft_rules", "return index if", "return 9 if", "valid code"),
+            "line 11: new_commit_index(1, [1], [1, 1, 0], 0) returns 9",
+        ),
+        (
+            Mistake("raft_rules", "log[index - 1]", "log[index]", "no exception"),
+            "line 11: new_commit_index(1, [1], [1, 1, 0], 0) raises IndexError",
+        ),
+        (
+            Mistake("participant", "return attempt ==", "return 'yes' or attempt ==", "valid code"),
+            "line 15: prepare((9, 1)) returns 'yes'",
+        ),
+        (
+            Mistake("participant", "self.resource.commit()", "self.resource.sell()", "no exception"),
+            "line 19: commit((9, 1)) raises AttributeError",
+        ),
+    ],
+)
+def test_faulty_code_in_a_protocol_comes_with_the_run_that_reaches_it(
+    mistake: Mistake, message: str, tmp_path: Path
+) -> None:
+    verdict = marked(mistake.assignment, mistake.write(tmp_path), tmp_path)
+    assert verdict.property == mistake.breaks
+    assert verdict.message.startswith(f"mine.py, {message}")
+    assert verdict.steps
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("body", "message"),
+    [("sum(iter(int, 1))", "still running after 0.5 s"), ("__import__('os')._exit(0)", "the process ends here")],
+)
+def test_code_that_escapes_the_line_counter_is_reported_too(body: str, message: str, tmp_path: Path) -> None:
+    path = Mistake("vector_clocks", TICK, body, "").write(tmp_path)
+    assert mark_in_child("vector_clocks", path, tmp_path / "run.html", 0.5).message == f"mine.py, line 5: {message}"
+
+
+def test_the_command_prints_only_json_and_writes_the_same_recording_as_any_other_run(tmp_path: Path) -> None:
+    path = Mistake("raft_rules", "return voted_for in (None, candidate) and", "print('hello')\n    return", "").write(
+        tmp_path
+    )
+    result = command("raft_rules", path, "--json", "--save", tmp_path / "first.html")
+    verdict = marked("raft_rules", path, tmp_path)
+    assert result.returncode == 1
+    assert json.loads(result.stdout) == {
+        "assignment": "raft_rules",
+        "file": str(path),
+        "passed": False,
+        "states": verdict.states,
+        "property": "election safety",
+        "message": "node_2 and node_3 both lead term 2",
+        "steps": list(verdict.steps),
+        "recording": str((tmp_path / "first.html").resolve()),
+    }
+    assert "hello" in result.stderr
+    assert (tmp_path / "first.html").read_bytes() == (tmp_path / "run.html").read_bytes()
+
+
+@pytest.mark.slow
+def test_the_exit_status_tells_a_pass_from_a_file_that_was_not_marked(tmp_path: Path) -> None:
+    passed = command("vector_clocks", SOLUTIONS / "vector_clocks.py")
+    assert (passed.returncode, passed.stdout) == (0, "PASSED: every property holds in all 3,080 states.\n")
+    missing = command("vector_clocks", tmp_path / "missing.py")
+    assert missing.returncode == 2
+    assert "missing.py is not a readable file" in missing.stderr
+    (tmp_path / "file").touch()
+    unsaved = command("vector_clocks", "--save", tmp_path / "file/run.html")
+    assert unsaved.returncode == 2
+    assert "Cannot write" in unsaved.stderr

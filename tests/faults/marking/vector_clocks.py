@@ -1,0 +1,144 @@
+"""Marks assignments/vector_clocks.py: the model checker visits every short run, and knows its causes without clocks."""
+
+import functools
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from tests.faults.marking.finding import Finding
+from tests.faults.marking.submission import Broken, Submission
+from tests.faults.model.explorer import Explorer
+from tests.faults.model.invariants import Fault
+from tests.support.handout import Handout
+from utils.observe.recording import Happened
+
+NAMES = ("tick", "merge", "compare")
+THEORY = (
+    "One event happened before another exactly if a path of lanes and arrows leads from it to the other. The column "
+    '"vector clock" has the right clocks.'
+)
+PROCESSES = ("A", "B", "C")
+EVENTS_MAX = 5
+
+# The items of a dict, in the student's order.
+Clock = tuple[tuple[str, int], ...]
+
+
+class Event(NamedTuple):
+    process: str
+    # Such as "A2" for the second event of process A.
+    name: str
+    # The event after which a message was sent that the process receives just before this event, or "".
+    heard: str
+    # This event and all that happened before it.
+    past: frozenset[str]
+    # None if the student's code has failed to compute it.
+    clock: Clock | None = None
+
+    @property
+    def counts(self) -> dict[str, int]:
+        return {process: count for process in PROCESSES if (count := sum(name[0] == process for name in self.past))}
+
+
+# Sorted by name, so that the interleavings of one run are one state.
+Run = tuple[Event, ...]
+
+
+def search(submission: Submission) -> Finding:
+    world = _World(submission)
+    # A wrong comparison shows what harm a wrong count does, so the search prefers it.
+    explored = Explorer(world, reduces=False, checks_liveness=False, depth_max=EVENTS_MAX).run()
+    if explored.counter_example is None and world.has_wrong_count:
+        world.checks_counts = True
+        explored = Explorer(world, reduces=False, checks_liveness=False, depth_max=EVENTS_MAX).run()
+    if (example := explored.counter_example) is None:
+        return Finding(explored.states)
+    return Finding(explored.states, example.fault, _drawn([move.step for move in example.moves]))
+
+
+class _World:
+    """A step is the next event of one process."""
+
+    def __init__(self, submission: Submission) -> None:
+        self._submission = submission
+        self.has_wrong_count = self.checks_counts = False
+        self._call = functools.cache(self._call)
+
+    def initial(self) -> Run:
+        return ()
+
+    def steps(self, run: Run) -> Iterator[tuple[Event, Run, Fault | None]]:
+        for process in PROCESSES:
+            own = [event for event in run if event.process == process]
+            for sender in (None, *(event for event in run if event.process != process)):
+                name, causes = f"{process}{len(own) + 1}", filter(None, (*own[-1:], sender))
+                past = frozenset({name}).union(*(cause.past for cause in causes))
+                event = Event(process, name, sender.name if sender else "", past)
+                try:
+                    clock = own[-1].clock if own else ()
+                    clock = self._call("merge", clock, sender.clock) if sender else clock
+                    event = event._replace(clock=self._call("tick", clock, process))
+                    self._check(event, run)
+                except Broken as broken:
+                    yield event, run, broken.fault
+                else:
+                    yield event, tuple(sorted((*run, event))), None
+
+    def check(self, run: Run) -> None:
+        """`steps` has already checked each event."""
+
+    def describe(self, event: Event, before: Run, after: Run) -> str:
+        return _sentence(event)
+
+    def _check(self, event: Event, earlier: Run) -> None:
+        self._expect(event, event, "equal", "identity", "{0} is compared with itself")
+        for other in earlier:
+            if other.name in event.past:
+                self._expect(other, event, "before", "clock condition", "{0} happened before {1}")
+                self._expect(event, other, "after", "clock condition", "{0} happened after {1}")
+            else:
+                self._expect(other, event, "concurrent", "concurrency", "{0} and {1} are concurrent")
+                self._expect(event, other, "concurrent", "concurrency", "{0} and {1} are concurrent")
+        if {process: count for process, count in event.clock if count} != event.counts:
+            self.has_wrong_count = True
+            if self.checks_counts:
+                raise Broken("exact counts", f"{event.name} has the clock {dict(event.clock)}, not {event.counts}")
+
+    def _expect(self, x: Event, y: Event, relation: str, guarantee: str, truth: str) -> None:
+        if (said := self._call("compare", x.clock, y.clock)) != relation:
+            call = f"compare({dict(x.clock)}, {dict(y.clock)})"
+            raise Broken(guarantee, f"{truth.format(x.name, y.name)}, but {call} returns {said!r}")
+
+    def _call(self, name: str, *arguments: Clock | str) -> Clock | str:
+        def thawed() -> list[dict[str, int] | str]:
+            return [each if isinstance(each, str) else dict(each) for each in arguments]
+
+        submission, given = self._submission, thawed()
+        result = submission.call(name, *given)
+        if given != thawed():
+            raise submission.blame("changes its argument, which is also the clock of an earlier event")
+        if name == "compare":
+            is_relation = isinstance(result, str) and result in ("before", "after", "concurrent", "equal")
+            submission.require(is_relation, result, "'before', 'after', 'concurrent' or 'equal'")
+            return result
+        is_clock = isinstance(result, dict) and all(key in PROCESSES and type(n) is int for key, n in result.items())
+        submission.require(is_clock, result, "a dict that maps the names of processes to integers")
+        return tuple(result.items())
+
+
+def _sentence(event: Event) -> str:
+    receives = f"receives a message that was sent after {event.heard}, and then " if event.heard else ""
+    clock = "Your code gives it no clock." if event.clock is None else f"Your clock for it is {dict(event.clock)}."
+    return f"{event.process} {receives}has event {event.name}. {clock}"
+
+
+def _drawn(events: list[Event]) -> Handout:
+    handout, rows, names = Handout(), [], [event.name for event in events]
+    for event in events:
+        number = handout.add(Happened(f"has event {event.name}", node=event.process))["number"]
+        handout.tell(_sentence(event))
+        yours = "none" if event.clock is None else f"[{' '.join(str(dict(event.clock).get(p, 0)) for p in PROCESSES)}]"
+        row = {"number": number, "lane": event.process, "event": event.name, "mark": "event", "clock": event.counts}
+        rows.append(row | {"text": f"your clock: {yours}"})
+    arrows = [(names.index(event.heard), place) for place, event in enumerate(events) if event.heard]
+    handout.diagram = {"lanes": PROCESSES, "rows": rows, "arrows": arrows}
+    return handout

@@ -1,0 +1,17 @@
+"""The result of marking one file."""
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True)
+class Verdict:
+    """The fields are those of the JSON output."""
+
+    # The number of states that were visited.
+    states: int = 0
+    # The broken property and what breaks it. Both are None if the file passes.
+    property: str | None = None
+    message: str | None = None
+    # The counterexample in words, and the path of its recording. A file that cannot be run has neither.
+    steps: tuple[str, ...] = ()
+    recording: str | None = None
