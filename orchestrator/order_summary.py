@@ -108,7 +108,7 @@ class _Words:
         bill = self._bill
         if bill.refunded_cents:
             yield _("We have refunded %(amount)s.", amount=self._money(bill.refunded_cents))
-        if bill.is_disputed:
+        if bill.is_disputed and not bill.owed_cents:
             yield _("Your payment is disputed, so your bank decides what happens to the money.")
         elif bill.owed_cents:
             owed = self._money(bill.owed_cents)
@@ -236,7 +236,7 @@ class _Words:
 
     def _refund_heading(self) -> str:
         bill, simulated = self._bill, self._record.refund
-        if bill.is_disputed:
+        if bill.is_disputed and not bill.owed_cents:
             return _("Order cancelled")
         if bill.owed_cents:
             return _("We owe you a refund")

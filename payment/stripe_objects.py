@@ -8,8 +8,9 @@ from typing import Annotated, Any, Final, Generic, Literal, TypeVar
 import msgspec
 
 from payment.stripe_amounts import from_units
-from utils.domain.bill import DisputeState, RefundState
-from utils.domain.bill_events import Disputed, Noticed, Obstacle, Received, RefundReported
+from utils.domain.bill import RefundState
+from utils.domain.bill_events import Noticed, Obstacle, Received, RefundReported
+from utils.domain.disputes import Case, Disputed, DisputeState
 from utils.domain.order import ORDER_ID
 
 _T = TypeVar("_T")
@@ -23,12 +24,14 @@ _REFUND_STATES: Final = {
     "failed": RefundState.FAILED,
     "canceled": RefundState.FAILED,
 }
-# Any other status counts as open. A dispute can be prevented by returning the money.
+# Any other status is an open chargeback, which includes an appeal.
 _DISPUTE_STATES: Final = {
-    "won": DisputeState.WON,
-    "warning_closed": DisputeState.WON,
-    "lost": DisputeState.LOST,
-    "prevented": DisputeState.LOST,
+    "warning_needs_response": (Case.INQUIRY, DisputeState.OPEN),
+    "warning_under_review": (Case.INQUIRY, DisputeState.OPEN),
+    "warning_closed": (Case.INQUIRY, DisputeState.WON),
+    "won": (Case.CHARGEBACK, DisputeState.WON),
+    "lost": (Case.CHARGEBACK, DisputeState.LOST),
+    "prevented": (Case.PREVENTION, DisputeState.LOST),
 }
 # These occur as a refund's `failure_reason`, and as the code of a refusal.
 DISPUTE_CODES: Final = ("charge_disputed", "charge_for_pending_refund_disputed", "refund_disputed_payment")
@@ -119,16 +122,37 @@ class Refund(Tagged):
         return msgspec.structs.replace(report, payment_id=self.payment_intent)
 
 
+class BalanceTransaction(msgspec.Struct):
+    currency: str
+
+
+class DisputedCard(msgspec.Struct):
+    case_type: str | None = None
+
+
+class DisputedMethod(msgspec.Struct):
+    card: DisputedCard | None = None
+
+
 class Dispute(msgspec.Struct):
     id: _Id
     payment_intent: str | None
     status: str
     amount: _Units
     currency: str
+    # The money that Stripe has taken or returned, in the currency of the account's balance.
+    balance_transactions: list[BalanceTransaction] | None = None
+    payment_method_details: DisputedMethod | None = None
 
     def event(self) -> Disputed:
+        case, state = _DISPUTE_STATES.get(self.status, (Case.CHARGEBACK, DisputeState.OPEN))
+        card = self.payment_method_details.card if self.payment_method_details else None
+        # Any other prevention is taken to have returned the money, so that the owner never returns it twice.
+        if case is Case.PREVENTION and card is not None and card.case_type == "block":
+            state = DisputeState.WON
+        is_converted = any(moved.currency != self.currency for moved in self.balance_transactions or ())
         amount_cents = from_units(self.amount, self.currency.upper()) or 0
-        return Disputed(self.id, _DISPUTE_STATES.get(self.status, DisputeState.OPEN), amount_cents)
+        return Disputed(self.id, state, amount_cents, case, is_converted or msgspec.UNSET)
 
     def notice(self) -> Noticed:
         return Noticed(self.id, f"The customer's bank disputes the payment. Respond to {self.id} in Stripe.")
@@ -156,6 +180,9 @@ EVENT_SUBJECTS: Final[dict[str, type[Session | Refund | Dispute]]] = {
     "refund.updated": Refund,
     "refund.failed": Refund,
     "charge.dispute.created": Dispute,
+    # An inquiry that becomes a chargeback has only these two.
+    "charge.dispute.updated": Dispute,
+    "charge.dispute.funds_withdrawn": Dispute,
     "charge.dispute.closed": Dispute,
     "charge.dispute.funds_reinstated": Dispute,
 }

@@ -233,7 +233,7 @@ def _report(record: OrderRecord, bill: Bill, requested: Sequence[BillRefund], wa
         print(f"Order {order_number(record.position)} is cancelled, and its copies are back in stock.{money_note}")
     if RefundState.REQUESTED in states or any(refund.awaits_restock for refund in requested):
         sys.exit(_not_complete("refund", wait_s))
-    if bill.is_disputed and states.intersection(OWED):
+    if bill.is_disputed and not bill.owed_cents and states.intersection(OWED):
         sys.exit("No money was refunded, because the payment is disputed. Do not return it in another way.")
     if bill.owed_cents and states.intersection(OWED):
         advice = _how_to_repay(record, bill.owed_cents)
@@ -263,7 +263,9 @@ def _refunded(shop: Shop, given: argparse.Namespace, operator: str) -> None:
         owed = [refund.refund_id for refund in before.refunds if refund.state in OWED]
         tender = TENDERS.get(given.method)
         bill = bills.require_bill(bills.confirm_refunds(shop, given.order_id, owed, operator=operator, tender=tender))
-        print(f"Order {number}: recorded that you returned {money(record, before.unreturned_cents)}.")
+        print(
+            f"Order {number}: recorded that you returned {money(record, bill.refunded_cents - before.refunded_cents)}."
+        )
     if bill.state is BillState.REFUND_OWED or any(refund.state is RefundState.REQUESTED for refund in bill.refunds):
         sys.exit(f"Order {number} has a refund that is not confirmed yet: see `orders show {number}`, and try again.")
     if not before.unreturned_cents:

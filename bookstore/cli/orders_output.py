@@ -193,8 +193,8 @@ def _bill_facts(record: OrderRecord, bill: Bill, time_zone: str) -> list[str]:
         facts.append(f"{money(record, bill.refunded_cents)} refunded")
     if bill.owed_cents:
         facts.append(f"{money(record, bill.owed_cents)} owed to the customer")
-    if bill.dispute:
-        facts.append(f"dispute {bill.dispute}")
+    if bill.dispute_status:
+        facts.append(bill.dispute_status.label)
     return facts
 
 

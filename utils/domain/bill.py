@@ -181,7 +181,13 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def owed_cents(self) -> int:
         """The money that the owner must return by hand. A refund in the provider's dashboard can settle it, too."""
-        return 0 if self.is_disputed else self.unreturned_cents
+        if not (unreturned_cents := self.unreturned_cents):
+            return 0
+        chargebacks = self.chargebacks
+        # Nothing is owed until it is known how much each dispute returns.
+        if any(one.status.takes_money and one.dispute_id not in chargebacks for one in self.all_disputes):
+            return 0
+        return max(0, unreturned_cents - sum(chargebacks.values()))
 
     @property
     def suspended_cents(self) -> int:
@@ -190,7 +196,7 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def unreturned_cents(self) -> int:
-        """The money of the refunds that the provider has not made. It is owed, unless the payment is disputed."""
+        """The money of the refunds that the provider has not made. It is owed, unless a dispute returns it."""
         owed = sum(refund.amount_cents for refund in self.refunds if refund.state in OWED)
         others = sum(refund.amount_cents for refund in self.refunds if refund.state not in OWED)
         return max(0, min(owed, self.received_cents - others))
@@ -221,7 +227,7 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def is_disputed(self) -> bool:
-        """Whether a dispute has taken money back, for now or for good. Nobody must return money meanwhile."""
+        """Whether a dispute has taken money back, for now or for good. An inquiry takes none."""
         return any(dispute.status.takes_money for dispute in self.all_disputes)
 
     @property
@@ -229,12 +235,6 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
         """The part of the payment that each dispute has returned to the customer for good, by the dispute's id."""
         final = (one for one in self.stored_disputes if one.status.state is DisputeState.LOST)
         return {one.dispute_id: one.share_cents(self.received_cents, self.provider_refunded_cents) for one in final}
-
-    @property
-    def uncovered_cents(self) -> int:
-        """What lost partial disputes leave of the refunds that the provider has not made."""
-        returned_cents = sum(self.chargebacks.values())
-        return max(0, self.unreturned_cents - returned_cents) if returned_cents else 0
 
     @property
     def disputes(self) -> dict[str, DisputeState]:

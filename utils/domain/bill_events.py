@@ -213,7 +213,8 @@ def apply(  # noqa: C901 - one case per event
             refund = _refund_with(bill, refund_id)
             return bill if refund is None else _with(bill, replace(refund, restocked=True))
         case Repaid(refund_ids, tender):
-            return _repaid(bill, refund_ids, tender or None)
+            charged_back_id = refund_id_of(order.order_id, f"\0charged back {len(bill.refunds)}")
+            return _repaid(dispute_rules.with_chargeback_apart(bill, charged_back_id), refund_ids, tender or None)
         case Noticed(key, text):
             return _noticed(bill, key, text)
         case Release(keys):

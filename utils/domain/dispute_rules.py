@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from utils.domain.bill import OWED, Bill, BillRefund, Notice, RefundState
-from utils.domain.disputes import UNREPORTED_DISPUTE, Case, Dispute, Disputed, DisputeState, DisputeStatus
+from utils.domain.disputes import UNREPORTED_DISPUTE, Dispute, Disputed, DisputeState, DisputeStatus
 from utils.domain.money import format_cents
 from utils.domain.released import disputes as released
 from utils.domain.released.dispute_keys import key_of, marked
@@ -37,11 +37,11 @@ def reported(currency: str, bill: Bill, event: Disputed, format_version: int) ->
     if known is None:
         return _advanced(currency, bill, dispute, None)
     if known in bill.stored_disputes:
-        # The provider shows a conversion only once it has taken the money, which can be its second report.
-        if dispute.status is known.status and dispute.is_converted and not known.is_converted:
-            return _stored(bill, dispute)
-        dispute = replace(dispute, is_converted=dispute.is_converted or known.is_converted)
-        return _advanced(currency, bill, dispute, known) if dispute.status.follows(known.status) else bill
+        if dispute.status.follows(known.status):
+            return _advanced(
+                currency, bill, replace(dispute, is_converted=dispute.is_converted or known.is_converted), known
+            )
+        return _converted(currency, bill, known) if dispute.is_converted and not known.is_converted else bill
     # An earlier version did not tell the cases apart, so what it called open may have been an inquiry until now.
     is_news = known.status is DisputeStatus.OPEN or dispute.status.follows(known.status)
     return _advanced(currency, bill, dispute, known) if is_news else bill
@@ -57,7 +57,9 @@ def refund_stopped(currency: str, bill: Bill, refund: BillRefund, state: RefundS
     if not is_after_win and any(one.status in _WINS for one in bill.all_disputes):
         return bill
     dispute_id = f"{UNREPORTED_DISPUTE}_{refund.refund_id}" if bill.all_disputes else UNREPORTED_DISPUTE
-    return reported(currency, bill, Disputed(dispute_id, DisputeState.OPEN, case=Case.CHARGEBACK), format_version)
+    if format_version <= released.LAST_FORMAT:
+        return released.disputed(currency, bill, Disputed(dispute_id, DisputeState.OPEN))
+    return _advanced(currency, bill, Dispute(dispute_id, DisputeStatus.OPEN), None)
 
 
 def with_inquiries_settled(bill: Bill) -> Bill:
@@ -69,9 +71,21 @@ def with_inquiries_settled(bill: Bill) -> Bill:
 
 
 def with_rest_refunded(bill: Bill, amount_cents: int) -> Bill:
-    """A refund in the provider's dashboard takes the place of what a lost partial dispute has left of the owed ones."""
-    if amount_cents != bill.uncovered_cents:
+    """A refund in the provider's dashboard takes the place of what is still owed after a partial chargeback."""
+    return _with_less_owed(bill, amount_cents) if bill.chargebacks and amount_cents == bill.owed_cents else bill
+
+
+def with_chargeback_apart(bill: Bill, refund_id: str) -> Bill:
+    """Moves what a partial chargeback has returned into a refund of its own, so that the owner repays only the rest."""
+    if not 0 < bill.owed_cents < bill.unreturned_cents:
         return bill
+    returned_cents = bill.unreturned_cents - bill.owed_cents
+    requested_at_ms = next(refund.requested_at_ms for refund in bill.refunds if refund.state in OWED)
+    returned = BillRefund(refund_id, returned_cents, RefundState.FAILED, requested_at_ms=requested_at_ms)
+    return replace(bill, refunds=(*_with_less_owed(bill, returned_cents).refunds, returned))
+
+
+def _with_less_owed(bill: Bill, amount_cents: int) -> Bill:
     refunds = []
     for refund in bill.refunds:
         less = min(amount_cents, refund.amount_cents) if refund.state in OWED else 0
@@ -91,8 +105,15 @@ def _advanced(currency: str, bill: Bill, dispute: Dispute, known: Dispute | None
     if dispute.status in _WINS:
         bill = replace(bill, refunds_before_win=len(bill.refunds))
     # A payment has few disputes, so these notices need no limit.
-    notice = Notice(key_of(dispute), " ".join(_sentences(currency, bill, dispute, known)))
+    notice = Notice(key_of(dispute), " ".join(_sentences(currency, bill, dispute)))
     return with_inquiries_settled(replace(bill, notices=(*bill.notices, notice)))
+
+
+def _converted(currency: str, bill: Bill, known: Dispute) -> Bill:
+    """Only some reports show a conversion. It corrects the amounts, but is no reason to hold the order again."""
+    bill = _stored(bill, dispute := replace(known, is_converted=True))
+    text = " ".join(_sentences(currency, bill, dispute))
+    return replace(bill, notices=tuple(replace(n, text=text) if n.key == key_of(known) else n for n in bill.notices))
 
 
 def _stored(bill: Bill, dispute: Dispute) -> Bill:
@@ -100,24 +121,25 @@ def _stored(bill: Bill, dispute: Dispute) -> Bill:
     return replace(bill, stored_disputes=(*others, dispute))
 
 
-def _sentences(currency: str, bill: Bill, dispute: Dispute, known: Dispute | None) -> Iterator[str]:
+def _sentences(currency: str, bill: Bill, dispute: Dispute) -> Iterator[str]:
     def money(cents: int) -> str:
         return f"{format_cents(cents, currency)} {currency}"
 
     status, paid, refunded = dispute.status, bill.received_cents, bill.provider_refunded_cents
     share = dispute.share_cents(paid, refunded) or dispute.amount_cents
-    if status is DisputeStatus.OPEN and known and known.status in (DisputeStatus.INQUIRY, DisputeStatus.CLOSED):
+    inquiry_key = key_of(replace(dispute, status=DisputeStatus.INQUIRY))
+    if status is DisputeStatus.OPEN and any(notice.key == inquiry_key for notice in bill.notices):
         yield "The inquiry has become a chargeback."
     yield _TEXTS[status].format(money(share) if share and dispute.amount_cents else "the payment")
     if not (status.takes_money and paid and dispute.amount_cents):
         return
     if share != dispute.amount_cents:
-        yield f"Stripe shows it as {money(dispute.amount_cents)}. The difference is not between you and the customer."
+        cause = "because of a currency conversion" if dispute.is_converted else "which is more than this order covers"
+        yield f"Stripe shows {money(dispute.amount_cents)}, {cause}."
     if status is not DisputeStatus.RESOLVED and (twice := share + bill.refunded_cents - paid) > 0:
         advice = "Say so in your response." if status is DisputeStatus.OPEN else "The customer owes you that."
         yield f"You had already refunded {money(twice)} of it. {advice}"
-    elif status is not DisputeStatus.OPEN and bill.uncovered_cents:
-        yield f"It leaves {money(bill.uncovered_cents)} of a refund that Stripe has not made."
-        yield "Check the payment in Stripe's dashboard, and refund the rest there."
+    elif status is not DisputeStatus.OPEN and bill.owed_cents:
+        yield f"It leaves {money(bill.owed_cents)} of a refund that Stripe has not made, which you still owe."
     elif status is not DisputeStatus.OPEN and (rest := paid - refunded - share) > 0:
         yield f"It does not cover the other {money(rest)} of the payment."

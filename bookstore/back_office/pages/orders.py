@@ -21,6 +21,7 @@ from bookstore.shop.sales.order_search import QUERY_LENGTH_MAX, search_orders
 from bookstore.shop.sales.orders import OrderFilter, OrderPage
 from utils.domain.bill import OWED, REVIEW, Bill, BillState
 from utils.domain.bookings import Reversal, Settlement
+from utils.domain.disputes import DisputeState
 from utils.domain.lab_orders import is_lab_order
 from utils.domain.ledger import entries_of, paid_by, refund_tender
 from utils.domain.order import ORDER_ID, Tender
@@ -145,8 +146,8 @@ class Order:
             return "Overpaid", "bad"
         if order_facts.is_overdue(self.record):
             return "Overdue", "bad"
-        if self.bill is not None and self.bill.is_disputed:
-            return f"Dispute {self.bill.dispute}", "bad"
+        if self.bill is not None and (status := self.bill.dispute_status) and status.state is not DisputeState.WON:
+            return status.label.capitalize(), "bad"
         if self.bill is not None:
             is_part = self.bill.state is BillState.PAID and self.bill.refunded_cents and self.bill.cancelled_cents
             return ("Partly refunded", "") if is_part else _BILL_BADGES[self.bill.state]

@@ -10,7 +10,7 @@ from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.fulfilment.packing import delete_slips
 from bookstore.shop.sales.orders import OrderFilter, OrderOutcome, get_order, list_orders
 from utils.domain import spelling
-from utils.domain.bill import BillState, DisputeState
+from utils.domain.bill import BillState
 from utils.domain.changes.personal_data import Erase
 from utils.domain.order_lists import TO_ERASE_AGAIN
 from utils.domain.order_number import order_number
@@ -99,7 +99,7 @@ def _explained(record: OrderRecord, error: RefusedError) -> RefusedError:
         cause, advice = f"order {number} has received too much", "Repay or keep the difference"
     elif record.can_be_collected:
         cause, advice = f"order {number} waits for collection", "Mark it as collected, or refund it"
-    elif bill is not None and bill.unreturned_cents and bill.dispute is DisputeState.OPEN:
+    elif bill is not None and bill.suspended_cents:
         cause = f"order {number} has a disputed payment"
         advice = "Wait until the dispute is closed, or run `orders refunded` if the customer already has the money"
     return RefusedError(f"{cause}: nothing was erased. {advice}", code=error.code)

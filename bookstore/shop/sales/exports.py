@@ -95,7 +95,7 @@ def summary(record: OrderRecord, time_zone: str = "") -> dict[str, str]:
     if bill is None:
         to_refund = sale.net_cents if refund else 0
     else:
-        to_refund = 0 if bill.is_disputed else max(0, sale.net_cents - bill.refundable_cents)
+        to_refund = bill.owed_cents if bill.is_disputed else max(0, sale.net_cents - bill.refundable_cents)
     card = f"{order.instrument.brand} {order.instrument.last_four}".strip() if order else ""
     practice = "practice, with no real money" if order and order.terms and order.terms.is_practice else ""
     refunded_at_ms, refund_code = _full_refund(record)

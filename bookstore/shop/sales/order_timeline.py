@@ -79,9 +79,8 @@ def version(record: OrderRecord) -> str:
     bill = record.bill or Bill()
     money_facts = (bill.received_cents, bill.price_cents, bill.closing, len(bill.refunds), record.refund is not None)
     parcel_facts = (record.packing_list, record.tracking_url, record.delivery, record.ready, len(record.withdrawals))
-    return hashlib.sha256(
-        msgspec.json.encode((money_facts, parcel_facts, record.fulfilment, bill.dispute))
-    ).hexdigest()[:16]
+    facts = (money_facts, parcel_facts, record.fulfilment, bill.dispute_status)
+    return hashlib.sha256(msgspec.json.encode(facts)).hexdigest()[:16]
 
 
 def _events(record: OrderRecord) -> Iterator[Event]:

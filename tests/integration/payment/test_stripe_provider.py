@@ -16,9 +16,8 @@ from payment.config import StripeConfig
 from payment.provider import BilledOrder
 from payment.stripe_provider import StripeProvider
 from tests.support.fake_stripe import FakeStripe, Fault
-from utils.domain.bill import BillRefund, DisputeState, RefundState
+from utils.domain.bill import BillRefund, RefundState
 from utils.domain.bill_events import (
-    Disputed,
     Expired,
     NotOpened,
     Received,
@@ -28,6 +27,7 @@ from utils.domain.bill_events import (
     apply,
     new_bill,
 )
+from utils.domain.disputes import Case, Disputed, DisputeState
 from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, QueuedOrder
 from utils.rpc.errors import Unavailable
 
@@ -328,12 +328,39 @@ async def test_a_refund_that_a_dispute_stops_is_owed_only_after_a_win(
     assert (bill.dispute, bill.owed_cents, len(bill.open_notices)) == (outcome, owed_cents, 1)
 
 
-async def test_a_closed_inquiry_counts_as_won(provider, stripe) -> None:
+async def test_a_closed_inquiry_leaves_the_payment(provider, stripe) -> None:
     billed = await paid(provider, stripe)
     stripe.close_dispute(stripe.dispute(billed.bill.url, 500, is_inquiry=True), "warning_closed")
     assert [notice.text for notice in (await with_events(provider, billed)).bill.open_notices] == [
-        "The dispute about 5.00 GBP was closed in your favour, so the payment stands."
+        "The inquiry about 5.00 GBP was closed without a chargeback."
     ]
+
+
+async def test_the_shop_hears_that_an_inquiry_has_become_a_chargeback(provider, stripe) -> None:
+    billed = await paid(provider, stripe)
+    inquiry = stripe.dispute(billed.bill.url, is_inquiry=True)
+    assert (await with_events(provider, billed)).bill.dispute_status == "inquiry"
+    stripe.escalate_inquiry(inquiry)
+    assert (await with_events(provider, billed)).bill.dispute_status == "open"
+
+
+@pytest.mark.parametrize(("case_type", "status", "cents"), [("resolution", "resolved", 1_250), ("block", "blocked", 0)])
+async def test_a_prevented_dispute_takes_money_unless_it_was_blocked(
+    provider, stripe, case_type, status, cents
+) -> None:
+    billed = await paid(provider, stripe)
+    stripe.prevent_dispute(billed.bill.url, case_type)
+    bill = (await with_events(provider, billed)).bill
+    assert (bill.dispute_status, sum(bill.chargebacks.values())) == (status, cents)
+
+
+@pytest.mark.parametrize(("is_converted", "cents"), [(True, 1_250), (False, 1_200)])
+async def test_the_currency_of_the_balance_tells_a_converted_dispute_from_a_partial_one(
+    provider, stripe, *, is_converted, cents
+) -> None:
+    billed = await paid(provider, stripe)
+    stripe.close_dispute(dispute := stripe.dispute(billed.bill.url, 1_200, is_converted=is_converted), "lost")
+    assert (await with_events(provider, billed)).bill.chargebacks == {dispute: cents}
 
 
 @pytest.mark.parametrize(("reason", "alerts"), [("insufficient_funds", 1), ("processing", 0)])
@@ -384,13 +411,13 @@ async def test_events_name_their_order_and_come_oldest_first(provider, stripe) -
         Received(1_250, billed.bill.session_id, billed.bill.payment_id),
         replace(ours, payment_id=billed.bill.payment_id),
         RefundReported(RefundState.SUCCEEDED, "", by_hand, 100, payment_id=billed.bill.payment_id),
-        Disputed(dispute, DisputeState.OPEN, 1_250),
+        *[Disputed(dispute, DisputeState.OPEN, 1_250, Case.CHARGEBACK)] * 2,
     ]
     assert len(stripe.calls_to("payment_intents.retrieve")) == 1
 
 
-@pytest.mark.parametrize("limit", ["PAGE_SIZE", "LOOKUPS_MAX"])
-async def test_events_come_in_bounded_pages_without_a_gap(provider, stripe, monkeypatch, limit) -> None:
+@pytest.mark.parametrize(("limit", "count"), [("PAGE_SIZE", 2), ("LOOKUPS_MAX", 3)])
+async def test_events_come_in_bounded_pages_without_a_gap(provider, stripe, monkeypatch, limit, count) -> None:
     orders = [await paid(provider, stripe) for _ in range(3)]
     for billed in orders:
         stripe.dispute(billed.bill.url)
@@ -399,7 +426,7 @@ async def test_events_come_in_bounded_pages_without_a_gap(provider, stripe, monk
     pages = [await provider.events(0)]
     while pages[0].next:
         pages.insert(0, await provider.events(0, pages[0].next))
-    assert len(pages[-1].entries) == 2
+    assert len(pages[-1].entries) == count
     assert tuple(entry for page in pages for entry in page.entries) == everything.entries
 
 
@@ -470,4 +497,11 @@ async def test_checks_recover_by_themselves(provider, stripe, monkeypatch) -> No
 def test_every_field_that_is_read_exists_in_the_sdks_types() -> None:
     for name in ("Session", "PaymentIntent", "Refund", "Dispute", "Event"):
         theirs = getattr(sdk.checkout if name == "Session" else sdk, name)
+        assert set(getattr(stripe_objects, name).__struct_fields__) <= theirs.__annotations__.keys()
+    method = sdk.Dispute.PaymentMethodDetails
+    for name, theirs in (
+        ("DisputedMethod", method),
+        ("DisputedCard", method.Card),
+        ("BalanceTransaction", sdk.BalanceTransaction),
+    ):
         assert set(getattr(stripe_objects, name).__struct_fields__) <= theirs.__annotations__.keys()

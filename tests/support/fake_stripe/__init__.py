@@ -12,7 +12,8 @@ It follows Stripe's documentation and the SDK's types. It has never been compare
         assert stripe.ledger()["order-1"].net == 1250
 
 What customers, banks and the owner do is in `Account`: `pay`, `decline`, `begin_authentication`,
-`finish_authentication`, `settle_refund`, `fail_refund`, `refund_in_dashboard`, `dispute`, `close_dispute`, `tamper`.
+`finish_authentication`, `settle_refund`, `fail_refund`, `refund_in_dashboard`, `dispute`, `escalate_inquiry`,
+`prevent_dispute`, `close_dispute`, `tamper`.
 They name a Checkout Session by its id, its URL, its PaymentIntent or its order. The order is the
 `client_reference_id`, or else the metadata entry with "order" in its key. `sessions()`, `refunds()`, `ledger()` and
 `calls` show what happened.

@@ -47,6 +47,8 @@ class Entry:
     # Pending and succeeded refunds. The money of a failed refund is back in the account.
     refunds: list[int] = field(default_factory=list)
     failed_refunds: list[int] = field(default_factory=list)
+    # The amounts of the disputes that were lost or resolved.
+    chargebacks: list[int] = field(default_factory=list)
 
     @property
     def paid(self) -> int:
@@ -92,6 +94,7 @@ class Account:
         self._open: dict[str, Json] = {}
         self._requests: dict[str, Json] = {}
         self._outliving: set[str] = set()
+        self._converted: set[str] = set()
 
     # The clock.
 
@@ -167,25 +170,37 @@ class Account:
         return self.create_refund(request if amount is None else {**request, "amount": amount})["id"]
 
     @_atomic
-    def dispute(self, page: str, amount: int | None = None, *, is_inquiry: bool = False) -> str:
-        """Returns the dispute's id. The charge cannot be refunded until it is won, unless this is only an inquiry."""
-        charge = self._get("charge", self._intent(self._find(page))["latest_charge"])
-        charge["disputed"] = True
-        dispute = self._new(
-            "dispute",
-            **{name: charge[name] for name in ("currency", "payment_intent")},
-            amount=amount or charge["amount"],
-            charge=charge["id"],
-            balance_transactions=[],
-            enhanced_eligibility_types=[],
-            evidence={},
-            evidence_details={},
-            is_charge_refundable=is_inquiry,
-            metadata={},
-            reason="fraudulent",
-            status="warning_needs_response" if is_inquiry else "needs_response",
-        )
-        self._emit("charge.dispute.created", dispute)
+    def dispute(
+        self, page: str, amount: int | None = None, *, is_inquiry: bool = False, is_converted: bool = False
+    ) -> str:
+        """Returns the dispute's id. The charge cannot be refunded until it is won, unless this is only an inquiry.
+
+        With `is_converted`, the account's balance is in another currency than the charge.
+        """
+        status, case_type = ("warning_needs_response", "inquiry") if is_inquiry else ("needs_response", "chargeback")
+        dispute = self._new_dispute(page, amount, status, case_type, is_converted=is_converted)
+        if not is_inquiry:
+            self._withdraw(dispute)
+        return dispute["id"]
+
+    @_atomic
+    def escalate_inquiry(self, dispute_id: str) -> None:
+        dispute = self._get("dispute", dispute_id)
+        assert dispute["status"] == "warning_needs_response", dispute["status"]
+        dispute.update(status="needs_response", is_charge_refundable=False)
+        dispute["payment_method_details"]["card"]["case_type"] = "chargeback"
+        self._emit("charge.dispute.updated", dispute)
+        self._withdraw(dispute)
+
+    @_atomic
+    def prevent_dispute(
+        self, page: str, case_type: str, amount: int | None = None, *, is_converted: bool = False
+    ) -> str:
+        """A "resolution" returns the money, and a "block" does not. Their events are not confirmed."""
+        assert case_type in ("resolution", "block"), case_type
+        dispute = self._new_dispute(page, amount, "prevented", case_type, is_converted=is_converted)
+        if case_type == "resolution":
+            self._withdraw(dispute)
         return dispute["id"]
 
     @_atomic
@@ -196,6 +211,7 @@ class Account:
         dispute.update(status=status, is_charge_refundable=status != "lost")
         self._emit("charge.dispute.closed", dispute)
         if status == "won":
+            self._move(dispute, dispute["amount"])
             self._emit("charge.dispute.funds_reinstated", dispute)
 
     @_atomic
@@ -236,6 +252,9 @@ class Account:
         for refund in self._objects["refund"].values():
             entry = by_intent[refund["payment_intent"]]
             (entry.failed_refunds if refund["status"] in _UNDONE else entry.refunds).append(refund["amount"])
+        for dispute in self._objects["dispute"].values():
+            if dispute["status"] in ("lost", "prevented") and dispute["balance_transactions"]:
+                by_intent[dispute["payment_intent"]].chargebacks.append(dispute["amount"])
         return ledger
 
     # The API.
@@ -382,6 +401,38 @@ class Account:
                 f"Charge {charge_id} has already been refunded.", code="charge_already_refunded", is_stored=True
             )
         return charge
+
+    def _new_dispute(self, page: str, amount: int | None, status: str, case_type: str, *, is_converted: bool) -> Json:
+        charge = self._get("charge", self._intent(self._find(page))["latest_charge"])
+        charge["disputed"] = True
+        dispute = self._new(
+            "dispute",
+            **{name: charge[name] for name in ("currency", "payment_intent")},
+            amount=amount or charge["amount"],
+            charge=charge["id"],
+            balance_transactions=[],
+            enhanced_eligibility_types=[],
+            evidence={},
+            evidence_details={},
+            is_charge_refundable=case_type in ("inquiry", "block"),
+            metadata={},
+            payment_method_details={"type": "card", "card": {"brand": "visa", "case_type": case_type}},
+            reason="fraudulent",
+            status=status,
+        )
+        if is_converted:
+            self._converted.add(dispute["id"])
+        self._emit("charge.dispute.created", dispute)
+        return dispute
+
+    def _withdraw(self, dispute: Json) -> None:
+        self._move(dispute, -dispute["amount"])
+        self._emit("charge.dispute.funds_withdrawn", dispute)
+
+    def _move(self, dispute: Json, amount: int) -> None:
+        rate, currency = (1.25, "chf") if dispute["id"] in self._converted else (None, dispute["currency"])
+        moved = {"amount": round(amount * (rate or 1)), "currency": currency, "exchange_rate": rate}
+        dispute["balance_transactions"].append({"object": "balance_transaction", **moved})
 
     def _new(self, kind: str, **fields: Any) -> Json:
         mode = ("live_" if self.is_live else "test_") if kind == SESSION else ""

@@ -7,7 +7,8 @@ import pytest
 from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.back_office.test_orders_changes import opened
 from utils.domain import bill_events as events
-from utils.domain.bill import DisputeState, RefundState
+from utils.domain.bill import RefundState
+from utils.domain.disputes import Case, DisputeState
 
 
 def everything_about(office: LocalOffice, number: str) -> tuple[str, str]:
@@ -74,3 +75,27 @@ def test_a_refund_behind_a_dispute_that_never_closes_needs_attention_until_it_is
     queue.output("refunded", number)
     assert number not in queue.output("list", "--attention")
     assert not queue.record(number).needs_personal_data
+
+
+def test_the_page_shows_the_hold_when_a_released_inquiry_becomes_a_chargeback(office: LocalOffice) -> None:
+    queue, number = office.queue, office.queue.paid_order()
+    queue.happens(number, events.Disputed("du_1", DisputeState.OPEN, 2_790, Case.INQUIRY))
+    page = opened(office, number)
+    assert "Inquiry open" in page.text
+    office.submit(page, "Release hold")
+    queue.happens(number, events.Disputed("du_1", DisputeState.OPEN, 2_790, Case.CHARGEBACK))
+    assert "on hold The inquiry has become a chargeback." in opened(office, number).text
+
+
+def test_only_what_a_partial_chargeback_leaves_is_shown_as_owed(office: LocalOffice) -> None:
+    queue, number = office.queue, office.queue.paid_order()
+    queue.stripe_refunds = RefundState.OWED
+    queue.happens(number, events.Disputed("du_1", DisputeState.LOST, 790, Case.CHARGEBACK))
+    assert "A refund of £20.00 is owed" in queue.run("refund", number, "--reason", "Lost in the post.")[1]
+    text, to_refund = everything_about(office, number)
+    assert ("You owe the customer £20.00" in text, "Do not return the money" in text, to_refund) == (
+        True,
+        False,
+        "20.00",
+    )
+    assert "recorded that you returned £20.00" in queue.output("refunded", number)

@@ -174,7 +174,7 @@ def test_one_refund_in_the_dashboard_can_repay_several() -> None:
     assert (bill.state, bill.refunded_cents) == (BillState.PAID, 1_250)
 
 
-@pytest.mark.parametrize(("outcome", "owed_cents"), [(DisputeState.WON, 1_250), (DisputeState.LOST, 0)])
+@pytest.mark.parametrize(("outcome", "owed_cents"), [(DisputeState.WON, 1_250), (DisputeState.LOST, 750)])
 def test_a_partial_dispute_ends_alike_in_any_order_of_its_reports(outcome: DisputeState, owed_cents: int) -> None:
     stopped = replace(reported(RefundState.FAILED), obstacle=Obstacle.DISPUTE)
     reports = (stopped, Disputed("du_1", DisputeState.OPEN, 500), Disputed("du_1", outcome, 500))

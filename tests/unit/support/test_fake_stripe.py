@@ -147,7 +147,7 @@ def test_events_are_filtered_by_type_and_time_and_last_30_days(fake, api):
         return [event.type for event in api.events.list({**filters, "limit": 2}).auto_paging_iter()]
 
     assert types(types=["checkout.session.completed"]) == ["checkout.session.completed"]
-    assert types(created={"gte": since}) == ["charge.dispute.created"]
+    assert types(created={"gte": since}) == ["charge.dispute.funds_withdrawn", "charge.dispute.created"]
     fake.advance(31 * DAY_S)
     assert types() == []
 

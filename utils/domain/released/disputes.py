@@ -12,7 +12,7 @@ from utils.domain.entries import Entry, EntryKind
 from utils.domain.money import format_cents
 from utils.domain.released.dispute_keys import marked
 
-_LAST_FORMAT: Final = 13
+LAST_FORMAT: Final = 13
 _TEXTS: Final = {
     DisputeState.OPEN: "The customer's bank disputes {}. Respond in Stripe's dashboard. Return no money meanwhile.",
     DisputeState.LOST: "You lost the dispute about {}, so the bank has repaid the customer. Do not refund it.",
@@ -22,9 +22,9 @@ _TEXTS: Final = {
 
 def applies_to(bill: Bill, event: Disputed, format_version: int) -> bool:
     """An older payment service reports an inquiry as open, too. That stays a notice until the case is known."""
-    if bill.stored_disputes:
+    if bill.stored_disputes or event.case is not msgspec.UNSET:
         return False
-    return format_version <= _LAST_FORMAT or (event.case is msgspec.UNSET and event.state is DisputeState.OPEN)
+    return format_version <= LAST_FORMAT or event.state is DisputeState.OPEN
 
 
 def disputed(currency: str, bill: Bill, event: Disputed) -> Bill:
