@@ -9,24 +9,30 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from msgspec.structs import replace
+
 from orchestrator.mail.message import message_id
 from tests.faults.chaos.checker import Rule, Violation
 from tests.faults.chaos.history import APPROVED, REJECTED, Exchange, History, PaymentMethod, Purchase
 from tests.faults.chaos.inventory import PLENTIFUL
-from tests.faults.chaos.live.journal import Account, Outcome, Stockroom
+from tests.faults.chaos.live.journal import Account, CounterSale, Outcome, Stockroom
 from tests.support.fake_stripe import Entry
 from utils.domain import audit
-from utils.domain.bill import REVIEW, Bill, BillRefund, BillState, Closing, DisputeState, RefundState
+from utils.domain.bill import REVIEW, Bill, BillRefund, BillState, Closing, RefundState
 from utils.domain.bill_events import WHOLE, Refund, refund_id_of
 from utils.domain.bill_steps import next_step
-from utils.domain.entries import EntryKind, merged
+from utils.domain.disputes import DisputeState, DisputeStatus
+from utils.domain.entries import EntryKind, merged, total_cents
 from utils.domain.ledger import entries_of, sum_of
 from utils.domain.mail import MailKind, MailState
 from utils.domain.order_record import OrderRecord
+from utils.domain.order_states import FulfilmentState
+from utils.domain.released.dispute_keys import key_of
 
 OWNER_EMAIL = "owner@shop.example"
 # Later events can make these messages untrue before they are sent.
 _MAY_BE_SKIPPED = (MailKind.INSTRUCTIONS, MailKind.SHIPPED, MailKind.REFUNDED, MailKind.ATTENTION)
+_INQUIRIES = (DisputeStatus.INQUIRY, DisputeStatus.CLOSED)
 
 
 class LiveRule(enum.StrEnum):
@@ -42,6 +48,8 @@ class LiveRule(enum.StrEnum):
     REFUNDED_TOO_MUCH = audit.Rule.REFUNDED_TOO_MUCH
     UNSETTLED = "a bill has not settled"
     DISPUTE_MISSED = "a dispute or its outcome is not shown beside its order"
+    CHARGEBACK = "a chargeback differs from what the bank has returned"
+    COUNTER = "a counter sale differs from the cashier's notes"
     MAIL_LOST = "an email never arrived"
     MAIL_UNEXPECTED = "an email was sent that should not have been"
     SHELF = "the stock is not the shelf less the committed copies"
@@ -72,6 +80,10 @@ class _Order:
     def returned_cents(self) -> int:
         return self.entry.refunded + self.account.repaid_cents
 
+    @property
+    def charged_back_cents(self) -> int:
+        return self.account.dispute.returned_cents if self.account.dispute else 0
+
     def violation(self, rule: Rule | LiveRule, detail: str = "") -> Violation:
         return Violation(rule, self.order_id, detail)
 
@@ -88,13 +100,22 @@ def check_live(history: History, outcome: Outcome) -> list[Violation]:
             continue
         account, entry = outcome.accounts.get(order_id, Account()), outcome.ledger.get(order_id, Entry("eur"))
         orders.append(_Order(order_id, history.purchases[key], exchanges[key], record, record.bill, account, entry))
-    for find in (_charged_once, _ledgers_agree, _paid_means_paid, _money_is_returned, _refunded_as_requested, _settled):
+    for find in (
+        _charged_once,
+        _ledgers_agree,
+        _paid_means_paid,
+        _money_is_returned,
+        _refunded_as_requested,
+        _settled,
+        _disputes_agree,
+    ):
         violations += [violation for order in orders for violation in find(order)]
     for order_id in outcome.ledger.keys() - approved.keys():
         violations.append(Violation(LiveRule.MONEY_KEPT, order_id, "no client was told of its approval"))
     return [
         *violations,
         *(violation for order in orders for violation in _entries_add_up(order)),
+        *_counter_agrees(outcome),
         *_numbers_and_reports_hold(outcome),
         *_rejections_are_justified(history),
         *_each_refund_reached_stripe_once(outcome),
@@ -128,18 +149,65 @@ def _ledgers_agree(order: _Order) -> Iterator[Violation]:
 
 
 def _entries_add_up(order: _Order) -> Iterator[Violation]:
-    """At the end, nothing is owed, so the money that a paid order has left is what it sold."""
-    entries, kept_cents = entries_of(order.record), order.paid_cents - order.returned_cents
-    for is_money, expected in ((True, kept_cents), (False, kept_cents * order.bill.is_paid)):
+    """At the end, nothing is owed, so the money that a paid order has left is what it sold.
+
+    That money is negative if a bank has charged back what was already refunded.
+    """
+    entries, kept_cents = entries_of(order.record), order.paid_cents - order.returned_cents - order.charged_back_cents
+    for is_money, expected in ((True, kept_cents), (False, max(0, kept_cents) * order.bill.is_paid)):
         if (cents := sum(it.amount_cents for it in entries if it.kind.is_money == is_money)) != expected:
             yield order.violation(LiveRule.ENTRIES, f"{'money' if is_money else 'sales'} of {cents}, not {expected}")
+
+
+def _disputes_agree(order: _Order) -> Iterator[Violation]:
+    """The notice about a dispute's outcome must hold the order, whatever the owner has released before."""
+    bill, case = order.bill, order.account.dispute
+    ours = {dispute.dispute_id: dispute.status for dispute in bill.all_disputes}
+    if ours != ({case.dispute_id: case.status} if case else {}):
+        yield order.violation(LiveRule.DISPUTE_MISSED, f"{ours} for {case}")
+    noticed = order.account.released | {notice.key for notice in bill.open_notices}
+    for dispute in bill.all_disputes:
+        if dispute.status is not DisputeStatus.CLOSED and key_of(dispute) not in noticed:
+            yield order.violation(LiveRule.DISPUTE_MISSED, f"nothing told the owner that it is {dispute.status}")
+    shown = [dispute.amount_cents for dispute in bill.all_disputes if dispute.status.state is DisputeState.LOST]
+    booked = -total_cents(entries_of(order.record), EntryKind.CHARGEBACK)
+    if (shown, booked) != (order.entry.chargebacks, order.charged_back_cents):
+        detail = f"{booked} for {shown}, not {order.charged_back_cents} for {order.entry.chargebacks}"
+        yield order.violation(LiveRule.CHARGEBACK, detail)
+
+
+def _counter_agrees(outcome: Outcome) -> Iterator[Violation]:
+    for order_id, sale in outcome.counter_sales.items():
+        record = outcome.records.get(order_id)
+        if record is None or record.bill is None:
+            differences = ["it is not in the shop's records"] if sale.paid_cents else []
+        else:
+            differences = list(_counter_differences(record, sale))
+        yield from (Violation(LiveRule.COUNTER, order_id, difference) for difference in differences)
+
+
+def _counter_differences(record: OrderRecord, sale: CounterSale) -> Iterator[str]:
+    entries, till = entries_of(record), Counter[str]()
     for entry in entries:
-        if bool(entry.document) != (entry.kind in (EntryKind.SALE, EntryKind.CANCELLATION)):
-            yield order.violation(LiveRule.NUMBERS, str(entry))
+        till[entry.method] += entry.amount_cents * entry.kind.is_money
+    noted = Counter({sale.tender: sale.paid_cents})
+    noted.subtract(sale.returned_cents)
+    for what, ours, theirs in (
+        ("takings", till, noted),
+        ("sales", sum(entry.amount_cents for entry in entries if not entry.kind.is_money), noted.total()),
+        ("copies", Counter({item.title: item.quantity for item in record.items_left}), sale.kept),
+        ("bill", record.bill.state, BillState.PAID if sale.kept else BillState.REFUNDED),
+        ("fulfilment", record.fulfilment, FulfilmentState.COLLECTED),
+    ):
+        if ours != theirs:
+            yield f"{what}: {theirs}, and the shop has {ours}"
 
 
 def _numbers_and_reports_hold(outcome: Outcome) -> Iterator[Violation]:
     entries = [(record, entry) for record in outcome.records.values() for entry in entries_of(record)]
+    for record, entry in entries:
+        if bool(entry.document) == entry.kind.is_money:
+            yield Violation(LiveRule.NUMBERS, record.order_id, str(entry))
     for document, times in audit.misnumbered(entry.document for _, entry in entries).items():
         yield Violation(LiveRule.NUMBERS, document, f"it was issued {times} times")
     for report in outcome.reports:
@@ -168,7 +236,7 @@ def _money_is_returned(order: _Order) -> Iterator[Violation]:
         yield order.violation(LiveRule.REFUNDED_TOO_MUCH, detail)
     elif order.returned_cents < order.paid_cents and order.bill.closing:
         yield order.violation(LiveRule.MONEY_KEPT, detail)
-    elif order.returned_cents < order.paid_cents and WHOLE in order.account.accepted:
+    elif order.returned_cents + order.charged_back_cents < order.paid_cents and WHOLE in order.account.accepted:
         yield order.violation(Rule.NOT_REFUNDED, detail)
 
 
@@ -183,8 +251,11 @@ def _refunded_as_requested(order: _Order) -> Iterator[Violation]:
             yield order.violation(LiveRule.REFUNDED_TWICE, request.key)
     for refund in order.bill.refunds:
         if (request := requests.get(refund.refund_id)) is None:
-            # Only the dashboard, or money for a closed bill, causes a refund without a request.
-            if not (refund.operator == "Stripe dashboard" or order.bill.closing) or refund.copies:
+            # Only the dashboard, money for a closed bill, or a partial chargeback causes a refund without a request.
+            if (
+                not (refund.operator == "Stripe dashboard" or order.bill.closing or order.charged_back_cents)
+                or refund.copies
+            ):
                 yield order.violation(Rule.REFUNDED_FOR_NOTHING, refund.refund_id)
         elif not _matches(order, refund, request):
             yield order.violation(Rule.REFUND_CONTRADICTED, f"{refund} for {request}")
@@ -197,8 +268,10 @@ def _matches(order: _Order, refund: BillRefund, request: Refund) -> bool:
         return not order.record.items_left
     prices = {item.title: item.unit_price_cents for item in order.record.order.items}
     amount_cents = request.amount_cents or sum(prices[title] * count for title, count in request.copies.items())
-    # Only the part that the dashboard has not refunded meanwhile is repaid by hand.
-    is_rest = refund.state is RefundState.REPAID and refund.amount_cents < amount_cents
+    # Only the part that the dashboard or a chargeback has not returned meanwhile is repaid by hand.
+    is_rest = (
+        refund.state is RefundState.REPAID or order.charged_back_cents > 0
+    ) and refund.amount_cents < amount_cents
     return refund.copies == request.copies and (refund.amount_cents == amount_cents or is_rest)
 
 
@@ -208,8 +281,6 @@ def _settled(order: _Order) -> Iterator[Violation]:
     is_page_due = order.purchase.means is PaymentMethod.STRIPE and bill.state is BillState.DUE
     if next_step(bill) is not None or bill.owed_cents or is_page_due:
         yield order.violation(LiveRule.UNSETTLED, f"{bill.state}, {next_step(bill)}")
-    if order.account.dispute_id and bill.disputes.get(order.account.dispute_id) is not DisputeState.WON:
-        yield order.violation(LiveRule.DISPUTE_MISSED)
 
 
 def _rejections_are_justified(history: History) -> Iterator[Violation]:
@@ -233,6 +304,8 @@ def _stock_adds_up(history: History, outcome: Outcome, orders: list[_Order]) -> 
         for refund in order.bill.refunds:
             if refund.restock:
                 kept.subtract(refund.copies)
+    for sale in outcome.counter_sales.values():
+        kept.update(sale.kept)
     room, delivered, lost = outcome.stockroom, Counter[str](), Counter[str]()
     for entry in room.entries if room else ():
         (delivered if entry.difference > 0 else lost)[entry.title] += abs(entry.difference)
@@ -265,6 +338,14 @@ def _stock_matches_the_shelf(room: Stockroom) -> Iterator[Violation]:
 def _outbox_is_complete(order: _Order) -> Iterator[Violation]:
     bill, is_manual = order.bill, order.purchase.means is not PaymentMethod.STRIPE
     returned = sum(r.amount_cents > 0 and r.state in (RefundState.SUCCEEDED, RefundState.REPAID) for r in bill.refunds)
+    # A full refund settles an inquiry, which then needs no message.
+    settled = {
+        key_of(replace(it, status=status))
+        for it in bill.all_disputes
+        for status in (DisputeStatus.INQUIRY, it.status)
+        if status in _INQUIRIES
+    }
+    alerts = [notice for notice in bill.notices if notice.key not in (REVIEW, *settled)]
     # The least and the most of each kind. A refund can be announced, fail, and be announced again once it is repaid.
     expected = {
         MailKind.INSTRUCTIONS: (is_manual + order.account.shortfalls,) * 2,
@@ -273,7 +354,10 @@ def _outbox_is_complete(order: _Order) -> Iterator[Violation]:
         MailKind.SHIPPED: (order.record.is_sent,) * 2,
         MailKind.LAPSED: (bill.closing not in (None, Closing.WITHDRAWN),) * 2,
         MailKind.REFUNDED: (returned, 2 * len(bill.refunds)),
-        MailKind.ATTENTION: (any(it.key != REVIEW for it in bill.notices), len(bill.notices) + len(bill.refunds)),
+        MailKind.ATTENTION: (
+            max(bool(alerts), sum(it.key.startswith("du_") for it in alerts)),
+            len(bill.notices) + len(bill.refunds),
+        ),
     }
     found = Counter(mail.kind for mail in order.record.mails)
     for kind, (least, most) in expected.items():

@@ -6,10 +6,12 @@ from dataclasses import dataclass, field
 
 from bookstore.shop.books.levels import Level
 from bookstore.shop.checks.audit_stock import StockReport
-from tests.support.fake_stripe import Entry
+from tests.support.fake_stripe import Entry, FakeStripe
 from utils.domain.bill_events import Refund
 from utils.domain.copies import MovementKind
+from utils.domain.disputes import DisputeStatus
 from utils.domain.entries import EntrySum
+from utils.domain.order import Tender
 from utils.domain.order_record import OrderRecord
 
 
@@ -36,9 +38,54 @@ class Deed(enum.StrEnum):
     DASHBOARD_REFUND = "owner refunded in the dashboard"
     REFUND_FAILED = "bank returned a refund"
     DISPUTED = "bank disputed a payment"
+    ESCALATED = "bank turned an inquiry into a chargeback"
+    LOST = "shop lost a dispute"
+    LOST_CONVERTED = "shop lost a dispute with a converted amount"
+    RESOLVED = "Stripe resolved a dispute"
+    BLOCKED = "Stripe blocked a dispute"
+    SOLD = "cashier sold"
+    TENDER_CORRECTED = "cashier corrected the tender"
+    RETURNED = "cashier took copies back"
     DELIVERY = "owner took a delivery"
     COUNTED = "owner counted a shelf"
     FOUND_MISSING = "owner found committed copies missing"
+
+
+@dataclass
+class BankCase:
+    """The bank's own notes on a dispute."""
+
+    dispute_id: str
+    status: DisputeStatus
+    # The disputed part of the payment. Stripe shows another amount if it has converted the money.
+    share_cents: int = 0
+    is_converted: bool = False
+
+    @property
+    def is_undecided(self) -> bool:
+        return self.status in (DisputeStatus.INQUIRY, DisputeStatus.OPEN)
+
+    @property
+    def returned_cents(self) -> int:
+        return self.share_cents if self.status in (DisputeStatus.LOST, DisputeStatus.RESOLVED) else 0
+
+    def drop(self, stripe: FakeStripe) -> None:
+        """Decides for the shop."""
+        is_inquiry = self.status is DisputeStatus.INQUIRY
+        stripe.close_dispute(self.dispute_id, "warning_closed" if is_inquiry else "won")
+        self.status = DisputeStatus.CLOSED if is_inquiry else DisputeStatus.WON
+
+
+@dataclass
+class CounterSale:
+    """The cashier's own notes on a sale. One that the shop has refused has no money."""
+
+    # How the customer has paid, after any correction.
+    tender: Tender
+    paid_cents: int = 0
+    # The copies that the customer has not brought back, by title.
+    kept: Counter[str] = field(default_factory=Counter)
+    returned_cents: Counter[Tender] = field(default_factory=Counter)
 
 
 @dataclass
@@ -53,8 +100,9 @@ class Account:
     accepted: set[str] = field(default_factory=set)
     # The money that had arrived when the order was packed, or None if it never was.
     paid_when_packed_cents: int | None = None
-    # Empty unless the bank has disputed the payment.
-    dispute_id: str = ""
+    dispute: BankCase | None = None
+    # The keys of the notices that the owner has released.
+    released: set[str] = field(default_factory=set)
     # The copies of the refunds that the shop accepted, by title.
     refunded_copies: Counter[str] = field(default_factory=Counter)
     written_off_cents: int = 0
@@ -128,6 +176,7 @@ class Outcome:
     # None if nobody took deliveries or counted.
     stockroom: Stockroom | None = None
     reports: list[Report] = field(default_factory=list)
+    counter_sales: dict[str, CounterSale] = field(default_factory=dict)
 
 
 class Deeds:

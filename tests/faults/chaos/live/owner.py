@@ -4,7 +4,7 @@ import random
 import threading
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any
 
@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from tests.faults.chaos.actor import Actor
 from tests.faults.chaos.history import APPROVED, Recorder
-from tests.faults.chaos.live.journal import Account, Deed, Deeds, Report
+from tests.faults.chaos.live.journal import Account, BankCase, Deed, Deeds, Report
 from tests.faults.chaos.live.shelf import Shelf
 from tests.faults.chaos.observer import Observer
 from tests.support.fake_stripe import FakeStripe
@@ -20,6 +20,7 @@ from tests.support.fake_stripe.parameters import Refusal
 from utils.domain.bill import OWED, Bill, BillState, RefundState
 from utils.domain.bill_events import WHOLE, Cancel, OwnerRequest, Received, Refund, Release, Repaid, refund_id_of
 from utils.domain.bookings import Booking, Payment, Reversal, Settlement
+from utils.domain.disputes import DisputeStatus
 from utils.domain.entries import EntrySum
 from utils.domain.order_record import OrderRecord
 from utils.pb.billing_pb2 import AddBookingRequest, ChangeBillRequest
@@ -59,14 +60,14 @@ class Desk:
         self._guard = threading.Lock()
 
     @contextmanager
-    def take(self, random_source: random.Random) -> Iterator[str | None]:
+    def take(self, random_source: random.Random, among: Sequence[str] = ()) -> Iterator[str | None]:
         with self._guard:
             news = self._recorder.seen_since(self._looked_at)
             self._looked_at += len(news)
             for exchange in news:
                 if exchange.end == APPROVED:
                     self.accounts.setdefault(exchange.order_id, Account())
-            order_ids = list(self.accounts)[-RECENT if random_source.random() < 0.8 else 0 :]
+            order_ids = among or list(self.accounts)[-RECENT if random_source.random() < 0.8 else 0 :]
             free = [order_id for order_id in order_ids if order_id not in self._taken]
             order_id = random_source.choice(free) if free else None
             self._taken.add(order_id)
@@ -92,9 +93,12 @@ class Owner(Actor):
                     for _ in range(self._random.randint(*STEPS) if order_id else 0):
                         self._step(order_id)
 
-    def _step(self, order_id: str) -> None:
+    def _read(self, order_id: str) -> OrderRecord:
         response = self._ask(OrderQueueServiceStub, "GetOrder", GetOrderRequest(order_id=order_id))
-        record, account = order_record_from_proto(response.record), self._desk.accounts[order_id]
+        return order_record_from_proto(response.record)
+
+    def _step(self, order_id: str) -> None:
+        record, account = self._read(order_id), self._desk.accounts[order_id]
         bill, is_hosted = record.bill, record.order.instrument.method.is_hosted
         # The weights. The owner also tries what the shop must refuse, such as packing an unpaid order.
         choices: dict[Callable[[OrderRecord, Account], None], int] = {
@@ -195,13 +199,16 @@ class Owner(Actor):
                     shelf.take(copies)
         return True
 
-    def _release(self, record: OrderRecord, _: Account) -> None:
-        self._change(record, Release(tuple(notice.key for notice in record.bill.open_notices)))
+    def _release(self, record: OrderRecord, account: Account) -> None:
+        keys = tuple(notice.key for notice in record.bill.open_notices)
+        account.released.update(keys)
+        self._change(record, Release(keys))
 
     def repay(self, record: OrderRecord, account: Account) -> None:
         """Returns what is owed, but like a careful owner only while the shop and Stripe's dashboard agree."""
         bill = record.bill
-        if bill.owed_cents and self._agrees_with_stripe(record.order_id, bill):
+        is_loss_unknown = account.dispute and account.dispute.returned_cents != sum(bill.chargebacks.values())
+        if bill.owed_cents and not is_loss_unknown and self._agrees_with_stripe(record.order_id, bill):
             account.repaid_cents += bill.owed_cents
             self._change(record, Repaid(tuple(refund.refund_id for refund in bill.refunds if refund.state in OWED)))
             self._deeds.add(Deed.REPAID)
@@ -235,8 +242,9 @@ class Owner(Actor):
             self._stripe.settle_refund(refund["id"])
 
     def _dispute(self, record: OrderRecord, account: Account) -> None:
-        if not account.dispute_id:
-            account.dispute_id = self._stripe.dispute(record.bill.session_id)
+        """This one stays open until the run ends. bank.py has the other kinds."""
+        if account.dispute is None:
+            account.dispute = BankCase(self._stripe.dispute(record.bill.session_id), DisputeStatus.OPEN)
             self._deeds.add(Deed.DISPUTED)
 
     def _paid_at_stripe(self, order_id: str) -> int:

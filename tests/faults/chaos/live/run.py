@@ -3,7 +3,7 @@
 import gc
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from email.parser import BytesHeaderParser
@@ -14,9 +14,11 @@ import msgspec
 
 from tests.faults.chaos.checker import Violation, check_orders
 from tests.faults.chaos.history import APPROVED, PENDING, REJECTED, Exchange, History, PaymentMethod
+from tests.faults.chaos.live.bank import Bank
+from tests.faults.chaos.live.cashier import Cashier
 from tests.faults.chaos.live.checker import OWNER_EMAIL, check_live
 from tests.faults.chaos.live.customer import Customer
-from tests.faults.chaos.live.journal import Account, Deed, Deeds, Letter, Outcome, ProviderRefund, Report
+from tests.faults.chaos.live.journal import Account, CounterSale, Deed, Deeds, Letter, Outcome, ProviderRefund, Report
 from tests.faults.chaos.live.owner import Bookkeeper, Desk, Owner
 from tests.faults.chaos.live.providers import EmailFlows, Providers
 from tests.faults.chaos.live.stockkeeper import Stockkeeper
@@ -95,13 +97,17 @@ def run(plan: Plan, directory: Path, say: Callable[[str], None]) -> Verdict:
         )
         keeper = Stockkeeper(plan.seed, stage, machines, desk.shelf, deeds)
         bookkeeper = Bookkeeper(plan.seed + 1, stage.closing, desk=desk, observer=observer, stripe=stripe, deeds=deeds)
-        actors = [providers, *customers, *stage.browsers(), *owners, keeper, bookkeeper]
+        bank = Bank(plan.seed + 2, stage.closing, desk=desk, observer=observer, stripe=stripe, deeds=deeds)
+        cashier = Cashier(plan.seed + CUSTOMERS, stage, machines, desk.shelf, deeds)
+        actors = [providers, *customers, *stage.browsers(), *owners, keeper, bookkeeper, bank, cashier]
         stage.perform(_faults(plan, machines), actors, lambda: _linger(history, deeds))
-        world = World(observer, stripe, mail, desk.accounts, keeper, reports=desk.reports)
+        world = World(observer, stripe, mail, desk.accounts, keeper, reports=desk.reports, counter_sales=cashier.sales)
         outcome, violations = settle(stage, world, providers, last_owner)
         evidence = stage.gather(directory)
     (directory / "outcome.json").write_bytes(msgspec.json.encode(outcome))
     evidence.alarms = [line for line in evidence.alarms if not any(alarm in line for alarm in _EXPECTED_ALARMS)]
+    # No client of the storefront knows these orders. `check_live` has compared them with the cashier's notes.
+    evidence.records = [record for record in evidence.records if record.order_id not in cashier.sales]
     verdict = stage.judge(evidence, check_orders(history, evidence) + violations)
     verdict = replace(verdict, deeds=deeds.counts(), required=REQUIRED)
     verdict = _with_figures(verdict, history, outcome, providers.faults())
@@ -123,8 +129,9 @@ class World:
         keeper: Stockkeeper | None = None,
         *,
         reports: Sequence[Report] = (),
+        counter_sales: Mapping[str, CounterSale] | None = None,
     ) -> None:
-        self._keeper, self._reports = keeper, list(reports)
+        self._keeper, self._reports, self._counter_sales = keeper, list(reports), dict(counter_sales or {})
         self._observer, self._stripe, self._mail, self._accounts = observer, stripe, mail, accounts
         self._letters: list[Letter] = []
 
@@ -136,8 +143,8 @@ class World:
     def win_disputes(self) -> None:
         """An open dispute suspends what the shop owes, so its refunds could never be checked."""
         for account in self._accounts.values():
-            if account.dispute_id:
-                self._stripe.close_dispute(account.dispute_id, "won")
+            if account.dispute and account.dispute.is_undecided:
+                account.dispute.drop(self._stripe)
 
     def outcome(self) -> Outcome:
         records = {record.order_id: record for record in self._records()}
@@ -147,7 +154,17 @@ class World:
         refunds = [ProviderRefund(tag.get("order_id", ""), tag.get("refund_id", "")) for tag in tags]
         stock, stockroom = self._observer.stock(), self._keeper.stockroom() if self._keeper else None
         ledger = self._stripe.ledger()
-        return Outcome(records, stock, self._accounts, ledger, refunds, self._letters, stockroom, self._reports)
+        return Outcome(
+            records,
+            stock,
+            self._accounts,
+            ledger,
+            refunds,
+            self._letters,
+            stockroom,
+            self._reports,
+            self._counter_sales,
+        )
 
     def _records(self) -> Iterator[OrderRecord]:
         request = ListOrdersRequest()

@@ -1,11 +1,7 @@
 """The owner of a live shop at the shelf: takes deliveries and counts, through the shop library."""
 
-import random
-from collections.abc import Callable
 from contextlib import suppress
-from typing import TypeVar
 
-from bookstore.launcher.system import DB_NODES, QUEUE_NODES
 from bookstore.shop.books import browsing, catalogue, levels, stock
 from bookstore.shop.checks.audit_stock import StockAudit
 from bookstore.shop.connection import TIMEOUT_S, Shop
@@ -13,9 +9,9 @@ from bookstore.shop.errors import UnavailableError
 from bookstore.shop.sales.orders import iter_orders
 from bookstore.shop.shop_book import ShopBook
 from db_node.stock_history import MOVEMENTS_MAX
-from tests.faults.chaos.actor import Actor
+from tests.faults.chaos.live.clerk import Clerk
 from tests.faults.chaos.live.journal import Count, Deed, Deeds, StockEntry, Stockroom
-from tests.faults.chaos.live.owner import ASK_AGAIN_SHARE, RETRY_S, Abandoned
+from tests.faults.chaos.live.owner import Abandoned
 from tests.faults.chaos.live.shelf import Shelf
 from tests.faults.chaos.machines import Machines
 from tests.faults.chaos.run import Stage
@@ -28,19 +24,14 @@ THINK_S = (0.1, 0.6)
 DELIVERY_SHARE = 0.4
 # The share of the counts that find fewer copies than there should be.
 LOSS_SHARE = 0.5
-# The shop library has no error type for this refusal.
-_BUSY = "is being processed or refunded"
-_T = TypeVar("_T")
 
 
-class Stockkeeper(Actor):
+class Stockkeeper(Clerk):
     def __init__(self, seed: int, stage: Stage, machines: Machines, shelf: Shelf, deeds: Deeds) -> None:
-        super().__init__("stockkeeper", stage.closing)
-        self._random, self._inventory = random.Random(seed), stage.inventory
-        self._machines, self._shelf, self._deeds = machines, shelf, deeds
+        super().__init__("stockkeeper", seed, stage.closing, machines)
+        self._inventory, self._shelf, self._deeds = stage.inventory, shelf, deeds
         self._entries: list[StockEntry] = []
         self._counts: list[Count] = []
-        self.busy_refusals = 0
 
     def stockroom(self) -> Stockroom:
         """Reads the shop's view of the stock. Call it after `join`."""
@@ -93,28 +84,6 @@ class Stockkeeper(Actor):
             self._entries.append(StockEntry(title, MovementKind.COUNT, found - before, name))
             if self._ask(lambda shop: _book(shop, title)).missing:
                 self._deeds.add(Deed.FOUND_MISSING)
-
-    def _change(self, call: Callable[[Shop], object]) -> None:
-        """Some changes are sent twice."""
-        for _ in range(1 + (self._random.random() < ASK_AGAIN_SHARE)):
-            self._ask(call)
-
-    def _ask(self, call: Callable[[Shop], _T]) -> _T:
-        """Retries until the shop gives an answer. Raises Abandoned."""
-        while True:
-            try:
-                with self._connect() as shop:
-                    return call(shop)
-            # The addresses cannot be looked up while the whole system is restarting.
-            except (UnavailableError, RuntimeError) as error:
-                self.busy_refusals += _BUSY in str(error)
-                if self._abandon.wait(self._random.uniform(*RETRY_S)):
-                    raise Abandoned from error
-
-    def _connect(self) -> Shop:
-        """Each attempt has its own connection, because restarts change the addresses."""
-        database, queue = ([self._machines.address(node) for node in nodes] for nodes in (DB_NODES, QUEUE_NODES))
-        return Shop(database_nodes=database, queue_nodes=queue)
 
 
 def _book(shop: Shop, title: str) -> ShopBook:

@@ -1,5 +1,6 @@
 """The checker of live runs accepts a correct run, and finds each kind of violation."""
 
+from collections import Counter
 from collections.abc import Callable
 
 import pytest
@@ -13,7 +14,9 @@ from tests.faults.chaos.history import APPROVED, REJECTED, Exchange, History, Pa
 from tests.faults.chaos.live.checker import OWNER_EMAIL, LiveRule, check_live
 from tests.faults.chaos.live.journal import (
     Account,
+    BankCase,
     Count,
+    CounterSale,
     Letter,
     Outcome,
     ProviderRefund,
@@ -26,7 +29,8 @@ from utils.domain import audit, order as domain
 from utils.domain.bill import Bill, BillRefund, Closing, Notice, RefundState
 from utils.domain.bill_events import WHOLE, Refund, refund_id_of
 from utils.domain.copies import MovementKind
-from utils.domain.ledger import entries_of
+from utils.domain.disputes import Dispute, DisputeStatus
+from utils.domain.ledger import Posting, entries_of, posted
 from utils.domain.mail import Mail, MailKind, MailState
 from utils.domain.order_record import OrderRecord, OrderState, Sent
 
@@ -110,6 +114,31 @@ class Run:
     def charge(self, name: str, payments: list[int], refunds: list[int] | None = None) -> None:
         self.outcome.ledger[name] = Entry("eur", payments, refunds or [])
 
+    def lose_dispute(self) -> "Run":
+        """The bank takes back the unrefunded 10.00, which Stripe shows as 10.79."""
+        lost = Dispute("du_1", DisputeStatus.LOST, 1079, is_converted=True)
+        self.change_bill("sold", stored_disputes=(lost,), notices=(Notice("du_1 lost", ""),))
+        record = self.outcome.records["sold"]
+        mails = (*record.mails, Mail(MailKind.ATTENTION, MailState.SKIPPED))
+        self.change_record("sold", entries=posted(record, record.entries, Posting(0)), mails=mails)
+        self.change_entry("sold", -1, document="CN-000002")
+        self.change_account("sold", dispute=BankCase("du_1", DisputeStatus.LOST, 1000))
+        self.outcome.ledger["sold"].chargebacks.append(1079)
+        return self
+
+    def sell_at_counter(self, **notes: object) -> "Run":
+        """Sells two more copies for cash. `notes` replace the cashier's."""
+        order = replace(self.outcome.records["due"].order, terms=domain.BillTerms(tender=domain.Tender.CASH))
+        bill, sent = Bill(2000, received_cents=2000, is_paid=True), Sent("chaos", "list", 0, is_collected=True)
+        self.outcome.records["till"] = OrderRecord(
+            "till", OrderState.APPROVED, 1, b"", order=order, bill=bill, sent=sent
+        )
+        self.change_entry("till", 1, document="INV-000002")
+        self.history.initial_stock[BOOK] += 2
+        self.outcome.counter_sales["till"] = sale = CounterSale(domain.Tender.CASH, 2000, Counter({BOOK: 2}))
+        vars(sale).update(notes)
+        return self
+
     def broken_rules(self) -> set[Rule | LiveRule]:
         return {violation.rule for violation in check_live(self.history, self.outcome)}
 
@@ -129,12 +158,8 @@ def test_a_run_without_a_stockkeeper_is_checked_against_the_initial_stock() -> N
     assert run.broken_rules() == {Rule.OVERSOLD, Rule.STOCK}
 
 
-@pytest.mark.parametrize(("keys", "is_missed"), [(["du_1"], True), (["du_1", "du_1 won"], False)])
-def test_the_shop_must_learn_that_it_won_a_dispute(keys: list[str], is_missed: bool) -> None:
-    run = Run()
-    run.change_account("sold", dispute_id="du_1")
-    run.change_bill("sold", notices=tuple(Notice(key, "") for key in keys))
-    assert (LiveRule.DISPUTE_MISSED in run.broken_rules()) == is_missed
+def test_a_correct_run_passes_with_a_lost_dispute_and_a_counter_sale() -> None:
+    assert Run().lose_dispute().sell_at_counter().broken_rules() == set()
 
 
 MISTAKES: dict[str, tuple[Rule | LiveRule, Callable[[Run], object]]] = {
@@ -167,7 +192,30 @@ MISTAKES: dict[str, tuple[Rule | LiveRule, Callable[[Run], object]]] = {
     "a step is left": (LiveRule.UNSETTLED, lambda run: run.change_bill("lapsed", restocked=False)),
     "a page is still due": (LiveRule.UNSETTLED, lambda run: run.change_bill("lapsed", closing=None)),
     "money is still owed": (LiveRule.UNSETTLED, lambda run: run.change_refund("paid late", state=RefundState.OWED)),
-    "no notice": (LiveRule.DISPUTE_MISSED, lambda run: run.change_account("sold", dispute_id="du_1")),
+    "no notice": (
+        LiveRule.DISPUTE_MISSED,
+        lambda run: run.change_account("sold", dispute=BankCase("du_1", DisputeStatus.WON)),
+    ),
+    "another outcome": (
+        LiveRule.DISPUTE_MISSED,
+        lambda run: run.lose_dispute().change_account("sold", dispute=BankCase("du_1", DisputeStatus.BLOCKED)),
+    ),
+    "not held again": (
+        LiveRule.DISPUTE_MISSED,
+        lambda run: run.lose_dispute().change_bill("sold", notices=(Notice("du_1 lost", "", released=True),)),
+    ),
+    "the converted amount booked": (
+        LiveRule.CHARGEBACK,
+        lambda run: run.lose_dispute().change_entry("sold", -2, amount_cents=-1079),
+    ),
+    "a chargeback unknown to the shop": (
+        LiveRule.CHARGEBACK,
+        lambda run: run.outcome.ledger["sold"].chargebacks.append(1),
+    ),
+    "the wrong tender": (LiveRule.COUNTER, lambda run: run.sell_at_counter(tender=domain.Tender.TERMINAL)),
+    "a return lost": (LiveRule.COUNTER, lambda run: run.sell_at_counter(kept=Counter({BOOK: 1}))),
+    "a refused sale made": (LiveRule.COUNTER, lambda run: run.sell_at_counter(paid_cents=0, kept=Counter())),
+    "a counter sale lost": (LiveRule.COUNTER, lambda run: run.sell_at_counter().outcome.records.pop("till")),
     "rejected with stock": (
         Rule.WRONGLY_REJECTED,
         lambda run: run.tell("due", REJECTED, reason_codes=("out_of_stock",)),
