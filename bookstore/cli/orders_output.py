@@ -31,7 +31,7 @@ from utils.domain.money import CURRENCY_CODE, format_cents
 from utils.domain.order import QueuedOrder
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState
-from utils.domain.order_states import UNSENT, FulfilmentState
+from utils.domain.order_states import FulfilmentState
 from utils.domain.order_status import status_of
 from utils.domain.settings import ShopSettings
 from utils.i18n import addresses
@@ -86,7 +86,7 @@ def show_list(records: list[OrderRecord], time_zone: str) -> None:
 def _handover(record: OrderRecord) -> str:
     if record.fulfilment is FulfilmentState.COLLECTED:
         return "counter" if is_counter_sale(record) else "collected"
-    return "ready" if record.ready and record.fulfilment in UNSENT else ""
+    return "ready" if record.is_ready else ""
 
 
 def _payment(record: OrderRecord) -> str:

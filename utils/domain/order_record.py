@@ -254,9 +254,14 @@ class OrderRecord(msgspec.Struct, ReleasedPredicates, frozen=True, omit_defaults
         return self.bill is not None and any(notice.is_about_withdrawal for notice in self.bill.open_notices)
 
     @property
+    def is_ready(self) -> bool:
+        """Whether the order is READY, or will be again once nothing holds it."""
+        return self.ready is not None and self.fulfilment in UNSENT
+
+    @property
     def can_be_collected(self) -> bool:
         """Whether the customer is invited to collect the books. They know of no hold but their own withdrawal."""
-        return self.ready is not None and self.fulfilment in UNSENT and not self.is_withdrawn
+        return self.is_ready and not self.is_withdrawn
 
     @property
     def can_be_cancelled(self) -> bool:

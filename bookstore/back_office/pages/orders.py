@@ -136,7 +136,7 @@ class Order:
         elif record.order and record.order.review_reasons and self.bill is None:
             badges.append(("Fraud risk", "bad"))
         # Packed books stay ready while something holds them.
-        parcel = FulfilmentState.READY if record.ready and record.fulfilment in UNSENT else record.fulfilment
+        parcel = FulfilmentState.READY if record.is_ready else record.fulfilment
         if parcel in _PARCEL_BADGES and not (self.is_counter_sale and parcel is FulfilmentState.COLLECTED):
             badges.append(_PARCEL_BADGES[parcel])
         return badges

@@ -17,14 +17,14 @@ from utils.domain.money import format_cents
 from utils.domain.order import Tender
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
-from utils.domain.order_states import UNSENT, FulfilmentState, PaymentState
+from utils.domain.order_states import FulfilmentState, PaymentState
 
 _POSTED: Final = "it is not for collection"
 
 
 def mark_ready(shop: Shop, order_id: str, *, operator: str, packing_list: str) -> OrderRecord:
     """Raises RefusedError if the order is not for collection, or cannot be packed."""
-    if (record := get_order(shop, order_id)).ready and record.fulfilment in UNSENT:
+    if (record := get_order(shop, order_id)).is_ready:
         return record
     if cause := parcels.why_no_slip(record) or _why_not_here(shop, record):
         raise _refused(record, "ready", cause)

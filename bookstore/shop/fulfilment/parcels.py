@@ -85,7 +85,7 @@ def why_no_slip(record: OrderRecord) -> str:
         return "it was refunded"
     if not payment.is_standing:
         return f"it is {status_of(record)}"
-    if payment is PaymentState.DUE and not (is_paid_on_collection(record) or (record.ready and not record.is_sent)):
+    if payment is PaymentState.DUE and not (is_paid_on_collection(record) or record.is_ready):
         return f"it is {UNPAID}"
     if hold := hold_of(record):
         return f"it is {hold}"

@@ -15,6 +15,7 @@ from utils.domain.copies import committed_copies, taken_copies
 from utils.domain.disputes import DisputeState
 from utils.domain.entries import EntryKind, balance_cents
 from utils.domain.order import PaymentMethod, Tender
+from utils.domain.order_lists import LISTS
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_states import TRANSITIONS, UNSENT, FulfilmentState, PaymentState
 from utils.domain.order_status import status_of
@@ -147,7 +148,8 @@ def _open_task(record: OrderRecord) -> str:
 
 def _is_listed(record: OrderRecord, rules: OrderRules) -> bool:
     """Whether the order is under Unpaid, To pack, Ready or Needs attention."""
-    return status_of(record) == "unpaid" or record.is_to_be_packed or record.is_ready or any(rules.findings(record))
+    is_to_leave = LISTS["to-pack"](record) or LISTS["ready"](record)
+    return status_of(record) == "unpaid" or is_to_leave or any(rules.findings(record))
 
 
 def _waits_for_others(record: OrderRecord) -> bool:

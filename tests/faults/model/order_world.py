@@ -305,7 +305,8 @@ class OrderWorld:
                 if used := self._once(FALSE_SHIPMENT, truth):
                     yield _Offer(f"the owner {verb}, but only on paper", ship, used)
             yield _Offer("the owner marks it as not shipped", Unship(), truth, True)
-        elif truth.out < COPIES:
+        # The mark of an erased order cannot be undone, even if its books never left.
+        if truth.out < COPIES and (truth.has_left or record.is_erased):
             text = f"the owner records the return, and {truth.out} as lost"
             yield _Offer(text, ReturnUnpaid(), replace(truth, lost=truth.out), True)
 

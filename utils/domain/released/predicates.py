@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import TYPE_CHECKING, cast
 
-from utils.domain.order_states import UNSENT, HoldReason, PaymentState, Transition
+from utils.domain.order_states import HoldReason, PaymentState, Transition
 
 if TYPE_CHECKING:
     from utils.domain.order_record import OrderRecord
@@ -19,6 +19,5 @@ class ReleasedPredicates:
     is_sold = _reading(lambda it: it.payment is PaymentState.PAID)
     is_to_be_sent = _reading(lambda it: it.allows(Transition.HAND_OVER))
     is_to_be_packed = _reading(lambda it: it.allows(Transition.MARK_READY))
-    is_ready = _reading(lambda it: it.ready is not None and it.fulfilment in UNSENT)
     is_collected = _reading(lambda it: it.is_sent and it.sent is not None and it.sent.is_collected)
     is_held_for_review = _reading(lambda it: it.has_hold(HoldReason.REVIEW))
