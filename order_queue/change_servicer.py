@@ -6,13 +6,14 @@ log, because providers repeat their events, and anybody can use the customers' f
 
 from typing import Any, Final
 
-from order_queue import commands, released_commands, released_versions, validation
+from order_queue import commands, released_commands, validation
 from order_queue.node_servicer import NodeServicer, RecordLost, known, now_ms, poll_deadline, queue_full, remaining_s
 from order_queue.wakeups import completion_of
 from utils.domain.bill_steps import StepKind, next_step
 from utils.domain.changes.change import Cause, Change, ChangeRefusedError, Role, changed
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
+from utils.domain.released_format import LAST_FORMAT
 from utils.identity.permissions import BACK_OFFICE, OPERATOR, ORCHESTRATOR
 from utils.observe.logging import get_logger
 from utils.pb import change_pb2 as pb, change_pb2_grpc
@@ -55,7 +56,7 @@ class ChangingServicer(NodeServicer):
             bounds = None if change.is_always_accepted else self._bounds
             archived = change.logged(record) if is_archived else None
             command = commands.ChangeOrder(order_id, change, at_ms, operator, bounds, archived)
-            older = released_commands.downgraded(command, record) if version == released_versions.LAST else None
+            older = released_commands.downgraded(command, record) if version == LAST_FORMAT else None
             match await self._propose(older or command, context):
                 case commands.Full() as full:
                     raise queue_full(full)

@@ -8,6 +8,7 @@ from typing import Any, Final
 from order_queue import released_commands, released_versions
 from order_queue.commands import ChangeOrder, Command, Enqueue
 from utils.domain import changes
+from utils.domain.released_format import LAST_FORMAT
 from utils.storage.formats import Format
 
 # The version that introduced each field of a new order after version 13. An order needs it if the field is set.
@@ -19,7 +20,7 @@ COMMAND: Format[LoggedCommand] = Format("a command of the order queue", LoggedCo
 
 
 def encode(command: LoggedCommand) -> bytes:
-    if (version := format_of(command)) > released_versions.LAST:
+    if (version := format_of(command)) > LAST_FORMAT:
         return COMMAND.encode(command, version=version)
     oldest: Any
     oldest, version = released_versions.oldest_form(command)
@@ -31,7 +32,7 @@ def decode(data: bytes) -> tuple[Command, int, bool]:
     logged = COMMAND.decode(data)
     version = format_of(logged)
     command = released_commands.upgraded(logged) if isinstance(logged, released_commands.Change) else logged
-    return command, version, version > released_versions.LAST or released_versions.opens_ledger(logged)
+    return command, version, version > LAST_FORMAT or released_versions.opens_ledger(logged)
 
 
 def format_of(command: LoggedCommand) -> int:
@@ -39,7 +40,7 @@ def format_of(command: LoggedCommand) -> int:
     if isinstance(command, ChangeOrder):
         return command.change.since
     fields = _ORDER_FIELDS_SINCE.items() if isinstance(command, Enqueue) else ()
-    return max((since for path, since in fields if _is_set(command, path)), default=released_versions.LAST)
+    return max((since for path, since in fields if _is_set(command, path)), default=LAST_FORMAT)
 
 
 def _is_set(command: Any, path: str) -> bool:

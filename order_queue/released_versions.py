@@ -34,7 +34,6 @@ _RESENDING: Final = 10
 _LAB_MARK: Final = 11
 _LEDGER: Final = 12
 _STOREFRONT: Final = 13
-LAST: Final = _STOREFRONT
 # The version that introduced each newer field of an order. An order needs it unless the field has its default.
 _FIELDS_SINCE: Final = {
     **dict.fromkeys(("currency", "tax_cents", "tax_percent", "notify", "terms"), _BILLS),

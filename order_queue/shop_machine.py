@@ -22,6 +22,7 @@ from utils.domain.bill_events import new_bill
 from utils.domain.changes.change import Cause, ChangeRefusedError, changed
 from utils.domain.ledger import Posting
 from utils.domain.order_record import OrderRecord, OrderState, Sent
+from utils.domain.released_format import LAST_FORMAT
 from utils.storage.formats import Format
 
 
@@ -38,7 +39,7 @@ class _QueueState(msgspec.Struct, frozen=True):
     test_below: int = 0
     events_read_to_ms: int = 0
     ledger: LedgerState = msgspec.field(default_factory=LedgerState)
-    format: int = 13
+    format: int = LAST_FORMAT
 
 
 _ALL_POSITIONS: Final = 2**63 - 1
@@ -58,7 +59,7 @@ class ShopMachine(RetainedOrders):
         self.events_read_to_ms = 0
         self.ledger = LedgerState()
         # See `Cause.format`. All versions up to 13 count as 13.
-        self.format = 13
+        self.format = LAST_FORMAT
 
     def apply(self, index: int, command: bytes) -> commands.CommandResult:
         decoded, version, opens_ledger = log_format.decode(command)

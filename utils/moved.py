@@ -93,7 +93,7 @@ MOVED_NAMES: Final = {
     "utils.clocks.story:StoryEvent": "utils.clocks.history:HistoryEvent",
     "utils.clocks.story:tell": "utils.clocks.history:append_event",
     "utils.domain.bill:UNREPORTED_DISPUTE": "utils.domain.disputes:UNREPORTED_DISPUTE",
-    "utils.domain.sales:sale_of": "utils.domain.released.sales:sale_of",
+    "utils.domain.sales:sale_of": "utils.domain.released_sales:sale_of",
     "utils.identity.files:write_file": "utils.storage.durable_files:write_file",
     "utils.pb.convert:packed_story_from_proto": "utils.rpc.convert:packed_history_from_proto",
     "utils.pb.convert:story_from_proto": "utils.rpc.convert:history_from_proto",

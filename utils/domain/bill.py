@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from utils.domain.disputes import BY_URGENCY, Dispute, DisputeState as DisputeState, DisputeStatus  # noqa: PLC0414
 from utils.domain.order import Tender
-from utils.domain.released.dispute_keys import with_noticed
+from utils.domain.released_dispute_keys import with_noticed
 
 
 class BillState(enum.StrEnum):

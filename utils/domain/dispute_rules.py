@@ -8,11 +8,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from utils.domain import released_disputes as released
 from utils.domain.bill import OWED, Bill, BillRefund, Notice, RefundState
 from utils.domain.disputes import UNREPORTED_DISPUTE, Dispute, Disputed, DisputeState, DisputeStatus
 from utils.domain.money import format_cents
-from utils.domain.released import disputes as released
-from utils.domain.released.dispute_keys import key_of, marked
+from utils.domain.released_dispute_keys import key_of, marked
+from utils.domain.released_format import LAST_FORMAT
 
 _WINS: Final = (DisputeStatus.BLOCKED, DisputeStatus.WON)
 _TEXTS: Final = {
@@ -57,7 +58,7 @@ def refund_stopped(currency: str, bill: Bill, refund: BillRefund, state: RefundS
     if not is_after_win and any(one.status in _WINS for one in bill.all_disputes):
         return bill
     dispute_id = f"{UNREPORTED_DISPUTE}_{refund.refund_id}" if bill.all_disputes else UNREPORTED_DISPUTE
-    if format_version <= released.LAST_FORMAT:
+    if format_version <= LAST_FORMAT:
         return released.disputed(currency, bill, Disputed(dispute_id, DisputeState.OPEN))
     return _advanced(currency, bill, Dispute(dispute_id, DisputeStatus.OPEN), None)
 

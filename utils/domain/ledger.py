@@ -11,13 +11,14 @@ from collections.abc import Collection, Iterable, Iterator
 import msgspec
 from msgspec.structs import replace
 
+from utils.domain import released_disputes, released_documents
 from utils.domain.bill import RETURNED, Bill, BillRefund, RefundState
 from utils.domain.entries import BY_HAND, LOST_DISPUTE, Entry, EntryKind, EntrySum, standing, total_cents
 from utils.domain.entry_lines import cancellation_lines
 from utils.domain.lab_orders import is_lab_order
 from utils.domain.order import PaymentMethod, QueuedOrder, Tender
 from utils.domain.order_record import OrderRecord, OrderState
-from utils.domain.released import disputes as released_disputes, documents as released_documents
+from utils.domain.released_format import LAST_FORMAT
 
 
 class Posting(msgspec.Struct, frozen=True):
@@ -29,10 +30,10 @@ class Posting(msgspec.Struct, frozen=True):
     payment_method: str = ""
     # The number of the entry that the owner reverses.
     reverses: int = 0
-    # See `released.disputes.newly_lost`.
+    # See `released_disputes.newly_lost`.
     chargebacks: dict[str, int] = {}
     # See `Cause.format`. The state machine fills it in.
-    format: int = 13
+    format: int = LAST_FORMAT
     # See `bookings.Payment`.
     arrived_at_ms: int = 0
     is_handover: bool = False
@@ -55,7 +56,7 @@ def posted(record: OrderRecord, entries: tuple[Entry, ...], posting: Posting) ->
     if (order := record.order) is None or (bill := _bill_of(record)) is None:
         return entries
     after = _with_differences(order, bill, entries, posting)
-    if posting.format <= released_documents.LAST_FORMAT or all(it.kind.is_money for it in after[len(entries) :]):
+    if posting.format <= LAST_FORMAT or all(it.kind.is_money for it in after[len(entries) :]):
         return after
     if order.terms and order.terms.seller:
         after = _with_differences(order, bill, entries, posting, released_documents.undocumented_write_offs(entries))

@@ -24,7 +24,7 @@ from utils.domain.order_states import (
     States,
     Transition,
 )
-from utils.domain.released.predicates import ReleasedPredicates
+from utils.domain.released_predicates import ReleasedPredicates
 from utils.domain.withdrawal import Withdrawal
 
 

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from utils.clocks.history import ORDER_QUEUE, append_event
 from utils.clocks.vector_clock import VectorClock
-from utils.domain import bill_events, bookings, released
+from utils.domain import bill_events, bookings
 from utils.domain.bill import REVIEW, Bill
 from utils.domain.bill_events import BillEvent, BillRefusedError
 from utils.domain.changes.change import Cause, Change, ChangeRefusedError, Role, require_text
@@ -14,7 +14,8 @@ from utils.domain.ledger import Posting, entries_of
 from utils.domain.order import TEXT_LENGTH_MAX, QueuedOrder
 from utils.domain.order_record import OrderRecord, OrderState, Refund
 from utils.domain.order_states import WITH_CUSTOMER, HoldReason, PaymentState
-from utils.domain.released.disputes import newly_lost
+from utils.domain.released_disputes import newly_lost
+from utils.domain.released_format import LAST_FORMAT
 
 # An order with this many entries takes no further payment or reversal. This bounds the size of its record.
 _ENTRIES_MAX: Final = 250
@@ -39,7 +40,7 @@ class RefundAll(Change, frozen=True, tag="refund_all"):
             whole = bill_events.Refund(bill_events.WHOLE, cause.operator, self.reason, self.restock)
             after = with_event(record, whole, cause)
             is_left = record.bill.cancelled_cents < record.bill.price_cents
-            if after is not record or not is_left or cause.format <= released.LAST_FORMAT:
+            if after is not record or not is_left or cause.format <= LAST_FORMAT:
                 return after
             # If a part of the sale is left after a whole refund, the owner has since reversed a partial one.
             return with_event(record, replace(whole, key=f"{whole.key} {len(record.entries)}"), cause)

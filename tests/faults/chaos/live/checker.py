@@ -27,7 +27,7 @@ from utils.domain.ledger import entries_of, sum_of
 from utils.domain.mail import MailKind, MailState
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_states import FulfilmentState
-from utils.domain.released.dispute_keys import key_of
+from utils.domain.released_dispute_keys import key_of
 
 OWNER_EMAIL = "owner@shop.example"
 # Later events can make these messages untrue before they are sent.

@@ -1,15 +1,12 @@
 """The released predicates of `OrderRecord`. Each is a reading of the named states, which new code asks instead."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, cast
+from typing import Any, cast
 
 from utils.domain.order_states import HoldReason, PaymentState, Transition
 
-if TYPE_CHECKING:
-    from utils.domain.order_record import OrderRecord
 
-
-def _reading(read: "Callable[[OrderRecord], bool]") -> bool:
+def _reading(read: Callable[[Any], bool]) -> bool:
     return cast("bool", property(read))
 
 

@@ -1,12 +1,10 @@
 """Before format 14, a cancellation stored no lines, and a write-off had no document."""
 
 from collections.abc import Mapping, Sequence
-from typing import Final
 
 from utils.domain.bill import Bill
 from utils.domain.entries import Entry, EntryKind, EntryLine, LineKind, standing
-
-LAST_FORMAT: Final = 13
+from utils.domain.released_format import LAST_FORMAT
 
 
 def inferred_lines(sold: Sequence[EntryLine], bill: Bill, entries: Sequence[Entry]) -> tuple[EntryLine, ...]:

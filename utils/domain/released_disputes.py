@@ -10,9 +10,9 @@ from utils.domain.bill import Bill, Notice
 from utils.domain.disputes import UNREPORTED_DISPUTE, Disputed, DisputeState
 from utils.domain.entries import Entry, EntryKind
 from utils.domain.money import format_cents
-from utils.domain.released.dispute_keys import marked
+from utils.domain.released_dispute_keys import marked
+from utils.domain.released_format import LAST_FORMAT
 
-LAST_FORMAT: Final = 13
 _TEXTS: Final = {
     DisputeState.OPEN: "The customer's bank disputes {}. Respond in Stripe's dashboard. Return no money meanwhile.",
     DisputeState.LOST: "You lost the dispute about {}, so the bank has repaid the customer. Do not refund it.",

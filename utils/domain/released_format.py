@@ -1,0 +1,6 @@
+"""The modules `released_*` have what only the logs, records and programs of released versions need."""
+
+from typing import Final
+
+# The last format of the queue's log in which their rules apply. See `Cause.format`.
+LAST_FORMAT: Final = 13
