@@ -105,7 +105,8 @@ function drawTitle({ event }, points) {
     .flatMap((away) => points.flatMap(({ x, y }) => [{ x, y: y - away }, { x, y: y + away }, { x: x - across, y }, { x: x + across, y }]))
     .filter(({ x, y }) => Math.abs(x - button.x) > across - 1 || Math.abs(y - button.y) > down - 1);
   const { x, y } = freest(layer, beside, width, height);
-  title.style.translate = `${Math.round(x - width / 2)}px ${Math.round(y - height / 2)}px`;
+  const left = Math.max(0, Math.min(x - width / 2, layer.clientWidth - width));
+  title.style.translate = `${Math.round(left)}px ${Math.round(y - height / 2)}px`;
 }
 
 function drawSlowly(times) {
