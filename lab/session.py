@@ -28,6 +28,7 @@ CLUSTERS: Final = ("order_queue", "order_executor", "db_node")
 # Once no lab page has been open for this long, the lab ends all faults, stops placing orders and stops recording. The
 # delay allows for a page reload.
 RELOAD_GRACE_S: Final = 3.0
+_CANCEL_AGAIN_S: Final = 0.5
 
 Watch = Callable[[], Coroutine[Any, Any, None]]
 
@@ -111,8 +112,11 @@ async def _watch_while_open(pages: Audience, watches: Sequence[Watch], leave: Ca
 
 
 async def _cancel(tasks: Sequence[asyncio.Task[None]]) -> None:
-    for task in tasks:
-        task.cancel()
+    # A gRPC call can swallow a cancellation that arrives together with its response, so one may not be enough.
+    while running := [task for task in tasks if not task.done()]:
+        for task in running:
+            task.cancel()
+        await asyncio.wait(running, timeout=_CANCEL_AGAIN_S)
     for result in await asyncio.gather(*tasks, return_exceptions=True):
         if isinstance(result, Exception):
             log.error("a background task of the lab failed", cause=repr(result))
