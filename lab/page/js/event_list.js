@@ -28,6 +28,12 @@ export function drawEvents(frame) {
   drawDetails(recording.mode === "live" ? null : stepAt(recording.place));
 }
 
+// A new layout moves the rows, so the list scrolls to the latest event again.
+addEventListener("resize", () => {
+  latest = null;
+  if (recording.shown) drawEvents(recording.shown.frame);
+});
+
 /** Slow motion also passes events that it does not follow. The details stay on the last one that it does follow. */
 function stepAt(place) {
   while (recording.mode === "slow" && place > 0 && !recording.isFollowed(recording.entries[place])) place -= 1;
