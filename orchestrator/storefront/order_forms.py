@@ -99,8 +99,8 @@ class OrderForms:
         if own.record.state is not OrderState.APPROVED:
             return see_other(own.path)
         if request.method != "POST" and own.delivery:
-            form = TypedForm(name=own.delivery.customer.name, email=_email_of(own))
-        form = form.with_order(own.number)
+            form = TypedForm(name=own.delivery.customer.name)
+        form = form.with_order(own.number, _email_of(own))
         if earlier_step := self._before_confirmation(form, own):
             return earlier_step
         own_email = (mailbox(_email_of(own)) or "").lower()

@@ -31,5 +31,6 @@ class BooksByPublisher:
 
 
 def books_by_publisher(shop: Shop) -> BooksByPublisher:
-    books = catalogue_cache.read_inventory(shop).books
+    with catalogue_cache.current(shop) as cache:
+        books = cache.books()
     return BooksByPublisher(book.details.publisher for book in books if not book.details.removed)
