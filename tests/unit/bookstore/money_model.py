@@ -64,6 +64,7 @@ class Accountant:
         self.undocumented: set[tuple[str, int]] = set()
         self.reports: list[Any] = []
         self.checked: object = None
+        self.reported: object = None
 
     @contextlib.contextmanager
     def calendar(self) -> Iterator[None]:
@@ -199,8 +200,14 @@ class Accountant:
         for record in real:
             self.check_order(record, record.entries)
         assert not audit.misnumbered(entry.document for record in records for entry in record.entries)
-        assert [self.report(month) for month in range(self.month)] == self.reports, "a past report has changed"
-        self.check_reports(real)
+        # Reports, which are the slowest part, read only the entries and the calendar.
+        if self.reported != (ledger := (dict(self.filed), self.month)):
+            self.reported = ledger
+            assert [self.report(month) for month in range(self.month)] == self.reports, "a past report has changed"
+            self.check_reports(real)
+        else:
+            for record in real:
+                self.check_documents(record)
 
     def check_reports(self, records: list[OrderRecord]) -> None:
         """The documents, Accounts, both exports and the takings agree with each other, and with the bank."""

@@ -49,7 +49,8 @@ def follow_an_order(method: PaymentMethod, life: list[tuple[str, int]], upgrade:
             accountant.check()
 
 
-@settings(max_examples=250)
+# tests/faults/model/test_money.py tries many more lives.
+@settings(max_examples=120)
 @given(methods, lives, upgrades)
 def test_documents_and_reports_follow_an_orders_money(
     method: PaymentMethod, life: list[tuple[str, int]], upgrade: int
