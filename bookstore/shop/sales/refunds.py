@@ -109,6 +109,9 @@ def refund_part(
     earlier = next((refund for refund in bill.refunds if refund.refund_id == refund_id), None)
     # With the delivery, only the bill knows the default amount, because earlier refunds can lower it.
     wanted_cents = None if delivery and amount is None else amount_cents
+    if amount is None and not delivery and all(counts.get(it.title) == it.quantity for it in before.items_left):
+        # These are the last copies, and goodwill or a write-off may have left less than their price.
+        wanted_cents = min(amount_cents, bill.refundable_cents + (earlier.amount_cents if earlier else 0))
     is_other = earlier and (
         (earlier.copies, earlier.delivery) != (counts, delivery) or wanted_cents not in (None, earlier.amount_cents)
     )

@@ -11,7 +11,7 @@ import pytest
 from bookstore.back_office.till import current_till
 from bookstore.shop.books import catalogue
 from bookstore.shop.errors import InvalidInputError
-from bookstore.shop.sales import bills
+from bookstore.shop.sales import bills, counter, refunds
 from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.back_office.test_counter_page import copies, scan, sell
 from tests.unit.back_office.test_owner_orders import LIVE, website_sells_first
@@ -252,6 +252,15 @@ def test_a_payment_by_stripe_is_never_paid_back_at_the_counter(
     page = office.submit(page, "Return 1 of Kelp", tender="cash")
     assert re.search(f"{words}.*The other £2.90 can be refunded on the order’s page.", page.text)
     assert [(it.state, it.restocked) for it in office.queue.bill(number).refunds] == [(state, True)]
+
+
+def test_the_last_copy_is_returned_for_what_goodwill_has_left(office: LocalOffice, executors: LocalExecutors) -> None:
+    sell(office)
+    order_id = executors.records[0].order_id
+    refunds.refund_part(office.shop, order_id, operator="Ann", reason="Scuffed.", amount="2")
+    for _ in range(2):
+        _, refund = counter.return_copies(office.shop, order_id, 1, 1, key="1", operator="Ann", wait_s=0)
+        assert (refund.amount_cents, refund.state, copies(office)) == (1_050, RefundState.REPAID, 5)
 
 
 def test_a_disputed_payment_is_not_refunded_at_the_counter(office: LocalOffice) -> None:
