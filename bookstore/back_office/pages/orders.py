@@ -25,6 +25,7 @@ from utils.domain.disputes import DisputeState
 from utils.domain.lab_orders import is_lab_order
 from utils.domain.ledger import entries_of, paid_by, refund_tender
 from utils.domain.order import ORDER_ID, Tender
+from utils.domain.order_lists import LISTS, TO_ERASE_AGAIN
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_states import UNSENT, FulfilmentState, HoldReason, Transition
@@ -112,6 +113,10 @@ class Order:
     @property
     def can_be_readdressed(self) -> bool:
         return self.record.fulfilment in UNSENT and self.delivery is not None and not self.delivery.collect
+
+    @property
+    def is_to_erase_again(self) -> bool:
+        return LISTS[TO_ERASE_AGAIN](self.record)
 
     @property
     def address(self) -> list[str]:

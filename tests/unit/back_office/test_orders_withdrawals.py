@@ -97,6 +97,15 @@ def test_an_erased_customer_who_withdraws_is_erased_again_by_their_address(offic
     assert not any(text in opened(office, number).text for text in ("Ada", "other@example.com"))
 
 
+def test_the_reason_for_a_refund_after_an_erasure_can_be_erased_too(office: LocalOffice) -> None:
+    queue, number = office.queue, office.queue.paid_order()
+    queue.output("ship", number)
+    assert "Erase customer" not in press(office, number, "Erase customer").text
+    queue.output("refund", number, "--reason", "Ada has moved.")
+    assert "Ada has moved." in opened(office, number).text
+    assert "Ada has moved." not in press(office, number, "Erase customer").text
+
+
 @pytest.mark.parametrize("is_refunded", [True, False])
 def test_a_withdrawn_order_stays_listed_while_the_shop_keeps_its_delivery(
     office: LocalOffice, is_refunded: bool
