@@ -18,7 +18,8 @@ def test_only_the_slip_of_a_gift_hides_what_is_meant_for_the_buyer(office: Local
     number = office.queue.paid_order(delivery=replace(ADA, comment="The cheapest will do.", **gift))
     sheets = office.get("/office/orders/slips").html.partition('class="sheets"')[2]
     _start, pick_list, slip = sheets.split("<section>")
-    private = ("The cheapest will do.", office.queue.record(number).order_id, ADA.customer.contact, "27.90")
+    private = ("The cheapest will do.", ADA.customer.contact, "27.90")
+    assert (number in slip, office.queue.record(number).order_id in slip) == (True, False)
     assert [text in slip for text in private] == [not gift] * len(private)
     assert (f"order {number}</b>The cheapest will do." in pick_list) == bool(gift)
 
