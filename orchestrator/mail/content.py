@@ -35,7 +35,7 @@ from utils.i18n import translation
 from utils.i18n.addresses import address_lines
 from utils.i18n.delivery_names import delivery_label
 from utils.i18n.display import display_date, display_rate, display_time, display_title
-from utils.i18n.money_text import display_amount
+from utils.i18n.money_text import display_amount, rewrite_amounts
 from utils.invoices.document import title_of
 from utils.invoices.logo import Logo
 from utils.links import as_html, as_text
@@ -87,6 +87,7 @@ def render(
         "has_terms": original is not None or not any(it.state is MailState.SENT for it in earlier),
         "is_repeat": original is not None and original.state is MailState.SENT,
         "money": lambda cents: display_amount(cents, order.currency, locale),
+        "with_amounts": lambda text: rewrite_amounts(text, functools.partial(display_amount, locale=locale)),
         "plain_amount": lambda cents: format_cents(cents, order.currency),
     }
     with translation.use_locale(translation.ENGLISH if mail.kind.is_for_owner else locale):

@@ -1,10 +1,11 @@
 """Amounts as people read and type them."""
 
 import re
+from collections.abc import Callable
 from decimal import Decimal
 
 from babel import Locale
-from babel.numbers import format_currency, parse_pattern
+from babel.numbers import format_currency, is_currency, parse_pattern
 
 from utils.domain.money import AMOUNT_CENTS_MAX, decimals, format_cents
 
@@ -35,3 +36,17 @@ def parse_amount(text: str, currency: str) -> int:
     if amount_cents > AMOUNT_CENTS_MAX:
         raise ValueError(f"the amount must be at most {format_cents(AMOUNT_CENTS_MAX, currency)}")
     return amount_cents
+
+
+def rewrite_amounts(text: str, write: Callable[[int, str], str]) -> str:
+    """Rewrites each "68.49 EUR" in a notice or a refusal of the queue, whose state machine knows no locale.
+
+    `write` gets the amount in cents, and the currency.
+    """
+
+    def rewritten(found: re.Match[str]) -> str:
+        whole, fraction, currency = found.groups("")
+        is_amount = is_currency(currency) and len(fraction) == decimals(currency)
+        return write(int(whole + fraction), currency) if is_amount else found[0]
+
+    return re.sub(r"(?<![\w.,-])(-?[0-9]{1,15})(?:\.([0-9]+))? ([A-Z]{3})\b", rewritten, text)

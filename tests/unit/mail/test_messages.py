@@ -345,6 +345,11 @@ def test_only_the_owner_reads_why_stripe_refused_a_page() -> None:
     expect(mail_about(record, MailKind.LAPSED), "This was our fault", never=("activated",))
 
 
+def test_a_notice_has_its_amounts_written_like_all_others() -> None:
+    record = record_of(STRIPE, OPENED, events.Received(1_000, OPENED.session_id))
+    expect(mail_about(record, MailKind.ATTENTION), "Stripe received £10.00 instead of £35.90")
+
+
 def test_no_email_promises_or_demands_the_money_of_a_disputed_payment() -> None:
     late = (OPENED, events.Cancel(), PAID[1], events.Restocked())
     refund_id = record_of(STRIPE, *late).bill.refunds[0].refund_id
