@@ -188,13 +188,18 @@ def _totals(order: QueuedOrder, bill: Bill, current: list[Entry], posting: Posti
     )
     method = _main_method(order, (*current, payment))
 
-    def total(kind: EntryKind, amount_cents: int, reference: str = "", how: str = method) -> Entry:
+    # What lowers a sale has the sale's method, even after a correction of its payment. Otherwise, a refund would leave
+    # sales under one method, and negative sales under another.
+    sold_by = next((entry.method for entry in current if entry.kind is EntryKind.SALE), method)
+    sold_by = method if posting.format <= released_documents.LAST_FORMAT else sold_by
+
+    def total(kind: EntryKind, amount_cents: int, reference: str = "", how: str = sold_by) -> Entry:
         return Entry(kind, amount_cents=amount_cents, method=how, reference=reference)
 
     chargebacks = released_disputes.chargebacks(bill, current, posting.chargebacks)
     yield replace(payment, amount_cents=bill.received_cents)
     for dispute_id, amount_cents in chargebacks.items():
-        yield total(EntryKind.CHARGEBACK, -amount_cents, dispute_id)
+        yield total(EntryKind.CHARGEBACK, -amount_cents, dispute_id, method)
     if bill.is_paid:
         yield total(EntryKind.SALE, bill.amount_cents)
         yield total(EntryKind.WRITE_OFF, -bill.written_off_cents)

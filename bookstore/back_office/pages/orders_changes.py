@@ -314,8 +314,9 @@ def confirm_refunds(order: Order) -> str:
     bill = bills.require_bill(order.record)
     tender = _tender() if "tender" in request.form else None
     after = bills.confirm_refunds(shop(), order.id, request.form.getlist("refund"), operator=operator(), tender=tender)
-    returned = money(bills.require_bill(after).refunded_cents - bill.refunded_cents, order.currency)
-    return f"Confirmed that {returned} was refunded by hand for order {order.number}."
+    if not (returned_cents := bills.require_bill(after).refunded_cents - bill.refunded_cents):
+        return f"The refund of order {order.number} was no longer owed, so nothing was added. Check its entries."
+    return f"Confirmed that {money(returned_cents, order.currency)} was refunded by hand for order {order.number}."
 
 
 @_change("erase")

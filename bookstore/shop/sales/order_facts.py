@@ -6,6 +6,8 @@ from typing import Final
 from zoneinfo import ZoneInfo
 
 from bookstore.shop import owner_money
+from utils.domain.ledger import country_of
+from utils.domain.order import IN_SHOP
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_status import Finding, Problem, findings, is_due_before
@@ -55,6 +57,11 @@ def is_counter_sale(record: OrderRecord) -> bool:
     return bool(record.order and record.order.terms and record.order.terms.tender)
 
 
+def charge_name(record: OrderRecord) -> str:
+    """Names the order's `shipping_cents`."""
+    return "collection fee" if country_of(record) == IN_SHOP else "delivery"
+
+
 def problems(record: OrderRecord, *, with_commands: bool = True) -> list[str]:
     """Describes what the owner has to deal with."""
     return [_sentence(record, finding, with_commands) for finding in findings(record)]
@@ -68,7 +75,7 @@ def unshipped_leftovers(record: OrderRecord, *, with_commands: bool = True) -> s
 
 def _sentence(record: OrderRecord, finding: Finding, with_commands: bool) -> str:
     return _SENTENCES[finding.problem].format(
-        detail=finding.detail,
+        detail=owner_money.with_amounts(finding.detail),
         amount=money(record, finding.amount_cents),
         total=record.bill and money(record, record.bill.amount_cents),
         refund=f"`orders refund {order_number(record.position)}`" if with_commands else "a refund of the whole order",

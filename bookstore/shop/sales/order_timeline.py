@@ -8,7 +8,7 @@ import msgspec
 
 from bookstore.shop.owner_money import with_amounts
 from bookstore.shop.sales.accounts import method_label
-from bookstore.shop.sales.order_facts import is_counter_sale, money, sandbox_warning
+from bookstore.shop.sales.order_facts import charge_name, is_counter_sale, money, sandbox_warning
 from utils.domain.bill import OWED, RETURNED, REVIEW, Bill, BillRefund, Closing, RefundState
 from utils.domain.entries import Entry, EntryKind
 from utils.domain.ledger import entries_of
@@ -172,7 +172,9 @@ def _entry_event(record: OrderRecord, bill: Bill, entry: Entry) -> Event:
     if entry.kind is EntryKind.PAYMENT and bill.session_id:
         sandbox = sandbox_warning(record)
         details = [bill.payment_id and f"Stripe payment {bill.payment_id}", sandbox and f"It was {sandbox}."]
-    return _event(_ENTRIES[entry.kind].format(amount), entry.at_ms, entry.author, *details)
+    # The event has the time of the entry, and the entry shows the earlier day on which the money arrived.
+    text = "A payment of {} was recorded." if entry.arrived_at_ms else _ENTRIES[entry.kind]
+    return _event(text.format(amount), entry.at_ms, entry.author, *details)
 
 
 def _request_event(record: OrderRecord, refund: BillRefund) -> Event:
@@ -182,9 +184,8 @@ def _request_event(record: OrderRecord, refund: BillRefund) -> Event:
     stock = "restocked" if refund.restocked else "being restocked" if refund.restock else "not restocked"
     items = [item for item in record.items if item.title in refund.copies]
     books = [f"{refund.copies[item.title]} × {item.display_title}: {stock}" for item in items]
-    return _event(
-        text, refund.requested_at_ms, refund.operator, refund.reason, *books, "For the delivery" * refund.delivery
-    )
+    charge = f"For the {charge_name(record)}" * refund.delivery
+    return _event(text, refund.requested_at_ms, refund.operator, refund.reason, *books, charge)
 
 
 def _open_refunds(record: OrderRecord, bill: Bill) -> Iterator[Event]:

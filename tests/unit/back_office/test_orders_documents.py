@@ -212,3 +212,34 @@ def test_an_invoice_at_the_handover_has_the_date_of_supply(office: LocalOffice, 
         office.queue.output("collected", number, "--method", "cash")
     text = issued(office, number)["INV-000001"].text
     assert re.search(r"Date: (\d+ \w+ \d+) .* Date of supply: \1 .* Collection fee .* Paid in cash on \1: £23.00", text)
+
+
+def test_a_stale_page_does_not_claim_to_confirm_a_refund(office: LocalOffice) -> None:
+    refund(office, number := order(office, paid="23"), amount="5")
+    stale = opened(office, number)
+    press(office, number, "I have returned the money", tender="cash")
+    page = office.submit(stale, "I have returned the money", tender="terminal")
+    assert "was no longer owed, so nothing was added" in page.text
+    assert figures(office, number, "amount refunded", "refunded by") == ["5.00", "cash"]
+
+
+def test_a_refund_after_a_corrected_method_leaves_no_sales_under_either(office: LocalOffice) -> None:
+    press(office, number := order(office), "Record payment", tender="cash")
+    press(office, number, "Record payment", amount="23", tender="terminal")
+    press(office, number, "Reverse entry 1")
+    refund(office, number, "whole")
+    sales = [(it.method, it.amount_cents) for it in office.queue.record(number).entries if not it.kind.is_money]
+    assert sales == [("cash", 2_300), ("cash", -2_300)]
+
+
+def test_the_orders_page_and_the_terminal_name_a_collection_fee(office: LocalOffice) -> None:
+    number = order(office, paid="23", delivery=replace(ADA, collect=True), terms=replace(NEW, country=IN_SHOP))
+    text = refund(office, number, delivery="yes").text
+    assert ("Collection fee £3.00" in text, "For the collection fee" in text) == (True, True)
+    assert "for the collection fee" in office.queue.output("show", number)
+
+
+def test_a_payment_that_arrived_earlier_is_not_shown_as_received_today(office: LocalOffice) -> None:
+    page = press(office, number := order(office, accepted_at_ms=1), "Record payment", arrived="2020-02-03")
+    assert "A payment of £23.00 was recorded." in page.text
+    assert "£23.00 received on 2020-02-03" in office.queue.output("show", number)
