@@ -82,7 +82,8 @@ class ChangingServicer(NodeServicer):
             return record, False
         if archived.changed_index < self._machine.evicted_changes.indexes.get(order_id, 0):
             # A new change would hide the loss, and might repeat a refund or a shipment.
-            raise RecordLost(f"PostgreSQL has lost the latest change of order {order_id}: run the audit")
+            number = order_number(archived.position)
+            raise RecordLost(f"PostgreSQL has lost the latest change of order {number}: run the audit")
         return archived, True
 
     async def _until_settled(self, record: OrderRecord, deadline: float) -> OrderRecord:

@@ -14,6 +14,7 @@ from bookstore.launcher.certificates import call_as
 from bookstore.launcher.state import read_state
 from bookstore.launcher.system import HOST, PAYMENT
 from bookstore.shop.errors import ShopError
+from bookstore.shop.owner_money import with_amounts
 from utils.config import ConfigError, from_environment, variable
 from utils.identity.config import TlsConfig
 from utils.rpc.transport import credentials_from, use_credentials
@@ -90,7 +91,9 @@ def error_text(error: ShopError) -> str:
     The hint is the option that can fix the error. If there is no such option, the hint is the gRPC status.
     """
     detail = f"--{error.argument.replace('_', '-')}" if error.argument else error.code
-    return f"{error} ({detail})" if detail else str(error)
+    # Only the queue writes plain amounts. Other messages may quote what the owner has typed.
+    text = with_amounts(str(error)) if error.code else str(error)
+    return f"{text} ({detail})" if detail else text
 
 
 @contextlib.contextmanager

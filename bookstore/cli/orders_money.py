@@ -11,6 +11,7 @@ from bookstore.cli.nodes import Commands, error_text
 from bookstore.cli.orders_output import read_settings_or_warn, say, show_order
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError
+from bookstore.shop.owner_money import with_amounts
 from bookstore.shop.sales import bills, orders, refunds
 from bookstore.shop.sales.order_facts import due_cents, money, unshipped_leftovers
 from utils.domain.bill import OWED, RETURNED, Bill, BillRefund, BillState, RefundState
@@ -19,7 +20,7 @@ from utils.domain.money import format_cents
 from utils.domain.order import PaymentMethod, Tender
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
-from utils.domain.order_states import FulfilmentState
+from utils.domain.order_states import FulfilmentState, Transition
 
 TENDERS: Final = {tender.name.lower(): tender for tender in Tender}
 _WAIT_S: Final = 30.0
@@ -155,9 +156,12 @@ def _standing(record: OrderRecord) -> str:
     state = "paid" if bill.is_paid else "still unpaid"
     start = f"Order {number} is {state}. {received} is recorded, but the bill is {money(record, bill.price_cents)}"
     if due_cents(record):
+        returned = f" If the books come back, run `orders cancel {number} --returned`."
         return (
             f"{start}: {difference} is missing. When it arrives, run `orders payment {number} --amount {exact}`. "
             f"To do without it, run `orders settle {number} --write-off {exact}`."
+            + returned
+            * record.allows(Transition.RETURN_UNPAID)
         )
     if bill.difference_cents:
         return (
@@ -176,7 +180,12 @@ def _how_to_reverse(number: str) -> str:
 
 def _cancel(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     cancel = bills.return_unpaid if given.returned else bills.cancel_order
-    record = cancel(shop, given.order_id, operator=operator, wait_s=given.wait)
+    try:
+        record = cancel(shop, given.order_id, operator=operator, wait_s=given.wait)
+    except RefusedError as error:
+        if not (record := orders.get_order(shop, given.order_id)).allows(Transition.RETURN_UNPAID):
+            raise
+        sys.exit(f"{error_text(error)}. {_standing(record)}")
     bill = bills.require_bill(record)
     _report(record, bill, bill.refunds, given.wait)
 
@@ -280,7 +289,7 @@ def _release(shop: Shop, given: argparse.Namespace, operator: str) -> None:
         return
     record = bills.release_notices(shop, given.order_id, [notice.key for notice in notices], operator=operator)
     for notice in notices:
-        say(f"Released: {notice.text}")
+        say(f"Released: {with_amounts(notice.text)}")
     if bills.require_bill(record).open_notices:
         sys.exit(f"A new notice holds order {number}: see `orders show {number}`.")
     if orders.get_order(shop, given.order_id).fulfilment is FulfilmentState.TO_PACK:

@@ -9,9 +9,11 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData, address_lines
 from bookstore.shop.errors import NotConfiguredError, ShopError
 from bookstore.shop.fulfilment.packing import tracking_label
+from bookstore.shop.owner_money import with_amounts
 from bookstore.shop.sales.accounts import kind_label, method_label
 from bookstore.shop.sales.exports import summary
 from bookstore.shop.sales.order_facts import (
+    charge_name,
     due_cents,
     is_counter_sale,
     is_overdue,
@@ -69,21 +71,23 @@ def read_settings_or_warn(shop: Shop) -> ShopSettings:
 
 
 def show_list(records: list[OrderRecord], time_zone: str) -> None:
-    line = "{:32}  {:>8}  {:10}  {:8}  {:11}  {:>10} {:3}  {:10}  {}"
-    print(line.format("order", "number", "placed", "state", "payment", "total", "", "sent", "books"))
+    line = "{:8}  {:10}  {:8}  {:11}  {:>10} {:3}  {:10}  {}"
+    print(line.format("order", "placed", "state", "payment", "total", "", "sent", "books"))
     for record in records:
         row = summary(record, time_zone)
         is_refunded = row["state"] == "approved" and (record.refund is not None or row["bill state"] == "refunded")
         # A bill's refund can fail, so it counts only once the money is back.
         is_refunded &= row["bill state"] in ("", "refunded")
         state = "test" if record.is_test else "refunded" if is_refunded else row["state"]
-        start = (row["order"], row["number"], row["placed"][:10], state, _payment(record))
+        start = (row["number"], row["placed"][:10], state, _payment(record))
         say(line.format(*start, row["total"], row["currency"], _handover(record) or row["sent"][:10], row["books"]))
         for problem in problems(record):
             say(f"  ! {problem}")
 
 
 def _handover(record: OrderRecord) -> str:
+    if record.fulfilment is FulfilmentState.RETURNED:
+        return "returned"
     if record.fulfilment is FulfilmentState.COLLECTED:
         return "counter" if is_counter_sale(record) else "collected"
     return "ready" if record.is_ready else ""
@@ -99,10 +103,10 @@ def _payment(record: OrderRecord) -> str:
 
 def show_order(record: OrderRecord, time_zone: str = "") -> None:
     test = " (a test order: it is never packed or counted)" if record.is_test else ""
-    print(f"order {record.order_id}: {status_of(record)}{test}")
+    print(f"order {order_number(record.position)}: {status_of(record)}{test}")
     if record.order is not None:
         _show_contents(record, record.order, time_zone)
-    print(f"  order number {order_number(record.position)}")
+    print(f"  order id {record.order_id}")
     for reason in record.reasons:
         say(f"  {reason.message} ({reason.code})")
     for reason in record.order.review_reasons if record.order else ():
@@ -182,8 +186,10 @@ def _bill_facts(record: OrderRecord, bill: Bill, time_zone: str) -> list[str]:
     if bill.closing:
         facts.append(CLOSINGS[bill.closing])
     if bill.received_cents:
-        is_single = sum(entry.kind is EntryKind.PAYMENT for entry in entries_of(record)) == 1
-        when = f"at {local_time(bill.received_at_ms, time_zone)}" if is_single else "in total"
+        payments = [entry for entry in entries_of(record) if entry.kind is EntryKind.PAYMENT]
+        when = f"at {local_time(bill.received_at_ms, time_zone)}" if len(payments) == 1 else "in total"
+        if len(payments) == 1 and payments[0].arrived_at_ms:
+            when = f"on {local_time(payments[0].arrived_at_ms, time_zone).split()[0]}"
         facts.append(f"{money(record, bill.received_cents)} received {when}")
     if bill.difference_cents and (bill.received_cents or record.is_sent):
         facts.append(f"{money(record, abs(bill.difference_cents))} {'missing' if due_cents(record) else 'too much'}")
@@ -212,7 +218,7 @@ def _show_bill(record: OrderRecord, bill: Bill, time_zone: str) -> None:
             if record.fulfilment is FulfilmentState.HELD
             else "open"
         )
-        say(f"  notice ({state}): {notice.text}")
+        say(f"  notice ({state}): {with_amounts(notice.text)}")
 
 
 def _show_refund(record: OrderRecord, bill: Bill, refund: BillRefund, time_zone: str) -> None:
@@ -230,7 +236,7 @@ def _show_refund(record: OrderRecord, bill: Bill, refund: BillRefund, time_zone:
         stock = "back in stock" if refund.restocked else "returning to stock" if refund.restock else "not restocked"
         say(f"    {books}: {stock}")
     if refund.delivery:
-        print("    for the delivery")
+        print(f"    for the {charge_name(record)}")
 
 
 def show_withdrawals(record: OrderRecord, customers: CustomerData | None, time_zone: str) -> None:

@@ -151,6 +151,8 @@ def mark_shipped(
         return collection.mark_collected(shop, order_id, operator=operator, packing_list=name)
     if record.fulfilment is FulfilmentState.HELD:
         raise RefusedError(f"order {number} cannot be shipped: it is {hold_of(record)}")
+    if record.fulfilment is FulfilmentState.RETURNED:
+        raise RefusedError(f"order {number} cannot be shipped: it is cancelled, and its books have come back")
     if record.fulfilment is FulfilmentState.COLLECTED and tracking_url:
         raise RefusedError(f"order {number} was collected, so it has no parcel to track")
     if order_id in unfillable_orders(shop, [record]):

@@ -25,6 +25,10 @@ def test_notices_problems_refusals_and_the_history_follow_the_locale(office: Loc
         assert "27,90 £" in page.text
         assert not re.search(r"\d\.\d\d GBP|£\d", page.text)
     assert "£27.90" in office.queue.output("show", paid)
+    too_much = ("refund", paid, "--amount", "99", "--reason", "Torn.")
+    for command in (("show", disputed), ("list", "--attention"), ("release", disputed), too_much):
+        printed = "".join(office.queue.run(*command))
+        assert re.search(r"(disputes|only) £27\.90", printed), printed
 
 
 @pytest.mark.parametrize(

@@ -25,7 +25,7 @@ def test_a_refund_is_not_owed_during_a_dispute_and_is_owed_again_after_a_win(off
     number = office.queue.paid_order()
     office.queue.stripe_refunds = RefundState.OWED
     office.queue.run("refund", number, "--reason", "Lost in the post.")
-    for state, words in ((DisputeState.OPEN, "bank disputes 27.90 GBP"), (DisputeState.LOST, "You lost the dispute")):
+    for state, words in ((DisputeState.OPEN, "bank disputes £27.90"), (DisputeState.LOST, "You lost the dispute")):
         office.queue.happens(number, events.Disputed("du_1", state, 2_790))
         text, to_refund = everything_about(office, number)
         assert (words in text, "Do not return the money" in text, to_refund) == (True, True, "0.00")

@@ -127,7 +127,11 @@ def test_the_books_of_a_declined_counter_sale_go_back_on_sale(office: LocalOffic
     queue, sale = office.queue, order(office, terms=BillTerms(operator="Ann", tender=Tender.TERMINAL))
     assert "it is not an unpaid order whose books have left the shop" in queue.run("cancel", sale, "--returned")[1]
     queue.output("reverse", sale, 1)
-    assert "record its payment or their return" in queue.run("cancel", sale)[1]
+    refusal = queue.run("cancel", sale)[1]
+    assert ("record its payment or their return" in refusal, f"`orders cancel {sale} --returned`" in refusal) == (
+        True,
+        True,
+    )
     if in_terminal:
         queue.run("cancel", sale, "--returned")
     else:
@@ -138,6 +142,8 @@ def test_the_books_of_a_declined_counter_sale_go_back_on_sale(office: LocalOffic
     text = opened(office, sale).text
     assert ("Cancelled Returned" in text, "The books came back, and were restocked." in text) == (True, True)
     assert sale not in queue.output("list", "--attention")
+    assert " returned " in queue.output("list")
+    assert "it is cancelled, and its books have come back" in queue.run("ship", sale)[1]
     assert (taken_copies(queue.record(sale)), standing(queue.record(sale).entries)) == ({}, {})
 
 
