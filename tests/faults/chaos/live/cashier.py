@@ -1,9 +1,10 @@
-"""The counter of a live shop: sells to the people in it, corrects the tender, and takes copies back."""
+"""The counter of a live shop: sells to the people in it, corrects the tender, and records returns."""
 
 from collections import Counter
 from contextlib import suppress
 from typing import Final
 
+from bookstore.shop.books import catalogue
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.sales import bills, counter, orders, owner_orders
 from bookstore.shop.storage import TooFewCopiesError
@@ -13,7 +14,6 @@ from tests.faults.chaos.live.owner import OPERATOR, Abandoned
 from tests.faults.chaos.live.shelf import Shelf
 from tests.faults.chaos.machines import Machines
 from tests.faults.chaos.run import Stage
-from utils.catalogue.details import own_book_id
 from utils.domain.entries import EntryKind, standing
 from utils.domain.money import format_cents
 from utils.domain.order import Tender
@@ -31,16 +31,17 @@ class Cashier(Clerk):
 
     def _work(self) -> None:
         with suppress(Abandoned):
+            book_ids = {book.key: book.book_id for book in self._ask(catalogue.list_books)}
             while not self._closing.wait(self._random.uniform(*THINK_S)):
                 standing_sales = [item for item in self.sales.items() if item[1].kept]
                 if not standing_sales or self._random.random() < 0.5:
-                    self._sell()
+                    self._sell(book_ids)
                 else:
-                    self._random.choice((self._correct, self._take_back))(*self._random.choice(standing_sales[-10:]))
+                    self._random.choice((self._correct, self._return))(*self._random.choice(standing_sales[-10:]))
 
-    def _sell(self) -> None:
+    def _sell(self, book_ids: dict[str, str]) -> None:
         purchase, tender = self._inventory.purchase(self._random), self._random.choice(list(Tender))
-        copies = {own_book_id(title): count for title, count in purchase.items.items()}
+        copies = {book_ids[title]: count for title, count in purchase.items.items()}
         order_id = self._ask(lambda shop: owner_orders.order_id_of(shop, purchase.key))
         self.sales[order_id] = CounterSale(tender)
         with self._shelf.handling(purchase.items):
@@ -71,7 +72,7 @@ class Cashier(Clerk):
         sale.tender = tender
         self._deeds.add(Deed.TENDER_CORRECTED)
 
-    def _take_back(self, order_id: str, sale: CounterSale) -> None:
+    def _return(self, order_id: str, sale: CounterSale) -> None:
         title = self._random.choice(list(sale.kept))
         copies, key = self._random.randint(1, sale.kept[title]), f"with {sale.kept.total()} left"
         items = self._ask(lambda shop: orders.get_order(shop, order_id)).items

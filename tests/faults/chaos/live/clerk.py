@@ -3,6 +3,7 @@
 import random
 import threading
 from collections.abc import Callable
+from contextlib import ExitStack
 from typing import TypeVar
 
 from bookstore.launcher.system import DB_NODES, QUEUE_NODES
@@ -24,7 +25,14 @@ class Clerk(Actor):
     ) -> None:
         super().__init__(name, closing)
         self._random, self._machines, self._customers = random.Random(seed), machines, customers
+        self._connection = ExitStack()
+        self._shop: Shop | None = None
+        self._connected_to: list[list[str]] = []
         self.busy_refusals = 0
+
+    def _run(self) -> None:
+        with self._connection:
+            super()._run()
 
     def _change(self, call: Callable[[Shop], _T]) -> _T:
         """Some changes are sent twice."""
@@ -36,15 +44,19 @@ class Clerk(Actor):
         """Retries until the shop gives an answer. Raises Abandoned."""
         while True:
             try:
-                with self._connect() as shop:
-                    return call(shop)
-            # The addresses cannot be looked up while the whole system is restarting.
+                if (addresses := self._addresses()) != self._connected_to:
+                    self._connection.close()
+                    self._shop, self._connected_to = self._connection.enter_context(self._connect()), addresses
+                return call(self._shop)
+            # A restart of the whole system changes the addresses, which cannot be looked up meanwhile.
             except (UnavailableError, RuntimeError) as error:
                 self.busy_refusals += _BUSY in str(error)
                 if self._abandon.wait(self._random.uniform(*RETRY_S)):
                     raise Abandoned from error
 
     def _connect(self) -> Shop:
-        """Each attempt has its own connection, because restarts change the addresses."""
-        database, queue = ([self._machines.address(node) for node in nodes] for nodes in (DB_NODES, QUEUE_NODES))
+        database, queue = self._addresses()
         return Shop(database_nodes=database, queue_nodes=queue, customers=self._customers)
+
+    def _addresses(self) -> list[list[str]]:
+        return [[self._machines.address(node) for node in nodes] for nodes in (DB_NODES, QUEUE_NODES)]

@@ -45,7 +45,7 @@ class Deed(enum.StrEnum):
     BLOCKED = "Stripe blocked a dispute"
     SOLD = "cashier sold"
     TENDER_CORRECTED = "cashier corrected the tender"
-    RETURNED = "cashier took copies back"
+    RETURNED = "cashier recorded a return"
     DELIVERY = "owner took a delivery"
     COUNTED = "owner counted a shelf"
     FOUND_MISSING = "owner found committed copies missing"
