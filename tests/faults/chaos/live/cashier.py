@@ -19,6 +19,7 @@ from utils.domain.money import format_cents
 from utils.domain.order import Tender
 
 THINK_S: Final = (0.1, 0.6)
+_TENDERS: Final = (Tender.CASH, Tender.TERMINAL)
 
 
 class Cashier(Clerk):
@@ -40,7 +41,7 @@ class Cashier(Clerk):
                     self._random.choice((self._correct, self._return))(*self._random.choice(standing_sales[-10:]))
 
     def _sell(self, book_ids: dict[str, str]) -> None:
-        purchase, tender = self._inventory.purchase(self._random), self._random.choice(list(Tender))
+        purchase, tender = self._inventory.purchase(self._random), self._random.choice(_TENDERS)
         copies = {book_ids[title]: count for title, count in purchase.items.items()}
         order_id = self._ask(lambda shop: owner_orders.order_id_of(shop, purchase.key))
         self.sales[order_id] = CounterSale(tender)
@@ -60,7 +61,7 @@ class Cashier(Clerk):
         """Records the payment with the other tender, before or after reversing the wrong one."""
         record = self._ask(lambda shop: orders.get_order(shop, order_id))
         (number,) = (number for number, it in standing(record.entries).items() if it.kind is EntryKind.PAYMENT)
-        (tender,) = set(Tender) - {sale.tender}
+        (tender,) = set(_TENDERS) - {sale.tender}
         amount, key = format_cents(sale.paid_cents, record.currency), f"correction of {number}"
         steps = [
             lambda shop: bills.add_payment(shop, order_id, amount, key=key, operator=OPERATOR, tender=tender),
