@@ -27,6 +27,9 @@ from utils.domain.settings import ShopSettings
 from utils.i18n.money_text import display_amount
 from utils.i18n.translation import _, use_locale
 
+# Two results of `hold_of`.
+HELD: Final = "held by a notice"
+WITHDRAWN: Final = "held by a withdrawal"
 UNPAID: Final = "waiting for payment"
 MISSING: Final = "a count did not find its copies. If they exist, count the book again"
 WRONG_KEY: Final = "its address cannot be decrypted with this key"
