@@ -27,7 +27,9 @@ _INDEX: Final = """<!doctype html>
 <link rel="icon" href="data:,">
 <style>{style}
 body {{ max-width: 46rem; padding-block: 2rem; font-size: 1rem; }}
-ol {{ padding-left: 1.6rem; }}
+main {{ display: block; }}
+h1 {{ margin-bottom: 0.7rem; }}
+ol {{ padding-left: 2rem; }}
 li {{ margin-block: 0.7rem; }}
 </style>
 <main>
