@@ -4,7 +4,7 @@ from collections import Counter
 from unittest import mock
 
 import pytest
-from hypothesis import Phase, given, settings, strategies as st
+from hypothesis import Phase, example, given, settings, strategies as st
 from hypothesis.stateful import invariant, precondition, rule
 from msgspec.structs import replace
 
@@ -52,6 +52,8 @@ def follow_an_order(method: PaymentMethod, life: list[tuple[str, int]], upgrade:
 # tests/faults/model/test_money.py tries many more lives.
 @settings(max_examples=120)
 @given(methods, lives, upgrades)
+# Few lives have a write-off under format 13 and a refund after the upgrade.
+@example(PaymentMethod.PREPAYMENT, [("pay", 1), ("settle", 0), ("refund", 4)], 2)
 def test_documents_and_reports_follow_an_orders_money(
     method: PaymentMethod, life: list[tuple[str, int]], upgrade: int
 ) -> None:
