@@ -40,6 +40,8 @@ def launched_chromium(*arguments: str) -> Iterator[Browser]:
     with sync_playwright() as playwright:
         # Containers have a small /dev/shm, and Chromium's sandbox does not work as root.
         options = ["--no-sandbox", "--disable-dev-shm-usage", *arguments]
+        # The tabs of one context and host share a renderer, which SharedContext keeps running.
+        options.append("--process-per-site")
         browser = playwright.chromium.launch(executable_path=CHROMIUM, args=options, timeout=TIMEOUT_MS)
         yield browser
         browser.close()
@@ -50,6 +52,41 @@ def new_page(browser: Browser, **options: Any) -> Page:
     context = browser.new_context(**options)
     context.set_default_timeout(TIMEOUT_MS)
     return context.new_page()
+
+
+class SharedContext:
+    """A browser context that tests of pages on 127.0.0.1 use in turn, so that they share a warm renderer.
+
+    A test that needs options, permissions, a clock or init scripts for its whole context uses `new_page` instead.
+    """
+
+    def __init__(self, browser: Browser) -> None:
+        # This idle tab keeps the renderer running between tests.
+        self._idle = new_page(browser)
+        self._idle.route("**", lambda route: route.fulfill(content_type="text/html", body="<p>Idle"))
+        self._idle.goto("http://127.0.0.1/")
+        self._context = self._idle.context
+        self._devtools = self._context.new_cdp_session(self._idle)
+
+    @contextmanager
+    def tab(self, url: str) -> Iterator[Page]:
+        """Yields a blank tab, with no cookies, no cache and nothing stored for the origin of `url`.
+
+        Afterwards, it closes every tab that the test opened and removes the test's routes.
+        """
+        self._context.clear_cookies()
+        self._devtools.send("Network.clearBrowserCache")
+        self._devtools.send("Storage.clearDataForOrigin", {"origin": url.rstrip("/"), "storageTypes": "all"})
+        try:
+            yield self._context.new_page()
+        finally:
+            for page in self._context.pages:
+                if page is not self._idle:
+                    page.close()
+            self._context.unroute_all(behavior="ignoreErrors")
+
+    def close(self) -> None:
+        self._context.close()
 
 
 def violations(page: Page, within: str | None = None) -> list[str]:

@@ -1,17 +1,15 @@
 """The settings, bills and fixtures of a live shop with a fake orchestrator."""
 
-from collections.abc import Iterator
 from typing import Any
 
 import msgspec
 import pytest
 from msgspec.structs import replace
-from playwright.sync_api import Browser, Page, expect
+from playwright.sync_api import Page, expect
 
 from orchestrator.order_summary import summary_of
 from orchestrator.responses import order_response
-from tests.browser.shop.visit import defects_of
-from tests.support.chromium import follow, hook, new_page, press
+from tests.support.chromium import follow, hook, press
 from tests.unit.frontend.fake_orchestrator import ORDER_ID, FakeOrchestrator
 from utils.domain.bill import Bill, Closing
 from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
@@ -77,22 +75,18 @@ def live(shop: FakeOrchestrator) -> None:
 
 
 @pytest.fixture(name="page")
-def checkout_page(browser: Browser, url: str) -> Iterator[Page]:
+def checkout_page(tab: Page, url: str) -> Page:
     """/basket with one book, and the form filled in."""
-    page = new_page(browser)
-    defects = defects_of(page)
-    page.context.route(PAY_URL, lambda route: route.fulfill(body="The payment page"))
+    tab.context.route(PAY_URL, lambda route: route.fulfill(body="The payment page"))
     # Adding the book on its own page would double the cost of this fixture.
-    page.goto(f"{url}healthz")
-    page.evaluate("(basket) => localStorage.setItem('bookstore.basket', JSON.stringify(basket))", BASKET)
-    page.goto(f"{url}basket")
+    tab.goto(f"{url}healthz")
+    tab.evaluate("(basket) => localStorage.setItem('bookstore.basket', JSON.stringify(basket))", BASKET)
+    tab.goto(f"{url}basket")
     for field, value in CUSTOMER.items():
-        page.locator(field).fill(value)
-    page.get_by_label("Country").select_option(label="United Kingdom")
-    hook(page, "terms-accepted").check()
-    yield page
-    page.context.close()
-    assert defects == []
+        tab.locator(field).fill(value)
+    tab.get_by_label("Country").select_option(label="United Kingdom")
+    hook(tab, "terms-accepted").check()
+    return tab
 
 
 def add(page: Page, url: str, *book_ids: str) -> None:

@@ -7,7 +7,7 @@ import httpx
 import pytest
 from playwright.sync_api import Browser, Page, Route, expect
 
-from tests.browser.storefront.visit import opened
+from tests.browser.storefront.visit import load, opened
 from tests.support.chromium import hook, needs_chromium, new_page, violations
 from tests.support.logos import logo
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
@@ -104,17 +104,18 @@ def test_nothing_moves_while_the_page_itself_arrives(browser: Browser, url: str,
     page.context.close()
 
 
-@pytest.mark.parametrize("scheme", ["light", "dark"])
 @pytest.mark.parametrize("width", [320, 768, 1366])
-def test_nothing_is_cut_off_on_any_screen(browser: Browser, url: str, width: int, scheme: Any) -> None:
-    page = opened(browser, url, viewport={"width": width, "height": 800}, color_scheme=scheme)
+def test_nothing_is_cut_off_on_any_screen(tab: Page, url: str, width: int) -> None:
+    tab.set_viewport_size({"width": width, "height": 800})
+    page = load(tab, url)
     page.locator("#subjects").get_by_role("link", name="Programming").click()
     expect(page.locator("#active-filters")).to_be_visible()
     for title in ("Designing Data-Intensive Applications", "Structure and Interpretation of Computer Programs"):
         page.get_by_role("button", name=f"Add {title} to the basket").click()
-    assert page.evaluate("document.documentElement.scrollWidth") <= width
-    assert contrast_of_texts(page) >= 4.5
-    page.context.close()
+    for scheme in ("light", "dark"):
+        page.emulate_media(color_scheme=scheme)
+        assert page.evaluate("document.documentElement.scrollWidth") <= width, scheme
+        assert contrast_of_texts(page) >= 4.5, scheme
 
 
 @pytest.mark.parametrize(
@@ -127,7 +128,7 @@ def test_nothing_is_cut_off_on_any_screen(browser: Browser, url: str, width: int
     ],
 )
 def test_a_shop_s_own_face_fits_and_is_accessible(
-    browser: Browser, url: str, shop: FakeOrchestrator, *, width: int, scheme: Any, logo_size: Any, accent: str
+    tab: Page, url: str, shop: FakeOrchestrator, *, width: int, scheme: Any, logo_size: Any, accent: str
 ) -> None:
     shop.settings = ShopSettings(
         name="Universitätsbuchhandlung und Antiquariat am Schlossplatz GmbH & Co. KG",
@@ -139,13 +140,13 @@ def test_a_shop_s_own_face_fits_and_is_accessible(
         logo=logo(*logo_size) if logo_size else b"",
         accent=accent,
     )
-    page = new_page(browser, viewport={"width": width, "height": 800}, color_scheme=scheme)
-    page.goto(f"{url}info/about")
-    expect(page.get_by_role("banner").get_by_role("link", name=shop.settings.name)).to_be_in_viewport(ratio=1)
-    expect(page.get_by_role("link", name="Withdraw from contract here").first).to_be_in_viewport(ratio=1)
-    assert page.evaluate("document.documentElement.scrollWidth") <= width
-    assert violations(page) == []
-    page.context.close()
+    tab.set_viewport_size({"width": width, "height": 800})
+    tab.emulate_media(color_scheme=scheme)
+    tab.goto(f"{url}info/about")
+    expect(tab.get_by_role("banner").get_by_role("link", name=shop.settings.name)).to_be_in_viewport(ratio=1)
+    expect(tab.get_by_role("link", name="Withdraw from contract here").first).to_be_in_viewport(ratio=1)
+    assert tab.evaluate("document.documentElement.scrollWidth") <= width
+    assert violations(tab) == []
 
 
 def test_larger_text_is_larger_everywhere_and_fits(browser: Browser, url: str) -> None:

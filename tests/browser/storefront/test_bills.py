@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 from msgspec.structs import replace
-from playwright.sync_api import Browser, Page, expect
+from playwright.sync_api import Page, expect
 
 from tests.browser.storefront.live_shop import (
     DUE,
@@ -18,7 +18,7 @@ from tests.browser.storefront.live_shop import (
     live,  # noqa: F401
     order_and_come_back,
 )
-from tests.support.chromium import hook, needs_chromium, new_page, press
+from tests.support.chromium import hook, needs_chromium, press
 from tests.unit.frontend.fake_orchestrator import ORDER_ID, ORDER_PATH, FakeOrchestrator, refusal
 from utils.domain.bill import Closing
 from utils.domain.order_record import Ready
@@ -151,23 +151,21 @@ def test_own_unpaid_order_can_be_replaced_by_a_new_basket(page: Page, url: str, 
     assert shop.posted[1].body["items"] == [{"bookId": "book-a", "quantity": 1}, {"bookId": "book-b", "quantity": 1}]
 
 
-def test_any_device_shows_the_shops_summary_as_text(browser: Browser, url: str, shop: FakeOrchestrator) -> None:
+def test_any_device_shows_the_shops_summary_as_text(tab: Page, url: str, shop: FakeOrchestrator) -> None:
     settings = replace(SETTINGS, prepayment=Prepayment("<a href=/>Quill</a>", "GB82WEST12345698765432"))
     cases = [
         (billed("prepayment", settings=settings), "Account holder<a href=/>Quill</a>IBANGB82 WEST 1234 5698 7654 32"),
         (billed(url="javascript:alert(1)"), "awaiting payment"),
         ({name: value for name, value in PAID.items() if name != "summary"}, "Your orderOrder 001-041"),
     ]
-    page = new_page(browser)
-    bill = hook(page, "bill")
-    page.goto(f"{url}#order={ORDER_ID}")
+    bill = hook(tab, "bill")
+    tab.goto(f"{url}#order={ORDER_ID}")
     expect(bill.get_by_role("link", name="Request the link")).to_have_attribute("href", "/order")
     for state, text in cases:
         bill.evaluate("(box) => { box.remove(); history.replaceState(null, '', '/basket'); }")
         shop.order_states = [state]
-        page.evaluate(f"location.hash = 'order={ORDER_ID}'")
+        tab.evaluate(f"location.hash = 'order={ORDER_ID}'")
         expect(bill).to_contain_text(text)
         expect(bill.get_by_role("link")).to_have_text(["001-041", "Request the link to your order’s page"])
     shop.order_states = [PAID]
     expect(bill).to_contain_text("£14.90 paid.")
-    page.context.close()

@@ -6,7 +6,7 @@ import threading
 from playwright.sync_api import Browser, Locator, Page, expect
 
 from tests.browser.storefront.test_live_shop import SETTINGS
-from tests.browser.storefront.visit import opened
+from tests.browser.storefront.visit import load
 from tests.support.chromium import hook, needs_chromium, new_page, violations
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
 
@@ -129,15 +129,15 @@ def test_a_phone_without_scripts_searches_filters_and_sorts(browser: Browser, ur
     page.context.close()
 
 
-def test_a_wide_list_has_its_filters_beside_it(browser: Browser, url: str, shop: FakeOrchestrator) -> None:
+def test_a_wide_list_has_its_filters_beside_it(tab: Page, url: str, shop: FakeOrchestrator) -> None:
     shop.settings = SETTINGS
-    page = opened(browser, url, viewport={"width": 1280, "height": 800})
+    tab.set_viewport_size({"width": 1280, "height": 800})
+    page = load(tab, url)
     subject = page.locator("#filter-subject").get_by_role("link", name="Science fiction")
     subject.click()
     expect(subject).to_have_attribute("aria-current", "true")
     expect(subject).to_be_focused()
     assert violations(page) == []
-    page.context.close()
 
 
 def test_recommendations_follow_the_basket_and_exclude_its_books(page: Page, shop: FakeOrchestrator) -> None:
@@ -159,17 +159,14 @@ def test_recommendations_follow_the_basket_and_exclude_its_books(page: Page, sho
     assert shop.baskets[-3:] == [["the-great-gatsby"], ["the-great-gatsby", "foundation"], ["foundation"]]
 
 
-def test_unavailable_recommendations_leave_no_gap_and_recover(
-    browser: Browser, url: str, shop: FakeOrchestrator
-) -> None:
+def test_unavailable_recommendations_leave_no_gap_and_recover(tab: Page, url: str, shop: FakeOrchestrator) -> None:
     shop.guide_unavailable = True
     shop.recommended = ["Dune"]
-    page = opened(browser, url)
+    page = load(tab, url)
     expect(page.locator("#total-books")).to_have_text(re.compile("€"))
     expect(recommended(page)).to_be_hidden()
     shop.guide_unavailable = False
     expect(recommended(page)).to_contain_text("Dune")
-    page.context.close()
 
 
 def test_a_rejected_order_leaves_the_recommendations_for_its_basket(page: Page, shop: FakeOrchestrator) -> None:

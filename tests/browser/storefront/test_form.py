@@ -1,15 +1,12 @@
 """Tests the checkout form of a live shop, against a fake orchestrator that checks it with the real rules."""
 
 import json
-from collections.abc import Iterator
-from contextlib import contextmanager
 
 import pytest
 from msgspec.structs import replace
-from playwright.sync_api import Browser, Page, expect
+from playwright.sync_api import Page, expect
 
-from tests.browser.shop.visit import defects_of
-from tests.support.chromium import hook, needs_chromium, new_page, press, violations
+from tests.support.chromium import hook, needs_chromium, press, violations
 from tests.support.pseudo_locale import pseudo_locale, untranslated
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
 from utils.domain.settings import DeliveryOption, OnCollection, Prepayment, ShopSettings, Stripe
@@ -32,16 +29,12 @@ BILLING = {"street": "Torstraße 9", "street2": "<i>Hinterhaus", "zip": "10119",
 SHIPPING = {"name": "Bob", "street": "Graben 1", "street2": "Top 3", "zip": "1010", "city": "Wien", "state": ""}
 
 
-@contextmanager
-def basket_page(browser: Browser, url: str, width: int = 1280) -> Iterator[Page]:
-    page = new_page(browser, viewport={"width": width, "height": 900})
-    defects = defects_of(page)
+def basket_page(page: Page, url: str, width: int = 1280) -> Page:
+    page.set_viewport_size({"width": width, "height": 900})
     basket = json.dumps({"lines": [{"bookId": "book-a", "title": "Book A", "quantity": 1}], "bought": []})
     page.add_init_script(f"localStorage['bookstore.basket'] ??= {json.dumps(basket)}")
     page.goto(f"{url}basket")
-    yield page
-    page.context.close()
-    assert defects == []
+    return page
 
 
 @pytest.fixture(autouse=True)
@@ -59,83 +52,79 @@ def marked(page: Page) -> list[str]:
     return [field.get_attribute("id") or "" for field in page.locator("[aria-invalid]").all()]
 
 
-def test_all_mistakes_are_marked_together_and_nothing_is_ordered(
-    browser: Browser, url: str, shop: FakeOrchestrator
-) -> None:
-    with basket_page(browser, url) as page:
-        fill(page, {"contact": "ada@", "zip": "1011"})
-        page.get_by_label("Country").select_option("DE")
-        press(page)
-        assert marked(page) == ["name", "contact", "street", "zip", "city", "terms"]
-        expect(page.get_by_label("Postal code")).to_have_accessible_description(
-            "Enter a valid postal code for this country, for example 26133."
-        )
-        assert (shop.posted, violations(page)) == ([], [])
+def test_all_mistakes_are_marked_together_and_nothing_is_ordered(tab: Page, url: str, shop: FakeOrchestrator) -> None:
+    page = basket_page(tab, url)
+    fill(page, {"contact": "ada@", "zip": "1011"})
+    page.get_by_label("Country").select_option("DE")
+    press(page)
+    assert marked(page) == ["name", "contact", "street", "zip", "city", "terms"]
+    expect(page.get_by_label("Postal code")).to_have_accessible_description(
+        "Enter a valid postal code for this country, for example 26133."
+    )
+    assert (shop.posted, violations(page)) == ([], [])
 
 
 def test_the_country_comes_first_and_selects_a_delivery_option_that_serves_it(
-    browser: Browser, url: str, shop: FakeOrchestrator
+    tab: Page, url: str, shop: FakeOrchestrator
 ) -> None:
     options = DeliveryOption("Inland", ("DE",), 290), DeliveryOption("Welt", (), 1500), SETTINGS.delivery[2]
     shop.settings = replace(SETTINGS, delivery=(*options, DeliveryOption("Nachbarn", ("AT",), 750)))
-    with basket_page(browser, url) as page:
-        selected = page.locator("#shipping-methods :checked")
-        expect(page.locator("#delivery-fold input").first).to_have_id("country")
-        for country, option in (("Austria", "Nachbarn"), ("Japan", "Welt"), ("Germany", "Inland")):
-            page.get_by_label("Country").fill(country)
-            expect(selected).to_have_value(option)
-        fill(page, {"name": "Ada", "contact": "ada@example.com", **BILLING, "street": "", "country": "Narnia"})
-        hook(page, "terms-accepted").check()
-        press(page)
-        mistakes = hook(page, "alert-error").get_by_role("listitem")
-        expect(mistakes).to_contain_text(["We do not recognise this country.", "Enter the street"])
-        assert marked(page) == ["country", "street"]
-        expect(selected).to_have_value("Inland")
+    page = basket_page(tab, url)
+    selected = page.locator("#shipping-methods :checked")
+    expect(page.locator("#delivery-fold input").first).to_have_id("country")
+    for country, option in (("Austria", "Nachbarn"), ("Japan", "Welt"), ("Germany", "Inland")):
+        page.get_by_label("Country").fill(country)
+        expect(selected).to_have_value(option)
+    fill(page, {"name": "Ada", "contact": "ada@example.com", **BILLING, "street": "", "country": "Narnia"})
+    hook(page, "terms-accepted").check()
+    press(page)
+    mistakes = hook(page, "alert-error").get_by_role("listitem")
+    expect(mistakes).to_contain_text(["We do not recognise this country.", "Enter the street"])
+    assert marked(page) == ["country", "street"]
+    expect(selected).to_have_value("Inland")
 
 
-def test_without_the_check_only_the_terms_hold_an_order_back(
-    browser: Browser, url: str, shop: FakeOrchestrator
-) -> None:
+def test_without_the_check_only_the_terms_hold_an_order_back(tab: Page, url: str, shop: FakeOrchestrator) -> None:
     shop.check_unavailable = True
-    with basket_page(browser, url) as page:
-        press(page)
-        assert marked(page) == ["terms"]
-        hook(page, "terms-accepted").check()
-        press(page)
-        expect(hook(page, "alert-success")).to_be_visible()
+    page = basket_page(tab, url)
+    press(page)
+    assert marked(page) == ["terms"]
+    hook(page, "terms-accepted").check()
+    press(page)
+    expect(hook(page, "alert-success")).to_be_visible()
 
 
 def test_both_addresses_survive_a_reload_and_the_delivery_time_follows_the_destination(
-    browser: Browser, url: str, shop: FakeOrchestrator
+    tab: Page, url: str, shop: FakeOrchestrator
 ) -> None:
-    with basket_page(browser, url) as page:
-        post = page.locator("#shipping-methods label").first
-        expect(post).to_contain_text("1–2 <b>Tage</b>")
-        page.get_by_label("Ship to a different address").check()
-        fill(page, {"name": "Ada", "contact": "ada@example.com", **BILLING, "country": "Deutschland"})
-        fill(page, SHIPPING, "ship-")
-        page.locator("#ship-country").select_option("AT")
-        page.reload()
-        expect(post).to_contain_text("4–6 Tage")
-        expect(page.locator("#ship-street2")).to_have_attribute("autocomplete", "shipping address-line2")
-        hook(page, "terms-accepted").check()
-        press(page)
-        expect(hook(page, "alert-success")).to_be_visible()
+    page = basket_page(tab, url)
+    post = page.locator("#shipping-methods label").first
+    expect(post).to_contain_text("1–2 <b>Tage</b>")
+    page.get_by_label("Ship to a different address").check()
+    fill(page, {"name": "Ada", "contact": "ada@example.com", **BILLING, "country": "Deutschland"})
+    fill(page, SHIPPING, "ship-")
+    page.locator("#ship-country").select_option("AT")
+    page.reload()
+    expect(post).to_contain_text("4–6 Tage")
+    expect(page.locator("#ship-street2")).to_have_attribute("autocomplete", "shipping address-line2")
+    hook(page, "terms-accepted").check()
+    press(page)
+    expect(hook(page, "alert-success")).to_be_visible()
     [order] = shop.posted
     assert shop.checked == [order.body]
     assert order.body["billingAddress"] == BILLING | {"country": "Deutschland"}
     assert order.body["shippingAddress"] == SHIPPING | {"country": "AT"}
 
 
-def test_the_form_and_its_mistakes_are_translated(browser: Browser, url: str, shop: FakeOrchestrator) -> None:
+def test_the_form_and_its_mistakes_are_translated(tab: Page, url: str, shop: FakeOrchestrator) -> None:
     with pseudo_locale() as locale:
         shop.settings = replace(SETTINGS, locale=locale)
-        with basket_page(browser, url, width=390) as page:
-            page.locator("#ship-elsewhere").check()
-            press(page)
-            assert len(marked(page)) == 11
-            shown = page.locator("#folds").aria_snapshot()
-            roles = "heading level text textbox paragraph radiogroup radio checked disabled checkbox group combobox"
-            data = "Post Abholung Tage Deutschland Frankreich"
-            assert untranslated(shown, roles, "option selected invalid link url ship country", data) == []
-            assert page.evaluate("document.documentElement.scrollWidth") <= 390
+        page = basket_page(tab, url, width=390)
+        page.locator("#ship-elsewhere").check()
+        press(page)
+        assert len(marked(page)) == 11
+        shown = page.locator("#folds").aria_snapshot()
+        roles = "heading level text textbox paragraph radiogroup radio checked disabled checkbox group combobox"
+        data = "Post Abholung Tage Deutschland Frankreich"
+        assert untranslated(shown, roles, "option selected invalid link url ship country", data) == []
+        assert page.evaluate("document.documentElement.scrollWidth") <= 390

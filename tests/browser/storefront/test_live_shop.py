@@ -5,9 +5,8 @@ from typing import Any
 
 import pytest
 from msgspec.structs import replace
-from playwright.sync_api import Browser, Page, Route, expect
+from playwright.sync_api import Page, Route, expect
 
-from tests.browser.shop.visit import defects_of
 from tests.browser.storefront.live_shop import (
     DUE,
     PAUSED,
@@ -20,7 +19,7 @@ from tests.browser.storefront.live_shop import (
     live,  # noqa: F401
     order_and_come_back,
 )
-from tests.support.chromium import hook, needs_chromium, new_page, press, violations
+from tests.support.chromium import hook, needs_chromium, press, violations
 from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator, refusal
 from utils.domain.order import PaymentMethod
@@ -38,52 +37,49 @@ new MutationObserver(() => {
 """
 
 
-def test_live_shop_shows_its_own_details_and_never_the_demonstration(browser: Browser, url: str) -> None:
-    page = new_page(browser)
-    page.route("**/shop", lambda route: route.abort())
-    page.goto(f"{url}basket")
-    expect(page.locator("main")).to_contain_text("temporarily unavailable")
-    expect(hook(page, "submit-button")).to_be_hidden()
-    assert not DEMONSTRATION.search(page.content())
-    page.unroute("**/shop")
-    add(page, url, "book-a")
-    expect(page.locator("#total")).to_have_text("£14.90")
-    expect(hook(page, "submit-button")).to_have_text("Order with obligation to pay")
-    expect(page.locator(".brand")).to_have_text(SETTINGS.name)
-    expect(page.locator("footer")).to_contain_text("Ludlow SY8 1AA")
-    assert not DEMONSTRATION.search(page.content())
-    assert {field.input_value() for field in page.locator("#folds :is(input:not([type]), select)").all()} == {""}
-    page.locator(".pay").get_by_role("link", name="Terms and conditions").click()
-    expect(page.locator("main p")).to_have_text(["We ship <i>quickly</i>.", "English law applies."])
-    page.context.close()
+def test_live_shop_shows_its_own_details_and_never_the_demonstration(tab: Page, url: str) -> None:
+    tab.route("**/shop", lambda route: route.abort())
+    tab.goto(f"{url}basket")
+    expect(tab.locator("main")).to_contain_text("temporarily unavailable")
+    expect(hook(tab, "submit-button")).to_be_hidden()
+    assert not DEMONSTRATION.search(tab.content())
+    tab.unroute("**/shop")
+    add(tab, url, "book-a")
+    expect(tab.locator("#total")).to_have_text("£14.90")
+    expect(hook(tab, "submit-button")).to_have_text("Order with obligation to pay")
+    expect(tab.locator(".brand")).to_have_text(SETTINGS.name)
+    expect(tab.locator("footer")).to_contain_text("Ludlow SY8 1AA")
+    assert not DEMONSTRATION.search(tab.content())
+    assert {field.input_value() for field in tab.locator("#folds :is(input:not([type]), select)").all()} == {""}
+    tab.locator(".pay").get_by_role("link", name="Terms and conditions").click()
+    expect(tab.locator("main p")).to_have_text(["We ship <i>quickly</i>.", "English law applies."])
 
 
 @pytest.mark.parametrize(("width", "scheme"), [(390, "dark"), (1280, "light")])
 def test_book_is_added_without_a_checkout_and_an_empty_form_shows_all_mistakes(
-    browser: Browser, url: str, shop: FakeOrchestrator, width: int, scheme: Any
+    tab: Page, url: str, shop: FakeOrchestrator, width: int, scheme: Any
 ) -> None:
-    page = new_page(browser, viewport={"width": width, "height": 800}, color_scheme=scheme)
-    defects, requested = defects_of(page), []
-    page.on("request", lambda request: requested.append(request.url))
-    page.goto(f"{url}book/book-a")
-    page.locator(".buy .add-button").click()
-    expect(page.locator("#added")).to_have_text("“Book A” was added to your basket.")
-    expect(page.locator("#bar-summary")).to_have_text("1 book · £12.00")
-    expect(page.locator("#delivery-terms")).to_contain_text("Add £18.00 more for free delivery.")
+    tab.set_viewport_size({"width": width, "height": 800})
+    tab.emulate_media(color_scheme=scheme)
+    requested = []
+    tab.on("request", lambda request: requested.append(request.url))
+    tab.goto(f"{url}book/book-a")
+    tab.locator(".buy .add-button").click()
+    expect(tab.locator("#added")).to_have_text("“Book A” was added to your basket.")
+    expect(tab.locator("#bar-summary")).to_have_text("1 book · £12.00")
+    expect(tab.locator("#delivery-terms")).to_contain_text("Add £18.00 more for free delivery.")
     assert [address for address in requested if re.search(r"/js/.*(checkout|form|bill)", address)] == []
-    assert violations(page) == []
+    assert violations(tab) == []
 
-    page.locator("a[href='/basket']:visible").first.click()
-    press(page)
-    expect(page.locator("#problem")).to_be_focused()
-    marked = page.locator("[aria-invalid]").evaluate_all("(fields) => fields.map((field) => field.id)")
+    tab.locator("a[href='/basket']:visible").first.click()
+    press(tab)
+    expect(tab.locator("#problem")).to_be_focused()
+    marked = tab.locator("[aria-invalid]").evaluate_all("(fields) => fields.map((field) => field.id)")
     assert {"name", "contact", "street", "city", "country", "terms"} <= set(marked)
-    expect(page.locator("#problem").get_by_role("link")).to_have_count(len(marked))
+    expect(tab.locator("#problem").get_by_role("link")).to_have_count(len(marked))
     assert shop.posted == []
-    assert violations(page) == []
-    assert page.evaluate("document.documentElement.scrollWidth") <= width
-    page.context.close()
-    assert defects == []
+    assert violations(tab) == []
+    assert tab.evaluate("document.documentElement.scrollWidth") <= width
 
 
 def test_basket_shows_the_cost_and_time_of_delivery_and_the_distance_to_free_delivery(page: Page) -> None:

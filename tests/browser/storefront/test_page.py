@@ -5,18 +5,18 @@ from datetime import UTC, datetime
 from typing import Any
 
 import pytest
-from playwright.sync_api import Browser, Page, expect
+from playwright.sync_api import Page, expect
 
-from tests.browser.storefront.visit import opened
-from tests.support.chromium import hook, needs_chromium, new_page, press
+from tests.browser.storefront.visit import load
+from tests.support.chromium import hook, needs_chromium, press
 from tests.unit.frontend.fake_orchestrator import APPROVED, ORDER_ID, ORDER_PATH, FakeOrchestrator, refusal, rejected
 from utils.domain.settings import ShopSettings, Texts
 
 pytestmark = needs_chromium
 
 
-def test_terms_are_for_the_customer_to_accept(browser: Browser, url: str, shop: FakeOrchestrator) -> None:
-    page = opened(browser, url)
+def test_terms_are_for_the_customer_to_accept(tab: Page, url: str, shop: FakeOrchestrator) -> None:
+    page = load(tab, url)
     terms = hook(page, "terms-accepted")
     expect(terms).not_to_be_checked()
     press(page)
@@ -30,7 +30,6 @@ def test_terms_are_for_the_customer_to_accept(browser: Browser, url: str, shop: 
     press(page)
     expect(hook(page, "alert-success")).to_be_visible()
     assert shop.posted[0].body["termsAndConditionsAccepted"] is True
-    page.context.close()
 
 
 def test_defaults_and_one_click_make_an_approved_order(page: Page, shop: FakeOrchestrator) -> None:
@@ -199,17 +198,15 @@ def test_higher_total_needs_confirmation(page: Page, shop: FakeOrchestrator) -> 
     assert [posted.body["shownTotalCents"] for posted in shop.posted] == [3097, 9900]
 
 
-def test_order_without_prices_has_no_shown_total(browser: Browser, url: str, shop: FakeOrchestrator) -> None:
+def test_order_without_prices_has_no_shown_total(tab: Page, url: str, shop: FakeOrchestrator) -> None:
     shop.may_complete.set()
-    page = new_page(browser)
-    page.route(re.compile(r"/books\?"), lambda route: route.abort())
-    page.goto(url)
-    expect(page.locator("#total-note")).to_have_text("The total is not available at the moment.")
-    hook(page, "terms-accepted").check()
-    press(page)
-    expect(hook(page, "alert-success")).to_contain_text("Order completed successfully!")
+    tab.route(re.compile(r"/books\?"), lambda route: route.abort())
+    tab.goto(url)
+    expect(tab.locator("#total-note")).to_have_text("The total is not available at the moment.")
+    hook(tab, "terms-accepted").check()
+    press(tab)
+    expect(hook(tab, "alert-success")).to_contain_text("Order completed successfully!")
     assert "shownTotalCents" not in shop.posted[0].body
-    page.context.close()
 
 
 def test_tabs_share_one_basket_and_ordering_it_twice_needs_confirmation(
@@ -297,14 +294,13 @@ def test_order_is_followed_after_the_page_is_loaded_again(page: Page, shop: Fake
     assert len(shop.posted) == 1
 
 
-def test_truncated_order_link_shows_not_found(browser: Browser, url: str) -> None:
-    page = opened(browser, f"{url}#order={ORDER_ID[:-1]}")
+def test_truncated_order_link_shows_not_found(tab: Page, url: str) -> None:
+    page = load(tab, f"{url}#order={ORDER_ID[:-1]}")
     expect(page.locator("#earlier-orders")).to_contain_text("Order not found")
     expect(page.locator("#earlier-orders")).to_contain_text("Please check the link.")
     page.get_by_role("button", name="OK, dismiss this order").click()
     expect(page.locator("#earlier-orders")).to_be_hidden()
     assert page.url == url
-    page.context.close()
 
 
 def test_stock_is_live_and_low_stock_is_shown(page: Page, shop: FakeOrchestrator) -> None:
@@ -350,8 +346,8 @@ def test_page_without_a_checkout_links_to_the_basket(page: Page, url: str, shop:
     expect(page.get_by_label("Copies of The Great Gatsby")).to_have_value("2")
 
 
-def test_keyboard_alone_is_enough(browser: Browser, url: str, shop: FakeOrchestrator) -> None:
-    page = opened(browser, url)
+def test_keyboard_alone_is_enough(tab: Page, url: str, shop: FakeOrchestrator) -> None:
+    page = load(tab, url)
     # Unlike a click, a key press does not wait for the basket's links and the order button.
     expect(hook(page, "submit-button")).to_be_enabled()
     page.keyboard.press("Tab")
@@ -367,7 +363,6 @@ def test_keyboard_alone_is_enough(browser: Browser, url: str, shop: FakeOrchestr
     expect(hook(page, "alert-success")).to_be_visible()
     assert len(shop.posted) == 1
     assert shop.posted[0].body["termsAndConditionsAccepted"] is True
-    page.context.close()
 
 
 def test_collapsed_section_shows_a_summary_and_opens_by_keyboard(page: Page) -> None:
