@@ -46,6 +46,10 @@ def pod_problem(pod: Object) -> str:
     return f"is not ready on the machine {pod['spec']['nodeName']}"
 
 
+def is_running(pod: Object) -> bool:
+    return any("running" in container["state"] for container in pod["status"].get("containerStatuses", ()))
+
+
 def check_cluster(nodes: Mapping[str, Object]) -> str:
     """Requires that all nodes are voters that keep up with one leader among them. Returns the leader's pod.
 

@@ -44,6 +44,7 @@ class Upgrade:
     |---|---|---|
     | A new pod never becomes ready. | No other pod stops. The run fails after TIMEOUT_S. | replaces that pod first |
     | A node is down, or lags. | No other node of its cluster stops. The run fails likewise. | waits for it again |
+    | Old nodes exit, as at a newer format. | They are replaced first, even without a quorum. | |
     | The API server or `operator` is down. | A wait goes on. A change fails the run. | repeats the change |
     | The command is killed. | A Deployment completes its rollout. A StatefulSet pauses. | continues |
     | A drain or a second run evicts a node. | The disruption budget refuses our eviction, so we wait. | |
@@ -100,7 +101,11 @@ class Upgrade:
         stored, pods = self._read(stateful_set)
         health.check_pods_exist(stored, pods)
         old = [pod for pod in pods if pod["metadata"]["labels"][_REVISION] != stored["status"]["updateRevision"]]
-        # An old pod that is down anyway goes first, because the new version may be what repairs it.
+        # The new version may be what repairs an old pod. One without a process can go even if its cluster is down.
+        if down := next((pod for pod in old if not health.is_running(pod)), None):
+            self._kubectl.run("delete", f"pod/{name_of(down)}", "--wait=false")
+            self._say(f"  replacing {name_of(down)}, which is down")
+            return True
         broken = next((pod for pod in old if health.pod_problem(pod)), None)
         leader = self._check_health(stored, [pod for pod in pods if pod is not broken])
         if not old:

@@ -8,7 +8,8 @@ from pathlib import Path
 from deploy.kubernetes.kubectl import Kubectl, KubectlError, Object, name_of
 from tests.deploy.manifests import CLUSTERS, objects
 
-OLD, NEW, CRASHING = "old", "new", "crashing"
+# Versions. The last two never become ready.
+OLD, NEW, CRASHING, HANGING = "old", "new", "crashing", "hanging"
 # The seconds after an eviction. A node is ready before it has caught up.
 STOPPED_S, READY_S, CAUGHT_UP_S = 3, 6, 15
 ROLLOUT_S = 50
@@ -86,12 +87,22 @@ class FakeKubernetes(Kubectl):
         match arguments:
             case ("get", name, _):
                 return json.dumps(self._stored(name.partition("/")[2])).encode()
+            case ("delete", name, _):
+                self._replace(name.removeprefix("pod/"))
+                return b""
             case ("exec", "deployment/operator", *command) if "operator" not in self.dead:
                 hosts = command[command.index("-") + 1 :]
                 return json.dumps([self._node(host.partition(".")[0]) for host in hosts]).encode()
         raise KubectlError(f"kubectl {arguments[0]}: it failed")
 
     def _replace(self, name: str) -> None:
+        process = self.processes[name]
+        if process.version != CRASHING:
+            self._stop(name)
+        process.version, process.replaced_at_s = self._applied[process.workload], self.now_s
+        self.replaced.append(name)
+
+    def _stop(self, name: str) -> None:
         process = self.processes[name]
         busy = [other for other, it in self.processes.items() if it.version == NEW and not self._has_settled(other)]
         assert set(busy) <= {name}, f"{name} restarts together with {busy}"
@@ -100,8 +111,6 @@ class FakeKubernetes(Kubectl):
             assert all(map(self._has_settled, peers)), f"without {name}, its cluster has no quorum"
             if self.leaders[process.workload] == name:
                 self.leaders[process.workload] = peers[0]
-        process.version, process.replaced_at_s = self._applied[process.workload], self.now_s
-        self.replaced.append(name)
 
     def _count_change(self) -> None:
         self.changes_left -= 1
@@ -113,7 +122,7 @@ class FakeKubernetes(Kubectl):
 
     def _has_run(self, name: str, seconds: float) -> bool:
         process = self.processes[name]
-        return name not in self.dead and process.version != CRASHING and self.now_s - process.replaced_at_s >= seconds
+        return name not in self.dead and process.version in (OLD, NEW) and self.now_s - process.replaced_at_s >= seconds
 
     def _has_settled(self, name: str) -> bool:
         workload = self.processes[name].workload
@@ -137,6 +146,7 @@ class FakeKubernetes(Kubectl):
             metadata["deletionTimestamp"] = "now"
         is_ready = name in self.dead or self._has_run(name, READY_S)
         status = {"phase": "Running", "conditions": [{"type": "Ready", "status": str(is_ready)}]}
+        status["containerStatuses"] = [{"state": {"running": {}}}]
         if process.version == CRASHING:
             status["containerStatuses"] = [{"state": {}, "lastState": {"terminated": {"exitCode": 2}}}]
         spec = self.workloads[process.workload]["spec"]["template"]["spec"] | {"nodeName": "w1"}

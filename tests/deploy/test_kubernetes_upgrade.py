@@ -12,7 +12,7 @@ from deploy.compose_file import ROOT
 from deploy.kubernetes import health, node_probe, upgrade
 from deploy.kubernetes.kubectl import Object
 from deploy.kubernetes.upgrade import DNS_CACHE_S, Upgrade, UpgradeError
-from tests.deploy.fake_kubernetes import CRASHING, NEW, OLD, FakeKubernetes, KilledError
+from tests.deploy.fake_kubernetes import CRASHING, HANGING, NEW, OLD, FakeKubernetes, KilledError
 from tests.deploy.manifests import CLUSTERS, PRODUCTION
 from tests.support.journal import Journal
 from tests.support.raft_cluster import raft_cluster
@@ -66,12 +66,19 @@ def test_after_a_kill_at_any_change_the_next_run_replaces_each_remaining_pod_onc
     assert changes > len(ORDER)
 
 
-@pytest.mark.parametrize(("workload", "pod"), [("order-queue", "order-queue-1"), ("suggestions", "suggestions")])
+@pytest.mark.parametrize(
+    ("pod", "version", "cause"),
+    [
+        ("order-queue-1", CRASHING, "has exited with status 2: see `kubectl "),
+        ("order-queue-1", HANGING, "is not ready on the machine w1"),
+        ("suggestions", CRASHING, "has exited with status 2: see `kubectl "),
+    ],
+)
 def test_a_pod_that_never_becomes_ready_stops_the_upgrade_until_another_version_repairs_it(
-    kubernetes: FakeKubernetes, workload: str, pod: str
+    kubernetes: FakeKubernetes, pod: str, version: str, cause: str
 ) -> None:
-    kubernetes.versions[workload] = CRASHING
-    with pytest.raises(UpgradeError, match=f"after 10 minutes, {pod} has exited with status 2: see `kubectl "):
+    kubernetes.versions[kubernetes.processes[pod].workload] = version
+    with pytest.raises(UpgradeError, match=f"after 10 minutes, {pod} {cause}"):
         run(kubernetes)
     done = ORDER[: ORDER.index(pod) + 1]
     assert kubernetes.replaced == done
@@ -92,6 +99,13 @@ def test_no_node_stops_unless_its_cluster_is_known_to_be_whole(
     with pytest.raises(UpgradeError, match=cause):
         run(kubernetes)
     assert kubernetes.replaced == ["authority", "postgres-1"]
+
+
+def test_old_nodes_that_have_exited_are_replaced_although_their_cluster_is_down(kubernetes: FakeKubernetes) -> None:
+    for pod in ("order-queue-1", "order-queue-3"):
+        kubernetes.processes[pod].version = CRASHING
+    run(kubernetes)
+    assert kubernetes.replaced == ORDER
 
 
 def test_an_unchanged_overlay_restarts_nothing(kubernetes: FakeKubernetes) -> None:
