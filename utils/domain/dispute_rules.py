@@ -80,10 +80,11 @@ def with_chargeback_apart(bill: Bill, refund_id: str) -> Bill:
     """Moves what a partial chargeback has returned into a refund of its own, so that the owner repays only the rest."""
     if not 0 < bill.owed_cents < bill.unreturned_cents:
         return bill
-    returned_cents = bill.unreturned_cents - bill.owed_cents
-    requested_at_ms = next(refund.requested_at_ms for refund in bill.refunds if refund.state in OWED)
-    returned = BillRefund(refund_id, returned_cents, RefundState.FAILED, requested_at_ms=requested_at_ms)
-    return replace(bill, refunds=(*_with_less_owed(bill, returned_cents).refunds, returned))
+    # Failed refunds from the provider's dashboard can make these add up to more than the payment.
+    unmade = [refund for refund in bill.refunds if refund.state in OWED]
+    apart_cents = sum(refund.amount_cents for refund in unmade) - bill.owed_cents
+    apart = BillRefund(refund_id, apart_cents, RefundState.FAILED, requested_at_ms=unmade[0].requested_at_ms)
+    return replace(bill, refunds=(*_with_less_owed(bill, apart_cents).refunds, apart))
 
 
 def _with_less_owed(bill: Bill, amount_cents: int) -> Bill:

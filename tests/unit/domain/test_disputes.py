@@ -123,6 +123,13 @@ def test_a_partial_chargeback_leaves_the_rest_of_a_refund_owed(cents: int, is_by
     assert order.then(chargeback(WON, 2_000)).bill.owed_cents == 2_000
 
 
+def test_only_the_owed_rest_is_repaid_even_if_the_unmade_refunds_exceed_the_payment() -> None:
+    failed = replace(in_dashboard(3_000), state=RefundState.FAILED)
+    order = Paid().refund(RefundState.OWED).then(failed, chargeback(LOST, 2_000))
+    order.then(events.Repaid(tuple(refund.refund_id for refund in order.bill.refunds)))
+    assert (order.bill.refunded_cents, order.bill.owed_cents, order.figures()) == (8_000, 0, (2_000, 0))
+
+
 def test_an_inquiry_takes_no_money_and_a_full_refund_settles_it() -> None:
     order = Paid().then(INQUIRY)
     assert (order.bill.is_disputed, order.record.fulfilment, order.figures()) == (False, "held", (0, 0))

@@ -46,6 +46,7 @@ class Bank(Owner):
         if status in (DisputeStatus.INQUIRY, DisputeStatus.OPEN):
             is_inquiry = status is DisputeStatus.INQUIRY
             dispute_id = self._stripe.dispute(page, shown, is_inquiry=is_inquiry, is_converted=is_converted)
+            self._deeds.add(Deed.DISPUTED)
         else:
             case_type = "block" if status is DisputeStatus.BLOCKED else "resolution"
             dispute_id = self._stripe.prevent_dispute(page, case_type, shown, is_converted=is_converted)
