@@ -191,7 +191,7 @@ def _totals(order: QueuedOrder, bill: Bill, current: list[Entry], posting: Posti
     # What lowers a sale has the sale's method, even after a correction of its payment. Otherwise, a refund would leave
     # sales under one method, and negative sales under another.
     sold_by = next((entry.method for entry in current if entry.kind is EntryKind.SALE), method)
-    sold_by = method if posting.format <= released_documents.LAST_FORMAT else sold_by
+    sold_by = method if posting.format <= LAST_FORMAT else sold_by
 
     def total(kind: EntryKind, amount_cents: int, reference: str = "", how: str = sold_by) -> Entry:
         return Entry(kind, amount_cents=amount_cents, method=how, reference=reference)
