@@ -13,6 +13,7 @@ from db_node import database_machine as database
 from db_node.keyspace import Operation
 from db_node.remembered_requests import RequestId
 from order_queue import commands as queue
+from order_queue.log_format import LoggedCommand
 from payment import payment_machine as payment
 from payment.commits import Commit, Commits
 from payment.payments import Charge, Payment, PaymentState
@@ -23,7 +24,11 @@ from utils.clocks.vector_clock import VectorClock
 from utils.domain import bill_events, bookings
 from utils.domain.amounts import AmountLine
 from utils.domain.bill import DisputeState, RefundState
+from utils.domain.changes import customer, fulfilment, money, outbox, personal_data
+from utils.domain.changes.change import Change
+from utils.domain.changes.personal_data import digest
 from utils.domain.copies import Cause, MovementKind
+from utils.domain.disputes import Case
 from utils.domain.mail import MailState
 from utils.domain.order import (
     BillTerms,
@@ -152,7 +157,56 @@ _DECIDED_CLOCK = pack_clock(_CLOCK.tick(ORDER_QUEUE).tick(ORDER_EXECUTOR))
 
 _HISTORY = (pack(HistoryEvent(PAYMENT, "committed", _CLOCK.tick(PAYMENT), 3, 1)),)
 
-QUEUE_COMMANDS: Final[dict[str, queue.Command]] = {
+_COLLECTED = replace(
+    _COUNTER_SALE,
+    order_id="4" * 32,
+    items=(PricedItem("Book C", 2, 900),),
+    shipping_cents=120,
+    amount_cents=1_920,
+    tax_cents=320,
+    notify=True,
+    terms=BillTerms(seller=_SELLER, country="shop", edition=1),
+)
+_DISPUTED = replace(_COLLECTED, order_id="3" * 32, instrument=_BILLED.instrument)
+_DECLINED = replace(_COUNTER_SALE, order_id="2" * 32)
+_ABANDONED = replace(_COLLECTED, order_id="1" * 32)
+_RETURN_ID = bill_events.refund_id_of(_COLLECTED.order_id, "return")
+# Each of these changes takes effect.
+_CHANGES: Final[dict[str, tuple[QueuedOrder, Change]]] = {
+    "SendLink": (_COLLECTED, customer.SendLink()),
+    "FinishMail": (_COLLECTED, outbox.FinishMail(0, MailState.UNDELIVERABLE)),
+    "ResendMail": (_COLLECTED, outbox.ResendMail(0)),
+    "CorrectAddress": (_COLLECTED, personal_data.CorrectAddress(digest(b"\x01sealed"), b"\x01moved")),
+    "CorrectContact": (_COLLECTED, personal_data.CorrectContact(digest(b"\x01moved"), b"\x01mailed", "ab" * 16)),
+    "SetNote": (_COLLECTED, personal_data.SetNote(digest(b""), b"\x01note")),
+    "Pack": (_COLLECTED, fulfilment.Pack("2026-01-04-abcd")),
+    "Unpack": (_COLLECTED, fulfilment.Unpack()),
+    "a payment": (_COLLECTED, money.Book(bookings.Payment("a", 1_900, Tender.CASH, 1_767_225_600_000, True))),
+    "a write-off": (_COLLECTED, money.Book(bookings.Settlement(-20))),
+    "Ship": (_COLLECTED, fulfilment.Ship("2026-01-04-abcd", "RR1", is_collected=True)),
+    "Unship": (_COLLECTED, fulfilment.Unship("2026-01-04-abcd")),
+    "Withdraw": (_COLLECTED, customer.Withdraw(True, "cd" * 16, b"\x01words", notify=True)),
+    "CloseWithdrawals": (_COLLECTED, customer.CloseWithdrawals(1)),
+    "a refund": (_COLLECTED, money.EditBill(bill_events.Refund("return", copies={"Book C": 1}, delivery=True))),
+    "an owed refund": (_COLLECTED, money.ReportOnBill(bill_events.RefundReported(RefundState.OWED, _RETURN_ID))),
+    "a repayment": (_COLLECTED, money.EditBill(bill_events.Repaid((_RETURN_ID,), Tender.TERMINAL))),
+    "RefundAll": (_COLLECTED, money.RefundAll("Out of print.", restock=False)),
+    "a page": (_DISPUTED, money.ReportOnBill(bill_events.Opened("cs_3", "https://pay.example/cs_3", 1))),
+    "a card payment": (_DISPUTED, money.ReportOnBill(bill_events.Received(1_920, "cs_3", "pi_3"))),
+    "an inquiry": (_DISPUTED, money.ReportOnBill(bill_events.Disputed("dp_3", DisputeState.OPEN, 0, Case.INQUIRY))),
+    "a converted chargeback": (
+        _DISPUTED,
+        money.ReportOnBill(bill_events.Disputed("dp_3", DisputeState.LOST, 2_000, Case.CHARGEBACK, True)),
+    ),
+    "a reversal": (_DECLINED, money.Book(bookings.Reversal(1))),
+    "ReturnUnpaid": (_DECLINED, fulfilment.ReturnUnpaid()),
+    "GiveUp": (_ABANDONED, customer.GiveUp(any_method=True)),
+    "a restock": (_ABANDONED, money.ReportOnBill(bill_events.Restocked())),
+    "Erase": (_ABANDONED, personal_data.Erase()),
+}
+_CHANGED = {order.order_id: order for order, _ in _CHANGES.values()}
+
+QUEUE_COMMANDS: Final[dict[str, LoggedCommand]] = {
     "Enqueue": queue.Enqueue(_ORDER, b"\x01fingerprint", _BOUNDS, (_VERIFIED,)),
     "Enqueue of another order": queue.Enqueue(
         QueuedOrder(_SECOND, (PricedItem("Book B", 3, 800),), 0, 2_400, _CARD), b"\x02fingerprint", _BOUNDS
@@ -242,6 +296,17 @@ QUEUE_COMMANDS: Final[dict[str, queue.Command]] = {
     ),
     "AddWithdrawal": queue.AddWithdrawal(_SUSPECT.order_id, Withdrawal(1_767_227_200_000, True, "0a1b", b"\x01words")),
     "CloseWithdrawals": queue.CloseWithdrawals(_SUSPECT.order_id, 1, 1_767_227_300_000, "ada", _BOUNDS),
+    **{
+        f"Enqueue {order_id[0]}, to change": queue.Enqueue(order, b"\x0cfingerprint", _BOUNDS, delivery=b"\x01sealed")
+        for order_id, order in _CHANGED.items()
+    },
+    "Complete, to change": queue.CompleteOrders(
+        tuple(OrderResult(order_id, 3, True, "C") for order_id in _CHANGED), 1_767_227_400_000
+    ),
+    **{
+        f"ChangeOrder: {name}": queue.ChangeOrder(order.order_id, change, 1_767_227_500_000, "ada", _BOUNDS)
+        for name, (order, change) in _CHANGES.items()
+    },
 }
 
 _ATTEMPTS = tuple(Attempt(order_id, 3, 1) for order_id in (_FIRST, _SECOND, _THIRD))

@@ -9,7 +9,8 @@ import pytest
 from msgspec.structs import replace
 
 from db_node.database_machine import Command as DatabaseCommand
-from order_queue.commands import Command as QueueCommand
+from order_queue.commands import ChangeOrder
+from order_queue.log_format import LoggedCommand as QueueCommand
 from order_queue.shop_machine import SNAPSHOT as QUEUE_SNAPSHOT
 from payment.simulated_gateway import SimulatedGateway
 from tests.integration.formats import samples
@@ -17,6 +18,7 @@ from tests.integration.formats.written import CLUSTER_ID, COMMANDS, GOLDEN, MACH
 from tests.support.payment import PaymentCore
 from utils.catalogue.details import VERSION, decode
 from utils.db_client.keys import DETAILS_PREFIX
+from utils.domain import changes
 from utils.domain.order_record import OrderRecord
 from utils.etcd.layout import CommandBatch, Layout, View
 from utils.pb import etcd_pb2 as pb
@@ -52,6 +54,8 @@ def test_every_kind_of_command_has_a_sample() -> None:
         (DecisionCommand, samples.DECISION_COMMANDS.values()),
     ):
         assert {type(command) for command in sampled} == set(typing.get_args(kinds))
+    sampled_changes = {type(one.change) for one in samples.QUEUE_COMMANDS.values() if isinstance(one, ChangeOrder)}
+    assert sampled_changes == set(changes.KINDS)
 
 
 _COMMANDS = golden("*_commands-*.json")
