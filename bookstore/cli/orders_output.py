@@ -71,15 +71,16 @@ def read_settings_or_warn(shop: Shop) -> ShopSettings:
 
 
 def show_list(records: list[OrderRecord], time_zone: str) -> None:
-    line = "{:8}  {:10}  {:8}  {:11}  {:>10} {:3}  {:10}  {}"
-    print(line.format("order", "placed", "state", "payment", "total", "", "sent", "books"))
+    # Scripts read the id from the first column.
+    line = "{:32}  {:>8}  {:10}  {:8}  {:11}  {:>10} {:3}  {:10}  {}"
+    print(line.format("order", "number", "placed", "state", "payment", "total", "", "sent", "books"))
     for record in records:
         row = summary(record, time_zone)
         is_refunded = row["state"] == "approved" and (record.refund is not None or row["bill state"] == "refunded")
         # A bill's refund can fail, so it counts only once the money is back.
         is_refunded &= row["bill state"] in ("", "refunded")
         state = "test" if record.is_test else "refunded" if is_refunded else row["state"]
-        start = (row["number"], row["placed"][:10], state, _payment(record))
+        start = (row["order"], row["number"], row["placed"][:10], state, _payment(record))
         say(line.format(*start, row["total"], row["currency"], _handover(record) or row["sent"][:10], row["books"]))
         for problem in problems(record):
             say(f"  ! {problem}")
@@ -103,10 +104,10 @@ def _payment(record: OrderRecord) -> str:
 
 def show_order(record: OrderRecord, time_zone: str = "") -> None:
     test = " (a test order: it is never packed or counted)" if record.is_test else ""
-    print(f"order {order_number(record.position)}: {status_of(record)}{test}")
+    print(f"order {record.order_id}: {status_of(record)}{test}")
     if record.order is not None:
         _show_contents(record, record.order, time_zone)
-    print(f"  order id {record.order_id}")
+    print(f"  order number {order_number(record.position)}")
     for reason in record.reasons:
         say(f"  {reason.message} ({reason.code})")
     for reason in record.order.review_reasons if record.order else ():

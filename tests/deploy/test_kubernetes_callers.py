@@ -20,6 +20,7 @@ SERVED = {
     "bookstore.v1.CoverService": ("suggestions",),
     "bookstore.v1.VerificationPeer": VERIFICATION_SERVICES,
     "bookstore.v1.OrderQueueService": ("order_queue",),
+    "bookstore.v1.ChangeService": ("order_queue",),
     "bookstore.v1.RefundService": ("order_queue",),
     "bookstore.v1.FulfilmentService": ("order_queue",),
     "bookstore.v1.ArchiveService": ("order_queue",),

@@ -48,7 +48,7 @@ def test_an_order_is_packed_sent_and_its_customer_erased(
     system: RunningSystem, http: httpx.Client, tmp_path: Path
 ) -> None:
     order_id = approved(http)
-    assert TITLE in run(system, "list", "--unsent", "--title", TITLE, "--id", order_id)
+    assert order_id in run(system, "list", "--unsent", "--title", TITLE)
     assert "Grace Hopper" in run(system, "show", order_id)
     assert "still has to be sent" in run(system, "erase", GRACE["contact"], status=1)
     killed = leader(system, "order_queue")

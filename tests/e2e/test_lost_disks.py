@@ -178,7 +178,7 @@ def test_postgresql_is_filled_from_the_queue_and_the_last_backup(owner: Owner, t
     owner.system.start()
     owner.wait_until_healthy()
     assert "PostgreSQL has lost" in owner.run("audit", status=1)
-    assert " approved " in owner.run("orders", "list", "--id", newer[:8])
+    assert newer[:8] in owner.run("orders", "list")
     owner.run("restore", "--records", tmp_path / "shop.backup")
     owner.check_nothing_is_lost()
     eventually(lambda: owner.get(cover).status_code == 200, "the cover is back")

@@ -141,9 +141,10 @@ def test_a_refund_without_restocking_completes_after_the_command_is_interrupted(
 
 def test_a_refused_refund_prints_a_one_line_error(system: RunningSystem, http: httpx.Client) -> None:
     rejected = http.post("/checkout", json=bank_transfer_body((TITLE, 1))).json()["orderId"]
+    number = bookstore(system.data_directory, "orders", "show", rejected).stdout.split("order number ")[1].split()[0]
     before = stock(system), refunds(system)
     for order_id, stderr in (
-        (rejected, f"order {rejected} is rejected: only an approved order is refunded (failed_precondition)\n"),
+        (rejected, f"order {number}: it is rejected: only an approved order is refunded (failed_precondition)\n"),
         ("f" * 32, f"order {'f' * 32} is not known (not_found)\n"),
         ("42", "order_id must be 32 lower-case hexadecimal digits (invalid_argument)\n"),
     ):

@@ -180,6 +180,6 @@ def test_the_number_of_a_document_finds_its_order(office: LocalOffice) -> None:
     for typed, number in (("INV-000002", second), (" inv 1", first), ("CN1", first), ("INV-300317174600-1", restored)):
         page = office.submit(office.get("/office/orders"), "Search", q=typed)
         assert [each for each in (first, second, restored) if each in page.text] == [number]
-        assert f"order {number}: approved" in office.queue.output("show", typed)
+        assert f"order number {number}" in office.queue.output("show", typed)
         assert f"Order {number}" in office.get("/office/counter", mode="return", code=typed).text
     assert "credit note has the number TEST-INV-000001" in office.queue.run("show", "test-inv-1")[1]

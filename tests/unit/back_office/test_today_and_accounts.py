@@ -211,4 +211,4 @@ def test_an_order_for_collection_is_to_be_packed_and_then_ready_before_it_is_pai
     assert "To pack 1 Unpaid 2" in text
     for title, flag, number in (("To pack", "--to-pack", to_pack), ("Ready for collection", "--ready", ready)):
         assert f"{title} {number} Emma and 1 more Unpaid £27.90" in text
-        assert [line.split()[0] for line in queue.output("list", flag).splitlines()[1:]] == [number]
+        assert [line.split()[1] for line in queue.output("list", flag).splitlines()[1:]] == [number]

@@ -24,7 +24,7 @@ def queue(tmp_path: Path) -> LocalQueue:
 
 
 def listed(queue: LocalQueue, *filters: str) -> list[str]:
-    return [line.split()[0] for line in queue.output("list", *filters).splitlines()[1:] if not line.startswith(" ")]
+    return [line.split()[1] for line in queue.output("list", *filters).splitlines()[1:] if not line.startswith(" ")]
 
 
 def exported(queue: LocalQueue, *filters: str) -> dict[str, dict[str, str]]:
@@ -41,9 +41,7 @@ def slips(queue: LocalQueue) -> list[str]:
 def test_an_order_number_is_read_as_people_type_it(queue: LocalQueue, typed: str) -> None:
     queue.order()
     assert queue.order() == "000-037"
-    shown = queue.output("show", typed)
-    assert shown.startswith("order 000-037: unpaid")
-    assert f"order id {queue.record('000-037').order_id}" in shown
+    assert f"order {queue.record('000-037').order_id}: unpaid" in queue.output("show", typed)
 
 
 def test_a_mistyped_or_unknown_number_changes_no_order(queue: LocalQueue) -> None:
@@ -209,15 +207,15 @@ def test_pack_skips_unpaid_held_and_test_orders_and_says_why(queue: LocalQueue) 
     assert queue.output("release", held) == f"Released: {DISPUTE.text}\nOrder {held} can be packed.\n"
     queue.output("pack")
     assert [held in slip for slip in slips(queue)] == [True]
-    assert queue.output("list").splitlines()[1].split()[2] == "test"
+    assert queue.output("list").splitlines()[1].split()[3] == "test"
     assert "a test order" in queue.output("show", test)
     assert test not in exported(queue)
 
 
 def test_the_labs_orders_are_test_orders_that_are_shown_only_on_request(queue: LocalQueue) -> None:
     lab, real = queue.order("card", items=(LAB_BOOK,)), queue.order("card")
-    assert [line.split()[0] for line in queue.output("list").splitlines()[1:]] == [real]
-    assert [line.split()[0:3:2] for line in queue.output("list", "--lab").splitlines()[1:]] == [[lab, "test"]]
+    assert [line.split()[1] for line in queue.output("list").splitlines()[1:]] == [real]
+    assert [line.split()[1:4:2] for line in queue.output("list", "--lab").splitlines()[1:]] == [[lab, "test"]]
     assert "a test order" in queue.output("show", lab)
     assert "orders 1," in queue.output("totals", "--from", "2030-01-01", "--to", "2030-12-31")
     assert list(exported(queue)) == [real]
@@ -270,7 +268,7 @@ def test_the_list_finds_unpaid_overdue_and_troubled_orders(queue: LocalQueue) ->
     lapsed, bounced = queue.order(terms=BillTerms(due_at_ms=1)), queue.paid_order(notify=True)
     queue.output("cancel", lapsed)
     queue.harness.commit(commands.FinishMail(queue.record(bounced).order_id, 0, MailState.UNDELIVERABLE))
-    assert [line.split()[2:6] for line in queue.output("list").splitlines()[1:5]] == [
+    assert [line.split()[3:7] for line in queue.output("list").splitlines()[1:5]] == [
         ["unpaid", "due", "27.90", "GBP"],
         ["unpaid", "overdue", "27.90", "GBP"],
         ["lapsed", "lapsed", "27.90", "GBP"],

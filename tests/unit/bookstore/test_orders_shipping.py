@@ -41,7 +41,7 @@ def test_orders_are_listed_by_review_and_by_a_range_of_days(queue: LocalQueue) -
     recent = queue.order(accepted_at_ms=NOW_MS)
     for filters, number in ((["--review"], flagged), (["--from", "2030-03-16", "--to", "2030-03-19"], recent)):
         rows = queue.output("list", *filters).splitlines()[1:]
-        assert [row.split()[0] for row in rows if not row.startswith(" ")] == [number]
+        assert [row.split()[1] for row in rows if not row.startswith(" ")] == [number]
     assert "flagged as possible fraud: The amount is high." in queue.output("show", flagged)
 
 

@@ -186,7 +186,7 @@ def test_a_mistyped_id_does_not_keep_other_orders_marked(shop: Shop, queue: Queu
     queue.ship(SECOND)
     typo, second = packing.mark_not_shipped(shop, ["typo", SECOND], operator="ada")
     assert isinstance(typo.error, InvalidInputError)
-    assert second == OrderOutcome(SECOND, number="000-013")
+    assert (second, second.number) == (OrderOutcome(SECOND), "000-013")
     assert not queue.records[SECOND].is_sent
 
 
