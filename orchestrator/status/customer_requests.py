@@ -68,6 +68,7 @@ class CustomerRequests:
                 record = self._queue.get_order(order_id, wait_s=0, timeout_s=CALL_TIMEOUT_S, with_delivery=True)
                 if record.state is not OrderState.APPROVED:
                     raise OrderNotFound("There is no such order.") from None
+                log.warning("a withdrawal was not recorded, because the order has too many", order_id=order_id)
                 return record, None
         return record, record.withdrawals[change.number_in(record) - 1]
 

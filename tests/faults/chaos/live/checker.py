@@ -206,7 +206,8 @@ def _counter_differences(record: OrderRecord, sale: CounterSale) -> Iterator[str
 def _numbers_and_reports_hold(outcome: Outcome) -> Iterator[Violation]:
     entries = [(record, entry) for record in outcome.records.values() for entry in entries_of(record)]
     for record, entry in entries:
-        if bool(entry.document) == entry.kind.is_money:
+        # An order from before the shop went live has a simulated payment, and so neither a bill nor documents.
+        if bool(entry.document) != (record.bill is not None and not entry.kind.is_money):
             yield Violation(LiveRule.NUMBERS, record.order_id, str(entry))
     for document, times in audit.misnumbered(entry.document for _, entry in entries).items():
         yield Violation(LiveRule.NUMBERS, document, f"it was issued {times} times")
