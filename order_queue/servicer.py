@@ -67,7 +67,11 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         return pb.RecordRejectionResponse(record=order_record_to_proto(record))
 
     async def GetOrder(self, request: pb.GetOrderRequest, context: Any) -> pb.GetOrderResponse:
-        """Any node can return a completed order without a bill, because it is final. Others need the leader."""
+        """Any node can return the outcome of a completed order without a bill, because the outcome is final.
+
+        The order itself can still be refunded, shipped or erased. Callers that show it or act on it ask for its
+        delivery data, so that read needs the leader, like that of any other order.
+        """
         order_id = validation.order_id(request.order_id)
         deadline = poll_deadline(request.wait_ms, context)
         is_known = self._machine.record(order_id) is not None or self._machine.is_evicted(order_id)
@@ -79,7 +83,8 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
             self._check_bill(order_id)
         # The second lookup finds an evicted order. A restarted leader may also have replayed an Evict meanwhile.
         record = await self._until_completed(order_id, deadline) or await self._read(order_id)
-        if record is not None and (record.bill or not record.ended_index) and not request.may_be_stale:
+        can_change = record is not None and (request.with_delivery or record.bill or not record.ended_index)
+        if can_change and not request.may_be_stale:
             await self._confirm_leadership(context)
             record = await self._read(order_id)
         record = known(order_id, record)

@@ -25,7 +25,9 @@ class OrderQueueServiceStub:
     RecordRejection: _aio.UnaryUnaryMultiCallable[_order_queue_pb2.RecordRejectionRequest, _order_queue_pb2.RecordRejectionResponse]
     """Records that verification rejected an order, so that a retry gets the same outcome. Idempotent by order id."""
     GetOrder: _aio.UnaryUnaryMultiCallable[_order_queue_pb2.GetOrderRequest, _order_queue_pb2.GetOrderResponse]
-    """The read is linearizable, except that a follower may not show a recent refund yet. NOT_FOUND for an unknown order."""
+    """The read is linearizable, with one exception. Without with_delivery, any node returns a completed order that has no
+    bill: its outcome is final, but later changes, such as a refund, may be missing. NOT_FOUND for an unknown order.
+    """
     Dequeue: _aio.UnaryUnaryMultiCallable[_order_queue_pb2.DequeueRequest, _order_queue_pb2.DequeueResponse]
     """FAILED_PRECONDITION if the queue has seen a higher epoch."""
     Complete: _aio.UnaryUnaryMultiCallable[_order_queue_pb2.CompleteRequest, _order_queue_pb2.CompleteResponse]
@@ -71,7 +73,9 @@ class OrderQueueServiceServicer(metaclass=_abc_1.ABCMeta):
         request: _order_queue_pb2.GetOrderRequest,
         context: _aio.ServicerContext[_order_queue_pb2.GetOrderRequest, _abc.Awaitable[_order_queue_pb2.GetOrderResponse]],
     ) -> _abc.Awaitable[_order_queue_pb2.GetOrderResponse]:
-        """The read is linearizable, except that a follower may not show a recent refund yet. NOT_FOUND for an unknown order."""
+        """The read is linearizable, with one exception. Without with_delivery, any node returns a completed order that has no
+        bill: its outcome is final, but later changes, such as a refund, may be missing. NOT_FOUND for an unknown order.
+        """
 
     @_abc_1.abstractmethod
     def Dequeue(

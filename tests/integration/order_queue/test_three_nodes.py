@@ -92,6 +92,8 @@ async def test_a_follower_has_every_accepted_order_and_redirects_leader_only_req
             completed = await stub.GetOrder(pb.GetOrderRequest(order_id=order_id(1)), timeout=TIMEOUT_S)
             assert completed.record.state == pb.OrderRecord.STATE_APPROVED
             with pytest.raises(NotLeader):
+                await stub.GetOrder(pb.GetOrderRequest(order_id=order_id(1), with_delivery=True), timeout=TIMEOUT_S)
+            with pytest.raises(NotLeader):
                 await stub.GetOrder(pb.GetOrderRequest(order_id=order_id(2)), timeout=TIMEOUT_S)
 
 

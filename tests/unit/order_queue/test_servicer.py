@@ -163,6 +163,19 @@ async def test_a_read_that_may_be_stale_needs_no_majority() -> None:
         await queue.servicer.GetOrder(request, Context())
 
 
+async def test_a_read_of_the_whole_order_has_every_change_that_the_majority_has() -> None:
+    """This node has not applied the refund yet, and catches up only when it reaches the majority."""
+    queue = Harness()
+    queue.commit(words.enqueue(1), words.complete(words.approved(1)))
+    queue.consensus.majority.clear()
+    assert (await queue.get(1)).state == pb.OrderRecord.STATE_APPROVED
+    request = pb.GetOrderRequest(order_id=words.order_id(1), with_delivery=True)
+    read = await started(queue.servicer.GetOrder(request, Context()))
+    queue.commit(words.request_refund(1))
+    queue.consensus.majority.set()
+    assert (await read).record.HasField("refund")
+
+
 async def test_a_wait_that_times_out_returns_pending() -> None:
     queue = Harness()
     queue.commit(words.enqueue(1))
