@@ -58,6 +58,8 @@ class Accountant:
         self.received: Counter[str] = Counter()
         self.returned: Counter[str] = Counter()
         self.charged_back: Counter[str] = Counter()
+        # The furthest state of each order's dispute, and its amount.
+        self.disputes: dict[str, tuple[DisputeState, int]] = {}
         self.filed: dict[str, tuple[Entry, ...]] = {}
         self.documents: dict[str, Document] = {}
         # The write-offs of format 13, which have no document, by order id and number.
@@ -144,11 +146,16 @@ class Accountant:
 
     def dispute(self, record: OrderRecord, pick: int) -> None:
         kept = self.received[record.order_id] - self.returned[record.order_id]
-        state, amount = list(DisputeState)[pick % 3], kept // (1 + pick % 2)
+        states, known = list(DisputeState), self.disputes.get(record.order_id)
+        state, amount = states[pick % 3], kept // (1 + pick % 2)
+        # A late or repeated report moves no money at the bank, although it may be the first to show a conversion.
+        if is_late := known is not None and states.index(state) <= states.index(known[0]):
+            amount = known[1]
         event = events.Disputed("dp_1", state, amount, Case.CHARGEBACK if self.is_upgraded else UNSET)
         if self.is_upgraded and amount == self.received[record.order_id] and pick > 5:
             event = events.Disputed("dp_1", state, amount * (96, 108)[pick > 8] // 100, Case.CHARGEBACK, True)
-        if record.bill.session_id and amount > 0 and self.happens(record, event):
+        if record.bill.session_id and amount > 0 and self.happens(record, event) and not is_late:
+            self.disputes[record.order_id] = state, amount
             self.charged_back[record.order_id] = amount if state is DisputeState.LOST else 0
 
     def end_the_month(self, *_: object) -> None:
