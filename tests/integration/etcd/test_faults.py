@@ -221,8 +221,10 @@ async def test_a_restarted_leader_does_not_wait_for_its_old_lease_to_expire(
     layout, node_id = layout_of(nodes), next(iter(nodes.configs))
     lease = await direct_client.grant_lease(3_600, timeout_s=TIMEOUT_S)
     request = layout.campaign(EtcdLeader(node_id, nodes.configs[node_id].peers[node_id]), lease.ID)
-    term = layout.term_won(await direct_client.txn(request, timeout_s=TIMEOUT_S), lease.ID)
-    assert term is not None
+    # A stopped leader may have failed to revoke its lease, so its own key can stay until that lease expires.
+    async with asyncio.timeout(TIMEOUT_S):
+        while (term := layout.term_won(await direct_client.txn(request, timeout_s=TIMEOUT_S), lease.ID)) is None:
+            pass
     back = await nodes.start(node_id)
     await back.until(lambda: back.node.status.ready)
     assert back.node.status.term > term
