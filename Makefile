@@ -195,7 +195,7 @@ chaos-outages: setup ## Takes each dependency down for five minutes under load, 
 chaos-compose: setup ## Does the same in containers, and also breaks their networks and disks (CYCLES=n, SEED=n)
 	@$(PYTHON) -m tests.faults.chaos --containers $(if $(CYCLES),--cycles $(CYCLES)) $(if $(SEED),--seed $(SEED))
 
-chaos-machines: setup ## Upgrades a live shop on Kubernetes in Docker, and kills each machine: 26 minutes after the builds (SEED=n, UPGRADE_ONLY=1)
+chaos-machines: setup ## Upgrades a live shop on Kubernetes in Docker, and kills each machine: about half an hour after the builds (SEED=n, UPGRADE_ONLY=1)
 	@$(PYTHON) -m tests.faults.machines $(if $(SEED),--seed $(SEED)) $(if $(UPGRADE_ONLY),--upgrade-only)
 
 last-copy: setup ## Lets 50 buyers order the last copy of a book, 100 times (ROUNDS=n)

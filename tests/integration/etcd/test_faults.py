@@ -15,6 +15,7 @@ import pytest_asyncio
 from tests.support.etcd import needs_etcd
 from tests.support.etcd_cluster import EtcdCluster, etcd_cluster
 from tests.support.journal import Journal
+from tests.support.waiting import eventually_async
 from utils.etcd.client import EtcdClient
 from utils.etcd.errors import EtcdRefusedError, EtcdUnavailableError
 from utils.etcd.layout import EtcdLeader, Layout, View
@@ -221,10 +222,12 @@ async def test_a_restarted_leader_does_not_wait_for_its_old_lease_to_expire(
     layout, node_id = layout_of(nodes), next(iter(nodes.configs))
     lease = await direct_client.grant_lease(3_600, timeout_s=TIMEOUT_S)
     request = layout.campaign(EtcdLeader(node_id, nodes.configs[node_id].peers[node_id]), lease.ID)
+
+    async def campaign() -> int | None:
+        return layout.term_won(await direct_client.txn(request, timeout_s=TIMEOUT_S), lease.ID)
+
     # A stopped leader may have failed to revoke its lease, so its own key can stay until that lease expires.
-    async with asyncio.timeout(TIMEOUT_S):
-        while (term := layout.term_won(await direct_client.txn(request, timeout_s=TIMEOUT_S), lease.ID)) is None:
-            pass
+    term = await eventually_async(campaign, "the stopped leader's key is gone", TIMEOUT_S)
     back = await nodes.start(node_id)
     await back.until(lambda: back.node.status.ready)
     assert back.node.status.term > term

@@ -54,7 +54,7 @@ def follow_an_order(method: PaymentMethod, life: list[tuple[str, int]], upgrade:
 @given(methods, lives, upgrades)
 # Few lives have a write-off under format 13 and a refund after the upgrade.
 @example(PaymentMethod.PREPAYMENT, [("pay", 1), ("settle", 0), ("refund", 4)], 2)
-# Few have a lost dispute whose opening, with a conversion, is reported afterwards.
+# A dispute is lost, and then a late report says that it is open and converted.
 @example(PaymentMethod.STRIPE, [("pay", 0), ("dispute", 4), ("dispute", 6)], 0)
 def test_documents_and_reports_follow_an_orders_money(
     method: PaymentMethod, life: list[tuple[str, int]], upgrade: int
