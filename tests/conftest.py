@@ -105,11 +105,11 @@ def system(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequ
 @pytest.fixture(scope="module")
 def browser(request: pytest.FixtureRequest) -> "Browser":
     """This worker's Chromium. A test opens a context of its own in it, and closes that context."""
-    from tests.support.chromium import launched_chromium  # noqa: PLC0415 Most runs need no Playwright.
+    from tests.support.chromium import LOW_CPU_OPTIONS, launched_chromium  # noqa: PLC0415 Playwright is slow to import.
 
     if _CHROMIUM not in request.config.stash:
         running = ExitStack()
-        request.config.stash[_CHROMIUM] = running, running.enter_context(launched_chromium())
+        request.config.stash[_CHROMIUM] = running, running.enter_context(launched_chromium(*LOW_CPU_OPTIONS))
     return request.config.stash[_CHROMIUM][1]
 
 

@@ -14,7 +14,7 @@ from bookstore.testing.shop_client import order_body
 from tests.support.command import output_of
 from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer
-from tests.support.shop import WITHOUT_MODEL
+from tests.support.shop import ONE_NODE, WITHOUT_MODEL
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.system
@@ -93,7 +93,7 @@ def backups(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def owner(tmp_path: Path, stripe: FakeStripe, backups: Path) -> Iterator[Owner]:
-    variables = {"STRIPE_API_BASE": stripe.url, "BACKUP_DIR": str(backups), "CLUSTER_NODES": "1", **WITHOUT_MODEL}
+    variables = {"STRIPE_API_BASE": stripe.url, "BACKUP_DIR": str(backups), **ONE_NODE, **WITHOUT_MODEL}
     with (
         RunningSystem(tmp_path / "shop", variables) as system,
         httpx.Client(timeout=120, trust_env=False) as browser,

@@ -1,5 +1,6 @@
 """Launches Chromium and locates page elements by their `data-cy` hooks."""
 
+import os
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -26,9 +27,21 @@ needs_chromium = needs("chromium", is_there=bool(CHROMIUM), otherwise="neither C
 TIMEOUT_MS: Final = 180_000
 expect.set_options(timeout=TIMEOUT_MS)
 
+_SCREENSHOTS: Final = Path(__file__).resolve().parents[2] / "build" / "screenshots"
+_SAVES_SCREENSHOTS: Final = bool(os.environ.get("SCREENSHOTS"))
 
-# Screenshots are saved for manual review.
-SCREENSHOTS: Final = Path(__file__).resolve().parent.parent.parent / "build" / "screenshots"
+# Loads a cover only once it is on the screen, because the others take a fifth of a page's CPU time. A screenshot of a
+# whole page needs them, and so does a benchmark. This replaces Playwright's own option, which declares a mouse.
+_LAZY_IMAGES: Final = (
+    "--blink-settings=primaryHoverType=2,availableHoverTypes=2,primaryPointerType=4,availablePointerTypes=4,"
+    "lazyLoadingImageMarginPxUnknown=0,lazyLoadingImageMarginPxOffline=0,lazyLoadingImageMarginPx4G=0"
+)
+# The first two options spare each new tab a process for its blank page.
+LOW_CPU_OPTIONS: Final = (
+    "--renderer-process-limit=1",
+    "--disable-site-isolation-trials",
+    *(() if _SAVES_SCREENSHOTS else (_LAZY_IMAGES,)),
+)
 
 
 @contextmanager
@@ -89,15 +102,25 @@ class SharedContext:
         self._context.close()
 
 
-def violations(page: Page, within: str | None = None) -> list[str]:
-    """Returns the rule and location of each accessibility violation that axe finds."""
+def violations(page: Page, within: str | None = None, *, contrast: bool = True) -> list[str]:
+    """Returns the rule and location of each accessibility violation that axe finds.
+
+    The contrast takes most of the time, so leave it out if these texts were already checked in these colours.
+    """
     if not page.evaluate("'axe' in window"):
         page.evaluate(AXE_SCRIPT)
     return page.evaluate(
-        """async (within) => (await axe.run(within ?? document, { reporter: "no-passes" })).violations
+        """async ([within, options]) => (await axe.run(within ?? document, options)).violations
             .map(({ id, nodes }) => `${id}: ${nodes.flatMap(({ target }) => target).join(", ")}`)""",
-        within,
+        [within, {"reporter": "no-passes", "rules": {"color-contrast": {"enabled": contrast}}}],
     )
+
+
+def save_screenshot(shown: Page | Locator, name: str, **options: Any) -> None:
+    """Saves a picture for a person to review, if SCREENSHOTS is set. No test reads it."""
+    if _SAVES_SCREENSHOTS:
+        # Hiding the caret needs an inline style, which the pages' Content-Security-Policy reports.
+        shown.screenshot(path=_SCREENSHOTS / f"{name}.png", caret="initial", **options)
 
 
 def hook(page: Page, name: str) -> Locator:

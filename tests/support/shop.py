@@ -33,6 +33,8 @@ from utils.verification.events import SUGGESTIONS
 
 # Leaves a bookstore with full-text search only. The sample books' vectors would take half of a new shop's CPU time.
 WITHOUT_MODEL = {"EMBEDDER_DIR": os.devnull}
+# For a story in which no node fails. It saves six processes.
+ONE_NODE = {"CLUSTER_NODES": "1"}
 
 
 def bank_transfer_body(*items: tuple[str, int]) -> dict[str, Any]:

@@ -17,7 +17,7 @@ from tests.faults.marking.watchdog import mark_in_child
 from tests.faults.model.drawing import save_counterexample
 from tests.faults.model.rules import Rule
 from tests.faults.model.scenarios import explore_without, world_without
-from tests.support.chromium import SCREENSHOTS, needs_chromium, new_page
+from tests.support.chromium import needs_chromium, new_page, save_screenshot
 
 pytestmark = [pytest.mark.slow, needs_chromium]
 
@@ -122,7 +122,7 @@ def test_a_guarantee_breaks_without_its_rule_and_holds_with_it(browser: Browser,
     for name in (name for name in ENDINGS if name.startswith(number)):
         with opened(browser, tmp_path / f"{name}.html") as page:
             for place, _ in enumerate(steps_of(page), 1):
-                page.screenshot(path=SCREENSHOTS / f"lab-exercise-{name}-{place}.png")
+                save_screenshot(page, f"lab-exercise-{name}-{place}")
             assert ("is broken" in page.locator("#experiment-step").inner_text()) is name.endswith("broken")
             selector, texts = ENDINGS[name]
             expect(page.locator(selector)).to_have_text(texts)

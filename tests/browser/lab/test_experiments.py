@@ -18,7 +18,7 @@ from tests.browser.lab.invariants import check_frames
 from tests.browser.lab.logs import Logs
 from tests.browser.lab.saved import frames_of, opened, picture_of, save, steps_of
 from tests.browser.lab.sentences import check_sentences
-from tests.support.chromium import SCREENSHOTS, needs_chromium, new_page, violations
+from tests.support.chromium import needs_chromium, new_page, save_screenshot, violations
 from tests.support.waiting import eventually
 from utils.cluster.topology import NODE_PREFIXES
 
@@ -128,7 +128,7 @@ def read_steps(page: Page, progress: dict[str, Any]) -> tuple[list[str], list[ob
         expect(page.locator("#experiment-step")).to_be_in_viewport(ratio=1)
         pictures.append(picture_of(page))
         check_cards(page, sentences[-1], progress["order_id"])
-        page.screenshot(path=SCREENSHOTS / f"lab-experiment-{progress['name']}-{place}.png")
+        save_screenshot(page, f"lab-experiment-{progress['name']}-{place}")
         if place < len(steps):
             page.locator("#experiment-next").click()
     return sentences, pictures
@@ -138,7 +138,7 @@ def read_diagram(page: Page, progress: dict[str, Any]) -> str:
     page.get_by_role("button", name="Show the order's diagram").click()
     expect(page.locator("#order-history-heading")).to_contain_text(progress["order_id"][:8])
     diagram = page.locator(".space-time").inner_html()
-    page.locator(".space-time").screenshot(path=SCREENSHOTS / f"lab-experiment-{progress['name']}-diagram.png")
+    save_screenshot(page.locator(".space-time"), f"lab-experiment-{progress['name']}-diagram")
     check_paths(page)
     page.keyboard.press("Escape")
     return diagram

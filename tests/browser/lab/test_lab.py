@@ -11,7 +11,7 @@ from bookstore.testing.running import RunningSystem
 from tests.browser.lab.saved import opened, save
 from tests.e2e.secrets.marks import report, search
 from tests.e2e.secrets.shopper import Shopper
-from tests.support.chromium import SCREENSHOTS, needs_chromium, new_page
+from tests.support.chromium import needs_chromium, new_page, save_screenshot
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.system, needs_chromium]
@@ -63,8 +63,7 @@ def test_a_killed_leader_is_replaced_and_an_order_is_approved_meanwhile(page: Pa
     expect_promises(page)
     page.locator("#latest button").first.click()
     expect(page.locator(".space-time").get_by_role("radio")).not_to_have_count(0)
-    SCREENSHOTS.mkdir(parents=True, exist_ok=True)
-    page.screenshot(path=SCREENSHOTS / "lab-live.png", full_page=True)
+    save_screenshot(page, "lab-live", full_page=True)
 
 
 def test_a_real_commit_is_stepped_through(page: Page) -> None:

@@ -8,7 +8,7 @@ from playwright.sync_api import Browser, Page, expect
 from tests.browser.lab.diagram import check_paths
 from tests.browser.lab_page import order_scenes
 from tests.browser.lab_page.order_scenes import ORDER_ID, Scene
-from tests.support.chromium import SCREENSHOTS, needs_chromium, new_page, violations
+from tests.support.chromium import needs_chromium, new_page, save_screenshot, violations
 from tests.unit.lab.conftest import FakeLab
 
 pytestmark = needs_chromium
@@ -219,11 +219,10 @@ def test_a_selection_marks_the_other_events_by_word_and_shape(page: Page) -> Non
     )
     assert len(dict(shapes)) == len(set(dict(shapes).values())) == 7
 
-    SCREENSHOTS.mkdir(parents=True, exist_ok=True)
     for scheme, width in (("dark", 390), ("light", 1440)):
         page.emulate_media(color_scheme=scheme)
         page.set_viewport_size({"width": width, "height": 900})
-        page.screenshot(path=SCREENSHOTS / f"lab-order-{scheme}.png")
+        save_screenshot(page, f"lab-order-{scheme}")
         assert page.get_by_role("dialog").evaluate("(dialog) => dialog.scrollWidth <= dialog.clientWidth")
         assert violations(page, "#order-history") == []
 

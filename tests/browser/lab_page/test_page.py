@@ -6,7 +6,7 @@ from playwright.sync_api import Page, expect
 from lab.faults.fault import Fault, FaultKind, check, unavailable_faults
 from lab.faults.in_protocols import messages_of
 from tests.browser.lab_page.conftest import SCREENS, go_to, show_last
-from tests.support.chromium import SCREENSHOTS, needs_chromium, violations
+from tests.support.chromium import needs_chromium, save_screenshot, violations
 from tests.support.inside.macos import DARWIN
 from tests.support.waiting import eventually
 from tests.unit.lab import scenes
@@ -49,14 +49,13 @@ def a_process(page: Page) -> None:
 
 @pytest.mark.parametrize("page", SCREENS, indirect=True)
 def test_every_state_fits_the_screen_and_is_accessible(page: Page, request: pytest.FixtureRequest) -> None:
-    SCREENSHOTS.mkdir(parents=True, exist_ok=True)
     screen = request.node.callspec.params["page"]
     for reach in (everything, a_step, a_process):
         reach(page)
         assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
         for scheme in ("light", "dark"):
             page.emulate_media(color_scheme=scheme)
-            page.screenshot(path=SCREENSHOTS / f"lab-{reach.__name__}-{screen}-{scheme}.png", full_page=True)
+            save_screenshot(page, f"lab-{reach.__name__}-{screen}-{scheme}", full_page=True)
             assert violations(page) == []
         page.keyboard.press("Escape")
 
@@ -83,8 +82,7 @@ def test_faults_that_need_linux_are_shown_as_unavailable(
     disabled = page.get_by_role("dialog").get_by_role("button", disabled=True)
     expect(disabled).to_have_text(["Partition it", "One-way partition", "Slow network", "Partition it there"])
     expect(disabled.first).to_have_accessible_description("Unavailable: only Linux can drop the packets of a process.")
-    SCREENSHOTS.mkdir(parents=True, exist_ok=True)
-    page.screenshot(path=SCREENSHOTS / "lab-unavailable-faults.png")
+    save_screenshot(page, "lab-unavailable-faults")
     assert violations(page) == []
 
 
@@ -331,7 +329,7 @@ def test_other_sizes_and_engines_are_drawn_without_faults(page: Page, lab: FakeL
         const overlap = (a, b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
         return boxes.map((a) => boxes.some((b) => a !== b && overlap(a, b)));
     }""")
-    page.screenshot(path=SCREENSHOTS / "lab-other-clusters.png")
+    save_screenshot(page, "lab-other-clusters")
     assert overlaps == [False] * 9
 
 

@@ -1,12 +1,11 @@
 """A bookseller's actions in the back office, and the checks that every page must pass."""
 
-from pathlib import Path
 from typing import Final
 
 from playwright.sync_api import Browser, Locator, ViewportSize, expect
 
 from tests.browser.shop.visit import defects_of
-from tests.support.chromium import TIMEOUT_MS, follow, new_page, violations
+from tests.support.chromium import TIMEOUT_MS, follow, new_page, save_screenshot, violations
 from tests.support.waiting import eventually
 
 DESKTOP: Final = ViewportSize(width=1280, height=800)
@@ -16,11 +15,10 @@ MARKUP: Final = "\"'></textarea><u data-typed>"
 
 
 class Bookseller:
-    def __init__(self, browser: Browser, screenshots: Path) -> None:
+    def __init__(self, browser: Browser) -> None:
         self.page = new_page(browser, viewport=DESKTOP)
         self.page.on("dialog", lambda dialog: dialog.accept())
         self.defects = defects_of(self.page)
-        self._screenshots = screenshots
 
     def open(self, entry: str, *links: str) -> None:
         """Opens an entry of the menu, and follows links from there."""
@@ -71,7 +69,7 @@ class Bookseller:
             self.defects += [f"{where}: {violation}" for violation in violations(page)]
             if page.evaluate("document.documentElement.scrollWidth") > size["width"]:
                 self.defects.append(f"{where}: the page is wider than the screen")
-        page.screenshot(path=self._screenshots / f"office-{name}.png", full_page=True, caret="initial")
+        save_screenshot(page, f"office-{name}", full_page=True)
 
     @property
     def main(self) -> Locator:

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from typing import TypeVar
 
 import pytest
@@ -10,7 +9,6 @@ from playwright.sync_api import Browser, Page
 
 from bookstore.testing.running import RunningSystem
 from tests.browser.shop.visit import defects_of, open_shop
-from tests.support.chromium import SCREENSHOTS
 from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer
 
@@ -44,9 +42,3 @@ def in_thread() -> Iterator[Callable[[Callable[[], _T]], _T]]:
     """Runs a function in another thread, because Playwright already runs an event loop in this one."""
     with ThreadPoolExecutor(1) as thread:
         yield lambda function: thread.submit(function).result()
-
-
-@pytest.fixture(scope="session")
-def screenshots() -> Path:
-    SCREENSHOTS.mkdir(parents=True, exist_ok=True)
-    return SCREENSHOTS

@@ -21,6 +21,7 @@ from tests.browser.shop.visit import open_shop, order
 from tests.support.chromium import TIMEOUT_MS, follow, hook, needs_chromium
 from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer
+from tests.support.shop import WITHOUT_MODEL
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.system, needs_chromium]
@@ -43,14 +44,12 @@ def stripe() -> Iterator[FakeStripe]:
 def system(tmp_path: Path, stripe: FakeStripe, mail: MailServer) -> Iterator[RunningSystem]:
     # At this score, the price of the atlas alone causes a review.
     variables = {"STRIPE_SECRET_KEY": stripe.key, "STRIPE_API_BASE": stripe.url, "FRAUD_REVIEW_SCORE": "20"}
-    with RunningSystem(tmp_path / "data", variables | mail.environment, is_empty=True) as system:
+    with RunningSystem(tmp_path / "data", variables | mail.environment | WITHOUT_MODEL, is_empty=True) as system:
         yield system
 
 
-def test_a_day_in_the_shop(
-    system: RunningSystem, stripe: FakeStripe, mail: MailServer, browser: Browser, screenshots: Path
-) -> None:
-    owner = Bookseller(browser, screenshots)
+def test_a_day_in_the_shop(system: RunningSystem, stripe: FakeStripe, mail: MailServer, browser: Browser) -> None:
+    owner = Bookseller(browser)
     log_in(owner, system.back_office_link())
     describe_the_shop(owner, system.page_url)
     add_books(owner)

@@ -1,14 +1,12 @@
 """A bookseller opens a German shop by the setup guide, and then a French one. Each legal duty is met or warned about.
 
 A customer of the German shop goes from a filtered list to a paid order, opens it on another device, and withdraws.
-Every page of that shop must pass axe, fit the screen, and have no word beyond the German catalogue and the shop's own
-data. Every text of the shop and of the customer has markup, which must stay text.
+Every page of that shop must pass axe on a phone and at a desk, fit both screens, and have no word beyond the German
+catalogue and the shop's own data. Every text of the shop and of the customer has markup, which must stay text.
 """
 
 import io
 import re
-import subprocess
-import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
@@ -23,12 +21,14 @@ from PIL import Image, ImageDraw
 from playwright.sync_api import Browser, FilePayload, Page, expect
 
 from bookstore.testing.running import RunningSystem
-from tests.browser.shop.bookseller import Bookseller
+from tests.browser.shop.bookseller import DESKTOP, PHONE, Bookseller
 from tests.browser.shop.visit import defects_of
-from tests.support.chromium import TIMEOUT_MS, hook, needs_chromium, new_page, press, violations
+from tests.support.chromium import TIMEOUT_MS, hook, needs_chromium, new_page, press, save_screenshot, violations
+from tests.support.command import output_of
 from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer, ReceivedMail
 from tests.support.pseudo_locale import untranslated
+from tests.support.shop import ONE_NODE, WITHOUT_MODEL
 from tests.support.waiting import eventually
 from utils.domain.order_number import order_number
 from utils.i18n.translation import catalogue
@@ -110,10 +110,7 @@ class OpenShop:
     folder: Path
 
     def run(self, *arguments: object) -> str:
-        command = [sys.executable, "-m", "bookstore", "--data-dir", self.system.data_directory, *arguments]
-        done = subprocess.run([str(word) for word in command], capture_output=True, text=True, check=False)
-        assert done.returncode == 0, done.stdout + done.stderr
-        return done.stdout
+        return output_of(self.system.data_directory, *arguments)
 
     def import_settings(self, settings: dict[str, object]) -> None:
         file = self.folder / "shop.toml"
@@ -136,7 +133,7 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OpenShop]:
     folder = tmp_path_factory.mktemp("german")
     with FakeStripe(is_live=True) as stripe, MailServer() as mail:
         variables = {"STRIPE_SECRET_KEY": stripe.key, "STRIPE_API_BASE": stripe.url, **mail.environment}
-        with RunningSystem(folder / "data", variables, is_empty=True) as system:
+        with RunningSystem(folder / "data", variables | ONE_NODE | WITHOUT_MODEL, is_empty=True) as system:
             shop = OpenShop(system, stripe, mail, folder)
             logo = Image.new("RGBA", (200, 200))
             ImageDraw.Draw(logo).regular_polygon((100, 100, 96), 6, fill="#2f8f78")
@@ -150,10 +147,11 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OpenShop]:
 
 
 class Device:
-    def __init__(self, browser: Browser, width: int, screenshots: Path, **options: object) -> None:
-        self.page: Page = new_page(browser, viewport={"width": width, "height": 844}, **options)
+    """A customer's phone."""
+
+    def __init__(self, browser: Browser) -> None:
+        self.page: Page = new_page(browser, viewport=PHONE)
         self.defects = defects_of(self.page)
-        self._width, self._screenshots = width, screenshots
 
     def follow(self, link: str) -> None:
         self.page.get_by_role("link", name=link).first.click()
@@ -165,30 +163,33 @@ class Device:
     def look(self, name: str) -> None:
         page = self.page
         page.wait_for_load_state()
-        found = violations(page) + [f"“{word}” is not German" for word in english_words(page.evaluate(READ_ALL))]
+        found = [f"“{word}” is not German" for word in english_words(page.evaluate(READ_ALL))]
         found += ["markup became an element"] * page.locator("u#x").count()
-        if page.evaluate("document.documentElement.scrollWidth") > self._width:
-            found.append("the page is wider than the screen")
         if page.locator("html").get_attribute("lang") != "de":
             found.append("the page does not declare German")
+        for size in (DESKTOP, PHONE):
+            page.set_viewport_size(size)
+            width = size["width"]
+            found += [f"{violation} at {width} px" for violation in violations(page, contrast=size == DESKTOP)]
+            if page.evaluate("document.documentElement.scrollWidth") > width:
+                found.append(f"the page is wider than {width} px")
+            save_screenshot(page, f"german-{name}-{width}", full_page=True)
         self.defects += [f"{name}: {defect}" for defect in found]
-        page.screenshot(path=self._screenshots / f"german-{name}-{self._width}.png", full_page=True, caret="initial")
 
 
-def test_a_german_and_a_french_shop_open_by_the_guide(shop: OpenShop, browser: Browser, screenshots: Path) -> None:
-    owner = Bookseller(browser, screenshots)
+def test_a_german_and_a_french_shop_open_by_the_guide(shop: OpenShop, browser: Browser) -> None:
+    owner = Bookseller(browser)
     owner.page.goto(shop.system.back_office_link())
     owner.fill(dict.fromkeys(("New password", "Repeat the password"), "ein langes Kennwort"))
     owner.press("Set password", "Low stock")
     open_in_germany(owner)
     shop.wait_until_live()
-    for width in (390, 1280):
-        go_from_a_filtered_list_to_a_withdrawal(shop, browser, screenshots, width)
+    go_from_a_filtered_list_to_a_withdrawal(shop, browser)
     # These settings have no payment method, so the shop returns to test mode.
     shop.import_settings(FRENCH)
     open_in_france(owner)
     shop.wait_until_live()
-    visit_the_french_shop(shop, Device(browser, 390, screenshots))
+    visit_the_french_shop(shop, Device(browser))
     owner.page.context.close()
     assert owner.defects == []
 
@@ -264,9 +265,9 @@ def visit_the_french_shop(shop: OpenShop, device: Device) -> None:
     assert device.defects == []
 
 
-def go_from_a_filtered_list_to_a_withdrawal(shop: OpenShop, browser: Browser, screenshots: Path, width: int) -> None:
-    email = f"greta{width}@example.org"
-    first, second = Device(browser, width, screenshots), Device(browser, width, screenshots)
+def go_from_a_filtered_list_to_a_withdrawal(shop: OpenShop, browser: Browser) -> None:
+    email = "greta@example.org"
+    first, second = Device(browser), Device(browser)
     first.page.goto(shop.system.page_url)
     find_a_book(first)
     number = buy(first, email)

@@ -15,7 +15,7 @@ from bookstore.launcher.system import ORCHESTRATOR, PAGE, PAYMENT
 from bookstore.testing.running import RunningSystem
 from tests.browser.shop.customer import Customer
 from tests.browser.shop.visit import Posted, expect_approved, order
-from tests.support.chromium import hook, launched_chromium, needs_chromium, new_page, press
+from tests.support.chromium import LOW_CPU_OPTIONS, hook, launched_chromium, needs_chromium, new_page, press
 from tests.support.shop import captures
 from tests.support.waiting import eventually
 
@@ -29,7 +29,7 @@ PUBLIC_NAME = "shop.example.org"
 @pytest.fixture(scope="module")
 def browser() -> Iterator[Browser]:
     names = ", ".join(f"MAP {name} 127.0.0.1" for name in (OWN_NAME, PUBLIC_NAME))
-    with launched_chromium(f"--host-resolver-rules={names}") as browser:
+    with launched_chromium(*LOW_CPU_OPTIONS, f"--host-resolver-rules={names}") as browser:
         yield browser
 
 

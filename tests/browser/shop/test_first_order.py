@@ -2,8 +2,6 @@
 
 import re
 import shlex
-import subprocess
-import sys
 import tomllib
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -18,8 +16,10 @@ from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.testing.running import RunningSystem
 from tests.browser.shop.visit import defects_of, open_shop, order
 from tests.support.chromium import TIMEOUT_MS, follow, hook, needs_chromium
+from tests.support.command import output_of
 from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer
+from tests.support.shop import ONE_NODE, WITHOUT_MODEL
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.system, needs_chromium]
@@ -75,18 +75,15 @@ def run(commands: str, system: RunningSystem, directory: Path) -> str:
     output = ""
     for line in commands.splitlines():
         arguments = shlex.split(line.removeprefix("$ bookstore "), comments=True)
-        command = [sys.executable, "-m", "bookstore", "--data-dir", str(system.data_directory)]
         paths = [str(directory / word) if (directory / word).is_file() else word for word in arguments]
-        done = subprocess.run([*command, *paths], capture_output=True, text=True, check=False)
-        assert done.returncode == 0, f"{line}\n{done.stdout}{done.stderr}"
-        output += done.stdout
+        output += output_of(system.data_directory, *paths)
     return output
 
 
 @pytest.fixture
 def system(tmp_path: Path, stripe: FakeStripe, mail: MailServer) -> Iterator[RunningSystem]:
     """The shop of the guide's first step, on free ports."""
-    variables = {"STRIPE_API_BASE": stripe.url, **mail.environment}
+    variables = {"STRIPE_API_BASE": stripe.url, **mail.environment, **ONE_NODE, **WITHOUT_MODEL}
     for name, value in {"STRIPE_SECRET_KEY": stripe.key, "SMTP_URL": mail.url}.items():
         OWNER_SECRETS[name].store(tmp_path / "data", value)
         variables |= {name: "", f"{name}_FILE": ""}

@@ -1,18 +1,14 @@
-"""Checks for clipped content and accessibility (axe) violations at each screen size, in light and dark mode.
-
-Also saves screenshots.
-"""
+"""Checks for clipped content and accessibility (axe) violations at each screen size, in light and dark mode."""
 
 import re
 from collections.abc import Callable, Iterator
-from pathlib import Path
 
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from bookstore.testing.running import RunningSystem
 from tests.browser.shop.visit import expect_approved, expect_rejected, open_shop, order, shown_total
-from tests.support.chromium import needs_chromium, violations
+from tests.support.chromium import needs_chromium, save_screenshot, violations
 
 pytestmark = [pytest.mark.system, needs_chromium]
 
@@ -96,14 +92,12 @@ def page(browser: Browser, system: RunningSystem, screen: str) -> Iterator[Page]
 
 
 @pytest.mark.parametrize("reach", STATES, ids=lambda state: state.__name__)
-def test_every_state_fits_the_screen_and_is_accessible(
-    page: Page, screen: str, reach: Callable[[Page], None], screenshots: Path
-) -> None:
+def test_every_state_fits_the_screen_and_is_accessible(page: Page, screen: str, reach: Callable[[Page], None]) -> None:
     reach(page)
     assert page.evaluate("document.documentElement.scrollWidth") <= SCREENS[screen][0]
     for scheme in ("light", "dark"):
         page.emulate_media(color_scheme=scheme)
-        page.screenshot(path=screenshots / f"{reach.__name__}-{screen}-{scheme}.png")
+        save_screenshot(page, f"{reach.__name__}-{screen}-{scheme}")
         assert violations(page) == []
 
 

@@ -13,7 +13,7 @@ from frontend.server import PAGE, talks_to
 from orchestrator.storefront.order_forms import BURST
 from tests.browser.shop.visit import defects_of, expect_approved, expect_rejected, open_shop, order
 from tests.deploy.compose.compose import Compose, docker
-from tests.support.chromium import SCREENSHOTS, hook, needs_chromium
+from tests.support.chromium import hook, needs_chromium, save_screenshot
 from tests.support.plain_socket import answered
 from tests.support.waiting import eventually
 from utils.api.web_page import security_headers
@@ -23,14 +23,13 @@ pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
 
 @needs_chromium
 def test_an_order_is_approved_through_the_page(compose: Compose, browser: Browser) -> None:
-    SCREENSHOTS.mkdir(parents=True, exist_ok=True)
     page = open_shop(browser, compose, {"Book A": 1, "Book B": 2})
     defects = defects_of(page)
-    page.screenshot(path=SCREENSHOTS / "containers-shop.png")
+    save_screenshot(page, "containers-shop")
     order(page)
     expect_approved(page)
     expect(hook(page, "suggested-books").locator("li").first).to_be_visible()
-    page.screenshot(path=SCREENSHOTS / "containers-approved.png", full_page=True)
+    save_screenshot(page, "containers-approved", full_page=True)
     assert defects == []
     page.context.close()
 
@@ -41,7 +40,7 @@ def test_the_page_shows_the_reason_for_a_rejection(compose: Compose, browser: Br
     page.get_by_label("Card number").fill("4111111111111112")
     order(page)
     expect_rejected(page, "This is not a valid card number.")
-    page.screenshot(path=SCREENSHOTS / "containers-rejected.png", full_page=True)
+    save_screenshot(page, "containers-rejected", full_page=True)
     page.context.close()
 
 

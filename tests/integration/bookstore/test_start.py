@@ -15,7 +15,7 @@ from bookstore.launcher import postgres, state
 from bookstore.launcher.system import HOST, free_ports, ports_in_use
 from bookstore.testing.running import RunningSystem
 from tests.support.command import bookstore as run
-from tests.support.shop import WITHOUT_MODEL
+from tests.support.shop import ONE_NODE, WITHOUT_MODEL
 from tests.support.waiting import eventually
 
 WAIT_S = 60
@@ -35,7 +35,7 @@ def test_settings_for_other_programs_do_no_harm(tmp_path: Path) -> None:
             "SSLKEYLOGFILE": "/nowhere/x",
         }
         settings |= {"LOG_LEVEL": "info", "TMPDIR": "/nowhere", "LC_ALL": "tr_TR.ISO-8859-9", "DATABASE_URL_FILE": "/x"}
-        with RunningSystem(tmp_path / "Meine Bücher", {"CLUSTER_NODES": "1", **WITHOUT_MODEL, **settings}):
+        with RunningSystem(tmp_path / "Meine Bücher", {**ONE_NODE, **WITHOUT_MODEL, **settings}):
             proxy.setblocking(False)
             with pytest.raises(BlockingIOError):
                 proxy.accept()
@@ -44,7 +44,7 @@ def test_settings_for_other_programs_do_no_harm(tmp_path: Path) -> None:
 @pytest.mark.system
 def test_a_wrong_setting_is_named_and_the_start_is_abandoned(tmp_path: Path) -> None:
     with pytest.raises(RuntimeError, match="cannot start: configuration: LOG_LEVEL must be one of"):
-        RunningSystem(tmp_path, {"CLUSTER_NODES": "1", "LOG_LEVEL": "loud"}).start()
+        RunningSystem(tmp_path, {**ONE_NODE, "LOG_LEVEL": "loud"}).start()
     assert not state.is_locked(tmp_path)
     assert not list(tmp_path.rglob("postmaster.pid")), "PostgreSQL was not shut down"
 

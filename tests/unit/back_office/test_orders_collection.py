@@ -133,11 +133,10 @@ def test_the_books_of_a_declined_counter_sale_go_back_on_sale(office: LocalOffic
         True,
     )
     if in_terminal:
-        queue.run("cancel", sale, "--returned")
+        queue.output("cancel", sale, "--returned")
     else:
         press(office, sale, "The books have come back")
     assert queue.record(sale).fulfilment == "returned"
-    queue.work()
     assert "is cancelled, and its copies are back in stock" in queue.output("cancel", sale, "--returned")
     text = opened(office, sale).text
     assert ("Cancelled Returned" in text, "The books came back, and were restocked." in text) == (True, True)

@@ -53,7 +53,7 @@ class LocalQueue:
         name = path.rpartition("/")[2]
 
         async def call(request: Any, timeout: float) -> Any:
-            if (change := name_of(name, request)) in ("EditBill", "Book", "RefundAll"):
+            if (change := name_of(name, request)) in ("EditBill", "Book", "RefundAll", "ReturnUnpaid"):
                 # The first call makes the change, and the second returns the record after the executors' work.
                 request.wait_ms = 0
                 await self.harness.call(name, request)
