@@ -1,5 +1,6 @@
 """Defines the shared fixtures, and sorts and groups the tests for parallel runs."""
 
+import gc
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -57,6 +58,12 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
         limit_s = own_limit.args[0] if own_limit else float(item.config.getini("timeout"))
         item.add_marker(pytest.mark.timeout(limit_s * PATIENCE), append=False)
     return (yield)
+
+
+def pytest_collection_finish() -> None:
+    """Excludes the imported modules and the collected tests from garbage collection. They live until the end."""
+    gc.collect()
+    gc.freeze()
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:

@@ -1,10 +1,12 @@
-"""Makes Flask apps cheap to create. The product creates each app once, but the tests create one for every test."""
+"""Makes Flask apps and HTTP clients cheap to create. The product creates each once, but the tests do so every time."""
 
 import functools
+import ssl
 from collections.abc import Callable
 from types import CodeType
 from typing import Any
 
+import httpx
 import jinja2
 import pytest
 from jinja2.bccache import Bucket
@@ -32,6 +34,15 @@ def _key(bucket: Bucket) -> tuple[object, ...]:
 def install(patch: pytest.MonkeyPatch) -> None:
     create = functools.partialmethod(jinja2.Environment.__init__, bytecode_cache=_CompiledTemplates())
     patch.setattr(jinja2.Environment, "__init__", create)
+
+    # A client loads all public certificate authorities, although nearly all tests use clear text.
+    public_authorities = httpx.create_ssl_context(trust_env=False)
+
+    def ssl_context(**options: Any) -> ssl.SSLContext:
+        is_default = options == {"verify": True, "cert": None, "trust_env": False}
+        return public_authorities if is_default else httpx.create_ssl_context(**options)
+
+    patch.setattr("httpx._transports.default.create_ssl_context", ssl_context)
 
     compile_builder = Rule._compile_builder
 

@@ -1,5 +1,6 @@
 """Launches Chromium and locates page elements by their `data-cy` hooks."""
 
+import base64
 import os
 import shutil
 from collections.abc import Iterator
@@ -83,12 +84,11 @@ class SharedContext:
 
     @contextmanager
     def tab(self, url: str) -> Iterator[Page]:
-        """Yields a blank tab, with no cookies, no cache and nothing stored for the origin of `url`.
+        """Yields a blank tab, with no cookies and nothing stored for the origin of `url`. Only the cache is kept.
 
         Afterwards, it closes every tab that the test opened and removes the test's routes.
         """
         self._context.clear_cookies()
-        self._devtools.send("Network.clearBrowserCache")
         self._devtools.send("Storage.clearDataForOrigin", {"origin": url.rstrip("/"), "storageTypes": "all"})
         try:
             yield self._context.new_page()
@@ -100,6 +100,22 @@ class SharedContext:
 
     def close(self) -> None:
         self._context.close()
+
+
+@contextmanager
+def fake_page(browser: Browser, url: str, text: str) -> Iterator[None]:
+    """Responds to `url` in every tab. Unlike Playwright's routes, this does not turn off the browser's cache."""
+    devtools = browser.new_browser_cdp_session()
+    response = {"responseCode": 200, "body": base64.b64encode(text.encode()).decode()}
+    devtools.on(
+        "Fetch.requestPaused",
+        lambda paused: devtools.send("Fetch.fulfillRequest", {"requestId": paused["requestId"], **response}),
+    )
+    devtools.send("Fetch.enable", {"patterns": [{"urlPattern": url}]})
+    try:
+        yield
+    finally:
+        devtools.detach()
 
 
 def violations(page: Page, within: str | None = None, *, contrast: bool = True) -> list[str]:

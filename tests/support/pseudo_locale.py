@@ -10,8 +10,8 @@ from unittest import mock
 from babel.messages.catalog import Catalog
 
 from utils.i18n import translation
-from utils.i18n.extract import source_messages
 
+_real = translation.catalogue
 _SMALL = "áƀçðéƒĝĥíĵķĺɱñóþǫŕšţúṽŵẋýž"
 _LETTERS = str.maketrans(string.ascii_letters, _SMALL + _SMALL.upper())
 
@@ -27,9 +27,8 @@ def pseudo_locale() -> Iterator[str]:
 
     Dates and the names of countries and languages do not come from a catalogue, so they are in real German.
     """
-    real = translation.catalogue
     try:
-        with mock.patch.object(translation, "catalogue", lambda name: _catalogue() if name == "de" else real(name)):
+        with mock.patch.object(translation, "catalogue", lambda name: _catalogue() if name == "de" else _real(name)):
             _clear_caches()
             yield "de-DE"
     finally:
@@ -49,7 +48,8 @@ def _words(text: str) -> list[str]:
 @functools.cache
 def _catalogue() -> Catalog:
     catalogue = Catalog("de")
-    for message in source_messages():
+    # A test checks that this catalogue has exactly the messages of the source, which take seconds to extract.
+    for message in _real("de"):
         if message.id:
             text = pseudo(message.id) if isinstance(message.id, str) else tuple(map(pseudo, message.id))
             catalogue.add(message.id, text, message.locations, context=message.context)

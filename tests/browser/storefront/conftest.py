@@ -2,16 +2,56 @@
 
 from collections.abc import Iterator
 from contextlib import closing
+from typing import Any
+from unittest import mock
 
 import pytest
 from playwright.sync_api import Browser, Page
+from starlette.responses import Response
+from starlette.staticfiles import StaticFiles
 
+from bookstore.launcher.ports import reserve_ports
+from frontend import server
 from tests.browser.shop.visit import defects_of
 from tests.browser.storefront.visit import load
 from tests.support.chromium import SharedContext, hook
-from tests.unit.frontend.conftest import shop, url
+from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
+from tests.unit.frontend.serving import served
 
-__all__ = ["shop", "url"]
+
+class _CachedFiles(StaticFiles):
+    """Lets the browser keep the scripts and styles. To revalidate them takes a third of a test's CPU time."""
+
+    def file_response(self, *arguments: Any, **options: Any) -> Response:
+        response = super().file_response(*arguments, **options)
+        response.headers["Cache-Control"] = "max-age=3600"
+        return response
+
+
+@pytest.fixture(scope="module")
+def orchestrator_port() -> int:
+    return reserve_ports(1)[0]
+
+
+@pytest.fixture(scope="module")
+def page_url(orchestrator_port: int) -> Iterator[str]:
+    """The server has no state, and the browser's cache needs the same address in every test."""
+    with mock.patch.object(server, "StaticFiles", _CachedFiles), served(orchestrator_port) as running:
+        yield f"http://127.0.0.1:{running.port}/"
+
+
+@pytest.fixture
+def shop(orchestrator_port: int) -> Iterator[FakeOrchestrator]:
+    fake = FakeOrchestrator(port=orchestrator_port)
+    fake.start()
+    yield fake
+    fake.stop()
+
+
+@pytest.fixture
+def url(page_url: str, shop: FakeOrchestrator) -> str:
+    """The storefront, in front of this test's own fake orchestrator."""
+    return page_url
 
 
 @pytest.fixture(scope="module")

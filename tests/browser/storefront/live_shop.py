@@ -1,15 +1,16 @@
 """The settings, bills and fixtures of a live shop with a fake orchestrator."""
 
+from collections.abc import Iterator
 from typing import Any
 
 import msgspec
 import pytest
 from msgspec.structs import replace
-from playwright.sync_api import Page, expect
+from playwright.sync_api import Browser, Page, expect
 
 from orchestrator.order_summary import summary_of
 from orchestrator.responses import order_response
-from tests.support.chromium import follow, hook, press
+from tests.support.chromium import fake_page, follow, hook, press
 from tests.unit.frontend.fake_orchestrator import ORDER_ID, FakeOrchestrator
 from utils.domain.bill import Bill, Closing
 from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
@@ -68,16 +69,17 @@ WITHDRAWN = billed(closing=Closing.WITHDRAWN, restocked=True, collecting=False)
 
 
 @pytest.fixture(autouse=True)
-def live(shop: FakeOrchestrator) -> None:
+def live(shop: FakeOrchestrator, browser: Browser) -> Iterator[None]:
     shop.settings = SETTINGS
     shop.order_states = [DUE]
     shop.may_complete.set()
+    with fake_page(browser, PAY_URL, "The payment page"):
+        yield
 
 
 @pytest.fixture(name="page")
 def checkout_page(tab: Page, url: str) -> Page:
     """/basket with one book, and the form filled in."""
-    tab.context.route(PAY_URL, lambda route: route.fulfill(body="The payment page"))
     # Adding the book on its own page would double the cost of this fixture.
     tab.goto(f"{url}healthz")
     tab.evaluate("(basket) => localStorage.setItem('bookstore.basket', JSON.stringify(basket))", BASKET)
