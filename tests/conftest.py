@@ -35,9 +35,11 @@ settings.load_profile("any machine")
 
 # These tests bind fixed ports, so they must not run concurrently.
 FIXED_PORTS = ("tests/e2e/test_readme.py", "tests/deploy/compose", "tests/deploy/test_swarm.py")
-PORTS, BOOKSTORE, IMAGES = "fixed ports", "the bookstore", "tests/deploy/test_images.py"
+# These tests use all the CPU time that they get. One worker runs them, beside workers whose tests mostly wait.
+SAMPLE_PAGES = ("tests/browser/storefront/", "tests/browser/lab_page/", "tests/browser/back_office/")
+PORTS, BOOKSTORE, PAGES, IMAGES = "fixed ports", "the bookstore", "sample pages", "tests/deploy/test_images.py"
 # Slow groups start first. Container tests run last, because their load would break timing assertions in other tests.
-RANKS = {IMAGES: 0, BOOKSTORE: 1, PORTS: 3}
+RANKS = {IMAGES: 0, BOOKSTORE: 1, PAGES: 1, PORTS: 3}
 RANK_OF_OTHERS = 2
 SLOW_FOLDER_S = 5
 _RUNNING = pytest.StashKey[ExitStack]()
@@ -61,9 +63,9 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
 
 
 def pytest_collection_finish() -> None:
-    """Excludes the imported modules and the collected tests from garbage collection. They live until the end."""
-    gc.collect()
+    """Collects garbage as the services do. The imported modules and the collected tests live until the end."""
     gc.freeze()
+    gc.set_threshold(10_000)
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
@@ -82,6 +84,8 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
 def _group(item: pytest.Item) -> str:
     if item.nodeid.startswith(FIXED_PORTS):
         return PORTS
+    if item.nodeid.startswith(SAMPLE_PAGES):
+        return PAGES
     return BOOKSTORE if _shares(item, "system") else item.nodeid.partition("::")[0]
 
 

@@ -37,8 +37,8 @@ MUTANTS: Final = {
     ),
     "the displayed total is not sent": ("checkout.js", "      shownTotalCents,\n", ""),
 }
-# How long each customer runs before the invariants are checked.
-SLICE_S: Final = 20
+# How many steps each customer takes before the invariants are checked.
+STEPS: Final = 50
 ORDERS_TIMED: Final = 15
 
 
@@ -62,9 +62,9 @@ def main() -> int:
 
 def _play(browser: Browser, system: RunningSystem, seed: int, seconds: float) -> list[str]:
     ends_at = time.monotonic() + seconds
-    while (left_s := ends_at - time.monotonic()) > 0:
+    while time.monotonic() < ends_at:
         customer = Customer(browser, system, seed)
-        customer.play(min(SLICE_S, left_s))
+        customer.play(STEPS)
         wrong = customer.count()
         print(f"seed {seed}: {'; '.join(wrong) or 'all is well'} {dict(customer.steps)}", flush=True)
         if wrong:
@@ -80,7 +80,7 @@ def _run_mutants(browser: Browser, system: RunningSystem, seed: int, seconds: fl
         wrong: list[str] = []
         while not wrong and time.monotonic() - began_at < seconds:
             customer = Customer(browser, system, seed, (patch,))
-            customer.play(SLICE_S)
+            customer.play(STEPS)
             wrong = customer.count()
             seed += 1
         missed += not wrong

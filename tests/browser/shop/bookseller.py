@@ -53,7 +53,7 @@ class Bookseller:
                 self.page.reload()
             return has_all
 
-        eventually(is_shown, f"the page shows {texts}", TIMEOUT_MS / 1_000)
+        eventually(is_shown, f"the page shows {texts}", TIMEOUT_MS / 1_000, pause_s_max=0.5)
 
     def look(self, name: str) -> None:
         """Checks the page on both screens, and saves a screenshot. The other screen is checked in dark mode."""

@@ -9,7 +9,6 @@ import os
 import random
 import re
 import signal
-import time
 from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -70,7 +69,7 @@ class Customer:
         self._context.route("**/v2/checkout", self._transmit)
         self._tabs = [self._open()]
 
-    def play(self, seconds: float) -> None:
+    def play(self, steps: int) -> None:
         actions = {
             self._add: 5,
             self._order: 6,
@@ -82,8 +81,7 @@ class Customer:
             self._deliver_late: 2,
             self._restart_orchestrator: 0.3,
         }
-        ends_at = time.monotonic() + seconds
-        while time.monotonic() < ends_at:
+        for _ in range(steps):
             (action,) = self._random.choices(list(actions), list(actions.values()))
             self.steps[action.__name__.strip("_")] += 1
             action()

@@ -42,6 +42,8 @@ def test_unresponsive_orchestrator_is_reported_and_the_retry_makes_one_order(
 ) -> None:
     before = in_thread(lambda: captures(system)).keys()
     alert = hook(page, "alert-error")
+    # The spinner would be drawn 60 times a second until the page's timeouts have passed.
+    page.context.new_cdp_session(page).send("Animation.setPlaybackRate", {"playbackRate": 0})
     # Signal the whole process group, to stop any worker processes too.
     group = system.pid(ORCHESTRATOR)
     os.killpg(group, signal.SIGSTOP)
@@ -174,5 +176,6 @@ def test_page_works_behind_a_single_origin_proxy(browser: Browser, system: Runni
 def test_random_customer_gets_each_book_once(browser: Browser, system: RunningSystem) -> None:
     """For longer runs and mutation testing, use python -m tests.browser.shop."""
     customer = Customer(browser, system, seed=1)
-    customer.play(seconds=20)
+    customer.play(steps=25)
     assert customer.count() == []
+    assert customer.steps["orders_charged"]
