@@ -66,7 +66,7 @@ INTEGRATION_TESTS := \
 	$(addprefix tests/faults/,crashes machines marking model mutants simulation)
 
 test-integration: setup ## Tests services together, the page in a browser, and faults; CI runs this fixed selection
-	@$(PYTEST) -n 4 -m "not slow" $(INTEGRATION_TESTS)
+	@$(PYTEST) -n 3 -m "not slow" $(INTEGRATION_TESTS)
 
 test-all: setup ## Runs every test that 'make test' leaves out, with containers: over an hour, or in the parts below
 	@echo "Testing services together, the page, faults and containers; the first images take minutes to build..."

@@ -35,6 +35,8 @@ from utils.verification.events import SUGGESTIONS
 WITHOUT_MODEL = {"EMBEDDER_DIR": os.devnull}
 # For a story in which no node fails. It saves six processes.
 ONE_NODE = {"CLUSTER_NODES": "1"}
+# For a long test that needs replicas, but not their timing. Heartbeats take most of an idle shop's CPU time.
+SLOW_HEARTBEATS = {"HEARTBEAT_INTERVAL_MS": "600", "ELECTION_TIMEOUT_MS": "1400"}
 
 
 def bank_transfer_body(*items: tuple[str, int]) -> dict[str, Any]:

@@ -142,17 +142,6 @@ def test_page_works_under_a_local_host_name_and_gives_a_cors_hint_for_a_public_o
     page.context.close()
 
 
-@pytest.mark.parametrize("lost", ["covers.js", "main.js", "style.css"])
-def test_page_reloads_if_a_file_fails_to_load(browser: Browser, system: RunningSystem, lost: str) -> None:
-    """Simulates a network change while the page is loading."""
-    page = new_page(browser)
-    page.route(f"**/{lost}", lambda route: route.abort("internetdisconnected"), times=1)
-    page.goto(system.page_url)
-    expect(page.locator("#basket-count")).to_have_text("3")
-    expect(page.locator("#basket-count")).to_have_css("border-radius", re.compile("[1-9]"))
-    page.context.close()
-
-
 def test_page_works_behind_a_single_origin_proxy(browser: Browser, system: RunningSystem) -> None:
     def forward(route: Route) -> None:
         url = urlsplit(route.request.url)

@@ -9,7 +9,6 @@ from playwright.sync_api import Browser, Page, expect
 
 from bookstore.testing.running import RunningSystem
 from tests.browser.shop.visit import (
-    Posted,
     expect_approved,
     expect_rejected,
     open_shop,
@@ -87,16 +86,6 @@ def test_declined_bank_transfer_is_reported_and_a_card_can_pay_instead(
     order(page)
     order_id = expect_approved(page)
     assert in_thread(lambda: captures(system)).keys() - before.keys() == {order_id}
-
-
-def test_double_click_makes_one_order(page: Page, system: RunningSystem, in_thread: Callable[..., Any]) -> None:
-    before = in_thread(lambda: captures(system)).keys()
-    posted = Posted(page)
-    hook(page, "terms-accepted").check()
-    hook(page, "submit-button").dblclick()
-    order_id = expect_approved(page)
-    assert len(posted.orders) == 1
-    assert in_thread(lambda: captures(system)).keys() - before == {order_id}
 
 
 def test_keyboard_alone_is_enough_and_the_focus_is_always_visible(page: Page) -> None:

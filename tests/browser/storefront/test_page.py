@@ -279,6 +279,16 @@ def test_outage_is_shown_and_the_page_recovers(page: Page, shop: FakeOrchestrato
     expect(page.locator("#catalogue-status")).to_contain_text("titles")
 
 
+@pytest.mark.parametrize("lost", ["covers.js", "main.js", "style.css"])
+def test_page_reloads_if_a_file_fails_to_load(tab: Page, url: str, lost: str) -> None:
+    """Simulates a network change while the page is loading."""
+    tab.route(f"**/{lost}", lambda route: route.abort("internetdisconnected"), times=1)
+    with tab.expect_event("requestfailed", lambda request: request.url.endswith(lost)):
+        tab.goto(url)
+    expect(tab.locator("#basket-count")).to_have_text("3")
+    expect(tab.locator("#basket-count")).to_have_css("border-radius", re.compile("[1-9]"))
+
+
 def test_order_is_followed_after_the_page_is_loaded_again(page: Page, shop: FakeOrchestrator) -> None:
     press(page)
     expect(hook(page, "alert-success")).to_contain_text(ORDER_ID)

@@ -27,6 +27,7 @@ from tests.support.command import output_of
 from tests.support.fake_generative_ai import FakeGenerativeAi, says
 from tests.support.impatient import impatient_orchestrator
 from tests.support.otlp import OtlpReceiver
+from tests.support.shop import SLOW_HEARTBEATS
 from tests.support.waiting import eventually
 from utils import portability
 from utils.rpc.blocking import BlockingRuntime
@@ -278,6 +279,7 @@ def test_no_secret_is_left_anywhere(tmp_path: Path) -> None:
     with model() as fake, OtlpReceiver() as receiver:
         settings = {
             **receiver.settings,
+            **SLOW_HEARTBEATS,
             "LOG_LEVEL": "DEBUG",
             "BODY_TIMEOUT_S": "2",
             "MUTUAL_TLS": "on",

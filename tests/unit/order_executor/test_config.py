@@ -89,6 +89,8 @@ def test_the_backoff_lets_an_order_complete_within_three_seconds() -> None:
 
 async def test_each_call_to_a_participant_has_five_seconds(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ClusterChannel, "call", call := mock.AsyncMock(return_value=b""))
+    # A gRPC server that is never run keeps its port, and prints an error when Python exits.
+    monkeypatch.setattr("order_executor.node.RpcServer", mock.Mock())
     node = ExecutorNode(from_environment(ExecutorConfig, ENVIRONMENT | {"DATA_DIR": str(tmp_path)}))
     for participant in node.executor._new_epoch(1)._participants.values():
         await participant.prepare([], 0)
