@@ -106,15 +106,14 @@ test-fast: setup ## Runs the tests that start no whole bookstore, for daily work
 check: setup ## Checks style, types, import rules, generated code and the public Python API
 	@$(VENV)/bin/ruff format --check .
 	@$(VENV)/bin/ruff check .
-	@$(MAKE) --no-print-directory -j 3 check-types check-types-macos check-interfaces
+	@$(MAKE) --no-print-directory -j 2 check-types check-interfaces
 
-.PHONY: check-types check-types-macos check-interfaces
+.PHONY: check-types check-interfaces
 
+# The check for macOS also finds calls that only Linux has. It skips only the Linux branches, which are in one file.
 check-types: setup
-	@$(VENV)/bin/mypy
-
-check-types-macos: setup
 	@$(VENV)/bin/mypy --platform darwin --cache-dir .mypy_cache/darwin
+	@$(VENV)/bin/mypy --platform linux --cache-dir .mypy_cache/linux utils/portability.py
 
 check-interfaces: setup
 	@$(VENV)/bin/lint-imports
