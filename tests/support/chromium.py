@@ -98,9 +98,6 @@ class SharedContext:
                     page.close()
             self._context.unroute_all(behavior="ignoreErrors")
 
-    def close(self) -> None:
-        self._context.close()
-
 
 @contextmanager
 def fake_page(browser: Browser, url: str, text: str) -> Iterator[None]:

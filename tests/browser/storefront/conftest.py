@@ -1,7 +1,8 @@
 """Fixtures that open the storefront in a real browser, against a fake orchestrator."""
 
+import functools
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import ExitStack
 from typing import Any
 from unittest import mock
 
@@ -18,9 +19,12 @@ from tests.support.chromium import SharedContext, hook
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
 from tests.unit.frontend.serving import served
 
+# The context and its cache last as long as their browser.
+_context_of = functools.lru_cache(maxsize=1)(SharedContext)
+
 
 class _CachedFiles(StaticFiles):
-    """Lets the browser keep the scripts and styles. To revalidate them takes a third of a test's CPU time."""
+    """Lets the browser keep the scripts and styles. Revalidating them takes a third of a test's CPU time."""
 
     def file_response(self, *arguments: Any, **options: Any) -> Response:
         response = super().file_response(*arguments, **options)
@@ -28,15 +32,17 @@ class _CachedFiles(StaticFiles):
         return response
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="session")
 def orchestrator_port() -> int:
     return reserve_ports(1)[0]
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="session")
 def page_url(orchestrator_port: int) -> Iterator[str]:
     """The server has no state, and the browser's cache needs the same address in every test."""
-    with mock.patch.object(server, "StaticFiles", _CachedFiles), served(orchestrator_port) as running:
+    with ExitStack() as stack:
+        with mock.patch.object(server, "StaticFiles", _CachedFiles):
+            running = stack.enter_context(served(orchestrator_port))
         yield f"http://127.0.0.1:{running.port}/"
 
 
@@ -54,10 +60,9 @@ def url(page_url: str, shop: FakeOrchestrator) -> str:
     return page_url
 
 
-@pytest.fixture(scope="module")
-def shared_context(browser: Browser) -> Iterator[SharedContext]:
-    with closing(SharedContext(browser)) as context:
-        yield context
+@pytest.fixture
+def shared_context(browser: Browser) -> SharedContext:
+    return _context_of(browser)
 
 
 @pytest.fixture
