@@ -63,9 +63,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
 
 
 def pytest_collection_finish() -> None:
-    """Collects garbage as the services do. The imported modules and the collected tests live until the end."""
+    """Excludes the imported modules and the collected tests from garbage collection. They live until the end."""
     gc.freeze()
-    gc.set_threshold(10_000)
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
