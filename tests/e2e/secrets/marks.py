@@ -89,6 +89,8 @@ class ShortMark:
         value = re.escape(self.value.encode()).replace(rb"/", rb"\\?/")
         # The value must follow a text delimiter, or a msgpack or protobuf length prefix.
         framed = rb"[\x%02x\x%02x" % (len(self.value), 0xA0 + len(self.value)) + rb"\"'=: ]"
+        # The prefix of an order id in msgpack ends with its length, 32, which is also a space.
+        framed += rb"(?<!\xd9 )"
         length, text = len(self.value), self.value.encode()
         spelled = {"JSON": json.dumps(self.value).encode(), "protobuf": bytes([length]) + text}
         spelled["msgpack"] = bytes([0xA0 + length]) + text

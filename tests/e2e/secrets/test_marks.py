@@ -116,3 +116,9 @@ def test_no_timestamp_is_mistaken_for_a_security_code() -> None:
     text = "".join(f"261223{time}Z0\n" for time in times).encode()
     assert not forms_in(text, CVV)
     assert not forms_in(b"\n".join(base64.b64encode(bytes(before) + text) for before in range(3)), CVV)
+
+
+def test_the_remains_of_an_order_id_in_a_reused_sqlite_page_are_no_security_code() -> None:
+    stored = msgspec.msgpack.encode({"order_id": "09799be46a32a302b9c8042f10435a2d"})
+    assert not forms_in(stored[:-28] + b"\x82\x07", CVV)
+    assert forms_in(b"the code 0979\x82\x07", CVV)
