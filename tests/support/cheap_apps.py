@@ -1,4 +1,4 @@
-"""Makes Flask apps and HTTP clients cheap to create. The product creates each once, but the tests do so every time."""
+"""Makes Flask apps and HTTP clients cheap to create. The product creates each once, but every test creates its own."""
 
 import functools
 import ssl

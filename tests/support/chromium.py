@@ -37,7 +37,7 @@ _LAZY_IMAGES: Final = (
     "--blink-settings=primaryHoverType=2,availableHoverTypes=2,primaryPointerType=4,availablePointerTypes=4,"
     "lazyLoadingImageMarginPxUnknown=0,lazyLoadingImageMarginPxOffline=0,lazyLoadingImageMarginPx4G=0"
 )
-# The first two options spare each new tab a process for its blank page.
+# Without the first two options, each new tab starts a process for its blank page.
 LOW_CPU_OPTIONS: Final = (
     "--renderer-process-limit=1",
     "--disable-site-isolation-trials",

@@ -48,7 +48,7 @@ def _words(text: str) -> list[str]:
 @functools.cache
 def _catalogue() -> Catalog:
     catalogue = Catalog("de")
-    # A test checks that this catalogue has exactly the messages of the source, which take seconds to extract.
+    # Extracting the source's messages takes seconds. A test checks that the German catalogue has exactly those.
     for message in _real("de"):
         if message.id:
             text = pseudo(message.id) if isinstance(message.id, str) else tuple(map(pseudo, message.id))
