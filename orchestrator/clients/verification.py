@@ -382,11 +382,11 @@ def _review_reasons(response: fraud_detection_pb2.DetectFraudResponse) -> tuple[
 
 def _outcome(service: Service, message: verification_pb2.RunOutcome) -> ServiceResult:
     events = tuple(
-        HistoryEvent(service, event.value, VectorClock(convert.clock_from_proto(clock)))
+        HistoryEvent(service, event.value, convert.bounded_clock_from_proto(clock))
         for event, clock in zip(wire.events(message.events), message.event_clocks, strict=False)
     )
     return ServiceResult(
-        clock=VectorClock(convert.clock_from_proto(message.clock)),
+        clock=convert.bounded_clock_from_proto(message.clock),
         reasons=tuple(convert.reason_from_proto(reason) for reason in message.reasons),
         stopped=message.stopped,
         events=events,

@@ -6,8 +6,11 @@ a message increments nothing; the receiver only merges the sender's clock.
 
 A host's part is a chronological tuple of packed events. Packed events take little disk space, and Python's garbage
 collector does not have to traverse them.
+
+Nearly all orders have the same events with the same clocks, so packing and unpacking are cached.
 """
 
+from functools import lru_cache
 from typing import Final
 
 import msgspec
@@ -36,6 +39,8 @@ _NUMBERS: Final = {host: number for number, host in enumerate(_NUMBERED)}
 
 # Each host keeps only its latest events, so that the history of an order that is retried for hours stays bounded.
 EVENTS_MAX: Final = 16
+# The size of each cache of events or clocks. It holds those of all usual paths through the system.
+CACHED_MAX: Final = 256
 
 
 class HistoryEvent(msgspec.Struct, frozen=True):
@@ -75,6 +80,7 @@ def pack(event: HistoryEvent) -> bytes:
     return _encoder.encode(_Packed(host, event.name, _numbered(event.clock), event.epoch, event.number))
 
 
+@lru_cache(CACHED_MAX)
 def unpack(data: bytes) -> HistoryEvent:
     """Raises msgspec.DecodeError if `data` is not the output of `pack`."""
     packed = _event_decoder.decode(data)
@@ -82,10 +88,17 @@ def unpack(data: bytes) -> HistoryEvent:
 
 
 def pack_clock(clock: VectorClock) -> PackedClock:
-    numbered = _numbered(clock)
-    return _encoder.encode(numbered) if numbered else b""
+    return _packed_clock(tuple(clock.entries.items()))
 
 
+# Equal clocks can have their entries in different orders. The key keeps the order, so that the bytes do not depend on
+# what is in the cache, and replicas store the same bytes.
+@lru_cache(CACHED_MAX)
+def _packed_clock(entries: tuple[tuple[str, int], ...]) -> PackedClock:
+    return _encoder.encode(_numbered(VectorClock(dict(entries)))) if entries else b""
+
+
+@lru_cache(CACHED_MAX)
 def unpack_clock(data: PackedClock) -> VectorClock:
     """Raises msgspec.DecodeError if `data` is not the output of `pack_clock`."""
     return _named(_clock_decoder.decode(data)) if data else VectorClock()
@@ -103,8 +116,13 @@ def append_event(
 
     `heard` is the merged clock of the messages that caused the event.
     """
-    clock = last_clock(story).merge(heard).tick(host)
-    return (*story, pack(HistoryEvent(host, name, clock, epoch, number)))
+    return (*story, _next_event(story[-1:], host, name, pack_clock(heard), epoch=epoch, number=number))
+
+
+@lru_cache(CACHED_MAX)
+def _next_event(last: EventHistory, host: str, name: str, heard: PackedClock, *, epoch: int, number: int) -> bytes:
+    clock = last_clock(last).merge(unpack_clock(heard)).tick(host)
+    return pack(HistoryEvent(host, name, clock, epoch, number))
 
 
 def _numbered(clock: VectorClock) -> dict[int | str, int]:

@@ -22,8 +22,8 @@ class VectorClock:
 
     def __init__(self, entries: Mapping[str, int] | None = None) -> None:
         """Raises ValueError for a negative count."""
-        self._entries = dict(entries or {})
-        lowest = min(self._entries.values(), default=1)
+        self._entries = dict(entries) if entries else {}
+        lowest = min(self._entries.values()) if entries else 1
         if lowest < 0:
             raise ValueError(f"a count is negative: {self._entries}")
         if lowest == 0:

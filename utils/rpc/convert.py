@@ -1,12 +1,13 @@
 """Converts between protobuf messages and the classes of utils/domain."""
 
 from collections.abc import Sequence
+from functools import lru_cache
 from typing import Any
 
 import msgspec
 from msgspec.structs import asdict, fields, replace
 
-from utils.clocks.history import EventHistory, HistoryEvent, PackedClock, pack_clock, unpack, unpack_clock
+from utils.clocks.history import CACHED_MAX, EventHistory, HistoryEvent, PackedClock, pack_clock, unpack, unpack_clock
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.amounts import AmountLine
 from utils.domain.bill import RETURNED
@@ -65,10 +66,12 @@ _PARTS = {field.name: field.default for field in fields(OrderRecord) if field.na
 _PART_TYPES = {field.name: field.type for field in fields(OrderRecord)}
 # These limits are far above what any order's vector clock and event history need.
 _CLOCK_ENTRIES_MAX = 16
+_CLOCK_BYTES_MAX = 8_192
 _EVENTS_MAX = 64
 _EVENT_BYTES_MAX = 1_024
 _NAME_LENGTH_MAX = 100
 _COUNT_MAX = 2**63 - 1
+_HISTORY_TOO_LARGE = f"an event history has at most {_EVENTS_MAX} events of at most {_EVENT_BYTES_MAX} bytes"
 
 
 def order_id_from_proto(order_id: str) -> str:
@@ -91,15 +94,16 @@ def payment_method_from_proto(number: order_pb2.PaymentMethod.ValueType) -> Paym
 
 
 def clock_to_proto(clock: dict[str, int]) -> vector_clock_pb2.VectorClock:
-    # Here and below, a loop is faster than protobuf's own conversion, which treats the map as a generic Mapping.
-    message = vector_clock_pb2.VectorClock()
-    entries = message.entries
-    for process, count in clock.items():
-        entries[process] = count
-    return message
+    return vector_clock_pb2.VectorClock.FromString(_serialized_clock(tuple(clock.items())))
+
+
+@lru_cache(CACHED_MAX)
+def _serialized_clock(entries: tuple[tuple[str, int], ...]) -> bytes:
+    return vector_clock_pb2.VectorClock(entries=dict(entries)).SerializeToString()
 
 
 def clock_from_proto(message: vector_clock_pb2.VectorClock) -> dict[str, int]:
+    # A loop is faster than protobuf's own conversion, which treats the map as a generic Mapping.
     entries = message.entries
     return {process: entries[process] for process in entries}
 
@@ -110,7 +114,7 @@ def packed_clock_to_proto(clock: PackedClock) -> vector_clock_pb2.VectorClock | 
 
 def packed_clock_from_proto(message: vector_clock_pb2.VectorClock) -> PackedClock:
     """Raises InvalidArgument if the clock is too large."""
-    return pack_clock(_bounded_clock(message))
+    return pack_clock(bounded_clock_from_proto(message))
 
 
 def history_to_proto(history: EventHistory) -> list[vector_clock_pb2.StoryEvent]:
@@ -129,29 +133,40 @@ def history_to_proto(history: EventHistory) -> list[vector_clock_pb2.StoryEvent]
 def history_from_proto(messages: Sequence[vector_clock_pb2.StoryEvent]) -> tuple[HistoryEvent, ...]:
     """Raises InvalidArgument if a clock is too large."""
     return tuple(
-        HistoryEvent(message.host, message.name, _bounded_clock(message.clock), message.epoch, message.number)
-        for message in messages
+        HistoryEvent(one.host, one.name, bounded_clock_from_proto(one.clock), one.epoch, one.number) for one in messages
     )
 
 
 def packed_history_from_proto(packed: Sequence[bytes]) -> EventHistory:
     """Raises InvalidArgument if the event history is malformed or too large."""
-    if len(packed) > _EVENTS_MAX or any(len(data) > _EVENT_BYTES_MAX for data in packed):
-        raise InvalidArgument(f"an event history has at most {_EVENTS_MAX} events of at most {_EVENT_BYTES_MAX} bytes")
+    if len(packed) > _EVENTS_MAX:
+        raise InvalidArgument(_HISTORY_TOO_LARGE)
+    return tuple(map(_valid_event, packed))
+
+
+@lru_cache(CACHED_MAX)
+def _valid_event(data: bytes) -> bytes:
+    if len(data) > _EVENT_BYTES_MAX:
+        raise InvalidArgument(_HISTORY_TOO_LARGE)
     try:
-        events = [unpack(data) for data in packed]
+        event = unpack(data)
     except (msgspec.DecodeError, ValueError, IndexError):
         raise InvalidArgument("an event in the history cannot be decoded") from None
-    if any(not event.name.isprintable() or not 1 <= event.clock[event.host] <= _COUNT_MAX for event in events):
+    if not event.name.isprintable() or not 1 <= event.clock[event.host] <= _COUNT_MAX:
         raise InvalidArgument("an event needs a printable name, and a positive clock entry for its host")
-    return tuple(packed)
+    return data
 
 
-def _bounded_clock(message: vector_clock_pb2.VectorClock) -> VectorClock:
-    entries = clock_from_proto(message)
-    if len(entries) > _CLOCK_ENTRIES_MAX or any(
-        len(host) > _NAME_LENGTH_MAX or count > _COUNT_MAX for host, count in entries.items()
-    ):
+def bounded_clock_from_proto(message: vector_clock_pb2.VectorClock) -> VectorClock:
+    """Raises InvalidArgument if the clock is too large."""
+    return _parsed_clock(message.SerializeToString())
+
+
+@lru_cache(CACHED_MAX)
+def _parsed_clock(serialized: bytes) -> VectorClock:
+    entries = clock_from_proto(vector_clock_pb2.VectorClock.FromString(serialized))
+    is_too_large = len(serialized) > _CLOCK_BYTES_MAX or len(entries) > _CLOCK_ENTRIES_MAX
+    if is_too_large or any(len(host) > _NAME_LENGTH_MAX or count > _COUNT_MAX for host, count in entries.items()):
         raise InvalidArgument(f"a clock has at most {_CLOCK_ENTRIES_MAX} entries, each within bounds")
     return VectorClock(entries)
 

@@ -7,7 +7,7 @@ from typing import Final
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import ORDER_ID
 from utils.pb import vector_clock_pb2, verification_pb2
-from utils.rpc.convert import clock_from_proto, clock_to_proto, reason_to_proto
+from utils.rpc.convert import bounded_clock_from_proto, clock_to_proto, reason_to_proto
 from utils.rpc.errors import InvalidArgument
 from utils.verification.events import SERVICES, Event
 from utils.verification.run_state import RunOutcome
@@ -44,10 +44,11 @@ def run_id(message: verification_pb2.RunId) -> RunId:
 
 def clock(message: vector_clock_pb2.VectorClock) -> VectorClock:
     """Converts a vector clock, or raises InvalidArgument if it is too large or has an invalid process name."""
-    entries = clock_from_proto(message)
-    if len(entries) > CLOCK_ENTRIES_MAX or not all(_NAME.fullmatch(process) for process in entries):
+    converted = bounded_clock_from_proto(message)
+    entries = converted.entries
+    if len(entries) > CLOCK_ENTRIES_MAX or not all(map(_NAME.fullmatch, entries)):
         raise InvalidArgument(f"a clock may have at most {CLOCK_ENTRIES_MAX} entries, with valid process names")
-    return VectorClock(entries)
+    return converted
 
 
 def events(numbers: Iterable[verification_pb2.Event.ValueType]) -> tuple[Event, ...]:

@@ -1,5 +1,6 @@
 """Appending an event ticks the clock, and packing and unpacking preserves the events."""
 
+import msgspec
 from hypothesis import given, strategies as st
 
 from utils.clocks.history import (
@@ -50,3 +51,12 @@ def test_the_clock_of_an_event_covers_itself_and_all_received_clocks(
     after = last_clock(append_event(history, "host", "event", last))
     assert after == before.merge(last).tick("host")
     assert after["host"] == len(received) + 1
+
+
+def test_packed_bytes_do_not_depend_on_what_a_replica_has_packed_before() -> None:
+    """The two clocks are equal, so a cache that compares clocks would return the first one's bytes for both."""
+    one, other = VectorClock({"a": 1, "b": 2}), VectorClock({"b": 2, "a": 1})
+    for clock, hosts in ((one, ["a", "b"]), (other, ["b", "a"])):
+        assert list(msgspec.msgpack.decode(pack_clock(clock))) == hosts
+        (event,) = append_event((), "c", "event", clock)
+        assert list(msgspec.msgpack.decode(event)[2]) == [*hosts, "c"]

@@ -6,7 +6,7 @@ import pytest
 from utils.clocks.history import HistoryEvent, pack
 from utils.clocks.vector_clock import VectorClock
 from utils.pb.vector_clock_pb2 import VectorClock as ClockMessage
-from utils.rpc.convert import packed_clock_from_proto, packed_clock_to_proto, packed_history_from_proto
+from utils.rpc.convert import clock_to_proto, packed_clock_from_proto, packed_clock_to_proto, packed_history_from_proto
 from utils.rpc.errors import InvalidArgument
 
 GOOD = pack(
@@ -57,3 +57,14 @@ def test_a_bad_history_is_refused(history: list[bytes]) -> None:
 def test_a_bad_clock_is_refused(entries: dict[str, int]) -> None:
     with pytest.raises(InvalidArgument):
         packed_clock_from_proto(ClockMessage(entries=entries))
+
+
+def test_a_clock_with_a_large_unknown_field_is_refused_and_so_never_cached() -> None:
+    unknown_field = b"\xfa\x01\x80\x80\x01" + bytes(16_384)
+    with pytest.raises(InvalidArgument):
+        packed_clock_from_proto(ClockMessage.FromString(unknown_field))
+
+
+def test_changing_a_converted_clock_does_not_change_the_next_one() -> None:
+    clock_to_proto({"payment": 1}).entries["payment"] = 2
+    assert dict(clock_to_proto({"payment": 1}).entries) == {"payment": 1}
