@@ -132,7 +132,7 @@ def queued_order(message: order_queue_pb2.QueuedOrder) -> QueuedOrder:
     for part in (*message.suggested_books, *message.adjustments):
         _storable(part)
     _require(len(message.clock.entries) <= _CLOCK_ENTRIES_MAX, "clock has too many entries")
-    for node_id, events in message.clock.entries.items():
+    for node_id, events in convert.clock_from_proto(message.clock).items():
         _text("clock's node id", node_id, _NAME_LENGTH_MAX)
         _require(events <= _BIGINT_MAX, "clock's entry is too large")
     _require(message.accepted_at_ms <= _TIME_MS_MAX, "accepted_at_ms must be before the year 10000")
@@ -252,9 +252,9 @@ def _storable(message: Message, length_max: int = TEXT_LENGTH_MAX) -> None:
     """Checks that the message's top-level strings and integers fit into PostgreSQL. Callers check stricter limits."""
     for field, value in message.ListFields():
         if isinstance(value, str):
-            _text(f"{message.DESCRIPTOR.name}.{field.name}", value, length_max)
-        elif isinstance(value, int):
-            _require(value <= _BIGINT_MAX, f"{message.DESCRIPTOR.name}.{field.name} must be at most {_BIGINT_MAX}")
+            _text(field.full_name, value, length_max)
+        elif isinstance(value, int) and value > _BIGINT_MAX:
+            raise InvalidArgument(f"{field.full_name} must be at most {_BIGINT_MAX}")
 
 
 def _storable_field(name: str, value: object) -> None:
@@ -288,8 +288,10 @@ def _require_known(sent: Any, decoded: object) -> None:
 
 
 def _text(name: str, value: str, length_max: int) -> None:
-    _require(len(value) <= length_max, f"{name} must not be longer than {length_max} characters")
-    _require("\0" not in value, f"{name} must not hold a NUL character")
+    if len(value) > length_max:
+        raise InvalidArgument(f"{name} must not be longer than {length_max} characters")
+    if "\0" in value:
+        raise InvalidArgument(f"{name} must not hold a NUL character")
 
 
 def _require(holds: bool, message: str) -> None:

@@ -37,11 +37,15 @@ class Wakeups:
         self.is_paused = False
 
     async def wait(self, topic: str, timeout_s: float | None = None) -> None:
-        woken: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        loop = asyncio.get_running_loop()
+        woken: asyncio.Future[None] = loop.create_future()
         self._waiting.setdefault(topic, set()).add(woken)
+        timer = None if timeout_s is None else loop.call_later(timeout_s, _resume, woken)
         try:
-            await asyncio.wait((woken,), timeout=timeout_s)
+            await woken
         finally:
+            if timer is not None:
+                timer.cancel()
             # Look up the topic's set of waiters again: `wake` removes it, and another task may have made a new one.
             waiting = self._waiting.get(topic, set())
             waiting.discard(woken)
@@ -53,12 +57,16 @@ class Wakeups:
 
     def wake(self, topic: str) -> None:
         for woken in self._waiting.pop(topic, ()):
-            if not woken.done():
-                woken.set_result(None)
+            _resume(woken)
 
     def wake_all(self) -> None:
         for topic in list(self._waiting):
             self.wake(topic)
+
+
+def _resume(woken: asyncio.Future[None]) -> None:
+    if not woken.done():
+        woken.set_result(None)
 
 
 class WakingMachine:

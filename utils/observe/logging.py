@@ -18,9 +18,10 @@ import time
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import UTC, datetime
-from functools import partial
-from typing import Any, NamedTuple
+from functools import lru_cache, partial
+from typing import Any
+
+import msgspec
 
 from utils.config import ConfigError, from_environment, variable
 from utils.imports import hidden
@@ -47,10 +48,10 @@ class LogConfig:
     recording_file: str = variable("RECORDING_FILE", default="")
 
 
-class _Line(NamedTuple):
+class _Line(msgspec.Struct):
     fields: dict[str, Any]
     level: str
-    at_s: float
+    at_ns: int
     parents: tracing.Traceparents
     is_from_library: bool
 
@@ -105,7 +106,7 @@ def _collect(_logger: Any, level: str, fields: Any, *, is_from_library: bool = F
         metrics.record("bookstore.log.lines", 1, {"level": level})
         if str(fields["event"]).startswith("alarm"):
             metrics.record("bookstore.alarms")
-    line = _Line(fields, level, time.time(), tracing.here(), is_from_library)
+    line = _Line(fields, level, time.time_ns(), tracing.here(), is_from_library)
     if is_from_library:
         _buffer.add_from_library(line)
         return ""
@@ -139,17 +140,23 @@ def _write(service: str, node_id: str, lines: Sequence[_Line]) -> None:
 def _completed(service: str, node_id: str, line: _Line) -> dict[str, Any]:
     """Returns all fields of the line, and exports it."""
     fields = line.fields
-    fields.update(service=service, node_id=node_id)
+    fields["service"], fields["node_id"] = service, node_id
     # A log line gets a trace id only if it concerns exactly one traced order.
     if len(line.parents) == 1:
         _, fields["trace_id"], fields["span_id"], _ = line.parents[0].split("-")
     fields["level"] = line.level
-    fields["timestamp"] = datetime.fromtimestamp(line.at_s, UTC).isoformat().replace("+00:00", "Z")
+    seconds, nanoseconds = divmod(line.at_ns, 1_000_000_000)
+    fields["timestamp"] = f"{_utc(seconds)}.{nanoseconds // 1_000:06}Z"
     for name in _MASKED.intersection(fields):
         fields[name] = "***"
     if not line.is_from_library:
         log_export.export(fields)
     return fields
+
+
+@lru_cache(maxsize=1)
+def _utc(seconds: int) -> str:
+    return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(seconds))
 
 
 def _encoded(fields: dict[str, Any]) -> str:

@@ -181,7 +181,8 @@ class _Stream:
         self._pending: dict[int, asyncio.Future[bytes]] = {}
         self._began_at: dict[int, float] = {}
         self._outbox: Outbox[multiplex_pb2.CallBatch] = Outbox()
-        self._last_response_at = asyncio.get_running_loop().time()
+        self._loop = asyncio.get_running_loop()
+        self._last_response_at = self._loop.time()
         # True if a call or a ping was sent after the peer's last message.
         self._is_unanswered = False
         self._is_watched = asyncio.Event()
@@ -195,24 +196,23 @@ class _Stream:
 
     async def call(self, method: str, request: bytes, timeout_s: float) -> bytes:
         call_id = next(self._ids)
-        future = asyncio.get_running_loop().create_future()
+        future: asyncio.Future[bytes] = self._loop.create_future()
         self._expect_response()
-        self._pending[call_id], self._began_at[call_id] = future, asyncio.get_running_loop().time()
-        call = multiplex_pb2.Call(
+        self._pending[call_id], self._began_at[call_id] = future, self._loop.time()
+        batch = multiplex_pb2.CallBatch()
+        batch.calls.add(
             id=call_id,
             method=method,
             request=request,
             timeout_ms=max(1, int(timeout_s * 1000)),
             traceparents=tracing.here(),
         )
-        self._outbox.put(multiplex_pb2.CallBatch(calls=[call]), len(request))
+        self._outbox.put(batch, len(request))
+        timer = self._loop.call_later(timeout_s, self._time_out, future, method, timeout_s)
         try:
-            async with asyncio.timeout(timeout_s):
-                response: bytes = await future
-                return response
-        except TimeoutError:
-            raise DeadlineExceeded(f"{method} at {self._address} did not respond within {timeout_s:.3f} s") from None
+            return await future
         finally:
+            timer.cancel()
             del self._began_at[call_id]
             # If the call is still pending, it timed out or was cancelled: tell the peer to cancel it too.
             if self._pending.pop(call_id, None) is not None:
@@ -233,13 +233,18 @@ class _Stream:
         self._task.cancel()
         await asyncio.wait((self._task,))
 
+    def _time_out(self, call: asyncio.Future[bytes], method: str, timeout_s: float) -> None:
+        if not call.done():
+            late = DeadlineExceeded(f"{method} at {self._address} did not respond within {timeout_s:.3f} s")
+            call.set_exception(late)
+
     def _is_idle(self) -> bool:
         return not self._pending and not self._is_unanswered
 
     def _expect_response(self) -> None:
         if self._is_idle():
             # No pings are sent while the stream is idle, so restart the silence timer now.
-            self._last_response_at = asyncio.get_running_loop().time()
+            self._last_response_at = self._loop.time()
             self._is_watched.set()
         self._is_unanswered = True
 
@@ -255,7 +260,7 @@ class _Stream:
         except ExceptionGroup as errors:
             error = errors.exceptions[0]
             why = error.details() or "no reason given" if isinstance(error, grpc.aio.AioRpcError) else str(error)
-            self._contact.failed_at = asyncio.get_running_loop().time()
+            self._contact.failed_at = self._loop.time()
         finally:
             self.closed = True
             if self._is_open:
@@ -284,16 +289,14 @@ class _Stream:
 
     def _is_busy(self) -> bool:
         newest = list(itertools.islice(reversed(self._began_at.values()), LINGER_CALLS_MIN))
-        now = asyncio.get_running_loop().time()
-        return len(newest) == LINGER_CALLS_MIN and now - newest[-1] < LINGER_CALL_AGE_S_MAX
+        return len(newest) == LINGER_CALLS_MIN and self._loop.time() - newest[-1] < LINGER_CALL_AGE_S_MAX
 
     async def _read(self) -> None:
-        loop = asyncio.get_running_loop()
         async for batch in self._exchange:
             if not self._is_open:
                 self._is_open = True
                 metrics.record("bookstore.connections.open", 1)
-            self._last_response_at, self._is_unanswered = loop.time(), False
+            self._last_response_at, self._is_unanswered = self._loop.time(), False
             if not self._is_peer_stopping:
                 self._contact.failed_at = None
             for outcome in batch.outcomes:
@@ -311,11 +314,11 @@ class _Stream:
         if type(error) is not Unavailable or error.message != STOPPING:
             return error
         self._is_peer_stopping = True
-        self._contact.failed_at = asyncio.get_running_loop().time()
+        self._contact.failed_at = self._loop.time()
         return self._unreachable(STOPPING)
 
     async def _watch(self) -> None:
-        loop = asyncio.get_running_loop()
+        loop = self._loop
         for number in itertools.count(1):
             await self._is_watched.wait()
             woken_at = loop.time()
@@ -326,7 +329,10 @@ class _Stream:
             # A late wake-up means that this process was stalled, so do not count that time as silence from the peer.
             if loop.time() - woken_at > 2 * PING_INTERVAL_S:
                 self._last_response_at = loop.time()
-            if loop.time() - self._last_response_at > SILENCE_S_MAX:
+            silence_s = loop.time() - self._last_response_at
+            if silence_s > SILENCE_S_MAX:
                 self.fell_silent = True
                 raise Unavailable(f"silent for {SILENCE_S_MAX} s")
-            self._outbox.put(multiplex_pb2.CallBatch(ping=number))
+            # A busy peer's responses already show that it is alive.
+            if silence_s > PING_INTERVAL_S / 2:
+                self._outbox.put(multiplex_pb2.CallBatch(ping=number))

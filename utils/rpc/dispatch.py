@@ -54,10 +54,11 @@ async def run_unary(
 ) -> Any:
     """Returns the method's response. Any exception from the method is raised as a ServiceError."""
     count(f"rpc.server.{method}")
-    began_at = asyncio.get_running_loop().time()
+    loop = asyncio.get_running_loop()
+    began_at = loop.time()
     context = CallContext(began_at + timeout_s, caller)
     try:
-        async with asyncio.timeout(timeout_s) as scope:
+        async with asyncio.timeout_at(began_at + timeout_s) as scope:
             return await behaviour(request, context)
     except ServiceError:
         raise
@@ -69,7 +70,7 @@ async def run_unary(
         log.exception("a call failed", method=method)
         raise Internal(f"{method} failed; see the service's log") from None
     finally:
-        duration_s = asyncio.get_running_loop().time() - began_at
+        duration_s = loop.time() - began_at
         failure = sys.exception()
         status = failure.code.upper() if isinstance(failure, ServiceError) else "CANCELLED" if failure else "OK"
         labels = {"rpc.method": method.lstrip("/"), "rpc.status_code": status}

@@ -36,7 +36,7 @@ class AddressRules:
         bare = key(_COUNTRY_LETTERS.sub("", written)).upper()
         for code in (key(written).upper(), bare, f"{self.country}{bare}"):
             separated = (code[:at] + sign + code[at:] for at in range(1, len(code)) for sign in (" ", "-"))
-            if any(self.form.fullmatch(form) for form in (code, *separated)):
+            if self.form.fullmatch(code) or any(map(self.form.fullmatch, separated)):
                 return True
         return False
 
