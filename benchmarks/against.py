@@ -21,16 +21,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
-from benchmarks.comparison import WARM_UP_S
-from benchmarks.figures import CLIENTS, IDLE_S, LABELS, Meter
-from benchmarks.processes import paused
+from benchmarks.figures import IDLE_S, LABELS
 from benchmarks.shops import running_ours
+from benchmarks.turns import WaitingShop
 
 ROOT: Final = Path(__file__).parents[1]
 CHECKOUT: Final = "this checkout"
-# After a pause, overdue timers fire and clusters may elect new leaders. A few orders wait for that to end.
-_RESUME_CLIENTS: Final = 4
-_RESUME_S: Final = 0.4
 # The 97.5th percentile of Student's t for 1 to 4 degrees of freedom.
 _T: Final = (12.71, 4.30, 3.18, 2.78)
 
@@ -38,25 +34,11 @@ _T: Final = (12.71, 4.30, 3.18, 2.78)
 Round = list[dict[str, float]]
 
 
-class _WaitingShop:
-    """A bookstore that is paused except during its turns."""
-
-    def __init__(self, stack: contextlib.ExitStack, code: Path) -> None:
-        # A bookstore runs the code of the directory in which it is started.
-        with contextlib.chdir(code):
-            self._meter = Meter(stack.enter_context(running_ours()))
-        self._meter.order(CLIENTS, WARM_UP_S)
-        self._pause = stack.enter_context(contextlib.ExitStack())
-        self._pause.enter_context(paused(self._meter.shop.services))
-
-    @contextlib.contextmanager
-    def turn(self) -> Iterator[Meter]:
-        self._pause.close()
-        try:
-            self._meter.order(_RESUME_CLIENTS, _RESUME_S)
-            yield self._meter
-        finally:
-            self._pause.enter_context(paused(self._meter.shop.services))
+def _start(stack: contextlib.ExitStack, code: Path) -> WaitingShop:
+    # A bookstore runs the code of the directory in which it is started.
+    with contextlib.chdir(code):
+        shop = stack.enter_context(running_ours())
+    return WaitingShop(stack, shop)
 
 
 @contextlib.contextmanager
@@ -70,7 +52,7 @@ def code_of(version: str) -> Iterator[Path]:
         yield Path(directory)
 
 
-def _round(shops: Sequence[Sequence[_WaitingShop]], seconds: tuple[float, float, float]) -> Round:
+def _round(shops: Sequence[Sequence[WaitingShop]], seconds: tuple[float, float, float]) -> Round:
     found = {}
     for shop in random.sample([*itertools.chain(*shops)], sum(map(len, shops))):
         with shop.turn() as meter:
@@ -118,7 +100,7 @@ def main() -> None:
     rounds: list[Round] = []
     with contextlib.ExitStack() as stack:
         folders = [stack.enter_context(code_of(version)) for version in versions]
-        shops = [[_WaitingShop(stack, code) for _ in range(max(1, arguments.shops))] for code in folders]
+        shops = [[_start(stack, code) for _ in range(max(1, arguments.shops))] for code in folders]
         try:
             for number in range(1, max(2, arguments.rounds) + 1):
                 rounds.append(_round(shops, seconds))

@@ -2,7 +2,8 @@
 
 python -m benchmarks.comparison [--seconds N] [--runs N]
 
-The sides take turns. Each run starts its shop anew, so no other shop takes CPU time and the runs are independent.
+Each run starts all shops anew, so the runs are independent. Within a run, the shops take short turns, and are paused
+in between. The machine's speed changes within seconds, so one long turn each would mostly measure that change.
 The command runs only the rivals that RATIOS names; benchmarks/checkout.py runs all. The last line is a JSON object.
 """
 
@@ -11,13 +12,13 @@ import json
 import shutil
 import statistics
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass
 from functools import partial
 from importlib.util import find_spec
 from typing import Any, Final
 
-from benchmarks.figures import CLIENTS, IDLE_S, LABELS, Figures, Meter
+from benchmarks.figures import IDLE_S, LABELS, Figures, mean_of
 from benchmarks.shops import (
     Shop,
     running_flask_shop,
@@ -26,11 +27,10 @@ from benchmarks.shops import (
     running_replicated_shop,
     running_temporal_shop,
 )
-from suggestions.recommender import BOUGHT_AGE_S_MAX
+from benchmarks.turns import WaitingShop
 
 OURS: Final = "ours"
-# Until its cache expires, the suggestions service takes every customer for a new one, which costs less.
-WARM_UP_S: Final = BOUGHT_AGE_S_MAX + 1
+TURN_S: Final = 2.0
 
 
 @dataclass(frozen=True)
@@ -113,16 +113,9 @@ def compare(rivals: Sequence[str], runs: int, seconds: float) -> dict[str, Any]:
             names.append(name)
     found: dict[str, list[Figures]] = {name: [] for name in names}
     for run in range(runs):
-        # Reversing every other run cancels a steady drift of the machine's speed.
-        for name in reversed(names) if run % 2 else names:
-            with SIDES[name].start() as shop:
-                meter = Meter(shop)
-                meter.order(CLIENTS, WARM_UP_S)
-                found[name].append(meter.measure(seconds, seconds / 2, 0 if run else IDLE_S))
-                meter.check()
-            if meter.errors:
-                raise RuntimeError(f"{meter.errors} requests to {name} failed")
-            shown = "  ".join(f"{figure} {value:.1f}" for figure, value in found[name][-1].totals.items())
+        for name, figures in _run(names, seconds, idle_s=0 if run else IDLE_S).items():
+            found[name].append(figures)
+            shown = "  ".join(f"{figure} {value:.1f}" for figure, value in figures.totals.items())
             print(f"run {run + 1}, {name:<15} {shown}", flush=True)
     medians = {name: _medians([one.totals for one in figures]) for name, figures in found.items()}
     services = {
@@ -137,6 +130,26 @@ def compare(rivals: Sequence[str], runs: int, seconds: float) -> dict[str, Any]:
     print(_ALL_RIVALS)
     ratios = {one.rival: verdict(one, found[OURS], found[one.rival]) for one in RATIOS if one.rival in found}
     return {"medians": medians, "ours_by_service": services, "goal": ratios}
+
+
+def _run(names: Sequence[str], seconds: float, *, idle_s: float) -> dict[str, Figures]:
+    """Returns each side's means over its turns, which have `seconds` of load in total."""
+    turns = max(1, round(seconds / TURN_S))
+    found: dict[str, list[Figures]] = {name: [] for name in names}
+    with ExitStack() as stack:
+        shops = {name: WaitingShop(stack, stack.enter_context(SIDES[name].start())) for name in names}
+        for turn in range(turns):
+            # Reversing every other round cancels a steady drift of the machine's speed.
+            for name in reversed(names) if turn % 2 else names:
+                with shops[name].turn() as meter:
+                    found[name].append(meter.measure(seconds / turns, seconds / turns / 4, 0))
+        for name, shop in shops.items():
+            with shop.turn() as meter:
+                meter.check()
+                found[name].append(meter.measure(0, 0, idle_s))
+            if meter.errors:
+                raise RuntimeError(f"{meter.errors} requests to {name} failed")
+    return {name: mean_of(measured) for name, measured in found.items()}
 
 
 def _medians(runs: Sequence[Mapping[str, float]]) -> dict[str, float]:
@@ -177,7 +190,7 @@ def verdict(ratio: Ratio, ours: Sequence[Figures], theirs: Sequence[Figures]) ->
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.comparison", description=__doc__.splitlines()[0])
-    parser.add_argument("--seconds", type=float, default=10.0, help="the duration under load; one client runs for half")
+    parser.add_argument("--seconds", type=float, default=10.0, help="the duration of the load in each run")
     parser.add_argument("--runs", type=int, default=5, help="how often each side is measured")
     arguments = parser.parse_args()
     rivals = [ratio.rival for ratio in RATIOS]

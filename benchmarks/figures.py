@@ -3,7 +3,7 @@
 import math
 import statistics
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -41,6 +41,18 @@ class Figures:
         if by_service:
             self.by_service[name] = {service: amount / divisor for service, amount in by_service.items()}
             self.totals[name] = math.fsum(self.by_service[name].values())
+
+
+def mean_of(measured: Sequence[Figures]) -> Figures:
+    """Averages each figure over the measurements that have it."""
+
+    def means(each: Sequence[Mapping[str, float]]) -> dict[str, float]:
+        keys = dict.fromkeys(key for one in each for key in one)
+        return {key: statistics.fmean(one[key] for one in each if key in one) for key in keys}
+
+    names = dict.fromkeys(name for one in measured for name in one.by_service)
+    by_service = {name: means([one.by_service.get(name, {}) for one in measured]) for name in names}
+    return Figures(means([one.totals for one in measured]), by_service)
 
 
 class Meter:

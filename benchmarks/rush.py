@@ -19,10 +19,10 @@ from contextlib import closing
 from dataclasses import dataclass, field
 from typing import Final
 
-from benchmarks.comparison import WARM_UP_S
 from benchmarks.drive import APPROVED, FINAL_STATUSES, REQUEST_TIMEOUT_S, TITLES, running_bookstore
 from benchmarks.figures import CLIENTS, Meter
 from benchmarks.shops import our_shop
+from benchmarks.turns import WARM_UP_S
 from bookstore.launcher.system import HOST
 from bookstore.testing.shop_client import order_body, set_stock
 from utils.portability import allow_open_files

@@ -135,6 +135,16 @@ def test_a_goal_is_judged_by_the_median_and_the_range_of_the_ratios_within_each_
     assert not verdict(RATIOS[0], runs(11, 11, 13), runs(10, 10, 10))["is_met"]
 
 
+def test_a_figure_is_averaged_over_the_turns_that_measured_it() -> None:
+    turns = [figures.Figures() for _ in range(3)]
+    turns[0].add("cpu_ms", {"queue": 10, "payment": 2}, 1)
+    turns[1].add("cpu_ms", {"queue": 20, "payment": 4}, 1)
+    turns[2].add("idle_cpu_percent", {"queue": 3}, 1)
+    assert figures.mean_of(turns) == figures.Figures(
+        {"cpu_ms": 18, "idle_cpu_percent": 3}, {"cpu_ms": {"queue": 15, "payment": 3}, "idle_cpu_percent": {"queue": 3}}
+    )
+
+
 def test_the_interval_of_a_ratio_is_that_of_a_paired_t_test() -> None:
     # The logarithms are ln 2 and 0, five times each, and t is 2.262 for nine degrees of freedom.
     pairs = [(10.0, 20.0), (30.0, 30.0)] * 5
