@@ -1,5 +1,6 @@
 """Failures that other shops have reported, replayed on one live bookstore with the fake Stripe.
 
+tests/integration/payment/test_reported_failures.py has the reports that need no whole shop.
 A test's docstring names the report on GitHub. "woo-stripe" is woocommerce/woocommerce-gateway-stripe.
 """
 
@@ -8,7 +9,6 @@ import io
 import os
 import secrets
 import signal
-import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -25,22 +25,21 @@ from bookstore.shop import settings
 from bookstore.shop.books import catalogue, levels, stock as counting
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
-from bookstore.shop.errors import InvalidInputError, UnavailableError
+from bookstore.shop.errors import UnavailableError
 from bookstore.shop.fulfilment import delivery, packing, privacy
 from bookstore.shop.sales import bills, orders, refunds
 from bookstore.shop.shop_book import ShopBook
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body
-from tests.support.fake_stripe import FakeStripe, Fault, NotPayable
+from tests.support.fake_stripe import FakeStripe, NotPayable
 from tests.support.shop import WITHOUT_MODEL, executor_leader, leader, stock
 from tests.support.waiting import eventually
-from utils.domain.bill import REVIEW, Bill, BillState, RefundState
+from utils.domain.bill import REVIEW, Bill, BillState
 from utils.domain.order import Address
 from utils.domain.order_number import order_number
 
 pytestmark = pytest.mark.system
 
-HOUR_S, DAY_S = 3_600, 86_400
 SETTINGS = """
 name = "Quay Books"
 email = "orders@quay-books.example"
@@ -57,7 +56,6 @@ countries = ["{country}"]
 price = "0"
 
 [payment.stripe]
-minutes = {minutes}
 """
 
 
@@ -67,8 +65,8 @@ class LiveShop:
     def __init__(self, system: RunningSystem, http: httpx.Client, library: Shop) -> None:
         self.system, self.http, self.library = system, http, library
 
-    def configure(self, *, currency: str = "GBP", country: str = "GB", minutes: int = 35) -> None:
-        text = SETTINGS.format(currency=currency, country=country, minutes=minutes)
+    def configure(self, *, currency: str = "GBP", country: str = "GB") -> None:
+        text = SETTINGS.format(currency=currency, country=country)
         preview = settings.preview_settings(self.library, settings.read_file(io.BytesIO(text.encode())))
         settings.apply_settings(self.library, preview, keep_prices=True)
 
@@ -168,7 +166,6 @@ def account() -> Iterator[FakeStripe]:
 def stripe(account: FakeStripe) -> Iterator[FakeStripe]:
     yield account
     account.heal()
-    account.refund_status = "succeeded"
 
 
 @pytest.fixture(scope="module")
@@ -195,14 +192,10 @@ def paid_order(shop: LiveShop, stripe: FakeStripe, title: str) -> str:
     return order_id
 
 
-def wait_for_requests(stripe: FakeStripe, endpoint: str, naming: str = "") -> None:
+def wait_for_requests(stripe: FakeStripe, endpoint: str) -> None:
     """Waits until a new request was handled to the end, which the arrival of the one after it proves."""
-
-    def requests() -> int:
-        return sum(naming in call.path for call in stripe.calls_to(endpoint))
-
-    before = requests()
-    eventually(lambda: requests() >= before + 2, f"two more requests to {endpoint}")
+    enough = len(stripe.calls_to(endpoint)) + 2
+    eventually(lambda: len(stripe.calls_to(endpoint)) >= enough, f"two more requests to {endpoint}")
 
 
 def test_of_two_buyers_of_the_last_copy_only_one_can_pay(shop: LiveShop, stripe: FakeStripe) -> None:
@@ -275,39 +268,6 @@ def test_an_order_stands_although_its_book_and_its_delivery_change_during_the_pa
         shop.configure()
 
 
-def test_a_payment_in_the_last_second_that_is_read_late_keeps_its_copy(shop: LiveShop, stripe: FakeStripe) -> None:
-    """pretix/pretix#74: a customer paid after the quota had run out."""
-    # Stripe's clock is a day behind, so the deadline that it reports has long passed on the shop's clock.
-    behind_s = stripe.now() - int(time.time()) + DAY_S
-    stripe.advance(-behind_s)
-    order_id, url = shop.order(title := shop.new_book())
-    stripe.is_down = True
-    wait_for_requests(stripe, "sessions.retrieve", shop.bill(order_id).session_id)
-    stripe.advance(stripe.session(url)["expires_at"] - stripe.now() - 60)
-    stripe.pay(url)
-    stripe.advance(behind_s)
-    wait_for_requests(stripe, "sessions.retrieve", shop.bill(order_id).session_id)
-    assert (shop.bill(order_id).state, shop.copies(title)) == (BillState.DUE, 0)
-    stripe.heal()
-    shop.wait_for(order_id, BillState.PAID)
-    assert shop.copies(title) == 0
-
-
-def test_a_payment_abandoned_in_authentication_returns_its_copy_once(shop: LiveShop, stripe: FakeStripe) -> None:
-    """pretix/pretix#2629: an abandoned payment never expired."""
-    order_id, url = shop.order(title := shop.new_book(copies=3))
-    stripe.begin_authentication(url, outlives_page=True)
-    stripe.advance(HOUR_S)
-    wait_for_requests(stripe, "sessions.retrieve", shop.bill(order_id).session_id)
-    assert (shop.bill(order_id).state, shop.copies(title)) == (BillState.DUE, 2)
-    stripe.finish_authentication(url, succeeds=False)
-    shop.wait_for(order_id, BillState.LAPSED)
-    # The owner's cancellation comes too late, and must not return the copy again.
-    shop.refund(order_id)
-    bill = shop.status(order_id)["bill"]
-    assert (bill["state"], bill["cause"], "url" in bill, shop.copies(title)) == ("lapsed", "expired", False, 3)
-
-
 def test_repeated_clicks_and_a_killed_leader_give_one_link_and_one_charge(shop: LiveShop, stripe: FakeStripe) -> None:
     """Attendize/Attendize#982: fast clicks charged a customer four times."""
     title, key = shop.new_book(copies=5), secrets.token_hex(8)
@@ -352,56 +312,6 @@ def test_neither_an_unpaid_order_nor_one_refunded_in_the_dashboard_is_packed(
     assert shop.pack(tmp_path) & {unpaid, good, refunded, partly_refunded} == {good}
 
 
-def test_a_refund_that_succeeds_and_then_fails_is_owed(shop: LiveShop, stripe: FakeStripe) -> None:
-    """woo-stripe#4405: a failed refund was shown as done."""
-    order_id = paid_order(shop, stripe, shop.new_book())
-    shop.refund(order_id)
-    stripe.fail_refund(shop.wait_for(order_id, BillState.REFUNDED).refunds[0].provider_id)
-    assert shop.wait_for(order_id, BillState.REFUND_OWED).owed_cents == 1_250
-    wait_for_requests(stripe, "events.list")
-    bill = shop.status(order_id)["bill"]
-    assert (bill["state"], bill["refundedCents"], len(stripe.refunds(order_id))) == ("refundOwed", 0, 1)
-
-
-def test_a_refund_that_is_pending_beyond_the_life_of_its_key_is_made_once(shop: LiveShop, stripe: FakeStripe) -> None:
-    """craftcms/commerce-stripe#134: a pending refund was shown as failed."""
-    order_id = paid_order(shop, stripe, title := shop.new_book())
-    stripe.refund_status = "pending"
-    # The response is lost, and Stripe stays unreachable until the idempotency key has expired.
-    stripe.inject(Fault.DROP_AFTER, "refunds.create")
-    with stripe.hold("refunds.create") as arrived:
-        shop.refund(order_id)
-        eventually(arrived.is_set, "the refund reaches Stripe")
-        stripe.is_down = True
-    (refund,) = eventually(lambda: stripe.refunds(order_id), "Stripe has the refund")
-    stripe.advance(2 * DAY_S)
-    stripe.heal()
-    eventually(lambda: shop.copies(title) == 1, "the copy returns while the refund is pending")
-    assert shop.bill(order_id).refunds[0].state is RefundState.PENDING
-    assert shop.status(order_id)["bill"]["state"] == "refunding"
-    stripe.settle_refund(refund["id"])
-    shop.wait_for(order_id, BillState.REFUNDED)
-    assert stripe.ledger()[order_id].refunds == [1_250]
-
-
-def test_the_events_of_other_sites_on_the_account_are_ignored(shop: LiveShop, stripe: FakeStripe) -> None:
-    """woo-stripe#4951: another site's event crashed the handler."""
-    order_id = paid_order(shop, stripe, shop.new_book())
-    line = {"quantity": 1, "price_data": {"currency": "usd", "unit_amount": 900, "product_data": {"name": "Tea"}}}
-    request = {"mode": "payment", "line_items": [line], "success_url": "https://tea.example/"}
-    # The last site is another bookstore, whose ids look like ours.
-    for metadata in ({}, {"order_id": "1041"}, {"order_id": "f" * 32, "currency": "USD"}):
-        page = stripe.create_session(request | {"metadata": metadata, "payment_intent_data": {"metadata": metadata}})
-        stripe.pay(page["id"])
-        stripe.refund_in_dashboard(page["id"], 100)
-        stripe.dispute(page["id"])
-    wait_for_requests(stripe, "events.list")
-    dispute = stripe.dispute(order_id)
-    eventually(lambda: shop.bill(order_id).notices, "the shop still learns of its own events")
-    bill = shop.bill(order_id)
-    assert ([notice.key for notice in bill.notices], bill.refunds) == ([dispute], ())
-
-
 def test_a_buyer_who_goes_back_and_changes_the_basket_gets_the_last_copy(shop: LiveShop, stripe: FakeStripe) -> None:
     """woocommerce/woocommerce#67354: buyers were blocked by their own hold on the stock."""
     last, other = shop.new_book(), shop.new_book()
@@ -431,24 +341,6 @@ def test_yen_kronur_and_pounds_reach_stripe_in_its_units(shop: LiveShop, stripe:
             assert (entry.currency, entry.payments, entry.refunds) == (currency.lower(), [payment], [refund])
     finally:
         shop.configure()
-
-
-def test_no_setting_clock_or_late_retry_gives_an_expiry_out_of_bounds(shop: LiveShop, stripe: FakeStripe) -> None:
-    """alexmorrisnz/moodle-paygw_stripe#72: an expiry out of bounds broke every checkout."""
-    for minutes in (10, 2_000):
-        with pytest.raises(InvalidInputError, match="minutes"):
-            shop.configure(minutes=minutes)
-    title = shop.new_book(copies=2)
-    for skew_s in (-3 * HOUR_S, 3 * HOUR_S):
-        stripe.inject(Fault.ERROR_BEFORE, "sessions.create")
-        with stripe.hold("sessions.create") as arrived:
-            order_id = shop.submit(title)["orderId"]
-            eventually(arrived.is_set, "the first attempt reaches Stripe")
-            stripe.advance(skew_s)
-            # A response from before the jump, if still on its way, would tell the shop the old time.
-            wait_for_requests(stripe, "events.list")
-        page = stripe.session(shop.outcome(order_id)["bill"]["url"])
-        assert 30 * 60 <= page["expires_at"] - page["created"] <= 35 * 60
 
 
 def test_a_flagged_order_waits_for_the_owner_and_leaves_no_text_once_erased(

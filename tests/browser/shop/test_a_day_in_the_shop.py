@@ -21,7 +21,7 @@ from tests.browser.shop.visit import open_shop, order
 from tests.support.chromium import TIMEOUT_MS, follow, hook, needs_chromium
 from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer
-from tests.support.shop import SLOW_HEARTBEATS, WITHOUT_MODEL
+from tests.support.shop import ONE_NODE, WITHOUT_MODEL
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.system, needs_chromium]
@@ -44,7 +44,7 @@ def stripe() -> Iterator[FakeStripe]:
 def system(tmp_path: Path, stripe: FakeStripe, mail: MailServer) -> Iterator[RunningSystem]:
     # At this score, the price of the atlas alone causes a review.
     variables = {"STRIPE_SECRET_KEY": stripe.key, "STRIPE_API_BASE": stripe.url, "FRAUD_REVIEW_SCORE": "20"}
-    variables |= mail.environment | SLOW_HEARTBEATS | WITHOUT_MODEL
+    variables |= mail.environment | ONE_NODE | WITHOUT_MODEL
     with RunningSystem(tmp_path / "data", variables, is_empty=True) as system:
         yield system
 

@@ -116,6 +116,7 @@ MISTAKES = [
     ("[tax]", '[tax]\nlocale = "de"', "The shop's own keys go above the first [table]"),
     ("payment.onCollection", "payment.on_collection", "did you mean onCollection?"),
     ("# [payment.stripe]", "[payment.stripe]\nminutes = 30", "minutes: “30” is not a whole number from 35"),
+    ("# [payment.stripe]", "[payment.stripe]\nminutes = 2000", "minutes: “2000” is not a whole number from 35 to"),
     ("# [payment.stripe]", "[payment]\nstripe = false", "payment.stripe: must be a table"),
     ("# [payment.stripe]", "[limits]\nin_total = 0", "limits.in_total: “0” is not a whole number"),
     ("+44 1632 960123", "none", "phone: “none” is not a telephone number"),
