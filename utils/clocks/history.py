@@ -116,7 +116,7 @@ def append_event(
 
     `heard` is the merged clock of the messages that caused the event.
     """
-    return (*story, _next_event(story[-1:], host, name, pack_clock(heard), epoch=epoch, number=number))
+    return (*story, _next_event(tuple(story[-1:]), host, name, pack_clock(heard), epoch=epoch, number=number))
 
 
 @lru_cache(CACHED_MAX)

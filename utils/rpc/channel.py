@@ -329,10 +329,7 @@ class _Stream:
             # A late wake-up means that this process was stalled, so do not count that time as silence from the peer.
             if loop.time() - woken_at > 2 * PING_INTERVAL_S:
                 self._last_response_at = loop.time()
-            silence_s = loop.time() - self._last_response_at
-            if silence_s > SILENCE_S_MAX:
+            if loop.time() - self._last_response_at > SILENCE_S_MAX:
                 self.fell_silent = True
                 raise Unavailable(f"silent for {SILENCE_S_MAX} s")
-            # A busy peer's responses already show that it is alive.
-            if silence_s > PING_INTERVAL_S / 2:
-                self._outbox.put(multiplex_pb2.CallBatch(ping=number))
+            self._outbox.put(multiplex_pb2.CallBatch(ping=number))
