@@ -141,9 +141,21 @@ async def test_only_an_unresponsive_peer_gets_a_new_connection(monkeypatch: pyte
     monkeypatch.setattr(loop, "time", lambda: now() + passed_s)
     inbox = Inbox()
     servicer = Counted(inbox, cluster_id="c", node_id="node_2")
+    write, writes = module._PeerLink._write, []
+
+    async def watched_write(*arguments: Any) -> None:
+        writes.append(None)
+        try:
+            await write(*arguments)
+        finally:
+            writes.pop()
+
+    monkeypatch.setattr(module._PeerLink, "_write", watched_write)
     async with _served(servicer) as port, _transport(port) as transport:
         for term, pause_s in enumerate((50, 50, 50, 50, 1_000, 50), start=1):
             await _deliver(_message(term), transport, inbox)
+            # A message can arrive before its write has returned. The jump of the clock would time that write out.
+            await eventually_async(lambda: not writes and not len(transport._links["node_2"]._outbox), "all is sent")
             if responds:
                 transport.heard("node_2")
             passed_s += pause_s
