@@ -76,7 +76,7 @@ def test_every_command_exists() -> None:
 
 
 def test_ci_calls_the_test_command_of_the_readme() -> None:
-    assert re.search(r"^[^#\n]*\bmake test( &)?$", (ROOT / ".ci/run").read_text(), re.MULTILINE)
+    assert "make test" in (ROOT / ".ci/run").read_text().splitlines()
 
 
 def test_make_up_opens_the_shop_and_an_order_is_approved(running: Path) -> None:
