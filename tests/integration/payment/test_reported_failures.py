@@ -6,7 +6,7 @@ A test's docstring names the report on GitHub. "woo-stripe" is woocommerce/wooco
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator
 from contextlib import suppress
 from types import SimpleNamespace
 from typing import Any
@@ -17,9 +17,9 @@ from msgspec.structs import replace
 from orchestrator.responses import order_response
 from order_executor.bills import Bills
 from order_queue.bills.bill_servicer import BillServicer
-from payment.config import StripeConfig
 from payment.provider_servicer import ProviderServicer
 from payment.stripe_provider import StripeProvider
+from tests.integration.payment.test_stripe_health import provider, stripe
 from tests.support.fake_stripe import FakeStripe, Fault
 from tests.support.order_queue import Context
 from tests.support.waiting import eventually_async
@@ -30,6 +30,8 @@ from utils.clocks.history import DATABASE
 from utils.domain import bill_events as events
 from utils.domain.bill import Bill, BillState, RefundState
 from utils.domain.settings import ShopSettings
+
+__all__ = ["provider", "stripe"]
 
 MINUTE_S, HOUR_S, DAY_S = 60, 3_600, 86_400
 AMOUNT_CENTS = 2_999
@@ -85,15 +87,8 @@ def stub_of(servicer: Any, *names: str) -> SimpleNamespace:
 
 
 @pytest.fixture
-def stripe() -> Iterator[FakeStripe]:
-    with FakeStripe(is_live=True) as fake:
-        yield fake
-
-
-@pytest.fixture
-async def shop(stripe: FakeStripe) -> AsyncIterator[Shop]:
+async def shop(stripe: FakeStripe, provider: StripeProvider) -> AsyncIterator[Shop]:
     shop = Shop(stripe)
-    provider = StripeProvider(StripeConfig(secret_key=stripe.key, api_base=stripe.url), timeout_s=300)
     queue = BillServicer(*shop.queue.shared, archive=shop.queue.archive, read_interval_s=0.05)
     bills = Bills(
         stub_of(queue, "PollBills", "ReportBill", "MarkEventsRead"),
@@ -106,7 +101,6 @@ async def shop(stripe: FakeStripe) -> AsyncIterator[Shop]:
     running.cancel()
     with suppress(asyncio.CancelledError):
         await running
-    await provider.disconnect()
 
 
 async def test_a_payment_in_the_last_second_that_is_read_late_keeps_its_copy(shop: Shop, stripe: FakeStripe) -> None:
