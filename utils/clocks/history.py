@@ -39,7 +39,7 @@ _NUMBERS: Final = {host: number for number, host in enumerate(_NUMBERED)}
 
 # Each host keeps only its latest events, so that the history of an order that is retried for hours stays bounded.
 EVENTS_MAX: Final = 16
-# The size of each cache of events or clocks. It holds those of all usual paths through the system.
+# The size of each cache of events or clocks. Orders that need no retry have far fewer distinct values.
 CACHED_MAX: Final = 256
 
 
