@@ -1,6 +1,5 @@
 """Defines the shared fixtures, and sorts and groups the tests for parallel runs."""
 
-import gc
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -15,6 +14,7 @@ from tests.e2e.shop_http import shop_http
 from tests.support import cheap_apps
 from tests.support.shop import WITHOUT_MODEL
 from tests.support.speed import PATIENCE
+from utils.imports import no_garbage_collection
 from utils.portability import allow_open_files
 
 if TYPE_CHECKING:
@@ -35,8 +35,8 @@ settings.load_profile("any machine")
 
 # These tests bind fixed ports, so they must not run concurrently.
 FIXED_PORTS = ("tests/e2e/test_readme.py", "tests/deploy/compose", "tests/deploy/test_swarm.py")
-# These tests use all the CPU time that they get. One worker runs them, beside workers whose tests mostly wait.
-SAMPLE_PAGES = ("tests/browser/storefront/", "tests/browser/lab_page/", "tests/browser/back_office/")
+# These tests share a warm browser cache, and use all the CPU time that they get. One worker runs them.
+SAMPLE_PAGES = "tests/browser/storefront/"
 PORTS, BOOKSTORE, PAGES, IMAGES = "fixed ports", "the bookstore", "sample pages", "tests/deploy/test_images.py"
 # Slow groups start first. Container tests run last, because their load would break timing assertions in other tests.
 RANKS = {IMAGES: 0, BOOKSTORE: 1, PAGES: 1, PORTS: 3}
@@ -62,9 +62,11 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
     return (yield)
 
 
-def pytest_collection_finish() -> None:
-    """Excludes the imported modules and the collected tests from garbage collection. They live until the end."""
-    gc.freeze()
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Iterator[None]:
+    """The imported modules and the collected tests live until the end, so the garbage collector can skip them."""
+    with no_garbage_collection():
+        return (yield)
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
