@@ -49,7 +49,6 @@ _DELIVERY_BYTES_MAX: Final = 40 * 1024
 _URL_LENGTH_MAX: Final = 4_000
 _SUGGESTED_BOOKS_MAX: Final = 50
 _ADJUSTMENTS_MAX: Final = 20
-_CLOCK_ENTRIES_MAX: Final = 16
 _NAME_LENGTH_MAX: Final = 100
 _RISK_SCORE_MAX: Final = 100
 # The last millisecond of the year 9999.
@@ -131,7 +130,7 @@ def queued_order(message: order_queue_pb2.QueuedOrder) -> QueuedOrder:
     _bounded("adjustments", message.adjustments, 0, _ADJUSTMENTS_MAX)
     for part in (*message.suggested_books, *message.adjustments):
         _storable(part)
-    _require(len(message.clock.entries) <= _CLOCK_ENTRIES_MAX, "clock has too many entries")
+    _require(len(message.clock.entries) <= convert.CLOCK_ENTRIES_MAX, "clock has too many entries")
     for node_id, events in convert.clock_from_proto(message.clock).items():
         _text("clock's node id", node_id, _NAME_LENGTH_MAX)
         _require(events <= _BIGINT_MAX, "clock's entry is too large")

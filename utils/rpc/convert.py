@@ -65,7 +65,7 @@ _CORE = (
 _PARTS = {field.name: field.default for field in fields(OrderRecord) if field.name not in _CORE.split()}
 _PART_TYPES = {field.name: field.type for field in fields(OrderRecord)}
 # These limits are far above what any order's vector clock and event history need.
-_CLOCK_ENTRIES_MAX = 16
+CLOCK_ENTRIES_MAX = 16
 _CLOCK_BYTES_MAX = 8_192
 _EVENTS_MAX = 64
 _EVENT_BYTES_MAX = 1_024
@@ -165,9 +165,9 @@ def bounded_clock_from_proto(message: vector_clock_pb2.VectorClock) -> VectorClo
 @lru_cache(CACHED_MAX)
 def _parsed_clock(serialized: bytes) -> VectorClock:
     entries = clock_from_proto(vector_clock_pb2.VectorClock.FromString(serialized))
-    is_too_large = len(serialized) > _CLOCK_BYTES_MAX or len(entries) > _CLOCK_ENTRIES_MAX
+    is_too_large = len(serialized) > _CLOCK_BYTES_MAX or len(entries) > CLOCK_ENTRIES_MAX
     if is_too_large or any(len(host) > _NAME_LENGTH_MAX or count > _COUNT_MAX for host, count in entries.items()):
-        raise InvalidArgument(f"a clock has at most {_CLOCK_ENTRIES_MAX} entries, each within bounds")
+        raise InvalidArgument(f"a clock has at most {CLOCK_ENTRIES_MAX} entries, each within bounds")
     return VectorClock(entries)
 
 

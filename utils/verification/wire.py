@@ -7,13 +7,17 @@ from typing import Final
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import ORDER_ID
 from utils.pb import vector_clock_pb2, verification_pb2
-from utils.rpc.convert import bounded_clock_from_proto, clock_to_proto, reason_to_proto
+from utils.rpc.convert import (
+    CLOCK_ENTRIES_MAX as CLOCK_ENTRIES_MAX,  # noqa: PLC0414 - released under this module's name
+    bounded_clock_from_proto,
+    clock_to_proto,
+    reason_to_proto,
+)
 from utils.rpc.errors import InvalidArgument
 from utils.verification.events import SERVICES, Event
 from utils.verification.run_state import RunOutcome
 from utils.verification.runs import LocalRun, RunId
 
-CLOCK_ENTRIES_MAX = 16
 NOTIFICATIONS_MAX = 256
 OVER_MAX = 256
 _RUN = re.compile(r"[0-9a-f]{16}")
@@ -45,9 +49,8 @@ def run_id(message: verification_pb2.RunId) -> RunId:
 def clock(message: vector_clock_pb2.VectorClock) -> VectorClock:
     """Converts a vector clock, or raises InvalidArgument if it is too large or has an invalid process name."""
     converted = bounded_clock_from_proto(message)
-    entries = converted.entries
-    if len(entries) > CLOCK_ENTRIES_MAX or not all(map(_NAME.fullmatch, entries)):
-        raise InvalidArgument(f"a clock may have at most {CLOCK_ENTRIES_MAX} entries, with valid process names")
+    if not all(map(_NAME.fullmatch, converted.entries)):
+        raise InvalidArgument("a clock's entries need valid process names")
     return converted
 
 
