@@ -80,7 +80,10 @@ async def executors(
     finally:
         for task in tasks.values():
             task.cancel()
-        await asyncio.gather(*tasks.values(), return_exceptions=True)
+        await asyncio.wait(tasks.values())
+        for task in tasks.values():
+            if not task.cancelled():
+                task.result()
 
 
 def leader(nodes: dict[ExecutorNode, asyncio.Task[None]]) -> ExecutorNode | None:
