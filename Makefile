@@ -47,10 +47,11 @@ status: setup ## Shows every process, its health and its memory
 # A worker runs one file at a time. Most tests wait for processes, so there may be more workers than cores.
 PYTEST := $(PYTHON) -m pytest -p no:schemathesis --dist loadgroup --no-loadscope-reorder
 FIRST_TESTS := tests/promises tests/unit
+TEST_WORKERS := 2
 
 test: setup ## Tests every promise of the README on a running bookstore, and runs the unit tests
 	@echo "Testing every promise of the README on a separate bookstore, and running the unit tests..."
-	@$(PYTEST) -n 2 $(FIRST_TESTS)
+	@$(PYTEST) -n $(TEST_WORKERS) $(FIRST_TESTS)
 	@echo "All tests passed, except for any that are listed as skipped. 'make test-integration' is the next step of CI."
 
 # CI runs these after `make test`. They cover every service, and need neither Docker nor a random seed.
@@ -68,7 +69,7 @@ INTEGRATION_TESTS := \
 	$(addprefix tests/deploy/test_kubernetes_,availability.py callers.py ingress.py meaning.py renewal.py staging.py upgrade.py)
 
 test-integration: setup ## Tests services together, the page in a browser, and faults; CI runs this fixed selection
-	@$(PYTEST) -n 4 -m "not slow" $(INTEGRATION_TESTS)
+	@$(PYTEST) -n 3 -m "not slow" $(INTEGRATION_TESTS)
 
 test-all: setup ## Runs every test that 'make test' leaves out, with containers: over an hour, or in the parts below
 	@echo "Testing services together, the page, faults and containers; the first images take minutes to build..."

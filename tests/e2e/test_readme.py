@@ -76,7 +76,7 @@ def test_every_command_exists() -> None:
 
 
 def test_ci_calls_the_test_command_of_the_readme() -> None:
-    assert "make test" in (ROOT / ".ci/run").read_text().splitlines()
+    assert ["make", "test"] in [line.split()[:2] for line in (ROOT / ".ci/run").read_text().splitlines()]
 
 
 def test_make_up_opens_the_shop_and_an_order_is_approved(running: Path) -> None:
