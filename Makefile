@@ -55,15 +55,17 @@ test: setup ## Tests every promise of the README on a running bookstore, and run
 	@echo "All tests passed, except for any that are listed as skipped. 'make test-integration' is the next step of CI."
 
 # CI runs these after `make test`. They cover every service, and need neither Docker nor a random seed.
-# The order keeps the cores busy. The integration tests mostly wait, so they run beside the browser's, and short tests
-# come last, so that all workers end together.
+# The order keeps the cores busy. The integration tests mostly wait, so they come first, beside the groups that
+# tests/conftest.py starts first. Short tests come last, so that all workers end together.
 INTEGRATION_TESTS := \
-	$(addprefix tests/browser/shop/test_,a_day_in_the_shop.py a_german_shop.py first_order.py ordering.py course_template.py absence.py) \
-	tests/browser/storefront \
 	tests/integration --ignore=tests/integration/benchmarks \
+	tests/browser/shop/test_a_day_in_the_shop.py \
+	$(addprefix tests/e2e/test_,backup.py bills.py checkout.py covers.py fulfilment.py refunds.py own_books.py event_history.py) \
+	$(addprefix tests/browser/shop/test_,a_german_shop.py ordering.py course_template.py absence.py) \
+	$(addprefix tests/browser/,storefront lab_page) \
 	tests/e2e/secrets \
-	$(addprefix tests/e2e/test_,backup.py bills.py checkout.py covers.py dependencies.py fulfilment.py macos.py refunds.py own_books.py event_history.py) \
-	$(addprefix tests/browser/,lab_page back_office) \
+	$(addprefix tests/e2e/test_,dependencies.py macos.py) \
+	$(addprefix tests/browser/,back_office shop/test_first_order.py) \
 	$(addprefix tests/faults/,model marking simulation crashes machines mutants) \
 	$(addprefix tests/deploy/test_,backup_schedule.py caddy.py health_checks.py https.py laptops.py ports.py served_certificate.py stack.py) \
 	$(addprefix tests/deploy/test_kubernetes_,availability.py callers.py ingress.py meaning.py renewal.py staging.py upgrade.py)
