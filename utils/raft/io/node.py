@@ -252,7 +252,8 @@ class RaftNode:
         if not self._owner.leads or sum(member.is_voter for member in self.members) == 1:
             return
         try:
-            await self.transfer_leadership(timeout_s=2 * self._config.election_timeout_ms / 1_000)
+            # The caller may be a cancelled task. Before Python 3.11.3, a timeout in it would cancel the rest of `stop`.
+            await asyncio.create_task(self.transfer_leadership(timeout_s=2 * self._config.election_timeout_ms / 1_000))
         except RaftError as error:
             log.info("the leadership transfer before the stop failed", why=str(error))
 

@@ -19,6 +19,7 @@ from utils.raft.core.messages import AppendEntriesRequest, RaftMessage
 from utils.raft.core.ready import RaftRole
 from utils.raft.errors import NotLeaderError, OutcomeUnknownError, TransferFailedError
 from utils.raft.io.node import RaftNode
+from utils.raft.io.proposals import within
 
 _WAIT_S = 60.0
 _THREE = {"node_1": "host_1:1", "node_2": "host_2:1", "node_3": "host_3:1"}
@@ -110,6 +111,25 @@ def test_calls_time_out_and_stopping_fails_those_in_flight() -> None:
     ]
     assert watcher.done()
     assert (raft.status.role, raft.status.leader_id, raft.status.ready) == (RaftRole.FOLLOWER, None, False)
+
+
+def test_a_cancelled_task_stops_a_leader_whose_transfer_times_out() -> None:
+    async def run(raft: RaftNode) -> None:
+        try:
+            await asyncio.Event().wait()
+        finally:
+            await raft.stop()
+
+    stage = Stage()
+    leader = stage.leader()
+    assert leader.raft is not None
+    raft = leader.raft
+    running = stage.ask(leader, run)
+    stage.run(0.01)
+    with mock.patch.object(raft, "transfer_leadership", lambda timeout_s: within(timeout_s, asyncio.Future(), "")):
+        running.cancel()
+        stage.run_while(lambda: not running.done())
+    assert (raft.status.role, raft.status.leader_id) == (RaftRole.FOLLOWER, None)
 
 
 async def test_a_state_machine_that_raises_ends_the_process(exits: "asyncio.Queue[tuple[int, str]]") -> None:
