@@ -37,6 +37,15 @@ class Context:
         return self._timeout_s
 
 
+def stub_of(servicer: Any, *names: str) -> SimpleNamespace:
+    """Returns a client that calls these methods of the servicer directly."""
+
+    def method(name: str) -> Any:
+        return lambda request, timeout: getattr(servicer, name)(request, Context(timeout))
+
+    return SimpleNamespace(**{name: method(name) for name in names})
+
+
 def name_of(method: str, request: Any) -> str:
     """Returns the method's name or, for ChangeOrder, the name of the change's class."""
     return type(validation.change(request.change)).__name__ if method == "ChangeOrder" else method

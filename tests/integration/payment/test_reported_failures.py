@@ -8,7 +8,6 @@ import asyncio
 import time
 from collections.abc import AsyncIterator
 from contextlib import suppress
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -21,7 +20,7 @@ from payment.provider_servicer import ProviderServicer
 from payment.stripe_provider import StripeProvider
 from tests.integration.payment.test_stripe_health import provider, stripe
 from tests.support.fake_stripe import FakeStripe, Fault
-from tests.support.order_queue import Context
+from tests.support.order_queue import stub_of
 from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words
 from tests.unit.order_queue.test_bills import FIRST, Queue
@@ -77,13 +76,6 @@ class Shop:
         """Waits until a new request was handled to the end, which the arrival of the one after it proves."""
         enough = len(self.stripe.calls_to(endpoint)) + 2
         await eventually_async(lambda: len(self.stripe.calls_to(endpoint)) >= enough, f"two more calls to {endpoint}")
-
-
-def stub_of(servicer: Any, *names: str) -> SimpleNamespace:
-    def method(name: str) -> Any:
-        return lambda request, timeout: getattr(servicer, name)(request, Context(timeout))
-
-    return SimpleNamespace(**{name: method(name) for name in names})
 
 
 @pytest.fixture

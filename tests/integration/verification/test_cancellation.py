@@ -31,6 +31,7 @@ from utils.domain.order import OrderItem, PricedItem
 from utils.generative_ai.client import GenerativeAi
 from utils.pb import fraud_detection_pb2, suggestions_pb2, transaction_verification_pb2
 from utils.rpc.blocking import BlockingRuntime
+from utils.rpc.errors import InvalidArgument
 from utils.verification.wire import outcome_to_proto
 
 ORDERS = 50
@@ -240,6 +241,17 @@ def test_a_piggybacked_final_clock_without_a_confirmation_is_sent_again(
         shop.services.suggestions.work = asyncio.Event().wait
     shop.verification.verify(order(), timeout_s=30)
     assert final_clock_lines(orchestrator_log, first) == dict.fromkeys(Service, CONFIRMED)
+
+
+def test_a_response_with_an_oversized_clock_is_a_defect(
+    opened: Callable[..., Shop], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    clock = VectorClock({f"process_{number}": 1 for number in range(17)})
+    monkeypatch.setattr(
+        "fraud_detection.servicer.outcome_to_proto", lambda outcome: outcome_to_proto(replace(outcome, clock=clock))
+    )
+    with pytest.raises(InvalidArgument, match="at most 16 entries"):
+        opened().verification.verify(order(), timeout_s=30)
 
 
 def test_forget_is_piggybacked_on_the_next_order(opened: Callable[..., Shop], monkeypatch: pytest.MonkeyPatch) -> None:

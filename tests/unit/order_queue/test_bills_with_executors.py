@@ -1,9 +1,8 @@
 """The executors' loop against the queue's real BillService, in virtual time, while its other peers fail."""
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
-from types import SimpleNamespace
 from typing import Any
 from unittest import mock
 
@@ -12,8 +11,9 @@ from msgspec.structs import replace
 
 from bookstore.backup import restore
 from order_executor.bills import Bills
+from tests.support.order_queue import stub_of
 from tests.unit.order_queue import words
-from tests.unit.order_queue.test_bills import FIRST, LONG, OPENED, PAID, Queue
+from tests.unit.order_queue.test_bills import FIRST, OPENED, PAID, Queue
 from utils.clocks.history import DATABASE, PAYMENT
 from utils.domain import bill_events as events
 from utils.domain.bill import BillState, Closing, DisputeState, RefundState
@@ -58,13 +58,7 @@ class Peer:
 @asynccontextmanager
 async def executing(queue: Queue, provider: Peer, **participants: Peer) -> AsyncIterator[None]:
     """Runs the loop during the block, and for ten more virtual minutes."""
-
-    def stub(method: Callable[..., Any]) -> Callable[..., Any]:
-        return lambda request, timeout: method(request, LONG)
-
-    client = SimpleNamespace(
-        **{name: stub(getattr(queue.bills, name)) for name in ("PollBills", "ReportBill", "MarkEventsRead")}
-    )
+    client = stub_of(queue.bills, "PollBills", "ReportBill", "MarkEventsRead")
     task = asyncio.create_task(
         Bills(client, provider, {PAYMENT: provider, **participants}, events_interval_s=3_600).run(1)
     )
