@@ -52,9 +52,9 @@ TEST_WORKERS := 2
 test: setup ## Tests every promise of the README on a running bookstore, and runs the unit tests
 	@echo "Testing every promise of the README on a separate bookstore, and running the unit tests..."
 	@$(PYTEST) -n $(TEST_WORKERS) $(FIRST_TESTS)
-	@echo "All tests passed, except for any that are listed as skipped. 'make test-integration' is the next step of CI."
+	@echo "All tests passed, except for any that are listed as skipped. CI also runs 'make test-integration'."
 
-# CI runs these after `make test`. They cover every service, and need neither Docker nor a random seed.
+# CI runs these beside `make test`. They cover every service, and need neither Docker nor a random seed.
 # The order keeps the cores busy. The integration tests mostly wait, so they come first, beside the groups that
 # tests/conftest.py starts first. Short tests come last, so that all workers end together.
 INTEGRATION_TESTS := \
