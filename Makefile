@@ -135,14 +135,14 @@ sbom: setup ## Lists the locked Python packages and the images' Debian and conda
 	@$(PYTHON) -m deploy.sbom build/sbom.json
 
 audit: setup ## Queries osv.dev for known vulnerabilities of the locked packages
-	@echo "This checks only Python packages: not Caddy, PostgreSQL or the Debian packages of the images (docs/edge.md)."
+	@echo "This checks only Python packages: not Caddy, PostgreSQL or the Debian packages of the images (docs/operate/security.md)."
 	@"$(UV)" audit --locked $(if $(OSV_URL),--service-url $(OSV_URL)); status=$$?; if [ $$status = 2 ]; then \
 		echo "Vulnerabilities were not checked: osv.dev is unreachable."; else exit $$status; fi
 
 proto: setup ## Generates the code of utils/pb/*.proto
 	@$(PYTHON) -m utils.pb.generate
 
-messages: setup ## Adds new texts for customers to the translation catalogues (docs/storefront.md)
+messages: setup ## Adds new texts for customers to the translation catalogues (docs/develop/recipes.md)
 	@$(PYTHON) -m utils.i18n.extract
 
 site: setup ## Records all experiments of the lab as a static site in build/site
@@ -151,7 +151,7 @@ site: setup ## Records all experiments of the lab as a static site in build/site
 animation: setup ## Draws the README's animation from the site's first experiment (RECORDING=file)
 	@$(PYTHON) -m tests.browser.lab.animation "$(or $(RECORDING),build/site/lab-queue-leader.html)" docs/images/lab.gif
 
-golden: setup ## Writes the golden files of new formats (docs/formats.md)
+golden: setup ## Writes the golden files of new formats (docs/reference/formats.md)
 	@$(PYTHON) -m tests.integration.formats
 
 bench: setup ## Measures how fast a bookstore takes orders and what they cost, beside DBOS and, if installed, Temporal

@@ -2,7 +2,7 @@
 # If no image registry is reachable, run docker/base-image.sh first.
 # GRPC_PORT_PREFIX=250 moves the published gRPC ports from 500xx to 250xx. docker/https.yaml puts the shop on the internet.
 
-# Hardening and resource limits for every container. docs/measurements.md has the actual resource use.
+# Hardening and resource limits for every container. docs/operate/performance.md has the actual resource use.
 x-contained: &contained
   init: true
   restart: unless-stopped
@@ -54,14 +54,14 @@ x-addresses: &addresses
   SUGGESTIONS: suggestions:50053
   DATA_DIR: /data
   HEALTH_PORT: 8090
-  # "off" starts a new shop without the sample books (docs/containers.md).
+  # "off" starts a new shop without the sample books (docs/operate/containers.md).
   SAMPLE_BOOKS: ${SAMPLE_BOOKS:-on}
-  # Services authenticate each other. "off" is for teaching (utils/identity/README.md).
+  # Services authenticate each other. "off" is for teaching (docs/operate/security.md).
   MUTUAL_TLS: ${MUTUAL_TLS:-on}
   TLS_DIR: /run/identity
   # This file exists only while the lab is open, and only for the containers that mount x-recording.
   RECORDING_FILE: /run/recording/events.jsonl
-  # Telemetry is exported if either of the next two variables is set (docs/observability.md).
+  # Telemetry is exported if either of the next two variables is set (docs/operate/observability.md).
   OTEL_EXPORTER_OTLP_ENDPOINT: ${OTEL_EXPORTER_OTLP_ENDPOINT:-}
   OTEL_METRICS_EXPORTER: ${OTEL_METRICS_EXPORTER:-}
   OTEL_EXPORTER_OTLP_PROTOCOL: ${OTEL_EXPORTER_OTLP_PROTOCOL:-}
@@ -71,7 +71,7 @@ x-addresses: &addresses
   OTEL_TRACES_SAMPLER: ${OTEL_TRACES_SAMPLER:-parentbased_always_on}
   OTEL_TRACES_SAMPLER_ARG: ${OTEL_TRACES_SAMPLER_ARG:-1}
 
-# The volume on which services record their events for the lab (docs/lab.md).
+# The volume on which services record their events for the lab (docs/learn/lab.md).
 x-recording: &recording recording:/run/recording
 
 # The certificate authority. It writes each process's certificate to a separate volume, that process's TLS_DIR.
@@ -167,7 +167,7 @@ x-db-node-environment: &db-node-environment
   DB_PEERS: db-node1=db-node1:50052,db-node2=db-node2:50052,db-node3=db-node3:50052
   DB_NODE_COUNT: 3
 
-# Runs the command `bookstore` in the host's folder ./backups (docs/containers.md).
+# Runs the command `bookstore` in the host's folder ./backups (docs/operate/containers.md).
 x-operator: &operator
   <<: *service
   entrypoint: /app/docker/operator.sh

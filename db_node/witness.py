@@ -1,4 +1,4 @@
-"""The database as a witness (docs/witnesses.md). It also stores the shop's identity."""
+"""The database as a witness (docs/operate/runbook.md). It also stores the shop's identity."""
 
 import secrets
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-# Adds a three-member etcd cluster that stores the logs of the queue, the database and the executors (docs/engines.md):
+# Adds a three-member etcd cluster that stores the logs of the queue, the database and the executors (docs/operate/etcd.md):
 # docker compose -f docker-compose.yaml -f docker/etcd.yaml up --build
 # The members share a network only with the nodes that use them, and accept only clients with a certificate.
 

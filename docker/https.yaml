@@ -1,4 +1,4 @@
-# Serves the shop at https://SHOP_DOMAIN through Caddy, and publishes nothing else (docs/containers.md):
+# Serves the shop at https://SHOP_DOMAIN through Caddy, and publishes nothing else (docs/operate/containers.md):
 # cp docker/https.env .env, edit it, and run docker compose up --build --detach
 
 # Caddy shares a network with only the three servers behind it. They trust X-Forwarded-For from that network.

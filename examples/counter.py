@@ -1,4 +1,4 @@
-"""One node of a replicated counter. utils/raft/README.md shows how to start three, and counter_client.py calls them."""
+"""One node of a replicated counter. docs/learn/raft.md shows how to start three, and counter_client.py calls them."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""A third participant of two-phase commit, which awards one loyalty point per euro (docs/two_phase_commit.md)."""
+"""A third participant of two-phase commit, which awards one loyalty point per euro (docs/learn/two_phase_commit.md)."""
 
 import asyncio
 import sqlite3

@@ -1,4 +1,4 @@
-"""The decision log as a witness (docs/witnesses.md). It also relays payment's marks, which the queue cannot reach."""
+"""The decision log as a witness. It also relays payment's marks, which the queue cannot reach."""
 
 import contextlib
 from typing import Any, Final

@@ -106,7 +106,7 @@ class ChangeServicer(ChangingServicer, change_pb2_grpc.ChangeServiceServicer):
         if not callers or (context.caller is not None and context.caller.service not in callers):
             raise PermissionDenied(f"only the {change.by.name.lower()} may make the change {change.name}")
         operator = validation.required_text("operator", request.operator) if change.by is Role.OWNER else ""
-        # Callers are upgraded after the queue (docs/upgrading.md).
+        # Callers are upgraded after the queue (docs/operate/upgrading.md).
         known_format = max(change.since, log_format.TIMELINES if request.knows_timelines else 0)
         result = await self.change(order_id, change, operator, context, known_format=known_format)
         record = await self._until_settled(result.record, deadline)

@@ -1,6 +1,6 @@
 """The shop's commands in the queue's Raft log, and their results. log_format.py encodes them.
 
-Each command's tag and field names are part of the on-disk format. docs/formats.md explains how they may change.
+Each command's tag and field names are part of the on-disk format (docs/reference/formats.md).
 """
 
 # This module also offers the names of queue_commands.py, so that it has every command of the log.

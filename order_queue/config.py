@@ -14,7 +14,7 @@ class QueueConfig(EtcdConfig):
     # Completed orders are stored in this PostgreSQL database. Without a database, new orders are refused once
     # QUEUE_UNRECORDED_MAX is reached.
     database_url: str = variable("DATABASE_URL", default="", secret=True)
-    # With RAFT_RECOVERY=on, the queue compares its data with these clusters (docs/witnesses.md).
+    # With RAFT_RECOVERY=on, the queue compares its data with these clusters (docs/operate/runbook.md).
     db_nodes: tuple[str, ...] = variable("DB_NODES", default=())
     order_executor: tuple[str, ...] = variable("ORDER_EXECUTOR", default=())
     # A pending order takes about 3 KB of memory, so the default limit allows 30 MB.

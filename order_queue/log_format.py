@@ -1,4 +1,4 @@
-"""Encodes the commands of the queue's log, each in the oldest format version that has it (docs/formats.md).
+"""Encodes the commands of the queue's log, each in the oldest format version that has it (docs/reference/formats.md).
 
 A node that is not upgraded yet can then follow an upgraded leader, until somebody uses a new feature.
 """

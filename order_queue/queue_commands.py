@@ -1,6 +1,6 @@
 """The three commands of the queue's state machine, and their results. commands.py adds the shop's commands.
 
-Each command's tag and field names are part of the on-disk format. docs/formats.md explains how they may change.
+Each command's tag and field names are part of the on-disk format (docs/reference/formats.md).
 """
 
 import msgspec

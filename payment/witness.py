@@ -1,4 +1,4 @@
-"""Payment as a witness (docs/witnesses.md). A journal that is behind stops no order, because it can be rebuilt."""
+"""Payment as a witness. A journal that is behind stops no order, because it can be rebuilt."""
 
 from collections.abc import Callable
 from typing import Any

@@ -1,4 +1,4 @@
-"""What the stores share for their cross-check (docs/witnesses.md): names, texts, and the gate that stops changes."""
+"""What the stores share for their cross-check: names, texts, and the gate that stops changes."""
 
 import asyncio
 from collections.abc import Callable, Coroutine, Iterable

@@ -1,1 +1,1 @@
-"""Backs up a running shop into one archive, and restores a shop from it (docs/backups.md)."""
+"""Backs up a running shop into one archive, and restores a shop from it (docs/operate/backups.md)."""

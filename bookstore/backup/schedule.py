@@ -1,6 +1,6 @@
 """Makes backups at an interval. `bookstore up`, Compose and Kubernetes all run this as `bookstore backup --every`.
 
-docs/backups.md says what happens when the folder or the shop fails, and who is told.
+docs/operate/backups.md says what happens when the folder or the shop fails, and who is told.
 """
 
 import os

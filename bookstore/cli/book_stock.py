@@ -1,4 +1,4 @@
-"""The parts of `bookstore books` that show and count the copies on hand. docs/stock.md defines the terms."""
+"""The parts of `bookstore books` that show and count the copies on hand. docs/shop/stock.md defines the terms."""
 
 import argparse
 import datetime as dt

@@ -11,7 +11,7 @@
     python -m bookstore books remove "Solaris"
 
 A book is named by its id, SKU, ISBN or title. For a remote shop, --nodes names the database's nodes, and --queue-nodes
-those of the order queue. See docs/commands.md, and docs/imports.md for the files.
+those of the order queue. See docs/operate/command.md, and docs/shop/imports.md for the files.
 """
 
 import argparse

@@ -145,7 +145,7 @@ def _customers(data_directory: Path, arguments: argparse.Namespace) -> CustomerD
         is_local = not (arguments.nodes or is_remote()) and file.exists()
         if order_id_key := file.read_text() if is_local else keys.order_id_key:
             return CustomerData(order_id_key, keys.delivery_key)
-        raise ConfigError("ORDER_ID_KEY_FILE must name a copy of the orchestrator's key (docs/containers.md)")
+        raise ConfigError("ORDER_ID_KEY_FILE must name a copy of the orchestrator's key (docs/operate/containers.md)")
     except ConfigError as error:
         names_customer = any(getattr(arguments, name, None) for name in ("customer", "contact"))
         if arguments.action in ("pack", "slips", "address", "resend", "note") or names_customer:

@@ -5,7 +5,7 @@
     python -m bookstore settings import shop.toml --yes
 
 An import replaces all settings, and needs no restart. For a remote shop, --nodes names the database's nodes, and
---queue-nodes those of the order queue. See docs/settings.md.
+--queue-nodes those of the order queue. See docs/shop/settings.md.
 """
 
 import argparse

@@ -86,7 +86,7 @@ class Upgrade:
         if missing := sorted({*NODES, "operator"} - running):
             raise UpgradeError(
                 f"the namespace {self._kubectl.namespace} does not run {', '.join(missing)}. Check kubectl's context. "
-                "If the shop is older than these workloads, see docs/upgrading.md#older-kubernetes-installations"
+                "If the shop is older than these workloads, see CHANGELOG.md"
             )
 
     def _upgrade_deployment(self, deployment: Object) -> None:

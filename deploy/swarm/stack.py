@@ -18,7 +18,7 @@ _COPIED: Final = (
     "logging", "user",
 )  # fmt: skip
 # These Compose settings are not copied as is. Each is either translated, or dropped because Swarm does not need it. For
-# security_opt, see README.md.
+# security_opt, see docs/operate/swarm.md.
 _TRANSLATED: Final = (
     "image", "tmpfs", "volumes", "ports", "cpus", "mem_limit", "pids_limit", "restart", "build", "depends_on",
     "security_opt",

@@ -1,7 +1,7 @@
 # Alerts that need an operator. Each rule queries Prometheus (A) and compares the result with a threshold (B).
 # $labels is escaped as $$labels, or Grafana would expand it as an environment variable.
 # By default, Grafana alerts if a query has no data, which is normal for a shop without certificates.
-# docs/observability.md explains the parts that the queries share.
+# docs/operate/observability.md explains the parts that the queries share.
 apiVersion: 1
 
 groups:

@@ -1,4 +1,4 @@
-"""Resolves the id or name in a request to a book. docs/catalogue_api.md states the rules."""
+"""Resolves the id or name in a request to a book. docs/reference/api.md states the rules."""
 
 from collections.abc import Sequence
 from typing import Final

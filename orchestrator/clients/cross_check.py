@@ -1,4 +1,4 @@
-"""Shows the queue this process's key, and follows the verdict of the witnesses (docs/witnesses.md)."""
+"""Shows the queue this process's key, and follows the verdict of the witnesses (docs/operate/runbook.md)."""
 
 import asyncio
 import contextlib

@@ -1,4 +1,4 @@
-"""Sends the email that waits in the queue's outbox (docs/email.md)."""
+"""Sends the email that waits in the queue's outbox (docs/shop/email.md)."""
 
 import asyncio
 import hmac

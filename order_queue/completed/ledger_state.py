@@ -12,7 +12,7 @@ from utils.domain.order_record import OrderRecord
 
 
 class LedgerState(msgspec.Struct):
-    # No entries are stored before a command that opens the ledger (docs/formats.md). Until then, nodes of earlier
+    # No entries are stored before a command that opens the ledger. Until then, nodes of earlier
     # versions may apply the same log, and must reach the same state.
     is_open: bool = False
     # A report has covered the time before this, so no new entry is dated earlier, whatever a leader's clock says.

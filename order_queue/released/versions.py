@@ -25,7 +25,7 @@ from utils.domain.lab_orders import passes_for_lab_order
 from utils.domain.order import QueuedOrder
 from utils.domain.order_record import OrderRecord
 
-# The format version that introduced each feature. docs/formats.md lists them.
+# The format version that introduced each feature. docs/reference/formats.md lists them.
 _OLDEST: Final = 6
 _LABELS: Final = 7
 _BILLS: Final = 8

@@ -1,1 +1,1 @@
-"""The queue's leader compares the stores, and stops the shop if one has lost data (docs/witnesses.md)."""
+"""The queue's leader compares the stores, and stops the shop if one has lost data (docs/operate/runbook.md)."""

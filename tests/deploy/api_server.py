@@ -19,7 +19,7 @@ from tests.support.waiting import eventually
 needs_kubernetes = needs(
     "kubernetes",
     is_there=all(map(shutil.which, ("kube-apiserver", "kubectl", "etcd"))),
-    otherwise="kube-apiserver, kubectl or etcd is not installed (see deploy/kubernetes/README.md)",
+    otherwise="kube-apiserver, kubectl or etcd is not installed (see docs/operate/kubernetes.md)",
 )
 _START_TIMEOUT_S = 120.0
 

@@ -11,7 +11,7 @@ from utils.domain.disputes import DisputeStatus
 from utils.domain.order_states import TRANSITIONS, FulfilmentState, PaymentState
 
 ROOT = Path(__file__).parents[2]
-PATTERNS = ("*.md", "docs/*.md", "utils/*/*.md", "deploy/*/*.md", "tests/*.md", "tests/*/*.md")
+PATTERNS = ("*.md", "docs/**/*.md")
 PAGES = sorted(page for pattern in PATTERNS for page in ROOT.glob(pattern))
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 FOLDERS = "|".join([*PROJECT["tool"]["mypy"]["files"], "tests", "docker", "docs"])
@@ -26,7 +26,7 @@ def test_a_page_names_and_links_only_files_that_exist(page):
 
 
 def test_the_development_guide_explains_every_dependency():
-    table = (ROOT / "docs/development.md").read_text().partition("## Dependencies")[2]
+    table = (ROOT / "docs/develop/recipes.md").read_text().partition("## Dependencies")[2]
     explained = {name for row in re.findall(r"^\| (.*?) \|", table, re.MULTILINE) for name in row.split(", ")}
     # A requirement with a marker only limits the version of another dependency.
     required = {re.match(r"[\w-]+", line)[0] for line in PROJECT["project"]["dependencies"] if ";" not in line}
@@ -34,7 +34,7 @@ def test_the_development_guide_explains_every_dependency():
 
 
 def test_the_guide_to_orders_has_the_transitions_of_the_code():
-    section = (ROOT / "docs/orders.md").read_text().partition("## States")[2].partition("\n## ")[0]
+    section = (ROOT / "docs/shop/orders.md").read_text().partition("## States")[2].partition("\n## ")[0]
     for state in (*PaymentState, *FulfilmentState):
         targets = {target for row in TRANSITIONS.values() if state in row.sources for target in row.targets}
         (shown,) = re.findall(rf"^\| {state} \|.*\|(.*)\|$", section, re.MULTILINE)
@@ -44,8 +44,8 @@ def test_the_guide_to_orders_has_the_transitions_of_the_code():
 
 def excerpts():
     """Returns the file and the code of each excerpt in the tour."""
-    tour = (ROOT / "docs/tour.md").read_text()
-    found = re.findall(r"^\[`([\w/]+\.py)`\]\(\.\./\1\)\n\n```python\n(.*?)^```", tour, re.MULTILINE | re.DOTALL)
+    tour = (ROOT / "docs/learn/tour.md").read_text()
+    found = re.findall(r"^\[`([\w/]+\.py)`\]\(\.\./\.\./\1\)\n\n```python\n(.*?)^```", tour, re.MULTILINE | re.DOTALL)
     assert len(found) == tour.count("```python") > 0, "each excerpt follows a link to its file"
     return found
 
@@ -58,7 +58,7 @@ def test_an_excerpt_of_the_tour_equals_its_source(path, code):
         "\n" + "(?:.*\n)+?".join(re.escape(indent(part, " " * width)) for part in re.split(r"(?m)^ *\.\.\.\n", code))
         for width in range(0, 24, 4)
     )
-    assert any(re.search(pattern, source) for pattern in patterns), f"update docs/tour.md from {path}:\n{code}"
+    assert any(re.search(pattern, source) for pattern in patterns), f"update docs/learn/tour.md from {path}:\n{code}"
 
 
 def test_the_import_rule_covers_every_file_of_the_tour():
@@ -68,10 +68,10 @@ def test_the_import_rule_covers_every_file_of_the_tour():
 
 
 def test_each_requirement_names_a_test_that_exists():
-    rows = re.findall(r"^\| (\d+) \|(.*)", (ROOT / "docs/requirements.md").read_text(), re.MULTILINE)
+    rows = re.findall(r"^\| (\d+) \|(.*)", (ROOT / "docs/learn/requirements.md").read_text(), re.MULTILINE)
     assert [int(number) for number, _ in rows] == list(range(1, 35))
     for number, row in rows:
-        tests = re.findall(r'\]\(\.\./(tests/[\w/]+\.py) "(test_\w+)"\)', row)
+        tests = re.findall(r'\]\(\.\./\.\./(tests/[\w/]+\.py) "(test_\w+)"\)', row)
         assert tests, f"requirement {number} names no test"
         for path, name in tests:
             assert f"def {name}(" in (ROOT / path).read_text(), f"{path} has no {name}"

@@ -1,4 +1,4 @@
-"""Defines the digest and the size limit of a stored cover image. docs/covers.md describes how covers are stored."""
+"""Defines the digest and the size limit of a stored cover image (docs/develop/shop.md)."""
 
 import hashlib
 import re

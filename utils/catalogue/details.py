@@ -16,7 +16,7 @@ VERSION: Final = 2
 
 
 class BookDetails(AddedAttributes, frozen=True, omit_defaults=True, gc=False):
-    """A book's attributes as stored in the database (see docs/formats.md). An empty string or year 0 means unknown."""
+    """A book's attributes as stored in the database. An empty string or year 0 means unknown."""
 
     author: str = ""
     year: int = 0

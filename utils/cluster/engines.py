@@ -59,7 +59,7 @@ def claim(data_dir: Path, file: str, variable: str, kind: str, advice: str) -> N
     if before != kind:
         raise ConfigError(
             f"{variable} is {kind}, but {before} keeps the state of this node: {advice}, then write {kind} into "
-            f"{path} on each (docs/engines.md)"
+            f"{path} on each (docs/operate/etcd.md)"
         )
     if not pinned:
         data_dir.mkdir(parents=True, exist_ok=True)

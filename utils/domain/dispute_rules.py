@@ -1,4 +1,4 @@
-"""What the provider's reports about a dispute do to a bill, and what the owner is told (docs/payments.md).
+"""What the provider's reports about a dispute do to a bill, and what the owner is told (docs/shop/payments.md).
 
 Each new status adds a notice, which holds the order even if the owner has released the previous one.
 """

@@ -1,4 +1,4 @@
-"""The entries of the ledger. An entry never changes, and a correction is a new entry (docs/accounts.md)."""
+"""The entries of the ledger. An entry never changes, and a correction is a new entry (docs/shop/accounts.md)."""
 
 import enum
 from collections.abc import Iterable, Sequence

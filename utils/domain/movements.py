@@ -1,4 +1,4 @@
-"""The changes of a book's stock that no order makes. The database records them (docs/stock.md)."""
+"""The changes of a book's stock that no order makes. The database records them (docs/shop/stock.md)."""
 
 import enum
 

@@ -176,7 +176,7 @@ class EtcdClient:
         except grpc.aio.AioRpcError as error:
             what = f"{member.address}: {error.details() or error.code().name}"
             if _NO_SPACE in what:
-                raise EtcdFullError(f"{what} (to free space, see docs/engines.md)") from error
+                raise EtcdFullError(f"{what} (to free space, see docs/operate/etcd.md)") from error
             if error.code() not in _RETRYABLE:
                 raise EtcdRefusedError(what) from error
             self._fail_over(member_index)

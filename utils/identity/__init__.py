@@ -1,1 +1,1 @@
-"""Process certificates for mutual TLS, and the permissions for each RPC. See README.md."""
+"""Process certificates for mutual TLS, and the permissions for each RPC. See docs/operate/security.md."""

@@ -24,7 +24,7 @@ class Certificate:
             return None
         return (
             f"the certificate of {self.identity.uri}{where} expired at {self.not_after:%Y-%m-%d %H:%M:%S} UTC: "
-            "renew it with `python -m utils.identity issue` (utils/identity/README.md)"
+            "renew it with `python -m utils.identity issue` (docs/operate/security.md)"
         )
 
 

@@ -1,1 +1,1 @@
-"""Invoices and credit notes, for the orchestrator and the back office (docs/accounts.md)."""
+"""Invoices and credit notes, for the orchestrator and the back office (docs/shop/accounts.md)."""

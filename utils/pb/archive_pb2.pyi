@@ -22,7 +22,7 @@ DESCRIPTOR: _descriptor.FileDescriptor
 @_typing.final
 class CheckArchiveRequest(_message.Message):
     """The archive is the table of completed orders in PostgreSQL. These calls serve backups and the recovery from a lost
-    disk (docs/operations.md).
+    disk (docs/operate/runbook.md).
     """
 
     DESCRIPTOR: _descriptor.Descriptor

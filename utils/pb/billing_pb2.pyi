@@ -26,7 +26,7 @@ DESCRIPTOR: _descriptor.FileDescriptor
 @_typing.final
 class ChangeBillRequest(_message.Message):
     """The queue's leader hands out each bill's next step. The executors' leader has the payment service or the database
-    perform the step, and reports the resulting event to the queue (docs/payments.md).
+    perform the step, and reports the resulting event to the queue (docs/shop/payments.md).
     """
 
     DESCRIPTOR: _descriptor.Descriptor

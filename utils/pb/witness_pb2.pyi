@@ -21,7 +21,7 @@ DESCRIPTOR: _descriptor.FileDescriptor
 
 @_typing.final
 class KnownOrder(_message.Message):
-    """The stores witness one another, so that missing data never passes for a first start (docs/witnesses.md)."""
+    """The stores witness one another, so that missing data never passes for a first start (docs/operate/runbook.md)."""
 
     DESCRIPTOR: _descriptor.Descriptor
 

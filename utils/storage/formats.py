@@ -1,8 +1,8 @@
 """Versioned encoding of stored data: one version byte, followed by msgpack.
 
 Data without a version byte starts with a msgpack map or array (0x80 or higher), and counts as version 1. A program
-writes its own version, reads all earlier ones, and refuses later ones. docs/formats.md has the rules for changing a
-format.
+writes its own version, reads all earlier ones, and refuses later ones. docs/reference/formats.md has the rules for
+changing a format.
 """
 
 from typing import Any, Final, Generic, TypeVar
@@ -22,7 +22,7 @@ class FormatTooNewError(Exception):
         """`where` names the file or table that holds the data."""
         super().__init__(
             f"{where or what}: {what} of format {version} cannot be read; this program knows formats up to {known}. "
-            "A later version of the program wrote it: start that one again (docs/formats.md)"
+            "A later version of the program wrote it: start that one again (docs/reference/formats.md)"
         )
         self.what = what
         self.version = version

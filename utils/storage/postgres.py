@@ -1,4 +1,4 @@
-"""How every part of the bookstore connects to PostgreSQL. docs/postgresql.md is the operator's side of this module.
+"""How every part of the bookstore connects to PostgreSQL (docs/operate/postgresql.md).
 
 | what happens | the result |
 |---|---|

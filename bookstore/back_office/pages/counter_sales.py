@@ -1,4 +1,4 @@
-"""The counter's money: the basket and its payment, returns, and the day's takings. docs/counter.md lists the failures.
+"""The counter's money: the basket and its payment, returns, and the day's takings (docs/shop/counter.md).
 
 A form that changes the till does not use up its token. A lost response also loses its cookie, so a repeat must run.
 """

@@ -1,4 +1,4 @@
-"""What a total of copies in a book list means. docs/stock.md defines the terms."""
+"""What a total of copies in a book list means. docs/shop/stock.md defines the terms."""
 
 import enum
 import re

@@ -87,7 +87,9 @@ async def describe(
             try:
                 found: Description = await stub.DescribeCluster(raft_pb2.DescribeClusterRequest(), timeout=timeout_s)
             except Unimplemented:
-                return Unimplemented(f"{address} is not a Raft node: it uses Bully elections or etcd (docs/engines.md)")
+                return Unimplemented(
+                    f"{address} is not a Raft node: it uses Bully elections or etcd (docs/operate/etcd.md)"
+                )
             except ServiceError as error:
                 return error
             return found

@@ -1,4 +1,4 @@
-"""What the stores know of one another's losses, and the owner's way to accept one (docs/witnesses.md)."""
+"""What the stores know of one another's losses, and the owner's way to accept one (docs/operate/runbook.md)."""
 
 import shlex
 from collections.abc import Callable, Sequence
@@ -34,7 +34,7 @@ class Finding(msgspec.Struct, frozen=True):
         if self.store == POSTGRES:
             repair = "Start the shop with its own PostgreSQL, or with an empty one."
         elif self.store == KEY:
-            repair = "Put the old key back and restart the shop: every backup has it (docs/witnesses.md)."
+            repair = "Put the old key back and restart the shop: every backup has it (docs/operate/runbook.md)."
         else:
             repair = "If its data is on another disk, put it back and restart. Otherwise you can restore a backup."
         accept = f" To continue without it, run `{command(*self.remedy)}`." if self.remedy else ""

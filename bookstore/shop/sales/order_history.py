@@ -10,7 +10,7 @@ from bookstore.shop.connection import TIMEOUT_S
 from bookstore.shop.errors import NotFoundError, RefusedError, UnavailableError
 
 _RETRIED: Final = "The shop could not reserve both the copies and the payment, and retried."
-# The keys are "<event>" or "<host> <event>". docs/event_history.md lists the events.
+# The keys are "<event>" or "<host> <event>". docs/learn/clocks.md lists the events.
 _SENTENCES: Final = {
     "received": "The shop received the order.",
     "A": "A: the items were checked.",

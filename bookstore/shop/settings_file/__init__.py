@@ -1,1 +1,1 @@
-"""Reads and writes the shop's settings as a TOML file (docs/settings.md)."""
+"""Reads and writes the shop's settings as a TOML file (docs/shop/settings.md)."""

@@ -9,7 +9,7 @@
       spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 10Gi}}}
 # These pods stay on a dead machine. Eviction would not move them: a local volume cannot follow, and even with a network
 # volume, a StatefulSet waits until the machine confirms that the pod has stopped. The taint
-# node.kubernetes.io/out-of-service, which they do not tolerate, moves them (README.md).
+# node.kubernetes.io/out-of-service, which they do not tolerate, moves them (docs/operate/kubernetes.md).
 - op: add
   path: /spec/template/spec/tolerations
   value:

@@ -1,4 +1,4 @@
-"""Follows docs/exercises.md: runs its commands, presses its buttons, and looks for what its answers quote."""
+"""Follows docs/learn/exercises.md: runs its commands, presses its buttons, and looks for what its answers quote."""
 
 import re
 import shlex
@@ -23,7 +23,7 @@ pytestmark = [pytest.mark.slow, needs_chromium]
 
 ROOT = Path(__file__).parents[3]
 EXERCISES = dict(
-    re.findall(r"^## (\d)\. (.*?)</details>", (ROOT / "docs/exercises.md").read_text(), re.MULTILINE | re.DOTALL)
+    re.findall(r"^## (\d)\. (.*?)</details>", (ROOT / "docs/learn/exercises.md").read_text(), re.MULTILINE | re.DOTALL)
 )
 # What the last step of each saved file shows.
 ENDINGS = {

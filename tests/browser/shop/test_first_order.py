@@ -1,4 +1,4 @@
-"""Follows docs/open_a_shop.md, with the guide's own files and commands, from an empty shop to a partial refund."""
+"""Follows docs/shop/open_a_shop.md, with the guide's own files and commands, from an empty shop to a partial refund."""
 
 import re
 import shlex
@@ -24,7 +24,7 @@ from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.system, needs_chromium]
 
-GUIDE = (Path(__file__).parents[3] / "docs/open_a_shop.md").read_text(encoding="utf-8")
+GUIDE = (Path(__file__).parents[3] / "docs/shop/open_a_shop.md").read_text(encoding="utf-8")
 CUSTOMER = "mary@example.org"
 
 

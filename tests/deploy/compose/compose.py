@@ -113,7 +113,7 @@ class Compose:
         ]
 
     def upgrade(self, *services: str, settings: Mapping[str, str] | None = None) -> subprocess.CompletedProcess[str]:
-        """Runs the rolling upgrade of docs/containers.md, without changing the images."""
+        """Runs the rolling upgrade of docs/operate/containers.md, without changing the images."""
         of_project = {"COMPOSE_PROJECT_NAME": self.project, "COMPOSE_FILE": ":".join(FILES)}
         return subprocess.run(
             ["docker/rolling-upgrade.sh", *services],

@@ -32,7 +32,7 @@ def test_an_order_is_approved(compose: Compose) -> None:
 def test_a_shopkeeper_sells_a_new_book_and_packs_it_from_the_host(
     compose: Compose, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Follows the steps in docs/containers.md."""
+    """Follows the steps in docs/operate/containers.md."""
     docker("cp", f"{compose.container('orchestrator')}:/run/secrets/order_id_key", str(tmp_path))
     (tmp_path / "order_id_key").chmod(0o600)
     monkeypatch.setenv("ORDER_ID_KEY_FILE", str(tmp_path / "order_id_key"))

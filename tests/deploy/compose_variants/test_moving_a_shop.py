@@ -1,4 +1,4 @@
-"""Moves a shop from local processes into containers, and runs it there with the commands of docs/containers.md."""
+"""Moves a shop from local processes into containers, and runs it there as in docs/operate/containers.md."""
 
 import functools
 import os

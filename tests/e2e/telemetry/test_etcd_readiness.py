@@ -1,4 +1,4 @@
-"""/readyz follows a real etcd that reaches its quota, and that an operator then repairs as docs/engines.md says."""
+"""/readyz follows a real etcd that reaches its quota, and that an operator then repairs (docs/operate/etcd.md)."""
 
 import base64
 import os

@@ -173,7 +173,7 @@ def _write_keys() -> None:
 
 
 def _configure_load_balancer(forwards: Mapping[int, str]) -> None:
-    """Traefik is the ingress controller, with the timeout and the retry that deploy/kubernetes/README.md asks for."""
+    """Traefik is the ingress controller, with the timeout and the retry that docs/operate/kubernetes.md asks for."""
     ports = {str(port): {"address": f":{port}"} for port in forwards}
     static = {
         "global": {"checkNewVersion": False, "sendAnonymousUsage": False},

@@ -1,4 +1,4 @@
-"""The shop on the test cluster. It is installed and operated with the commands of deploy/kubernetes/README.md."""
+"""The shop on the test cluster. It is installed and operated with the commands of docs/operate/kubernetes.md."""
 
 import base64
 import json

@@ -5,7 +5,7 @@ python -m tests.faults.simulation --seed 7 --trust-disks    the same without RAF
 python -m tests.faults.simulation --mutants [NAME ...]      test all or the named mutants, and show what kills each
 python -m tests.faults.simulation --seeds 20000             run until 20000 seeds count, then run scenarios and mutants
 python -m tests.faults.simulation --seeds 200 --new-base    the same for 200 seeds, starting from a random one
-python -m tests.faults.simulation --script lost-vote        tell a scripted run (docs/exercises.md)
+python -m tests.faults.simulation --script lost-vote        tell a scripted run (docs/learn/exercises.md)
 """
 
 import argparse

@@ -1,4 +1,4 @@
-"""The scripted runs of docs/exercises.md. A script is the same with and without a mutant, and tells what it finds."""
+"""The scripted runs of the exercises. A script is the same with and without a mutant, and tells what it finds."""
 
 import asyncio
 from collections.abc import Callable

@@ -69,4 +69,4 @@ def test_the_diagram_of_replication_and_an_election_shows_a_real_run() -> None:
         cluster.deliver(*NODES)
     cluster.heartbeat("node_2")
     cluster.deliver(*NODES)
-    assert_drawn("utils/raft/README.md", "Replication and an election", cluster.lines)
+    assert_drawn("docs/learn/raft.md", "Replication and an election", cluster.lines)

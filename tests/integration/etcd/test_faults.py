@@ -123,7 +123,7 @@ async def test_nothing_is_committed_and_no_node_is_ready_until_etcd_regains_its_
 async def test_writes_wait_while_etcd_is_full_and_resume_when_an_operator_frees_space(
     nodes: EtcdCluster[Journal], direct_client: EtcdClient
 ) -> None:
-    """The operator follows the steps in docs/engines.md."""
+    """The operator follows the steps in docs/operate/etcd.md."""
     leader = await nodes.leader()
     members = [f"http://{endpoint}/v3" for endpoint in nodes.etcd.endpoints.values()]
     async with httpx.AsyncClient(trust_env=False, timeout=TIMEOUT_S) as operator:

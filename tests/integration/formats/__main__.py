@@ -20,7 +20,7 @@ def main() -> int:
         name for name, data in made.items() if (GOLDEN / name).exists() and (GOLDEN / name).read_bytes() != data
     ]
     for name in released:
-        print(f"{name} differs from what is written now: give the changed format its next version (docs/formats.md)")
+        print(f"{name} differs from what is written now: give the format its next version (docs/reference/formats.md)")
     for name in sorted(name for name in made if not (GOLDEN / name).exists()):
         (GOLDEN / name).write_bytes(made[name])
         print(f"{name} is new")

@@ -110,7 +110,7 @@ def test_later_commands_and_snapshots_are_refused_and_change_nothing(name: str) 
     before = machine.snapshot()
     with pytest.raises(FormatTooNewError, match=f"{kept.what} of format {kept.version + 1} cannot be read"):
         machine.apply(99, bytes((kept.version + 1,)) + kept.encode(next(iter(commands.values())))[1:])
-    with pytest.raises(FormatTooNewError, match=r"start that one again \(docs/formats.md\)"):
+    with pytest.raises(FormatTooNewError, match=r"start that one again \(docs/reference/formats.md\)"):
         machine.restore(bytes((MACHINES[name][0].version + 1,)) + before[1:])
     assert machine.snapshot() == before
 

@@ -1,4 +1,4 @@
-"""Crashes an executor at the points in docs/two_phase_commit.md, by intercepting its calls to other services."""
+"""Crashes an executor at the points in docs/learn/two_phase_commit.md, by intercepting its calls to other services."""
 
 import asyncio
 import enum

@@ -57,5 +57,5 @@ def test_the_diagram_of_an_orders_clocks_shows_a_real_run(monkeypatch: pytest.Mo
         shop.verification.verify(order(), timeout_s=30)
         shop.wait_until_gone()
     assert_drawn(
-        "docs/tour.md", "An order's vector clocks", [*map(starts.get, SERVICES), *chain, *map(ends.get, SERVICES)]
+        "docs/learn/tour.md", "An order's vector clocks", [*map(starts.get, SERVICES), *chain, *map(ends.get, SERVICES)]
     )

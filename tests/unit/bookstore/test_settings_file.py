@@ -224,7 +224,7 @@ def test_the_table_has_a_row_for_every_field_and_the_guide_names_it() -> None:
         "texts", "tax", "by_country", "delivery", "stripe", "prepayment", "on_collection", "unpaid_limits", "pause",
         "notice", "publishers",
     }  # fmt: skip
-    guide = EXAMPLE_FILE.with_name("settings.md").read_text()
+    guide = (EXAMPLE_FILE.parent / "shop/settings.md").read_text()
     for table, struct in structs.items():
         assert settings_in(table).keys() == {name.removesuffix("_cents") for name in struct.__struct_fields__} - tables
         assert [key for key in settings_in(table) if f"`{key}`" not in guide] == []

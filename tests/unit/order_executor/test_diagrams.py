@@ -16,7 +16,7 @@ from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.coordinator import Coordinator
 from utils.two_phase_commit.messages import Attempt
 
-PAGE = "docs/two_phase_commit.md"
+PAGE = "docs/learn/two_phase_commit.md"
 
 
 def numbered(name: str, attempt: Attempt) -> str:

@@ -1,6 +1,6 @@
 """Every change to a completed order. One RPC (ChangeOrder) and one command of the queue's log carry them all.
 
-To add a change, define a subclass of `Change` in one of these modules. docs/development.md has the recipe.
+To add a change, define a subclass of `Change` in one of these modules. docs/develop/recipes.md has the recipe.
 """
 
 import functools
