@@ -31,7 +31,7 @@ from orchestrator.web.edge import Edge
 from tests.support.needs import needs, skip_without
 from tests.support.platforms import needs_loopback_aliases
 from tests.support.waiting import eventually
-from tests.unit.orchestrator.test_edge import echo
+from tests.unit.orchestrator.raw_requests import echo
 from utils.api.web_page import security_headers
 from utils.identity.authority import Authorities
 from utils.identity.distribution import CertificateOwner, distribute

@@ -19,8 +19,8 @@ from deploy.kubernetes.certificates import TLS_SECRETS
 from deploy.kubernetes.renewal import CA_SECRET, Renewer
 from deploy.kubernetes.secret_store import ApiError, ConflictError, SecretStore
 from tests.deploy.api_server import Kubectl, api_server, needs_kubernetes
+from tests.deploy.certificate_secrets import Secrets, assert_all_trust_each_other, certificates, issuers
 from tests.deploy.manifests import BASE
-from tests.deploy.test_kubernetes_renewal import Secrets, assert_all_trust_each_other, certificates, issuers
 from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.slow, needs_kubernetes]

@@ -16,11 +16,11 @@ from deploy.kubernetes.renewal import CA_SECRET, Renewer
 from deploy.kubernetes.secret_store import ApiError, ConflictError, Secret
 from deploy.kubernetes.secrets import member_of, secrets
 from deploy.secret_files import SecretFiles
+from tests.deploy.certificate_secrets import Secrets, assert_all_trust_each_other, certificates, issuers
 from utils import portability
 from utils.config import ConfigError
 from utils.identity.authority import Authorities
 
-Secrets = dict[str, dict[str, bytes]]
 HOUR, DAY = timedelta(hours=1), timedelta(days=1)
 
 
@@ -69,27 +69,6 @@ def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Cluster:
     # The authority's temporary directory is in memory.
     monkeypatch.setattr(portability, "sync", lambda _: None)
     return Cluster(tmp_path)
-
-
-def certificates(*states: Secrets) -> list[x509.Certificate]:
-    pems = {pem for state in states for data in state.values() for key, pem in data.items() if key.endswith("cert.pem")}
-    return [x509.load_pem_x509_certificate(pem) for pem in pems]
-
-
-def issuers(state: Secrets) -> set[str]:
-    return {certificate.issuer.rfc4514_string().partition(",")[0][-1] for certificate in certificates(state)}
-
-
-def assert_all_trust_each_other(*states: Secrets) -> None:
-    """Kubelets update pods at different times, so the files of consecutive states are in use together."""
-    bundles = {
-        pem for state in states for data in state.values() for key, pem in data.items() if key.endswith("ca.pem")
-    }
-    assert bundles
-    for bundle in bundles:
-        trusted = {authority.subject: authority for authority in x509.load_pem_x509_certificates(bundle)}
-        for certificate in certificates(*states):
-            certificate.verify_directly_issued_by(trusted[certificate.issuer])
 
 
 def test_certificates_are_renewed_after_half_their_lifetime_or_when_it_is_shortened(cluster: Cluster) -> None:

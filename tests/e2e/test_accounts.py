@@ -8,7 +8,7 @@ import pytest
 
 from bookstore.shop.sales import accounts, exports, ledger_export, orders, refunds, reports
 from bookstore.shop.settings import read_settings
-from tests.e2e.test_bills import LiveShop, account, paid_order, shop, stripe  # noqa: F401
+from tests.e2e.live_shop import LiveShop, account, paid_order, shop, stripe  # noqa: F401
 from tests.support.fake_stripe import FakeStripe
 from utils.domain.bill import BillState
 

@@ -4,7 +4,6 @@ import os
 import signal
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 from pathlib import Path
 
 import httpx
@@ -13,6 +12,7 @@ import pytest
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body, runtime
 from tests.e2e.customers_log import CustomersLog
+from tests.e2e.etcd_members import running_members
 from tests.e2e.shop_http import shop_http
 from tests.support.etcd import EtcdMembers, needs_etcd
 from tests.support.shop import executor_leader
@@ -21,16 +21,6 @@ from tests.support.waiting import eventually
 pytestmark = [pytest.mark.system, needs_etcd]
 
 ORDERS = 80
-
-
-@contextmanager
-def running_members(directory: Path) -> Iterator[EtcdMembers]:
-    members = EtcdMembers(directory)
-    runtime().run(members.start_all())
-    try:
-        yield members
-    finally:
-        runtime().run(members.close())
 
 
 def test_each_service_may_have_an_engine_of_its_own(tmp_path: Path) -> None:

@@ -17,7 +17,7 @@ from bookstore.launcher.system import EXECUTOR_NODES, POSTGRES
 from bookstore.shop.sales import orders, refunds
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import runtime, set_stock
-from tests.e2e.test_restore import (
+from tests.e2e.busy_shop import (
     BOOK,
     COPIES,
     SETTINGS,

@@ -1,10 +1,12 @@
-"""Someone who runs `make test` and every part of `make test-all` must have run every test, and none twice."""
+"""The make targets must run every test file, and no test file may depend on another."""
 
 import re
 import shlex
 import subprocess
 from collections import Counter
 from pathlib import Path
+
+import pytest
 
 ROOT = Path(__file__).parents[2]
 # These are pytest's default patterns.
@@ -38,3 +40,29 @@ def test_make_test_and_make_test_all_run_every_test_file_once() -> None:
 def test_the_parts_that_make_help_lists_run_every_file_of_test_all_once() -> None:
     parts = re.findall(r"^ +make (test-all-\S+)", make("help"), re.MULTILINE)
     assert sum(map(files_of, parts), Counter[Path]()) == files_of("test-all")
+
+
+def imports_a_test_file(source: str) -> bool:
+    # Parsing every file would take seconds.
+    statements = re.findall(r"^ *((?:from [\w.]+ )?import (?:\([^)]*\)|[\w., ]+))", source, re.MULTILINE)
+    return any(re.search(r"\btest_", statement) for statement in statements)
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "from tests.unit.test_books import add",
+        "from tests.unit import (\n    words,\n    test_books as books,\n)",
+        "def add():\n    import tests.unit.test_books",
+        "from .test_books import add",
+    ],
+)
+def test_each_way_to_import_a_test_file_is_found(source: str) -> None:
+    assert imports_a_test_file(source)
+    assert not imports_a_test_file(source.replace("test_books", "latest_books"))
+
+
+def test_no_module_imports_a_test_file() -> None:
+    modules = [*(ROOT / "tests").rglob("*.py"), *(ROOT / "benchmarks").rglob("*.py")]
+    importers = [module for module in modules if imports_a_test_file(module.read_text(encoding="utf-8"))]
+    assert not importers, "move what these files import into a helper module or a conftest.py"

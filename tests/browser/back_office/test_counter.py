@@ -7,9 +7,9 @@ from playwright.sync_api import Browser, Page, expect
 
 from tests.support.chromium import TIMEOUT_MS, needs_chromium
 from tests.unit.back_office.local_office import LocalOffice
-from tests.unit.back_office.test_counter_page import scan, sell
+from tests.unit.back_office.selling import scan, sell
 from tests.unit.bookstore.local_executors import LocalExecutors
-from tests.unit.bookstore.test_books import HOBBIT, add
+from tests.unit.bookstore.stocking import HOBBIT, add
 from utils.db_client.keys import stock_key
 from utils.domain.order_number import order_number
 

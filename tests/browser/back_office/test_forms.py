@@ -4,8 +4,8 @@ import pytest
 from playwright.sync_api import Browser, FilePayload, expect
 
 from tests.support.chromium import TIMEOUT_MS, needs_chromium
+from tests.unit.back_office.book_pages import kelp, png, store_covers
 from tests.unit.back_office.local_office import LocalOffice
-from tests.unit.back_office.test_books_pages import kelp, png, store_covers
 
 pytestmark = needs_chromium
 

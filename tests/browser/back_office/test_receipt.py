@@ -5,8 +5,8 @@ import re
 from playwright.sync_api import Browser
 
 from tests.support.chromium import needs_chromium
+from tests.unit.back_office.documents import sale
 from tests.unit.back_office.local_office import LocalOffice
-from tests.unit.back_office.test_invoices import sale
 from utils.domain.order import PricedItem
 
 pytestmark = needs_chromium

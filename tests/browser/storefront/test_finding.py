@@ -5,7 +5,7 @@ import threading
 
 from playwright.sync_api import Browser, Locator, Page, expect
 
-from tests.browser.storefront.test_live_shop import SETTINGS
+from tests.browser.storefront.live_shop import SETTINGS
 from tests.browser.storefront.visit import load
 from tests.support.chromium import hook, needs_chromium, new_page, violations
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator

@@ -16,9 +16,9 @@ from bookstore.launcher.ports import reserve_ports
 from deploy.caddy import VERSION
 from tests.browser.shop.visit import defects_of, expect_approved, open_shop, order
 from tests.deploy.compose.compose import Compose, docker, is_ready
+from tests.deploy.compose.containment_rules import RULES
 from tests.deploy.compose.customers import DB_NODES, bookstore
 from tests.deploy.compose.owner import set_first_password
-from tests.deploy.compose.test_containment import RULES
 from tests.support.chromium import launched_chromium, needs_chromium, new_page
 from tests.support.waiting import eventually
 

@@ -7,7 +7,6 @@ import msgspec
 import pytest
 
 from tests.faults.simulation.mutation import mutant
-from tests.unit.raft.core import test_compaction
 from utils.raft.core.core import RaftCore
 from utils.raft.core.follower import Follower, SnapshotAssembly
 from utils.raft.core.leader import LeaderState
@@ -310,7 +309,7 @@ def keeps_the_log_that_a_snapshot_made_obsolete(patch: pytest.MonkeyPatch) -> No
         return base.index + len(entries) >= snapshot.last_included_index
 
     patch.setattr("utils.raft.io.storage.continues_from", continues_from)
-    patch.setattr(test_compaction, "continues_from", continues_from)
+    patch.setattr("utils.raft.core.log.continues_from", continues_from)
 
 
 @mutant(killer=f"{_ACCIDENTS}a_lost_snapshot_chunk_is_resent_7")

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from bookstore.cli import cluster as command_line
-from tests.integration.raft.test_operations import command, failing_command
+from tests.integration.raft.commands import command, failing_command
 from tests.support.journal import Journal
 from tests.support.raft_cluster import RaftCluster, raft_cluster
 from tests.support.waiting import eventually_async

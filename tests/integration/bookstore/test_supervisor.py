@@ -12,8 +12,8 @@ import pytest
 
 from bookstore.launcher.supervisor import Supervised, Supervisor
 from bookstore.launcher.system import ProcessSpec
+from tests.integration.bookstore.fake_prober import WAIT_S, FakeProber
 
-WAIT_S = 30
 SLEEPER = "import time; print('up', flush=True); time.sleep(600)"
 IGNORES_SIGTERM = "import signal, time; signal.signal(signal.SIGTERM, signal.SIG_IGN); time.sleep(600)"
 
@@ -24,14 +24,6 @@ while os.fstat(2).st_size > 4_096:
     time.sleep(0.01)
 sys.exit("last line")
 """
-
-
-class FakeProber:
-    def __init__(self) -> None:
-        self.unhealthy: set[str] = set()
-
-    async def healthy(self, spec: ProcessSpec) -> bool:
-        return spec.name not in self.unhealthy
 
 
 class Watched:

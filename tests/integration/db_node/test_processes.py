@@ -12,7 +12,7 @@ import pytest
 from bookstore.launcher.ports import reserve_ports
 from tests.integration.db_node.database_cluster import NODE_IDS, TIMEOUT_S, coordinator, database_processes, read_at
 from tests.integration.payment.payment_process import executor_double
-from tests.integration.verification.test_processes import is_serving
+from tests.integration.verification.processes import is_serving
 from tests.support.waiting import eventually_async
 from tests.unit.two_phase_commit_participant.builders import attempt, commit, transaction
 from utils.catalogue import load_catalogue

@@ -16,8 +16,8 @@ from grpc_health.v1 import health_pb2, health_pb2_grpc
 from bookstore.launcher.system import free_ports
 from bookstore.shop.checks.providers import own_problems
 from tests.integration.generative_ai.real_client import KEY
+from tests.integration.verification.processes import is_serving, start_process
 from tests.integration.verification.services import Caller
-from tests.integration.verification.test_processes import is_serving, start_process
 from tests.support.fake_generative_ai import FakeGenerativeAi, refuses
 from tests.support.waiting import eventually_async
 from utils.pb import suggestions_pb2, suggestions_pb2_grpc

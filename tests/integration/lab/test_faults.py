@@ -16,7 +16,7 @@ from lab.faults import injector
 from lab.faults.fault import Fault, FaultKind
 from lab.faults.injector import Faults
 from lab.timeline import Timeline
-from tests.integration.bookstore.test_supervisor import WAIT_S, FakeProber
+from tests.integration.bookstore.fake_prober import WAIT_S, FakeProber
 from tests.support.waiting import eventually_async
 from utils.portability import why_no_packet_loss
 

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from tests.integration.order_executor.neighbours import addresses, executor_environments, neighbours, resolve_in_doubt
+from tests.integration.order_executor.nodes import statuses_when_a_leader_is_known
 from tests.integration.order_executor.processes import executor_processes, start_executor
-from tests.integration.order_executor.test_outages import statuses_when_a_leader_is_known
 from tests.support.waiting import eventually_async
 from tests.unit.order_executor.world import World, queued_order
 

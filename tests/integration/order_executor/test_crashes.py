@@ -5,24 +5,20 @@ in a single process, which is fast, and once with processes that are killed by S
 """
 
 import asyncio
-import contextlib
 import itertools
 import signal
-from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
 
-from order_executor.config import ExecutorConfig
-from order_executor.node import ExecutorNode
-from tests.integration.order_executor.crash_points import CrashPoint, Trap, install
+from tests.integration.order_executor.crash_points import CrashPoint, Trap
 from tests.integration.order_executor.neighbours import addresses, executor_environments, neighbours, resolve_in_doubt
+from tests.integration.order_executor.nodes import executors, leader
 from tests.integration.order_executor.processes import executor_processes
 from tests.support.etcd import ENGINES, endpoints_for
 from tests.support.waiting import eventually_async
 from tests.unit.order_executor.world import World, order_id, queued_order
 from utils.clocks.history import DATABASE, PAYMENT
-from utils.config import from_environment
 
 ORDERS = 8
 # Some crash points lie between the calls to the two participants. Each such point is tested in both call orders.
@@ -62,32 +58,6 @@ class TaskTrap(Trap):
         if not self.caught.done():
             self.caught.set_result(None)
         await asyncio.Event().wait()
-
-
-@contextlib.asynccontextmanager
-async def executors(
-    environments: dict[str, dict[str, str]], trap: Trap | None = None
-) -> AsyncIterator[dict[ExecutorNode, asyncio.Task[None]]]:
-    """Three nodes and the tasks that run them, in this process."""
-    tasks: dict[ExecutorNode, asyncio.Task[None]] = {}
-    for environment in environments.values():
-        node = ExecutorNode(from_environment(ExecutorConfig, environment))
-        if trap is not None:
-            install(node, trap)
-        tasks[node] = asyncio.create_task(node.run(asyncio.Event()))
-    try:
-        yield tasks
-    finally:
-        for task in tasks.values():
-            task.cancel()
-        await asyncio.wait(tasks.values())
-        for task in tasks.values():
-            if not task.cancelled():
-                task.result()
-
-
-def leader(nodes: dict[ExecutorNode, asyncio.Task[None]]) -> ExecutorNode | None:
-    return next((node for node, task in nodes.items() if node.election.status.ready and not task.done()), None)
 
 
 @pytest.mark.parametrize("election", ["bully", *ENGINES])

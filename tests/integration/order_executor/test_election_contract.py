@@ -11,7 +11,7 @@ from order_executor.ports import Election
 from tests.integration.order_executor.elections import ElectionCluster, Member, elections
 from tests.support.etcd import ENGINES
 from tests.support.waiting import eventually_async
-from tests.unit.two_phase_commit_decision_log.test_decision_log import commit, reject
+from tests.unit.two_phase_commit_decision_log.decisions import commit, reject
 from utils.rpc.errors import NotLeader, ServiceError
 from utils.two_phase_commit.decision_log import PublishFinished, RecordDecision, RecordFinished
 

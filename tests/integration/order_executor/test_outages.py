@@ -1,57 +1,24 @@
 """Executors under outages: paused leaders, unavailable participants, a full restart, and calls to followers."""
 
 import asyncio
-import contextlib
 import signal
-from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
 
 from tests.integration.order_executor.crash_points import CrashPoint
 from tests.integration.order_executor.neighbours import addresses, executor_environments, neighbours, resolve_in_doubt
+from tests.integration.order_executor.nodes import channel_to, status_of, statuses_when_a_leader_is_known
 from tests.integration.order_executor.processes import executor_processes
 from tests.support.waiting import eventually_async
 from tests.unit.order_executor.world import World, order_id, queued_order
 from utils.clocks.history import DATABASE
-from utils.pb import order_executor_pb2, two_phase_commit_pb2
-from utils.pb.order_executor_pb2_grpc import OrderExecutorServiceStub
+from utils.pb import two_phase_commit_pb2
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceStub
-from utils.rpc.channel import Channel
-from utils.rpc.errors import InvalidArgument, NotLeader, Unavailable
+from utils.rpc.errors import InvalidArgument, NotLeader
 
-Status = order_executor_pb2.GetExecutorStatusResponse
 # An outage lasts long enough for several retries to fail, and for their backoff to grow.
 OUTAGE_S = 1.0
-
-
-@contextlib.asynccontextmanager
-async def channel_to(address: str) -> AsyncIterator[Channel]:
-    channel = Channel(address)
-    try:
-        yield channel
-    finally:
-        await channel.close()
-
-
-async def status_of(address: str) -> Status:
-    async with channel_to(address) as channel:
-        stub = OrderExecutorServiceStub(channel)
-        return await stub.GetExecutorStatus(order_executor_pb2.GetExecutorStatusRequest(), timeout=5)
-
-
-async def statuses_when_a_leader_is_known(environments: dict[str, dict[str, str]]) -> dict[str, Status]:
-    """Returns each node's status, by address."""
-
-    async def agreed() -> dict[str, Status] | None:
-        with contextlib.suppress(Unavailable):
-            statuses = {address: await status_of(address) for address in addresses(environments)}
-            leaders = [status.node_id for status in statuses.values() if status.is_leader]
-            if len(leaders) == 1 and all(status.leader_id == leaders[0] for status in statuses.values()):
-                return statuses
-        return None
-
-    return await eventually_async(agreed, "all nodes know the same leader")
 
 
 @pytest.mark.slow

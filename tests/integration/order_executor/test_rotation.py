@@ -10,8 +10,8 @@ from order_executor import leader_epoch
 from order_executor.config import ExecutorConfig
 from order_executor.node import ExecutorNode
 from tests.integration.order_executor.neighbours import addresses, executor_environments, neighbours, resolve_in_doubt
-from tests.integration.order_executor.test_crashes import executors, leader
-from tests.integration.raft.test_operations import cluster_command
+from tests.integration.order_executor.nodes import executors, leader
+from tests.integration.raft.commands import cluster_command
 from tests.support.waiting import eventually_async
 from tests.unit.order_executor.world import World, order_id, queued_order
 from utils.config import from_environment

@@ -14,7 +14,7 @@ from order_queue.node_servicer import RecordLost
 from order_queue.records.archive_keeper import ArchiveKeeper
 from order_queue.records.record_store import RecordStore
 from order_queue.records.recorder import OrderRecorder
-from tests.integration.order_queue.test_archive_keeper import Queue
+from tests.integration.order_queue.archiving_queue import Queue
 from tests.support.postgres import Standby, running_postgres, running_standby
 from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words

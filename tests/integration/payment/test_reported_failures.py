@@ -18,13 +18,12 @@ from order_executor.bills import Bills
 from order_queue.bills.bill_servicer import BillServicer
 from payment.provider_servicer import ProviderServicer
 from payment.stripe_provider import StripeProvider
-from tests.integration.payment.test_stripe_health import provider, stripe
+from tests.integration.payment.stripe_account import provider, stripe
 from tests.support.fake_stripe import FakeStripe, Fault
 from tests.support.order_queue import stub_of
 from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words
-from tests.unit.order_queue.test_bills import FIRST, Queue
-from tests.unit.order_queue.test_bills_with_executors import Peer
+from tests.unit.order_queue.billing import FIRST, Peer, Queue
 from utils.clocks.history import DATABASE
 from utils.domain import bill_events as events
 from utils.domain.bill import Bill, BillState, RefundState

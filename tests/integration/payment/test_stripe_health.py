@@ -1,40 +1,26 @@
 """What the owner learns when Stripe cannot be used, and what the checks cost."""
 
-from collections.abc import AsyncIterator, Iterator
 from types import SimpleNamespace
 
 import pytest
 from structlog.testing import capture_logs
 
 from payment import stripe_health
-from payment.config import StripeConfig
 from payment.provider import Cause, Unusable
 from payment.provider_servicer import ProviderServicer
 from payment.stripe_health import Forbidden, StripeHealth
 from payment.stripe_provider import StripeProvider
-from tests.integration.payment.test_stripe_provider import DAY_S, new_order
-from tests.support.fake_stripe import FakeStripe
+from tests.integration.payment.stripe_account import DAY_S, new_order, provider, stripe
 from utils.domain.bill_events import NotOpened, Opened
 from utils.domain.order import PaymentMethod
 from utils.pb import billing_pb2 as pb
 from utils.rpc.convert import payment_method_to_proto
 from utils.rpc.errors import Unavailable, from_status, to_status
 
+__all__ = ["provider", "stripe"]
+
 NOT_ACTIVATED = "Your account cannot currently make live charges."
 SET_KEY = "`bookstore secrets set STRIPE_SECRET_KEY`"
-
-
-@pytest.fixture
-def stripe() -> Iterator[FakeStripe]:
-    with FakeStripe(is_live=True) as fake:
-        yield fake
-
-
-@pytest.fixture
-async def provider(stripe: FakeStripe) -> AsyncIterator[StripeProvider]:
-    made = StripeProvider(StripeConfig(secret_key=stripe.key, api_base=stripe.url), timeout_s=300)
-    yield made
-    await made.disconnect()
 
 
 @pytest.fixture(autouse=True)

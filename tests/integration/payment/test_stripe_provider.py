@@ -2,7 +2,6 @@
 
 import asyncio
 import logging
-import secrets
 import time
 from collections.abc import AsyncIterator, Iterator
 from unittest import mock
@@ -16,6 +15,7 @@ from payment import stripe_health, stripe_objects, stripe_provider
 from payment.config import StripeConfig
 from payment.provider import BilledOrder
 from payment.stripe_provider import StripeProvider
+from tests.integration.payment.stripe_account import DAY_S, HOUR_S, MINUTE_S, RETURN_URL, new_order
 from tests.support.fake_stripe import FakeStripe, Fault
 from utils.domain.bill import BillRefund, RefundState
 from utils.domain.bill_events import (
@@ -26,14 +26,10 @@ from utils.domain.bill_events import (
     RefundReported,
     Report,
     apply,
-    new_bill,
 )
 from utils.domain.disputes import Case, Disputed, DisputeState
-from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, QueuedOrder
 from utils.rpc.errors import Unavailable
 
-MINUTE_S, HOUR_S, DAY_S = 60, 3_600, 86_400
-RETURN_URL = "https://shop.example/?order=1"
 PART, WHOLE = BillRefund("a" * 32, 500), BillRefund("b" * 32, 1_250)
 
 
@@ -48,16 +44,6 @@ async def provider(stripe: FakeStripe) -> AsyncIterator[StripeProvider]:
     made = StripeProvider(StripeConfig(secret_key=stripe.key, api_base=stripe.url), timeout_s=300)
     yield made
     await made.disconnect()
-
-
-def new_order(amount_cents: int = 1_250, currency: str = "GBP", *, lifetime_s: int = 35 * MINUTE_S) -> BilledOrder:
-    # The order was accepted long ago, so every first attempt is also a late retry.
-    terms = BillTerms(1_000 + lifetime_s * 1_000, shop_name="Quay & Côte", return_url=RETURN_URL)
-    instrument = PaymentInstrument(PaymentMethod.STRIPE, "", "")
-    order = QueuedOrder(
-        secrets.token_hex(16), (), 0, amount_cents, instrument, accepted_at_ms=1_000, currency=currency, terms=terms
-    )
-    return BilledOrder(order, "001-041", new_bill(order))
 
 
 def after(billed: BilledOrder, event: Report) -> BilledOrder:

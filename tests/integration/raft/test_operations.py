@@ -1,9 +1,6 @@
 """Runs the operator commands of `python -m bookstore cluster` against a cluster under load."""
 
-import argparse
-import contextlib
 import dataclasses
-import io
 import re
 import shutil
 from collections.abc import Callable
@@ -13,12 +10,12 @@ import pytest
 
 from bookstore.cli import cluster as command_line
 from bookstore.launcher.ports import reserve_ports
+from tests.integration.raft.commands import cluster_command, command, failing_command
 from tests.integration.raft.traffic import addresses, others_than, traffic_on
 from tests.support.journal import Journal
 from tests.support.raft_cluster import Member, raft_cluster
 from tests.support.waiting import eventually_async
 from utils.raft.core.ready import RaftRole
-from utils.rpc.errors import ServiceError
 
 # These are column indexes in a row of `status`. The columns after the role are counted from the end, because a role may
 # have several words.
@@ -35,31 +32,6 @@ def long_status_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     A stopped node is still reported without delay, because it refuses connections immediately.
     """
     monkeypatch.setattr(command_line, "_STATUS_TIMEOUT_S", 60.0)
-
-
-async def cluster_command(address: str, action: str, *arguments: str, cluster: str = "order_queue") -> tuple[int, str]:
-    """Returns the command's exit status, and its output or error message."""
-    parser = argparse.ArgumentParser()
-    command_line.add_parser(parser.add_subparsers())
-    parsed = parser.parse_args(["cluster", "--nodes", address, action, cluster, *arguments])
-    with contextlib.redirect_stdout(io.StringIO()) as output:
-        try:
-            await command_line.act(parsed.nodes, parsed)
-        except (SystemExit, ServiceError) as error:
-            return 1, str(error)
-    return 0, output.getvalue()
-
-
-async def command(via: Member[Journal], action: str, *arguments: str) -> str:
-    status, output = await cluster_command(via.address, action, *arguments)
-    assert status == 0, output
-    return output
-
-
-async def failing_command(via: Member[Journal], action: str, *arguments: str) -> str:
-    status, output = await cluster_command(via.address, action, *arguments)
-    assert status == 1, output
-    return output
 
 
 async def shown(via: Member[Journal], condition: Callable[[dict[str, list[str]]], bool]) -> dict[str, list[str]]:

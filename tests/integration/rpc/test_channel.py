@@ -11,21 +11,12 @@ from google.rpc import status_pb2
 from grpc_health.v1 import health_pb2
 
 from tests.integration.rpc.payment_double import PaymentDouble
+from tests.integration.rpc.serving import Get, serve, stub_of
 from tests.support.relay import Relay, notice_silence_quickly
 from tests.support.waiting import eventually_async
-from utils.pb import payment_pb2, payment_pb2_grpc
 from utils.rpc import errors
 from utils.rpc.channel import LINGER_CALLS_MIN, Channel
 from utils.rpc.server import RpcServer
-
-Get = payment_pb2.GetPaymentRequest
-
-
-async def serve(double: PaymentDouble, address: str = "127.0.0.1:0") -> RpcServer:
-    server = RpcServer(address, node_id="payment-service")
-    payment_pb2_grpc.add_PaymentServiceServicer_to_server(double, server)
-    await server.start()
-    return server
 
 
 @pytest.fixture
@@ -45,10 +36,6 @@ async def channel(server: RpcServer) -> AsyncIterator[Channel]:
     channel = Channel(f"127.0.0.1:{server.port}")
     yield channel
     await channel.close()
-
-
-def stub_of(channel: object) -> payment_pb2_grpc.PaymentServiceStub:
-    return payment_pb2_grpc.PaymentServiceStub(channel)
 
 
 async def test_call_returns_the_response(channel: Channel) -> None:

@@ -12,7 +12,7 @@ import psutil
 import pytest
 
 from tests.integration.rpc.payment_double import PaymentDouble
-from tests.integration.rpc.test_channel import Get, serve, stub_of
+from tests.integration.rpc.serving import Get, serve, stub_of
 from tests.support.relay import Relay
 from utils.rpc import errors
 from utils.rpc.channel import Channel

@@ -11,39 +11,16 @@ import pytest
 from suggestions.book_rows import digest_of, text_of
 from suggestions.book_store import BookStore
 from suggestions.book_writer import BookWriter
-from suggestions.encoder import DIMENSIONS
 from suggestions.postgres import StoreUnavailableError
+from tests.integration.suggestions.examples import BOOKS, VECTORS, A, B, C, D, direction, save, seed, titles_near
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async
-from utils.catalogue import CatalogueBook, load_catalogue
+from utils.catalogue import load_catalogue
 from utils.catalogue.details import BookDetails, book_of
-
-BOOKS = load_catalogue()[:4]
-A, B, C, D = BOOKS
-
-
-def direction(*numbers: float) -> list[float]:
-    return [*numbers, *[0.0] * (DIMENSIONS - len(numbers))]
-
-
-VECTORS = {A: direction(1, 0), B: direction(0.9, 0.1), C: direction(0, 1), D: direction(-1, 0)}
-
-
-async def seed(writer: BookWriter, *books: CatalogueBook) -> None:
-    await writer.create_tables()
-    await writer.write_books(books)
-
-
-async def save(writer: BookWriter, *books: CatalogueBook) -> None:
-    await writer.save_vectors({book.book_id: text_of(book) for book in books}, [VECTORS[book] for book in books])
 
 
 async def has_book_a(store: BookStore, timeout_s: float = 5) -> bool:
     return [book.book for book in await store.exactly(A.title, timeout_s=timeout_s)] == [A.book]
-
-
-async def titles_near(store: BookStore, *basket: str, bought: str = "", limit: int = 3) -> list[str]:
-    return [book.title for book in await store.nearest_to_taste(basket, [bought], limit, timeout_s=5)]
 
 
 async def test_nearest_to_the_mean_of_the_basket_come_first(store: BookStore, writer: BookWriter) -> None:

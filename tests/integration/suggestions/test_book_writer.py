@@ -10,7 +10,7 @@ from suggestions.book_rows import digest_of, text_of
 from suggestions.book_store import BookStore
 from suggestions.book_writer import STEPS, BookWriter
 from suggestions.encoder import MODEL, MULTILINGUAL
-from tests.integration.suggestions.test_book_store import BOOKS, VECTORS, A, B, C, D, save, seed, titles_near
+from tests.integration.suggestions.examples import BOOKS, VECTORS, A, B, C, D, save, seed, titles_near
 from tests.support.postgres import PostgresServer
 from utils.catalogue import CatalogueBook
 from utils.catalogue.details import BookDetails, book_of

@@ -8,8 +8,8 @@ import pytest
 from suggestions.book_rows import text_of
 from suggestions.encoder import DIMENSIONS
 from tests.integration.db_node.database_cluster import database_processes
+from tests.integration.suggestions.examples import ADA, completed, write
 from tests.integration.suggestions.service_process import NOT_SERVING, SERVING, Service, running, store_vectors
-from tests.integration.suggestions.test_purchases import ADA, completed, write
 from tests.support.model import encoder
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async

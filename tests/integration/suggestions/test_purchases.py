@@ -1,37 +1,19 @@
 """BookStore finds a customer's past purchases in the order queue's PostgreSQL records."""
 
-import msgspec
 import psycopg
 import pytest
 
-from order_queue.records.record_store import STEPS, RecordStore
+from order_queue.records.record_store import STEPS
 from suggestions import book_store as module
 from suggestions.book_store import BookStore
+from tests.integration.suggestions.examples import ADA, BOB, completed, write
 from tests.support.postgres import PostgresServer
 from tests.unit.order_queue import words
-from utils.domain.order import PricedItem
 from utils.domain.order_record import OrderRecord, OrderState
-
-ADA, BOB = "a" * 32, "b" * 32
-
-
-def completed(number: int, customer_hash: str, *titles: str, approved: bool = True) -> OrderRecord:
-    items = tuple(PricedItem(title, 1, 999) for title in titles)
-    order = msgspec.structs.replace(words.order(number), customer_hash=customer_hash, items=items)
-    state = OrderState.APPROVED if approved else OrderState.REJECTED
-    return OrderRecord(
-        words.order_id(number), state, number, words.fingerprint(number), order=order, ended_index=100 + number
-    )
 
 
 def rejected_by_verification(number: int) -> OrderRecord:
     return OrderRecord(words.order_id(number), OrderState.REJECTED, number, words.fingerprint(number))
-
-
-async def write(postgres: PostgresServer, *records: OrderRecord) -> None:
-    store = RecordStore(postgres.dsn)
-    await store.write(records)
-    await store.close()
 
 
 async def test_titles_of_approved_orders_of_the_same_customer(store: BookStore, postgres: PostgresServer) -> None:

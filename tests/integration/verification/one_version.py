@@ -10,8 +10,8 @@ from pathlib import Path
 
 from orchestrator import verification as fan_out
 from orchestrator.clients.verification import Service, VerificationClient
+from tests.integration.verification.checkouts import order
 from tests.integration.verification.services import VerificationServices
-from tests.integration.verification.test_cancellation import order
 from utils.clocks.history import unpack
 from utils.observe.logging import configure_logging
 from utils.rpc.blocking import BlockingRuntime

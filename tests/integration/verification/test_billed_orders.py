@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from bookstore.testing.shop_client import order_body
 from orchestrator.model.schemas import parse_checkout
-from tests.integration.verification.test_cancellation import Shop, order
+from tests.integration.verification.checkouts import Shop, order
 from utils.domain.settings import DeliveryOption, Prepayment, ShopSettings
 from utils.rpc.blocking import BlockingRuntime
 

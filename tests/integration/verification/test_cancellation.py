@@ -4,7 +4,6 @@ The real orchestrator code calls the services over real sockets. Everything runs
 """
 
 import asyncio
-import gc
 import secrets
 from collections.abc import Callable, Collection, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -14,37 +13,23 @@ from typing import Any
 import pytest
 from structlog.testing import CapturingLogger
 
-from bookstore.testing.shop_client import order_body
-from fraud_detection.rules import OrderFacts
 from orchestrator.clients import verification as client_module
 from orchestrator.clients.verification import Service, VerificationClient, VerificationRun
-from orchestrator.model.schemas import parse_checkout
 from orchestrator.model.stages import PricedCheckout
 from orchestrator.verification import Verification
-from suggestions.chooser import Chooser
-from tests.integration.generative_ai.real_client import client
-from tests.integration.verification.services import VerificationServices
-from tests.support.fake_generative_ai import FakeGenerativeAi, hangs
+from tests.integration.verification.checkouts import (
+    EXPIRED,
+    ORDERS,
+    TIMEOUT_S,
+    Shop,
+    data_of_orders,
+    order,
+)
 from tests.support.waiting import eventually
-from utils.catalogue import load_catalogue
 from utils.clocks.vector_clock import VectorClock
-from utils.domain.order import OrderItem, PricedItem
-from utils.generative_ai.client import GenerativeAi
-from utils.pb import fraud_detection_pb2, suggestions_pb2, transaction_verification_pb2
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.errors import InvalidArgument
 from utils.verification.wire import outcome_to_proto
-
-ORDERS = 50
-TIMEOUT_S = 20.0
-# The types that hold an order's data while a service processes it.
-DATA = (
-    transaction_verification_pb2.VerifyTransactionRequest,
-    fraud_detection_pb2.DetectFraudRequest,
-    suggestions_pb2.SuggestBooksRequest,
-    OrderFacts,
-)
-EXPIRED = {"number": "4111111111111111", "expirationDate": "01/20", "cvv": "123"}
 
 
 @pytest.fixture
@@ -52,60 +37,6 @@ def runtime() -> Iterator[BlockingRuntime]:
     runtime = BlockingRuntime()
     yield runtime
     runtime.close()
-
-
-class Shop:
-    """The three verification services, and the part of the orchestrator that calls them."""
-
-    def __init__(self, runtime: BlockingRuntime, *, fraud_asks: bool = False, suggestions_ask: bool = False) -> None:
-        self.runtime = runtime
-        # Ignore objects left by other tests in this process.
-        self._others = data_of_orders()
-        self._asks = (fraud_asks, suggestions_ask)
-        runtime.run(self._start())
-        addresses = {service: self.services.addresses[service] for service in Service}
-        self.client = VerificationClient(runtime, addresses)
-        self.verification = Verification(self.client, node_id="orchestrator", timeout_s=30)
-
-    async def _start(self) -> None:
-        self.ai_server = await FakeGenerativeAi().__aenter__()
-        self.ai_server.reply = hangs
-        self._ai = client(self.ai_server.url, ai_timeout_s=60, ai_calls_max=ORDERS)
-        ai = await self._ai.__aenter__()
-        fraud_asks, suggestions_ask = self._asks
-        self.services = VerificationServices(ai=ai if fraud_asks else None)
-        if suggestions_ask:
-            self.services.suggestions.work = lambda: _choose(ai)
-        await self.services.start()
-
-    def close(self) -> None:
-        self.verification.close()
-        self.client.close()
-        self.runtime.run(self._stop())
-
-    async def _stop(self) -> None:
-        await self.services.stop()
-        await self._ai.__aexit__(None, None, None)
-        await self.ai_server.__aexit__()
-
-    def wait_until_gone(self) -> None:
-        """Waits until the services have dropped all verification runs, model calls and order data.
-
-        The wait is much shorter than the services' own timeouts, so that expiry alone cannot make the test pass.
-        """
-        eventually(lambda: not self.runtime.run(self._works()), "no service is processing an order", TIMEOUT_S)
-        others = {id(thing) for thing in self._others}
-        eventually(lambda: all(id(thing) in others for thing in data_of_orders()), "no order's data is held", TIMEOUT_S)
-
-    async def _works(self) -> bool:
-        tables = [verification.runs for verification in self.services.verifications.values()]
-        return any(table._started or table._pending for table in tables) or self.ai_server.open_requests > 0
-
-
-def data_of_orders() -> list[object]:
-    """Returns all live objects in this process that hold customer data."""
-    gc.collect()
-    return [thing for thing in gc.get_objects() if isinstance(thing, DATA)]
 
 
 @pytest.fixture
@@ -119,24 +50,6 @@ def opened(runtime: BlockingRuntime) -> Iterator[Callable[..., Shop]]:
     yield open_shop
     for shop in shops:
         shop.close()
-
-
-async def _choose(ai: GenerativeAi) -> None:
-    books = [book.book for book in load_catalogue()[:20]]
-    await Chooser(ai).choose(["Dune"], books, 5, timeout_s=60)
-
-
-def order(**changes: Any) -> PricedCheckout:
-    return PricedCheckout(
-        order_id=secrets.token_hex(16),
-        request=parse_checkout(order_body(("1984", 1), **changes)),
-        requested=(OrderItem("1984", 1),),
-        items=(PricedItem("1984", 1, 1000),),
-        unknown_titles=(),
-        shipping_cents=0,
-        amount_cents=1000,
-        customer_hash="c" * 32,
-    )
 
 
 def test_fifty_concurrent_rejected_orders_leave_no_data(opened: Callable[..., Shop]) -> None:

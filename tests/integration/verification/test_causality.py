@@ -15,6 +15,7 @@ from structlog.testing import CapturingLogger
 
 from tests.faults.mutants.mutants_clocks import merge_does_nothing, tick_does_nothing
 from tests.faults.simulation.mutation import Mutant
+from tests.integration.verification.checkouts import FINAL, assert_passed
 from tests.integration.verification.services import Forward, History, VerificationServices, running_services
 from tests.support.waiting import eventually_async
 from utils.clocks.vector_clock import VectorClock
@@ -31,20 +32,11 @@ from utils.verification.events import (
 from utils.verification.runs import RunLimits
 from utils.verification.wire import NOTIFICATIONS_MAX
 
-FINAL = {"orchestrator": 1, TV: 3, FD: 2, SG: 1}
-
 
 def assert_causal(history: History) -> None:
     assert tuple(history.events) == CAUSAL_ORDER
     for earlier, later in pairwise(history.clocks):
         assert earlier.happened_before(later)
-
-
-def assert_passed(responses: list[Any]) -> None:
-    for response in responses:
-        assert not isinstance(response, BaseException), response
-        assert not response.outcome.stopped
-        assert not response.outcome.reasons
 
 
 async def forget(services: VerificationServices, start: verification_pb2.RunStart, clock: dict[str, int]) -> list[Any]:

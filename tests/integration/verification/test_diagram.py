@@ -5,8 +5,8 @@ from collections.abc import Sequence
 
 import pytest
 
+from tests.integration.verification.checkouts import Shop, order
 from tests.integration.verification.services import VerificationServices
-from tests.integration.verification.test_cancellation import Shop, order
 from tests.support.diagrams import assert_drawn
 from utils.clocks.vector_clock import VectorClock
 from utils.pb.verification_pb2 import ForgetRequest, ForgetResponse, Notification, RunStart

@@ -2,43 +2,24 @@
 
 import asyncio
 import json
-import os
 import signal
-import sys
 from collections.abc import AsyncIterator
 from functools import partial
 from pathlib import Path
 
-import grpc
 import pytest
-from grpc_health.v1 import health_pb2, health_pb2_grpc
 
 from bookstore.launcher.system import free_ports
+from tests.integration.verification.processes import is_serving, start_process
 from tests.integration.verification.services import Caller
 from tests.support.waiting import eventually_async
 from utils.pb import order_pb2
 from utils.verification.events import FRAUD_DETECTION, SUGGESTIONS, TRANSACTION_VERIFICATION
 
-REPOSITORY = Path(__file__).resolve().parents[3]
 SERVICES = (TRANSACTION_VERIFICATION, FRAUD_DETECTION)
 # These log fields contain arbitrary digits, so they could match part of a card number by chance.
 NUMBERS_OF_OTHERS = {"timestamp", "order_id", "run", "address", "port"}
 SECRET_CARD = order_pb2.PaymentCard(number="4012 8888 8888 1881", expiration_date="12/39", cvv="739")
-
-
-async def start_process(service: str, log: Path | None, **environment: str) -> asyncio.subprocess.Process:
-    with log.open("wb") if log else open(os.devnull, "wb") as stderr:  # noqa: ASYNC230, PTH123
-        return await asyncio.create_subprocess_exec(
-            sys.executable, "-m", service,
-            cwd=REPOSITORY, stderr=stderr, env={"PATH": os.environ["PATH"], **environment},
-        )  # fmt: skip
-
-
-async def is_serving(address: str) -> bool:
-    async with asyncio.timeout(20), grpc.aio.insecure_channel(address) as channel:
-        stub = health_pb2_grpc.HealthStub(channel)
-        response = await stub.Check(health_pb2.HealthCheckRequest(), wait_for_ready=True)
-        return bool(response.status == health_pb2.HealthCheckResponse.SERVING)
 
 
 @pytest.fixture

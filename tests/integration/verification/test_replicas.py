@@ -10,8 +10,8 @@ import pytest
 from orchestrator.clients.verification import REQUIRED, Service, VerificationClient, VerificationRun
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.verification import Verdict, Verification
+from tests.integration.verification.checkouts import order
 from tests.integration.verification.services import VerificationServices, running_services
-from tests.integration.verification.test_cancellation import order
 from tests.support.relay import Relay, notice_silence_quickly
 from tests.support.waiting import eventually
 from utils.rpc.blocking import BlockingRuntime

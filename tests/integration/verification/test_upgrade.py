@@ -13,15 +13,16 @@ from typing import Any
 import pytest
 
 from bookstore.launcher.ports import reserve_ports
+from tests.integration.verification.checkouts import EXPIRED, FINAL, assert_passed
+from tests.integration.verification.processes import is_serving
 from tests.integration.verification.services import Caller, VerificationServices
-from tests.integration.verification.test_cancellation import EXPIRED
-from tests.integration.verification.test_causality import FINAL, assert_passed
-from tests.integration.verification.test_processes import is_serving
 from tests.support.released import NEW_CODE, released_code
 from tests.support.waiting import eventually_async
 from utils.verification.events import FRAUD_DETECTION, SERVICES, TRANSACTION_VERIFICATION
 
 PROGRAM = Path(__file__).with_name("one_version.py").read_text()
+# The release has the helper that builds orders in another module.
+RELEASED_PROGRAM = PROGRAM.replace("verification.checkouts", "verification.test_cancellation")
 
 
 @contextlib.asynccontextmanager
@@ -45,7 +46,7 @@ async def response(version: Process) -> Any:
 
 async def test_every_mixture_with_the_last_release_that_waits_for_names_verifies_orders(tmp_path: Path) -> None:
     released = released_code(tmp_path, ".", ":!docs", commit="62656be")
-    async with python(released, "-c", PROGRAM) as old, python(NEW_CODE, "-c", PROGRAM) as new:
+    async with python(released, "-c", RELEASED_PROGRAM) as old, python(NEW_CODE, "-c", PROGRAM) as new:
         versions = {"old": old, "new": new}
         addresses = {name: await response(version) for name, version in versions.items()}
         for mixture in product(versions, repeat=4):

@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from bookstore.shop.owner_money import with_amounts
 from tests.unit.back_office.local_office import LocalOffice
-from tests.unit.back_office.test_owner_orders import LIVE
-from tests.unit.bookstore.test_settings_import import store
+from tests.unit.back_office.selling import LIVE
+from tests.unit.bookstore.example_settings import store
 from utils.domain import bill_events as events
 from utils.domain.bill import DisputeState
 

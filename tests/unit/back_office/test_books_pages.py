@@ -2,47 +2,17 @@
 
 import io
 from typing import Any
-from unittest import mock
 
 import pytest
-from PIL import Image
 
 from bookstore.back_office.pages import books
 from bookstore.shop.books import catalogue
-from tests.unit.back_office.local_office import LocalOffice, Page
+from tests.unit.back_office.book_pages import kelp, png, store_covers, stored
+from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.bookstore.local_database import import_text, lose_response
-from tests.unit.bookstore.test_books import HOBBIT, add
-from utils.pb.covers_pb2 import GetCoverResponse
+from tests.unit.bookstore.stocking import HOBBIT
 
 MARKUP = '"><script>alert(1)</script>'
-
-
-def kelp(office: LocalOffice, **fields: str) -> Page:
-    """Adds a book with 5 copies at 12.50, and opens its page."""
-    return office.get(f"/office/books/{add(office.shop, **fields)}")
-
-
-def stored(office: LocalOffice) -> dict[str, str]:
-    return catalogue.get_book(office.shop, "Kelp").as_typed()
-
-
-def store_covers(office: LocalOffice) -> dict[str, bytes]:
-    """Gives the shop a place for covers, and returns its images by digest."""
-    images: dict[str, bytes] = {}
-
-    async def put(request: Any, timeout: float) -> None:
-        images[request.digest] = request.image
-
-    async def get(request: Any, timeout: float) -> GetCoverResponse:
-        return GetCoverResponse(image=images[request.digest])
-
-    office.shop.covers = mock.Mock(PutCover=put, GetCover=get)
-    return images
-
-
-def png(colour: str = "black") -> tuple[io.BytesIO, str]:
-    Image.new("RGB", (20, 30), colour).save(file := io.BytesIO(), "PNG")
-    return io.BytesIO(file.getvalue()), "a.png"
 
 
 def test_a_sold_used_copy_is_not_shown_as_a_title_that_is_sold_out(office: LocalOffice) -> None:

@@ -6,23 +6,10 @@ import re
 import pytest
 
 from bookstore.shop.books import catalogue
-from tests.unit.back_office.local_office import LocalOffice, Page
+from tests.unit.back_office.local_office import LocalOffice
+from tests.unit.back_office.selling import copies, scan
 from tests.unit.bookstore.local_database import lose_response
-from tests.unit.bookstore.test_books import HOBBIT, add, after
-from utils.db_client.keys import stock_key
-
-
-def scan(office: LocalOffice, code: str = HOBBIT, **fields: str) -> Page:
-    return office.submit(office.get("/office/counter"), "Enter", code=code, **fields)
-
-
-def sell(office: LocalOffice, button: str = "Cash", **fields: str) -> Page:
-    """Needs the `executors` fixture."""
-    return office.submit(scan(office, **fields), button)
-
-
-def copies(office: LocalOffice) -> object:
-    return office.database.value(stock_key("Kelp"))
+from tests.unit.bookstore.stocking import HOBBIT, add, after
 
 
 def test_a_scan_writes_off_or_receives_and_leaves_the_form_ready_for_the_next(office: LocalOffice) -> None:

@@ -14,12 +14,11 @@ from bookstore.shop.books import catalogue
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.sales import bills, counter, refunds
 from tests.unit.back_office.local_office import LocalOffice
-from tests.unit.back_office.test_counter_page import copies, scan, sell
-from tests.unit.back_office.test_owner_orders import LIVE, website_sells_first
+from tests.unit.back_office.selling import LIVE, copies, scan, sell, website_sells_first
+from tests.unit.bookstore.example_settings import store
 from tests.unit.bookstore.local_database import lose_response
 from tests.unit.bookstore.local_executors import LocalExecutors
-from tests.unit.bookstore.test_books import HOBBIT, add
-from tests.unit.bookstore.test_settings_import import store
+from tests.unit.bookstore.stocking import HOBBIT, add
 from utils.catalogue.details import own_book_id
 from utils.domain import bill_events as events
 from utils.domain.bill import DisputeState, RefundState

@@ -8,9 +8,9 @@ import pytest
 from bookstore.shop.errors import RefusedError
 from order_queue import commands
 from order_queue.commands import ChangeOrder
+from tests.unit.back_office.documents import NEW, lines
 from tests.unit.back_office.local_office import LocalOffice
-from tests.unit.back_office.test_orders_changes import opened
-from tests.unit.back_office.test_orders_documents import NEW, lines
+from tests.unit.back_office.order_pages import opened
 from tests.unit.bookstore.local_queue import NOW_MS
 from utils.domain import audit, bill_events as events
 from utils.domain.bill import RefundState

@@ -16,8 +16,7 @@ from bookstore.shop.books import catalogue
 from tests.support.speed import PATIENCE
 from tests.unit.back_office.local_office import LocalOffice, Page
 from tests.unit.bookstore.local_database import lose_response, no_fault
-from tests.unit.bookstore.test_books import add
-from tests.unit.bookstore.test_stocktake_imports import hold, latest, stop_queue
+from tests.unit.bookstore.stocking import add, hold, latest, stop_queue
 
 TIMEOUT_S = 30 * PATIENCE
 LIST = "Title,Price,Copies\nKelp,5,1\nDulse,6,2\n"

@@ -1,55 +1,22 @@
 """Invoices and credit notes, from the queue's real entries."""
 
 import re
-from typing import Any
 
 import pytest
 from msgspec.structs import replace
 
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.fulfilment.delivery import correct_address, correct_contact
-from bookstore.shop.sales import bills, invoices
+from bookstore.shop.sales import invoices
 from bookstore.shop.settings import apply_settings, preview_settings
-from tests.unit.back_office.local_office import LocalOffice, Page
+from tests.unit.back_office.documents import PERIOD, TERMS, erase, issued, reverse, sale, sheets, show
+from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.bookstore.local_queue import ADA, NOW_MS
 from tests.unit.order_queue import words
 from utils.domain import bill_events as events
 from utils.domain.amounts import AmountLine
-from utils.domain.changes.personal_data import Erase
-from utils.domain.order import BillTerms, Customer, PricedItem, Seller, Tender
+from utils.domain.order import Customer, PricedItem, Tender
 from utils.domain.settings import ShopSettings
-
-SELLER = Seller("Moor Books\n2 Fell Road", "shop@moor.example", "GB 123 4567 89", "en-GB", "Asia/Tokyo")
-TERMS = BillTerms(10**14, shop_name="Moor Books", seller=SELLER)
-PERIOD = "/office/accounts/invoices"
-
-
-def sale(office: LocalOffice, **fields: Any) -> str:
-    """Returns the number of a paid order, whose entry 1 is the payment and whose entry 2 is the sale."""
-    usual = {"terms": TERMS, "tax_percent": "20", "tax_cents": 465, "accepted_at_ms": NOW_MS - 86_400_000}
-    return office.queue.paid_order("prepayment", **usual | fields)
-
-
-def show(office: LocalOffice, order: str, number: int) -> Page:
-    return office.get(f"/office/orders/{order}/invoices/{number}")
-
-
-def issued(office: LocalOffice, order: str) -> dict[str, Page]:
-    entries = enumerate(office.queue.record(order).entries, 1)
-    return {entry.document: show(office, order, number) for number, entry in entries if entry.document}
-
-
-def sheets(page: Page) -> list[str]:
-    return re.findall(r"<article.*?</article>", page.html, re.DOTALL)
-
-
-def reverse(office: LocalOffice, order: str, number: int) -> None:
-    bills.reverse_entry(office.shop, office.queue.record(order).order_id, number, operator="Olga")
-
-
-def erase(office: LocalOffice, order: str) -> None:
-    office.queue.harness.commit(words.change(office.queue.record(order).order_id, Erase()))
-    assert office.queue.record(order).is_erased
 
 
 def test_an_invoice_has_both_parties_the_lines_and_the_tax(office: LocalOffice) -> None:

@@ -12,9 +12,16 @@ from bookstore.back_office import login
 from bookstore.back_office.store import FILE_NAME, LINK_LIFETIME_S, SESSION_LIFETIME_S, Store
 from bookstore.cli import back_office as cli, hints
 from tests.unit.back_office.local_office import LocalOffice, Page, local_office
+from tests.unit.back_office.logging_in import (
+    ACTIVITY,
+    PASSWORD,
+    is_logged_in,
+    log_in,
+    new_browser,
+    open_link,
+    set_password,
+)
 
-PASSWORD = "correct horse battery"
-ACTIVITY = "/office/activity/"
 with_a_file = pytest.mark.parametrize("office", ["file"], indirect=True)
 
 
@@ -24,27 +31,6 @@ def office(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.M
     monkeypatch.setattr(login, "_hasher", PasswordHasher.from_parameters(profiles.CHEAPEST))
     with local_office(tmp_path, state=request.param) as office:
         yield office
-
-
-def open_link(office: LocalOffice) -> Page:
-    return office.get(f"/office/password/{office.store.new_link()}")
-
-
-def set_password(office: LocalOffice, page: Page | None = None, password: str = PASSWORD) -> Page:
-    return office.submit(page or open_link(office), "Set password", password=password, repeated=password)
-
-
-def new_browser(office: LocalOffice, address: str = "127.0.0.1") -> None:
-    office.client = office.app.test_client()
-    office.client.environ_base["REMOTE_ADDR"] = address
-
-
-def log_in(office: LocalOffice, password: str = PASSWORD, **fields: str) -> Page:
-    return office.submit(office.get(ACTIVITY), "Log in", password=password, **fields)
-
-
-def is_logged_in(office: LocalOffice) -> bool:
-    return office.get(ACTIVITY).path == ACTIVITY
 
 
 def test_there_is_no_default_password(office: LocalOffice) -> None:

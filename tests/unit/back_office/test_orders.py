@@ -9,7 +9,8 @@ from msgspec.structs import replace
 
 from bookstore.back_office.pages import orders as pages
 from bookstore.shop.customers import CustomerData
-from tests.unit.back_office.local_office import LocalOffice, Page
+from tests.unit.back_office.local_office import LocalOffice
+from tests.unit.back_office.order_pages import listed
 from tests.unit.bookstore.local_queue import ADA, LAB_BOOK, NOW_MS
 from utils.catalogue.details import BookDetails, encode
 from utils.db_client.keys import details_key
@@ -20,10 +21,6 @@ from utils.rpc.errors import Unavailable
 
 GRACE = replace(ADA, customer=Customer("Grace", "+372 5555 1234"))
 MARKUP = '"><script>alert(1)</script>'
-
-
-def listed(page: Page) -> list[str]:
-    return re.findall(r">([0-9]{3}-[0-9]{3})</a>", page.html)
 
 
 def test_an_empty_list_says_why_it_is_empty(office: LocalOffice) -> None:

@@ -1,31 +1,15 @@
 """The forms that change an order: each acts once, refuses to act on a stale order, and keeps what was typed."""
 
-from typing import Any
-
 import pytest
 
 from order_queue import commands
-from tests.unit.back_office.local_office import LocalOffice, Page
+from tests.unit.back_office.local_office import LocalOffice
+from tests.unit.back_office.order_pages import STALE, confirm, opened, press
 from utils.domain import bill_events as events
 from utils.domain.bill import BillState, DisputeState, RefundState
 from utils.domain.order import PricedItem, Reason
 
 LINK = "https://carrier.example/track?id=1&lang=en"
-STALE = "This order has changed since you opened the page, so nothing was done."
-
-
-def opened(office: LocalOffice, number: str, path: str = "") -> Page:
-    return office.get(f"/office/orders/{number}{path}")
-
-
-def press(office: LocalOffice, number: str, button: str, **typed: Any) -> Page:
-    return office.submit(opened(office, number), button, **typed)
-
-
-def confirm(office: LocalOffice, question: Page) -> Page:
-    """Confirms the refund that the page asks about."""
-    (button,) = (text for form in question.forms for text in form.buttons if text.startswith("Yes, refund"))
-    return office.submit(question, button)
 
 
 def test_a_transfer_pays_the_order_once_it_is_complete(office: LocalOffice) -> None:

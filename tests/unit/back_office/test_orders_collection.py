@@ -8,12 +8,11 @@ from msgspec.structs import replace
 
 from bookstore.shop.errors import ShopError
 from bookstore.shop.fulfilment import packing
-from tests.unit.back_office import test_stocktake as stocktake
+from tests.unit.back_office import stocktake
 from tests.unit.back_office.local_office import LocalOffice
-from tests.unit.back_office.test_orders import listed
-from tests.unit.back_office.test_orders_changes import opened, press
+from tests.unit.back_office.order_pages import listed, opened, press
 from tests.unit.bookstore.local_queue import ADA
-from tests.unit.bookstore.test_books import add
+from tests.unit.bookstore.stocking import add
 from utils.domain.copies import taken_copies
 from utils.domain.entries import standing
 from utils.domain.mail import MailKind

@@ -8,12 +8,11 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.shop.sales import reports
+from tests.unit.back_office.documents import NEW, TERMS, issued, lines
 from tests.unit.back_office.local_office import LocalOffice, Page
-from tests.unit.back_office.test_invoices import TERMS, issued
-from tests.unit.back_office.test_orders_changes import confirm, opened, press
-from tests.unit.back_office.test_orders_withdrawals import withdraw
+from tests.unit.back_office.order_pages import confirm, opened, press, withdraw
 from tests.unit.bookstore.local_queue import ADA, NOW_MS
-from tests.unit.bookstore.test_billed_orders import exported
+from tests.unit.bookstore.order_output import exported
 from utils.domain import bill_events as events
 from utils.domain.bill import DisputeState
 from utils.domain.bill_terms import EDITION, terms_for
@@ -21,7 +20,6 @@ from utils.domain.disputes import Case
 from utils.domain.order import IN_SHOP, PricedItem, Tender
 from utils.domain.settings import Prepayment, ShopSettings, Tax
 
-NEW = replace(TERMS, edition=EDITION)
 INVOICE = "Emma 2 £20.00, Delivery £3.00"
 
 
@@ -37,16 +35,6 @@ def order(office: LocalOffice, method: str = "prepayment", paid: str = "", **fie
 def refund(office: LocalOffice, number: str, extent: str = "part", **typed: str) -> Page:
     page = office.submit(opened(office, number, "/refund"), "Refund", extent=extent, reason="Asked.", **typed)
     return confirm(office, page) if page.status == 200 else page
-
-
-def lines(office: LocalOffice, number: str) -> dict[str, str]:
-    """Returns each document's items, quantities and amounts."""
-
-    def items(page: Page) -> str:
-        rows = re.findall(r"<tr>\s*<td>(.*?)</td>\s*<td>(.*?)</td>.*?<td>([^<]*)</td>\s*</tr>", page.html, re.DOTALL)
-        return ", ".join(" ".join(filter(None, row)) for row in rows)
-
-    return {name: items(page) for name, page in issued(office, number).items()}
 
 
 def figures(office: LocalOffice, number: str, *columns: str) -> list[str]:

@@ -4,7 +4,7 @@ from msgspec.structs import replace
 
 from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.bookstore.local_queue import ADA, LocalQueue
-from tests.unit.bookstore.test_billed_orders import listed
+from tests.unit.bookstore.order_output import listed
 from tests.unit.order_queue import words
 from utils.domain.changes.outbox import FinishMail
 from utils.domain.mail import MailState

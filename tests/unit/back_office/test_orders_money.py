@@ -5,7 +5,7 @@ import re
 import pytest
 
 from tests.unit.back_office.local_office import LocalOffice, Page
-from tests.unit.back_office.test_orders_changes import STALE, opened, press
+from tests.unit.back_office.order_pages import STALE, opened, press
 from tests.unit.bookstore.local_queue import NOW_MS
 from tests.unit.order_queue import words
 from utils.domain import bill_events as events

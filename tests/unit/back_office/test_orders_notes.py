@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from bookstore.shop.customers import CustomerData
 from tests.unit.back_office.local_office import LocalOffice
-from tests.unit.back_office.test_orders_changes import opened, press
+from tests.unit.back_office.order_pages import opened, press
 
 NOTE = "Her brother collects it.\n</textarea><b>Ring first.</b>"
 

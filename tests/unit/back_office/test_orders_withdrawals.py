@@ -4,22 +4,9 @@ import pytest
 from msgspec.structs import replace
 
 from tests.unit.back_office.local_office import LocalOffice
-from tests.unit.back_office.test_orders_changes import opened, press
-from tests.unit.bookstore.local_queue import ADA, KEY, NOW_MS
-from tests.unit.order_queue import words
+from tests.unit.back_office.order_pages import opened, press, withdraw
+from tests.unit.bookstore.local_queue import ADA
 from utils.domain.bill_events import Refund
-from utils.domain.changes.customer import Withdraw
-from utils.domain.withdrawal import Statement, statement_owner
-from utils.storage.sealing import Sealer
-
-STATEMENT = Statement("<i>Ada</i>", "Only <b>Emma</b>.\x1b[2J", "other@example.com")
-
-
-def withdraw(office: LocalOffice, number: str, *, is_verified: bool = True, key: str = "a") -> str:
-    order_id = office.queue.record(number).order_id
-    sealed = Sealer([KEY]).seal(STATEMENT.encoded(), statement_owner(order_id))
-    office.queue.harness.commit(words.change(order_id, Withdraw(is_verified, key, sealed), NOW_MS))
-    return number
 
 
 def test_a_withdrawal_leads_today_and_holds_the_order_until_it_is_dealt_with(office: LocalOffice) -> None:

@@ -1,8 +1,6 @@
 """Tests the orders that the owner enters, without their pages."""
 
-from contextlib import AbstractContextManager
 from typing import Any
-from unittest import mock
 
 import pytest
 
@@ -11,32 +9,20 @@ from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
 from bookstore.shop.sales import owner_orders
 from tests.unit.back_office.local_office import LocalOffice
+from tests.unit.back_office.selling import LIVE
+from tests.unit.bookstore.example_settings import store
 from tests.unit.bookstore.local_executors import LocalExecutors
-from tests.unit.bookstore.test_books import add
-from tests.unit.bookstore.test_settings_import import store
+from tests.unit.bookstore.stocking import add
 from utils.domain.ledger import country_of, entries_of, is_simulated
 from utils.domain.order import Tender
 from utils.domain.order_record import OrderRecord
-from utils.domain.settings import Prepayment, ShopSettings, Tax
 from utils.pb.witness_pb2 import Finding, Verdict
 
 pytestmark = pytest.mark.usefixtures("executors")
-LIVE = ShopSettings(prepayment=Prepayment("Ada", account="123"), tax=Tax("25", {"US": "0"}))
 
 
 def sell(office: LocalOffice, copies: dict[str, int], **options: Any) -> OrderRecord:
     return owner_orders.sell_at_counter(office.shop, copies, Tender.CASH, **{"key": "1", "operator": "Ada", **options})
-
-
-def website_sells_first(office: LocalOffice) -> AbstractContextManager[object]:
-    """Takes a copy after the owner's order has been checked, and before it reaches the queue."""
-    enter = owner_orders._enter
-
-    def enter_too_late(*arguments: Any) -> OrderRecord:
-        office.database.sell("Kelp")
-        return enter(*arguments)
-
-    return mock.patch.object(owner_orders, "_enter", enter_too_late)
 
 
 def test_a_sale_is_paid_collected_and_taxed_at_the_standard_rate(office: LocalOffice) -> None:

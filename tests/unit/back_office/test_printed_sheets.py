@@ -12,8 +12,8 @@ from bookstore.shop.fulfilment import packing
 from bookstore.shop.settings import apply_settings, preview_settings, read_settings
 from tests.support.logos import logo
 from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
+from tests.unit.back_office.documents import PERIOD, SELLER, TERMS, erase, issued, reverse, sale, sheets, show
 from tests.unit.back_office.local_office import LocalOffice
-from tests.unit.back_office.test_invoices import PERIOD, SELLER, TERMS, erase, issued, reverse, sale, sheets, show
 from tests.unit.bookstore.local_queue import ADA
 from utils.domain import bill_events as events
 from utils.domain.order import PricedItem, Tender

@@ -14,8 +14,7 @@ from bookstore.shop.settings_file.form import SECTIONS
 from db_node.database_machine import WriteAll
 from db_node.remembered_requests import RequestId
 from tests.unit.back_office.local_office import LocalOffice, Page
-from tests.unit.bookstore.test_logo import WORDMARK, file_of
-from tests.unit.bookstore.test_settings_form import SHOP
+from tests.unit.bookstore.example_settings import SHOP, WORDMARK, file_of
 from tests.unit.order_queue import words
 from utils.domain.changes.outbox import FinishMail
 from utils.domain.mail import MailState

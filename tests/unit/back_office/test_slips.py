@@ -6,9 +6,9 @@ import pytest
 from msgspec.structs import replace
 
 from tests.unit.back_office.local_office import LocalOffice
+from tests.unit.bookstore.example_settings import store
 from tests.unit.bookstore.local_queue import ADA
-from tests.unit.bookstore.test_books import HOBBIT, add
-from tests.unit.bookstore.test_settings_import import store
+from tests.unit.bookstore.stocking import HOBBIT, add
 from utils.domain.settings import ShopSettings
 from utils.i18n.translation import _, use_locale
 

@@ -13,19 +13,18 @@ from bookstore.shop.books import catalogue, stocktake
 from bookstore.shop.fulfilment import collection, packing
 from bookstore.shop.sales import bills, refunds
 from db_node.database_machine import Restock
-from tests.unit.back_office.local_office import LocalOffice, Page
-from tests.unit.back_office.test_counter_page import copies as available, scan, sell
+from tests.unit.back_office.local_office import LocalOffice
+from tests.unit.back_office.selling import copies as available, scan, sell
+from tests.unit.back_office.stocktake import KELP, count, order
+from tests.unit.bookstore.example_settings import store
 from tests.unit.bookstore.local_database import lose_response
-from tests.unit.bookstore.test_books import HOBBIT, add
-from tests.unit.bookstore.test_settings_import import store
+from tests.unit.bookstore.stocking import HOBBIT, add
 from tests.unit.order_queue import words
 from utils.db_client.client import Operation
 from utils.domain import bill_events as events
-from utils.domain.order import BillTerms, PricedItem
+from utils.domain.order import BillTerms
 from utils.domain.settings import ShopSettings
 from utils.rpc.errors import Unavailable
-
-KELP = (PricedItem("Kelp", 1, 2_500),)
 
 
 @pytest.fixture
@@ -34,21 +33,11 @@ def path(office: LocalOffice) -> str:
     return f"/office/books/{add(office.shop, isbn=HOBBIT, copies='2')}"
 
 
-def order(office: LocalOffice, *, is_paid: bool = False) -> str:
-    """Orders one copy, and returns the order's number."""
-    office.database.sell("Kelp")
-    return (office.queue.paid_order if is_paid else office.queue.order)(items=KELP)
-
-
 def restock(office: LocalOffice, number: str) -> None:
     """Does the database's half of a restock, which the local queue leaves out."""
     office.database.machine.records.finish_below(10**6)
     record = office.queue.record(number)
     office.database.apply(Restock(record.order_id, record.position, {"Kelp": 1}))
-
-
-def count(office: LocalOffice, path: str, copies: int) -> Page:
-    return office.submit(office.get(path), "Save", copies=str(copies))
 
 
 def test_every_page_with_stock_shows_the_committed_copies(office: LocalOffice, path: str) -> None:

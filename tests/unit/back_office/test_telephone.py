@@ -6,10 +6,10 @@ import pytest
 from msgspec.structs import replace
 
 from tests.unit.back_office.local_office import LocalOffice, Page
-from tests.unit.back_office.test_owner_orders import LIVE, website_sells_first
+from tests.unit.back_office.selling import LIVE, website_sells_first
+from tests.unit.bookstore.example_settings import store
 from tests.unit.bookstore.local_executors import LocalExecutors
-from tests.unit.bookstore.test_books import HOBBIT, add
-from tests.unit.bookstore.test_settings_import import store
+from tests.unit.bookstore.stocking import HOBBIT, add
 from utils.domain.ledger import country_of, is_simulated
 from utils.domain.mail import MailKind
 from utils.domain.settings import DeliveryOption, Pause, ShopSettings

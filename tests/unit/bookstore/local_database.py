@@ -19,7 +19,7 @@ from db_node.database_machine import Command, DatabaseMachine, Decide, OrderedCo
 from db_node.freshness import Freshness
 from db_node.servicer import DatabaseServicer
 from tests.unit.db_node.fake_consensus import FakeConsensus
-from tests.unit.db_node.test_servicer import Context
+from tests.unit.db_node.primary import Context
 from tests.unit.two_phase_commit_participant.builders import attempt
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import price_key, stock_key

@@ -1,6 +1,5 @@
 """What the owner sees when handling orders with bills: the `orders` commands against the queue's real servicers."""
 
-import csv
 import re
 from pathlib import Path
 
@@ -9,6 +8,7 @@ from msgspec.structs import replace
 
 from order_queue import commands
 from tests.unit.bookstore.local_queue import ADA, LAB_BOOK, LocalQueue
+from tests.unit.bookstore.order_output import exported, listed
 from tests.unit.order_queue import words
 from utils.domain import bill_events as events
 from utils.domain.bill import BillState, RefundState
@@ -23,15 +23,6 @@ DISPUTE = events.Noticed("dp_1", "The customer disputes the payment.")
 @pytest.fixture
 def queue(tmp_path: Path) -> LocalQueue:
     return LocalQueue(tmp_path)
-
-
-def listed(queue: LocalQueue, *filters: str) -> list[str]:
-    return [line.split()[1] for line in queue.output("list", *filters).splitlines()[1:] if not line.startswith(" ")]
-
-
-def exported(queue: LocalQueue, *filters: str) -> dict[str, dict[str, str]]:
-    queue.output("export", file := queue.folder / "orders.csv", *filters)
-    return {row["number"]: row for row in csv.DictReader(file.read_text("utf-8-sig").splitlines())}
 
 
 def slips(queue: LocalQueue) -> list[str]:

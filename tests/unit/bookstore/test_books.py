@@ -1,8 +1,5 @@
 """Tests the operations on single books, and what `bookstore books` prints for each operation."""
 
-from collections.abc import Awaitable, Callable
-from typing import Any
-
 import pytest
 
 from bookstore.shop.books import catalogue
@@ -12,6 +9,7 @@ from db_node.database_machine import Transact, Write
 from db_node.keyspace import Operation
 from db_node.remembered_requests import RequestId
 from tests.unit.bookstore.local_database import Fault, LocalDatabase, lose_request, lose_response, run
+from tests.unit.bookstore.stocking import HOBBIT, add, after
 from utils.catalogue import load_catalogue
 from utils.catalogue.details import BookDetails, own_book_id
 from utils.db_client.keys import DETAILS_PREFIX, details_key, price_key, stock_key
@@ -19,22 +17,6 @@ from utils.domain.lab_orders import is_lab_key
 
 pytestmark = pytest.mark.usefixtures("shop")
 Output = pytest.CaptureFixture[str]
-HOBBIT = "9780261102217"
-
-
-def add(shop: Shop, title: str = "Kelp", **fields: str) -> str:
-    """Adds a book with 5 copies, and returns its id."""
-    return catalogue.add_book(shop, title, **{"price": "12.50", "copies": "5", **fields}).book_id  # type: ignore[misc]
-
-
-def after(action: Callable[[], object]) -> Fault:
-    """Returns a fault that runs `action` after a command has read the database, but before the command writes."""
-
-    async def fault(apply: Callable[[], Awaitable[Any]]) -> Any:
-        action()
-        return await apply()
-
-    return fault
 
 
 def test_the_list_shows_titles_verbatim_and_hides_the_labs_books(database: LocalDatabase, capsys: Output) -> None:

@@ -9,7 +9,7 @@ from bookstore.shop.books import browsing, catalogue, catalogue_cache, stock
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError, UnavailableError
 from tests.unit.bookstore.local_database import Fault, LocalDatabase, import_text, lose_request, lose_response, run
-from tests.unit.bookstore.test_books import HOBBIT, add
+from tests.unit.bookstore.stocking import HOBBIT, add
 from utils.catalogue import load_catalogue
 from utils.db_client.client import Page
 from utils.db_client.keys import DETAILS_PREFIX, stock_key

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from bookstore.shop.customer_matching import mentions
 from tests.unit.bookstore.local_queue import ADA, LocalQueue
-from tests.unit.bookstore.test_billed_orders import listed
+from tests.unit.bookstore.order_output import listed
 from utils.domain.delivery import Delivery
 from utils.domain.order import Customer
 from utils.verification.phones import has_phone

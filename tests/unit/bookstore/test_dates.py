@@ -14,7 +14,7 @@ from order_queue.backup.archive_servicer import ArchiveServicer
 from order_queue.fulfilment import listing_servicer
 from order_queue.shop_machine import ShopMachine
 from tests.unit.bookstore.local_queue import LocalQueue
-from tests.unit.bookstore.test_exports import DAY_MS, TERMS, ledger
+from tests.unit.bookstore.order_output import DAY_MS, TERMS, ledger
 from tests.unit.order_queue import words
 from utils.domain.bookings import Payment
 from utils.domain.entries import Entry

@@ -1,9 +1,6 @@
 """`bookstore ledger`, and what the export of orders says about refunds and simulated money."""
 
-import argparse
-import contextlib
 import csv
-import io
 import time
 import zipfile
 from datetime import UTC, date, datetime
@@ -14,26 +11,20 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 from openpyxl import load_workbook
-from structlog.testing import capture_logs
 
-from bookstore.cli import ledger as cli
-from bookstore.shop import connection
-from bookstore.shop.errors import UnavailableError
 from bookstore.shop.sales import reports
 from order_queue import commands
 from order_queue.fulfilment import listing_servicer
 from tests.unit.bookstore.local_queue import NOW_MS, LocalQueue
-from tests.unit.bookstore.test_billed_orders import exported
+from tests.unit.bookstore.order_output import DAY_MS, TERMS, exported, ledger
 from tests.unit.order_queue import words
 from utils.domain import bill_events as events, bookings, sales
 from utils.domain.bill import Bill, RefundState
 from utils.domain.changes.money import Book
-from utils.domain.order import BillTerms, Seller, Tender
+from utils.domain.order import Tender
 from utils.domain.settings import ShopSettings
 
-DAY_MS = 86_400_000
 MARCH = ("--from", "2030-03-01", "--to", "2030-03-31")
-TERMS = BillTerms(10**14, seller=Seller("1 Quay St", "", "", "en", "UTC"), country="GB")
 
 
 @pytest.fixture
@@ -44,20 +35,6 @@ def queue(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> LocalQueue:
     queue = LocalQueue(tmp_path)
     queue.settings = ShopSettings(time_zone="Asia/Tokyo")
     return queue
-
-
-def ledger(queue: LocalQueue, *arguments: object) -> str:
-    parser = argparse.ArgumentParser()
-    cli.add_parser(parser.add_subparsers())
-    parsed = parser.parse_args(["ledger", "--nodes", "127.0.0.1:1", *map(str, arguments)])
-    with (
-        mock.patch.object(connection, "ClusterChannel", return_value=queue),
-        mock.patch.object(cli, "read_settings", side_effect=[queue.settings or UnavailableError("no database")]),
-        capture_logs(),
-        contextlib.redirect_stdout(io.StringIO()) as output,
-    ):
-        parsed.run(queue.folder, parsed)
-    return output.getvalue()
 
 
 def book(queue: LocalQueue, number: str, booking: bookings.Booking, days_later: int = 0, author: str = "ada") -> None:

@@ -19,20 +19,12 @@ from bookstore.shop.settings_file.logo import (
 )
 from db_node.database_machine import DatabaseMachine, WriteAll, encode
 from db_node.remembered_requests import RequestId
+from tests.unit.bookstore.example_settings import CLEAR, GREEN, WORDMARK, file_of
 from utils.domain.settings import TEXT_LENGTH_MAX, Notice, ShopSettings, Texts
 from utils.settings import stored
 
-GREEN, CLEAR = (31, 92, 77, 255), (0, 0, 0, 0)
-WORDMARK = Image.new("RGBA", (1200, 300), GREEN)
 # Noise does not compress, so it is the largest logo.
 NOISE = Image.frombytes("RGBA", (600, 240), random.Random(1).randbytes(600 * 240 * 4))
-
-
-def file_of(image: Image.Image, kind: str = "PNG", **options: Any) -> io.BytesIO:
-    file = io.BytesIO()
-    (image.convert("RGB") if kind == "JPEG" else image).save(file, kind, **options)
-    file.seek(0)
-    return file
 
 
 def converted(image: Image.Image, kind: str = "PNG", **options: Any) -> Image.Image:

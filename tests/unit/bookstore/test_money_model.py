@@ -8,45 +8,13 @@ from hypothesis import Phase, example, given, settings, strategies as st
 from hypothesis.stateful import invariant, precondition, rule
 from msgspec.structs import replace
 
-from bookstore.shop import connection
 from order_queue import change_servicer, commands, log_format
-from tests.support.order_queue import MemoryQueue
 from tests.unit.bookstore.money_model import START_MS, Accountant, deeds
-from tests.unit.bookstore.shelf_model import Bookshop, InlineRuntime, Order, Return, Stage, Trouble, baskets, picks
+from tests.unit.bookstore.order_lives import OPENED, billed, follow_an_order, lives, methods, upgrades
+from tests.unit.bookstore.shelf_model import Bookshop, Order, Return, Stage, Trouble, baskets, picks
 from tests.unit.order_queue import words
 from utils.domain import bill_events as events
-from utils.domain.bill_terms import EDITION
-from utils.domain.order import BillTerms, PaymentMethod, QueuedOrder, Seller, Tender
-
-OPENED = events.Opened("cs_live_1", "https://pay.example", 1)
-
-
-def billed(number: int, method: PaymentMethod, tender: Tender | None = None, edition: int = EDITION) -> QueuedOrder:
-    terms = BillTerms(seller=Seller("1 High Street"), country="GB", tender=tender, edition=edition)
-    return replace(words.billed(number, method), terms=terms, tax_cents=197, tax_percent="7", accepted_at_ms=START_MS)
-
-
-methods = st.sampled_from([PaymentMethod.PREPAYMENT, PaymentMethod.PREPAYMENT, PaymentMethod.STRIPE])
-lives = st.lists(deeds("refund", "refund", "cancel", "release", "end_the_month"), min_size=12, max_size=30)
-# How many deeds happen under format 13.
-upgrades = st.sampled_from([0, 0, 4, 9])
-
-
-def follow_an_order(method: PaymentMethod, life: list[tuple[str, int]], upgrade: int) -> None:
-    queue, order = MemoryQueue(), billed(1, method, edition=0 if upgrade else EDITION)
-    with (
-        mock.patch.object(connection, "ClusterChannel", return_value=queue),
-        mock.patch.object(connection, "BlockingRuntime", InlineRuntime),
-        connection.Shop(queue_nodes=["a:1"]) as shop,
-        (accountant := Accountant(queue, shop, is_upgraded=not upgrade)).calendar(),
-    ):
-        queue.put(order)
-        queue.execute(order.order_id)
-        accountant.happens(queue.records[order.order_id], OPENED)
-        for step, deed in enumerate(life):
-            accountant.is_upgraded = step >= upgrade
-            accountant.do(order.order_id, *deed)
-            accountant.check()
+from utils.domain.order import PaymentMethod, QueuedOrder, Tender
 
 
 # tests/faults/model/test_money.py tries many more lives.

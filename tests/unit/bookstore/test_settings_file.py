@@ -1,19 +1,16 @@
 """Reading and writing the settings file."""
 
-import io
-from pathlib import Path
-
 import pytest
 from msgspec.structs import replace
 
 from bookstore.shop.errors import InvalidInputError
-from bookstore.shop.settings import export_settings, read_file
+from bookstore.shop.settings import export_settings
 from bookstore.shop.settings_file.logo import to_data_url
 from bookstore.shop.settings_file.reading import InvalidSettingsError
 from tests.integration.formats.samples import SHOP_SETTINGS_BY_VERSION
+from tests.unit.bookstore.example_settings import EXAMPLE, EXAMPLE_FILE, SAMPLE, read
 from utils.domain.order import UnpaidLimits
 from utils.domain.settings import (
-    SETTINGS_VERSION,
     DeliveryOption,
     Notice,
     OnCollection,
@@ -26,14 +23,6 @@ from utils.domain.settings import (
     Texts,
     settings_in,
 )
-
-SAMPLE = SHOP_SETTINGS_BY_VERSION[SETTINGS_VERSION]
-EXAMPLE_FILE = Path(__file__).parents[3] / "docs" / "shop.example.toml"
-EXAMPLE = EXAMPLE_FILE.read_text(encoding="utf-8")
-
-
-def read(content: str | bytes) -> ShopSettings:
-    return read_file(io.BytesIO(content.encode() if isinstance(content, str) else content))
 
 
 def refusal(content: str | bytes) -> str:

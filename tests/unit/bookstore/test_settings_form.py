@@ -5,16 +5,9 @@ from msgspec.structs import replace
 
 from bookstore.shop.settings_file.form import SECTIONS, fields_of, read_form, section_of
 from bookstore.shop.settings_file.reading import InvalidSettingsError
-from tests.unit.bookstore.test_settings_file import EXAMPLE, SAMPLE, read
+from tests.unit.bookstore.example_settings import SHOP
 from utils.domain.settings import DeliveryOption, ShopSettings, Tax
 from utils.i18n.countries import CODES
-
-SHOP = replace(
-    read(EXAMPLE + "[payment.stripe]\nminutes = 60\n[limits]\nin_total = 70"),
-    logo=SAMPLE.logo,
-    notice=SAMPLE.notice,
-    publishers=SAMPLE.publishers,
-)
 
 
 def edited(typed: dict[str, str]) -> ShopSettings:

@@ -19,10 +19,9 @@ from bookstore.shop.storage import ConflictError, samples
 from db_node.database_machine import WriteAll
 from db_node.remembered_requests import RequestId
 from tests.support.order_queue import MemoryQueue
+from tests.unit.bookstore.example_settings import EXAMPLE_FILE, WORDMARK, store
 from tests.unit.bookstore.local_database import LocalDatabase, lose_response, preview, run
-from tests.unit.bookstore.test_books import after
-from tests.unit.bookstore.test_logo import WORDMARK
-from tests.unit.bookstore.test_settings_file import EXAMPLE_FILE
+from tests.unit.bookstore.stocking import after
 from utils.domain.settings import Pause, ShopSettings, Stripe, Tax, Texts
 from utils.pb.billing_pb2_grpc import BillServiceStub
 from utils.rpc.errors import Unavailable
@@ -53,10 +52,6 @@ def queue(shop: Shop) -> Iterator[Queue]:
     shop.bills = BillServiceStub(queue)
     with mock.patch("utils.pb.billing_pb2_grpc.BillServiceStub", return_value=shop.bills):
         yield queue
-
-
-def store(shop: Shop, settings: ShopSettings) -> int:
-    return apply_settings(shop, preview_settings(shop, settings), keep_prices=True)
 
 
 def overwrite(database: LocalDatabase, entries: dict[str, str]) -> None:

@@ -5,13 +5,12 @@ import io
 import shlex
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from bookstore.shop import storage
 from bookstore.shop.book_lists.counts import Counts
-from bookstore.shop.books import catalogue, imports, levels, movements, totals
+from bookstore.shop.books import catalogue, imports, levels, totals
 from bookstore.shop.books.exports import COLUMNS, export_books
 from bookstore.shop.books.levels import Level
 from bookstore.shop.connection import Shop
@@ -19,8 +18,7 @@ from bookstore.shop.errors import InvalidInputError, NotConfiguredError, Refused
 from bookstore.shop.fulfilment import packing
 from tests.unit.back_office.local_office import LocalOffice, local_office
 from tests.unit.bookstore.local_database import import_text, lose_request, no_fault, preview, run, type_in_terminal
-from utils.domain.order import PricedItem
-from utils.rpc.errors import Unavailable
+from tests.unit.bookstore.stocking import hold, latest, stop_queue
 
 SHOPIFY = "Handle,Title,Option1 Value,Location,Available (not editable),On hand (current),On hand (new)\n"
 
@@ -42,26 +40,8 @@ def released(office: LocalOffice) -> Iterator[Shop]:
         yield shop
 
 
-def hold(office: LocalOffice, title: str = "Kelp", *, is_paid: bool = False) -> str:
-    office.database.sell(title)
-    place = office.queue.paid_order if is_paid else office.queue.order
-    return place(items=(PricedItem(title, 1, 2_500),))
-
-
 def level(office: LocalOffice, title: str = "Kelp") -> Level:
     return levels.exact_levels(office.shop, [catalogue.get_book(office.shop, title)])[title]
-
-
-def latest(office: LocalOffice, title: str = "Kelp") -> tuple[str, int, str]:
-    lines = movements.list_movements(office.shop, catalogue.get_book(office.shop, title))
-    return next((line.kind, line.difference, line.author) for line in lines if not line.order)
-
-
-def stop_queue(office: LocalOffice, monkeypatch: pytest.MonkeyPatch) -> None:
-    async def fail(*_: Any) -> None:
-        raise Unavailable("no node leads")
-
-    monkeypatch.setattr(office.queue.harness, "call", fail)
 
 
 def sheet(shop: Shop, on_hand: str, copies: str = "0") -> str:

@@ -11,15 +11,12 @@ from unittest.mock import Mock
 import pytest
 from rich.console import Console
 
-from bookstore.cli import hints, up
+from bookstore.cli import up
 from bookstore.launcher import lifecycle, runner, state, system
-from bookstore.launcher.lifecycle import CannotStart, Plan
+from bookstore.launcher.lifecycle import CannotStart
 from bookstore.launcher.runner import Runner
-from bookstore.launcher.system import ORCHESTRATOR, PAGE, PORTS, POSTGRES, ProcessSpec
-
-
-def unstarted(folder: Path) -> Runner:
-    return Runner(Plan(folder, PORTS, {}), ProcessSpec(POSTGRES, (), {}, 1, "postgres"), hints.command)
+from bookstore.launcher.system import ORCHESTRATOR, PAGE, PORTS
+from tests.unit.bookstore.runners import unstarted
 
 
 async def reports_until(event: asyncio.Event, bookstore: Runner) -> None:

@@ -5,42 +5,16 @@ from typing import Any
 import pytest
 
 from db_node import decision_servicer
-from db_node.decision_servicer import COMMANDS_MAX, DecisionLogServicer
-from tests.unit.db_node.fake_consensus import FakeConsensus
-from tests.unit.db_node.test_servicer import Context
-from tests.unit.db_node.words import Database
-from tests.unit.two_phase_commit_decision_log.test_decision_log import commit, reject
+from db_node.decision_servicer import COMMANDS_MAX
+from tests.unit.db_node.decision_primary import Primary
+from tests.unit.db_node.primary import Context
+from tests.unit.two_phase_commit_decision_log.decisions import commit, reject
 from tests.unit.two_phase_commit_participant.builders import abort, attempt
 from utils.pb import decision_log_pb2 as pb
 from utils.raft.errors import OutcomeUnknownError
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotLeader, Unavailable
-from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_convert import command_to_proto, order_decision_from_proto
-from utils.two_phase_commit.decision_log import Command, PublishFinished, RecordDecision, RecordFinished
-
-
-class Primary(DecisionLogServicer):
-    def __init__(self) -> None:
-        self.db = Database()
-        self.consensus = FakeConsensus(self.db)
-        super().__init__(self.consensus, self.db)
-
-    async def raise_epoch(self, expected: int, node_id: str = "a", incarnation: str = "a1") -> pb.Epoch:
-        request = pb.RaiseEpochRequest(expected_number=expected, node_id=node_id, incarnation=incarnation)
-        return (await self.RaiseEpoch(request, Context())).epoch
-
-    async def record(self, epoch: pb.Epoch, *commands: Command) -> list[OrderDecision | None]:
-        request = pb.RecordDecisionsRequest(epoch=epoch, commands=[command_to_proto(command) for command in commands])
-        response = await self.RecordDecisions(request, Context())
-        return [
-            order_decision_from_proto(result.decision) if result.HasField("decision") else None
-            for result in response.results
-        ]
-
-    async def page(self, after: int) -> tuple[list[OrderDecision], bool, list[str]]:
-        response = await self.ReadDecisions(pb.ReadDecisionsRequest(after=after), Context())
-        decisions = [order_decision_from_proto(decision) for decision in response.decisions]
-        return decisions, response.more, list(response.unfinished_order_ids)
+from utils.two_phase_commit.decision_log import PublishFinished, RecordDecision, RecordFinished
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ from db_node import database_machine, keyspace, servicer
 from db_node.database_machine import DatabaseMachine, Transact, Write, encode
 from db_node.keyspace import COPIES_MAX, Operation, RefusalReason, Stored
 from db_node.remembered_requests import RequestId
-from tests.unit.db_node.test_servicer import Context, Primary
+from tests.unit.db_node.primary import Context, Primary
 from tests.unit.db_node.words import Database
 from tests.unit.two_phase_commit_participant.builders import attempt
 from utils.pb import database_pb2 as pb

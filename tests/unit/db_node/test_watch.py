@@ -9,8 +9,8 @@ from db_node import change_history, servicer
 from db_node.database_machine import Command, Decide, OrderedCopies, Prepare, Transact, encode
 from db_node.keyspace import Operation
 from db_node.remembered_requests import RequestId
-from tests.unit.db_client.test_client import serving
-from tests.unit.db_node.test_servicer import Primary
+from tests.unit.db_client.fake_node import serving
+from tests.unit.db_node.primary import Primary
 from tests.unit.two_phase_commit_participant.builders import attempt
 from utils.db_client.client import DatabaseClient
 from utils.db_client.watch import Watcher

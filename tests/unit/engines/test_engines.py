@@ -7,12 +7,12 @@ import pytest
 from db_node.config import DatabaseConfig
 from order_executor.config import ExecutorConfig
 from order_queue.config import QueueConfig
-from tests.unit.order_executor.test_config import ENVIRONMENT as EXECUTOR
+from tests.unit.engines.environment import NODE
+from tests.unit.order_executor.environment import ENVIRONMENT as EXECUTOR
 from utils.cluster.engines import claim
 from utils.config import ConfigError, from_environment
 from utils.etcd.config import EtcdConfig
 
-NODE = {"NODE_ID": "node_1", "PORT": "15071", "RAFT_PEERS": "node_1=127.0.0.1:15071", "DATA_DIR": "/data"}
 DATABASE = {
     "DB_NODE_ID": "node_1",
     "DB_PEERS": "node_1=127.0.0.1:15071",

@@ -7,14 +7,12 @@ from orchestrator.mail.message import SkippedError, compose_acknowledgement
 from orchestrator.mail.smtp_url import parse_smtp_url
 from tests.support.mail_server import ReceivedMail
 from tests.unit.mail.examples import DELIVERY, LINKS, SHOP
-from tests.unit.mail.test_history import ID, IN_FULL, Order
-from tests.unit.mail.test_messages import COLLECTION, expect
+from tests.unit.mail.histories import COLLECTION, ID, IN_FULL, STATEMENT, Order, expect
 from utils.domain.bill_events import Opened
 from utils.domain.mail import MailKind
 from utils.domain.order import Customer
 from utils.domain.withdrawal import Statement
 
-STATEMENT = Statement("A. Reader", "Only Emma & <b>not</b> the other.", "typed@example.net")
 BY_PHONE = replace(DELIVERY, customer=Customer("Ann Reader", "+44 20 7946 0000"))
 LINK = f"https://moor.example{LINKS.page_path(ID)}"
 

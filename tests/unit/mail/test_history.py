@@ -1,79 +1,14 @@
 """The email about an order that keeps changing. The queue's state machine makes the entries and the outbox."""
 
-from typing import Any
-
 import pytest
-from msgspec.structs import replace
 
 from orchestrator.mail.message import SkippedError
-from tests.support.mail_server import ReceivedMail
-from tests.support.order_queue import MemoryQueue
-from tests.unit.mail.examples import DAY_MS, DELIVERY, LINKS, ORDERED_AT_MS, SEALER, SHOP, mail_at, order_of
-from tests.unit.mail.test_messages import COLLECTION, expect
-from tests.unit.order_queue import words
+from tests.unit.mail.examples import DAY_MS, DELIVERY, LINKS
+from tests.unit.mail.histories import COLLECTION, ID, IN_FULL, Order, expect
 from utils.domain import bill_events as events
-from utils.domain.bill import RefundState
 from utils.domain.bookings import Booking, Payment, Reversal, Settlement
-from utils.domain.changes.customer import CloseWithdrawals, SendLink, Withdraw
-from utils.domain.changes.fulfilment import Pack, Ship
-from utils.domain.changes.personal_data import Erase
-from utils.domain.delivery import Delivery
 from utils.domain.mail import MailKind
-from utils.domain.order import Payee, PaymentMethod, Seller, Tender
-from utils.domain.order_record import OrderRecord
-from utils.domain.withdrawal import Statement, statement_owner
-
-ID = words.order_id(1)
-IN_FULL = Payment("all", 3_590)
-
-
-class Order:
-    """An order for £35.90 of 1 July 2026, which is due on 8 July. Each change happens a day after the last."""
-
-    def __init__(self, method: str = "prepayment", delivery: Delivery = DELIVERY, **terms: Any) -> None:
-        self._queue, self.now_ms = MemoryQueue(), ORDERED_AT_MS
-        order = order_of(PaymentMethod(method), ID)
-        order = replace(order, terms=replace(order.terms, **{"seller": Seller()} | terms))
-        self._queue.commit(replace(words.enqueue(1), order=order, delivery=SEALER.seal(delivery.encoded(), ID)))
-        self._queue.commit(words.complete(words.approved(1)))
-
-    @property
-    def record(self) -> OrderRecord:
-        return self._queue.machine.record(ID)
-
-    def then(self, *changes: Any) -> "Order":
-        for change in changes:
-            self.now_ms += DAY_MS
-            if change == "ready":
-                command = words.change(ID, Pack("list"), self.now_ms, "Olga")
-            elif change in ("shipped", "collected"):
-                command = words.change(ID, Ship("list", is_collected=change == "collected"), self.now_ms, "Olga")
-            elif change == "link":
-                command = words.change(ID, SendLink(), self.now_ms)
-            elif change == "erased":
-                command = words.change(ID, Erase())
-            elif change == "dealt with":
-                command = words.change(ID, CloseWithdrawals(1), self.now_ms, "Olga")
-            elif isinstance(change, Statement):
-                sealed = SEALER.seal(change.encoded(), statement_owner(ID))
-                command = words.change(ID, Withdraw(True, str(self.now_ms), sealed), self.now_ms)
-            else:
-                command = words.on_bill(ID, change, self.now_ms, "Olga" if isinstance(change, Booking) else "")
-            before = self.record
-            self._queue.commit(command)
-            assert self.record != before, change
-        return self
-
-    def repaid(self) -> "Order":
-        refund_id = self.record.bill.refunds[-1].refund_id
-        return self.then(events.RefundReported(RefundState.OWED, refund_id), events.Repaid((refund_id,)))
-
-    def refund(self, book: str) -> "Order":
-        return self.then(events.Refund(book, copies={book: 1})).repaid()
-
-    def mail(self, kind: MailKind, which: int = -1, **settings: Any) -> ReceivedMail:
-        numbers = [number for number, mail in enumerate(self.record.mails) if mail.kind is kind]
-        return mail_at(self.record, numbers[which], replace(SHOP, **settings))
+from utils.domain.order import Payee, Tender
 
 
 def test_a_message_links_to_the_document_of_its_event() -> None:

@@ -10,9 +10,19 @@ from msgspec.structs import replace
 from tests.support.mail_server import ReceivedMail
 from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
 from tests.unit.mail.examples import DAY_MS, DELIVERY, SHOP, mail_about, record_of
-from tests.unit.mail.test_customer_requests import STATEMENT
-from tests.unit.mail.test_history import IN_FULL, Order
-from tests.unit.mail.test_messages import CARD, ONE_EMMA, OPENED, PAID, SENT, STRIPE, expect, reported
+from tests.unit.mail.histories import (
+    CARD,
+    IN_FULL,
+    ONE_EMMA,
+    OPENED,
+    PAID,
+    SENT,
+    STATEMENT,
+    STRIPE,
+    Order,
+    expect,
+    reported,
+)
 from utils.domain import bill_events as events
 from utils.domain.bill import RefundState
 from utils.domain.bookings import Payment, Reversal, Settlement

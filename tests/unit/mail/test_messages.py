@@ -6,39 +6,31 @@ from msgspec.structs import replace
 
 from orchestrator.mail.message import SkippedError
 from tests.support.logos import logo
-from tests.support.mail_server import ReceivedMail
-from tests.unit.mail.examples import DAY_MS, DELIVERY, LINKS, ORDER_ID, ORDERED_AT_MS, SHOP, mail_about, record_of
+from tests.unit.mail.examples import DELIVERY, LINKS, ORDER_ID, SHOP, mail_about, record_of
+from tests.unit.mail.histories import (
+    CARD,
+    COLLECTION,
+    ONE_EMMA,
+    OPENED,
+    PAID,
+    PREPAYMENT,
+    SENT,
+    STRIPE,
+    expect,
+    reported,
+)
 from utils.domain import bill_events as events
 from utils.domain.amounts import AmountLine, Amounts
 from utils.domain.bill import RefundState
 from utils.domain.mail import Mail, MailKind, MailState
 from utils.domain.order import Address, Customer, PaymentMethod, Reason
-from utils.domain.order_record import OrderRecord, Sent
+from utils.domain.order_record import OrderRecord
 from utils.domain.outbox import is_true
 from utils.domain.settings import ShopSettings, Texts
-
-CARD, STRIPE, PREPAYMENT = PaymentMethod.CARD, PaymentMethod.STRIPE, PaymentMethod.PREPAYMENT
-OPENED = events.Opened("cs_1", "https://pay.example/cs_1")
-PAID = (OPENED, events.Received(3_590, "cs_1", "pi_1"))
-ONE_EMMA = events.Refund("one", "Olga", "A rude customer", copies={"emma": 1})
-COLLECTION = replace(DELIVERY, collect=True, shipping_method="Collection", address=Address("", "", "", "", ""))
-SENT = Sent("Olga", "list-1", ORDERED_AT_MS + 2 * DAY_MS)
-
-
-def reported(state: RefundState) -> events.RefundReported:
-    return events.RefundReported(state, events.refund_id_of(ORDER_ID, "one"), "re_1", detail="The card is closed.")
 
 
 def with_contact(contact: str) -> OrderRecord:
     return record_of(CARD, delivery=replace(DELIVERY, customer=Customer("Ann", contact)))
-
-
-def expect(mail: ReceivedMail, *phrases: str, never: tuple[str, ...] = ()) -> None:
-    """Checks what a reader sees, in both forms of the message."""
-    for body in (mail.text, html.unescape(re.sub(r"<[^>]*>", " ", mail.html))):
-        seen = " ".join(body.replace(": ", " ").split())
-        assert [phrase for phrase in phrases if phrase not in seen] == [], seen
-        assert [phrase for phrase in never if phrase in seen] == [], seen
 
 
 def test_the_links_in_the_terms_lead_to_the_shop() -> None:

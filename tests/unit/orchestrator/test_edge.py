@@ -2,7 +2,6 @@
 
 import asyncio
 import gc
-import json
 import threading
 import weakref
 from collections.abc import AsyncIterator, Iterable
@@ -13,64 +12,12 @@ import pytest
 
 from orchestrator.config import OrchestratorConfig
 from orchestrator.model.problems import Problem
-from orchestrator.web.edge import BODY_BYTES_MAX, PROBLEM, Edge, Send
+from orchestrator.web.edge import BODY_BYTES_MAX, PROBLEM, Edge
 from orchestrator.web.wsgi import BUFFERED_BYTES_MAX
+from tests.unit.orchestrator.raw_requests import Request, echo
 from utils.config import ConfigError, from_environment
 
 LARGE = b" " * 32 * 1024
-
-
-def echo(environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
-    problem = environ.get(PROBLEM)
-    start_response(f"{problem.status if problem else 200} Status", [("Content-Type", "application/json")])
-    body = environ["wsgi.input"].read().decode("latin-1")
-    echoed = {name: value for name, value in environ.items() if isinstance(value, str)}
-    return [json.dumps({**echoed, "body": body, "code": getattr(problem, "code", "")}).encode()]
-
-
-class Request:
-    """An ASGI request whose body the test sends in parts."""
-
-    def __init__(
-        self, *parts: bytes, path: bytes = b"/checkout", ends: bool = True, headers: Iterable[tuple[bytes, bytes]] = ()
-    ) -> None:
-        self._parts: asyncio.Queue[dict[str, Any]] = asyncio.Queue()
-        for part in parts:
-            self.sends(part)
-        if ends:
-            self.sends(b"", more=False)
-        self.headers = [(b"transfer-encoding", b"chunked"), *headers]
-        self.path = path
-        self.sent: list[dict[str, Any]] = []
-
-    @property
-    def unread_parts(self) -> int:
-        return self._parts.qsize()
-
-    def sends(self, part: bytes, *, more: bool = True) -> None:
-        self._parts.put_nowait({"type": "http.request", "body": part, "more_body": more})
-
-    def leaves(self) -> None:
-        self._parts.put_nowait({"type": "http.disconnect"})
-
-    async def through(self, edge: Edge) -> tuple[int, dict[str, str], dict[bytes, bytes]]:
-        await self.to(edge, self._send)
-        start, content = self.sent
-        return start["status"], json.loads(content["body"]), dict(start["headers"])
-
-    async def to(self, edge: Edge, send: Send) -> None:
-        scope = {
-            "type": "http", "method": "POST", "path": self.path.decode("latin-1"), "raw_path": self.path,
-            "query_string": b"", "scheme": "http", "server": ("shop", 80), "client": ("192.0.2.1", 4711),
-            "headers": self.headers,
-        }  # fmt: skip
-        await edge(scope, self._receive, send)
-
-    async def _receive(self) -> dict[str, Any]:
-        return await self._parts.get()
-
-    async def _send(self, message: dict[str, Any]) -> None:
-        self.sent.append(message)
 
 
 @pytest.fixture

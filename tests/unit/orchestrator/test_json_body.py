@@ -5,44 +5,7 @@ import pytest
 from orchestrator.model.problems import BodyInvalid
 from orchestrator.web.json_body import DEPTH_MAX, decode_object
 from tests.support.speed import PATIENCE
-
-NOT_A_BODY = {
-    "nothing": b"",
-    "white space": b" \n\t ",
-    "an array": b"[]",
-    "a number": b"1",
-    "text": b'"a"',
-    "null": b"null",
-    "not JSON": b"items=1",
-    "two documents": b"{}{}",
-    "a comment": b"{} // hello",
-    "single quotes": b"{'a': 1}",
-    "a trailing comma": b'{"a": 1,}',
-    "NaN": b'{"a": NaN}',
-    "Infinity": b'{"a": -Infinity}',
-    "a decimal that overflows": b'{"a": 1e400}',
-    "an integer of 5,000 digits": b'{"a": ' + b"1" * 5_000 + b"}",
-    "a leading zero": b'{"a": 01}',
-    "a duplicate key": b'{"a": 1, "a": 1}',
-    "a duplicate key deep inside": b'{"a": [{"b": 1, "b": 2}]}',
-    "a duplicate key written with an escape": b'{"a": 1, "\\u0061": 2}',
-    "100,000 arrays": b"[" * 100_000,
-    "100,000 objects": b'{"a":' * 100_000,
-    "nesting one too deep": b'{"a":' + b"[" * DEPTH_MAX + b"]" * DEPTH_MAX + b"}",
-    "invalid UTF-8": b'{"a": "\xff"}',
-    "an overlong encoding": b'{"a": "\xc0\xaf"}',
-    "half a character of UTF-16": '{"a": 1}'.encode("utf-16")[:-1],
-    "Latin-1": '{"a": "é"}'.encode("latin-1"),
-    "a byte order mark and nothing": b"\xef\xbb\xbf",
-    "a byte order mark inside": b"{}\xef\xbb\xbf",
-    "a lone high surrogate": b'{"a": "\\ud800"}',
-    "a lone low surrogate in a key": b'{"\\udc00": 1}',
-    "a surrogate in UTF-8": b'{"a": "\xed\xa0\x80"}',
-    "an escaped NUL": b'{"a": ["\\u0000"]}',
-    "a raw NUL": b'{"a": "\x00"}',
-    "a raw line feed in a string": b'{"a": "\n"}',
-    "an unknown escape": b'{"a": "\\x41"}',
-}
+from tests.unit.orchestrator.raw_requests import NOT_A_BODY
 
 
 @pytest.mark.parametrize("body", NOT_A_BODY.values(), ids=NOT_A_BODY.keys())

@@ -9,19 +9,10 @@ from order_executor.config import ExecutorConfig
 from order_executor.node import ExecutorNode
 from order_executor.retry_policy import PAUSE_S_MAX
 from order_executor.rotation import rotate_after
+from tests.unit.order_executor.environment import ENVIRONMENT
 from utils.config import ConfigError, from_environment
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.transport import backoff_s
-
-ENVIRONMENT = {
-    "NODE_ID": "order_executor_1",
-    "PORT": "15061",
-    "RAFT_PEERS": "order_executor_1=127.0.0.1:15061",
-    "DATA_DIR": "/data",
-    "ORDER_QUEUE": "127.0.0.1:15071,127.0.0.1:15072",
-    "DB_NODES": "127.0.0.1:15066",
-    "PAYMENT_SERVICE": "127.0.0.1:15080",
-}
 
 
 def test_a_complete_environment_is_enough() -> None:

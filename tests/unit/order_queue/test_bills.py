@@ -6,84 +6,22 @@ import pytest
 from msgspec.structs import replace
 
 from order_queue import commands
-from order_queue.mail.outbox_servicer import OutboxServicer
-from order_queue.released.rpcs import ReleasedBillServicer
-from order_queue.servicer import OrderQueueServicer
 from order_queue.shop_machine import ShopMachine
 from tests.unit.order_queue import words
-from tests.unit.order_queue.harness import Context, Harness, started
+from tests.unit.order_queue.billing import ERASE, FIRST, LONG, OPENED, PAID, SHIP, Queue
+from tests.unit.order_queue.harness import started
 from utils.domain import bill_events as events
 from utils.domain.bill import BillState, RefundState
-from utils.domain.changes.fulfilment import Ship, Unship
+from utils.domain.changes.fulfilment import Unship
 from utils.domain.changes.money import FinishRefund
-from utils.domain.changes.personal_data import Erase
 from utils.domain.mail import MailKind, MailState
 from utils.domain.order import PaymentMethod, QueuedOrder
-from utils.domain.order_record import OrderRecord
-from utils.pb import bill_pb2, billing_pb2 as pb, order_queue_pb2, outbox_pb2
+from utils.pb import bill_pb2, billing_pb2 as pb, order_queue_pb2
 from utils.rpc.convert import queued_order_to_proto
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound, NotLeader, ResourceExhausted
-from utils.rpc.shop_convert import event_to_proto, order_record_from_proto
+from utils.rpc.shop_convert import event_to_proto
 
-FIRST = words.order_id(1)
-OPENED, PAID = events.Opened("cs_1", "https://pay.example/1", 5), events.Received(2_999, "cs_1", "pi_1")
-SHIP = words.change(FIRST, Ship("list"), 1, "ada")
-ERASE = words.change(FIRST, Erase())
 TRANSFER = words.billed(1, PaymentMethod.PREPAYMENT)
-LONG = Context(10_000)
-
-
-class Queue(Harness):
-    def __init__(self, *orders: QueuedOrder) -> None:
-        super().__init__()
-        self.bills = ReleasedBillServicer(*self.shared, archive=self.archive, read_interval_s=30)
-        self.servicer = OrderQueueServicer(*self.shared, archive=self.archive, check_bill=self.bills.check_soon)
-        self.outbox = OutboxServicer(*self.shared, archive=self.archive)
-        for order in orders:
-            self.approve(order)
-
-    def approve(self, order: QueuedOrder) -> None:
-        enqueue = commands.Enqueue(order, words.fingerprint(1), words.BOUNDS, delivery=b"sealed")
-        self.commit(enqueue, words.complete(words.approved(words.number_of(order.order_id))))
-
-    def happen(self, *happened: events.BillEvent) -> None:
-        self.commit(*(words.on_bill(FIRST, event, 1) for event in happened))
-
-    def accepts(self, command: commands.ChangeOrder) -> bool:
-        return isinstance(self.consensus.apply(commands.encode(command)), commands.Changed)
-
-    def evict_all(self) -> None:
-        self.archive.records[FIRST] = self.record
-        index = self.consensus.status.last_applied
-        self.commit(words.mark_recorded(index), words.evict(index))
-
-    @property
-    def record(self) -> OrderRecord:
-        record = self.machine.record(FIRST)
-        assert record is not None
-        return record
-
-    async def next_step(self, epoch: int = 1) -> tuple[float, str]:
-        """Returns how long the poll waited, and the kind of step that it got."""
-        began = asyncio.get_running_loop().time()
-        request = pb.PollBillsRequest(epoch=epoch, max_tasks=1, wait_ms=5_000_000)
-        tasks = (await self.bills.PollBills(request, LONG)).tasks
-        return round(asyncio.get_running_loop().time() - began, 3), tasks[0].step.kind if tasks else ""
-
-    async def report(self, kind: str, event: events.BillEvent | None = None, *, failed: bool = False) -> None:
-        step, message = bill_pb2.BillStep(kind=kind) if kind else None, event and event_to_proto(event)
-        await self.bills.ReportBill(pb.ReportBillRequest(order_id=FIRST, step=step, event=message, failed=failed), LONG)
-
-    async def change(self, event: events.BillEvent, wait_ms: int = 0) -> OrderRecord:
-        request = pb.ChangeBillRequest(order_id=FIRST, event=event_to_proto(event), operator="ada", wait_ms=wait_ms)
-        return order_record_from_proto((await self.bills.ChangeBill(request, LONG)).record)
-
-    async def waiting_mail(self, wait_ms: int = 0) -> list[str]:
-        mails = (await self.outbox.PollMail(outbox_pb2.PollMailRequest(max_mails=9, wait_ms=wait_ms), LONG)).mails
-        return [mail.record.mails[mail.number].kind for mail in mails]
-
-    async def mailed(self, number: int, state: MailState) -> None:
-        await self.outbox.ReportMail(outbox_pb2.ReportMailRequest(order_id=FIRST, number=number, state=state), LONG)
 
 
 async def test_steps_are_handed_out_with_leases_backoff_and_pauses() -> None:

@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
-from typing import Any
 from unittest import mock
 
 import pytest
@@ -13,46 +12,13 @@ from bookstore.backup import restore
 from order_executor.bills import Bills
 from tests.support.order_queue import stub_of
 from tests.unit.order_queue import words
-from tests.unit.order_queue.test_bills import FIRST, OPENED, PAID, Queue
+from tests.unit.order_queue.billing import FIRST, OPENED, PAID, Peer, Queue
 from utils.clocks.history import DATABASE, PAYMENT
 from utils.domain import bill_events as events
 from utils.domain.bill import BillState, Closing, DisputeState, RefundState
 from utils.domain.order import PaymentMethod
 from utils.pb import billing_pb2 as pb
-from utils.rpc.errors import Unavailable
 from utils.rpc.shop_convert import event_to_proto
-from utils.two_phase_commit.messages import Compensated, Compensation
-
-
-class Peer:
-    """Stands in for the payment service or another participant. Its first `failures` calls fail."""
-
-    def __init__(self, answers: dict[str, events.BillEvent] | None = None, failures: int = 0) -> None:
-        self.answers, self.failures = answers or {}, failures
-        self.compensations: list[Compensation] = []
-        self.listed: list[tuple[int, str]] = []
-        self.pages: list[pb.ListProviderEventsResponse] = [pb.ListProviderEventsResponse()]
-
-    def _fail(self) -> None:
-        if self.failures:
-            self.failures -= 1
-            raise Unavailable("down")
-
-    async def PerformStep(self, request: pb.PerformStepRequest, timeout: float) -> pb.PerformStepResponse:
-        self._fail()
-        event = self.answers.get(request.task.step.kind)
-        return pb.PerformStepResponse(event=event and event_to_proto(event))
-
-    async def ListProviderEvents(self, request: Any, timeout: float) -> pb.ListProviderEventsResponse:
-        self.listed.append((request.since_ms, request.after))
-        if request.after:
-            self._fail()
-        return self.pages[int(request.after or 0)]
-
-    async def compensate(self, compensation: Compensation) -> Compensated:
-        self._fail()
-        self.compensations.append(compensation)
-        return Compensated()
 
 
 @asynccontextmanager

@@ -9,8 +9,8 @@ from msgspec.structs import replace
 from order_queue import commands
 from order_queue.released.rpcs import ReleasedFulfilmentServicer
 from tests.unit.order_queue import words
+from tests.unit.order_queue.billing import ERASE, FIRST, OPENED, PAID, Queue
 from tests.unit.order_queue.harness import Context
-from tests.unit.order_queue.test_bills import ERASE, FIRST, OPENED, PAID, Queue
 from utils.domain import bill_events as events
 from utils.domain.bill import REVIEW, RefundState
 from utils.domain.changes.money import FinishRefund, RefundAll

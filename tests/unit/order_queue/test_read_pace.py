@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from tests.unit.order_queue import words
-from tests.unit.order_queue.test_bills import FIRST, LONG, OPENED, PAID, Queue
+from tests.unit.order_queue.billing import FIRST, LONG, OPENED, PAID, Queue
 from utils.domain import bill_events as events
 from utils.domain.bill import RefundState
 from utils.pb import billing_pb2 as pb, order_queue_pb2

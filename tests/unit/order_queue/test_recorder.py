@@ -4,76 +4,20 @@ These tests use a fake store. The tests in tests/integration/order_queue use a r
 """
 
 import asyncio
-import contextlib
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import Sequence
 
 import psycopg
 import pytest
 import structlog
 
 from order_queue.commands import Bounds
-from order_queue.records.record_store import RecordStore
-from order_queue.records.recorder import BATCH_MAX, EVICT_BATCH_MAX, OrderRecorder
+from order_queue.records.recorder import BATCH_MAX, EVICT_BATCH_MAX
 from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words
+from tests.unit.order_queue.fake_store import FakeStore, recording
 from tests.unit.order_queue.harness import Harness
 from utils.domain.order_record import OrderRecord
 from utils.raft.errors import OutcomeUnknownError
-
-# A retention time of zero makes the recorder look for old orders after every batch.
-KEYS_REMEMBERED_S = 0.0
-
-
-class FakeStore(RecordStore):
-    """Keeps the ids of the written records. While `failures` is not empty, each write raises the next error in it."""
-
-    def __init__(self) -> None:
-        self.batches: list[list[str]] = []
-        self.failures: list[Exception] = []
-        self.closed = 0
-        # The fake's `recorded_before` method returns this value.
-        self.old_up_to = 0
-        self.tried = asyncio.Event()
-
-    async def write(self, records: Sequence[OrderRecord]) -> None:
-        self.tried.set()
-        if self.failures:
-            raise self.failures.pop(0)
-        self.batches.append([record.order_id for record in records])
-
-    async def recorded_before(self, age_s: float) -> int:
-        assert age_s == KEYS_REMEMBERED_S
-        return self.old_up_to
-
-    async def close(self) -> None:
-        self.closed += 1
-
-    @property
-    def order_ids(self) -> list[str]:
-        return [order_id for batch in self.batches for order_id in batch]
-
-
-@contextlib.asynccontextmanager
-async def recording(
-    queue: Harness, store: FakeStore, interval_s: float = 0.001, remembered_max: int = 9_999
-) -> AsyncIterator[None]:
-    recorder = OrderRecorder(
-        queue.consensus,
-        queue.machine,
-        queue.wakeups,
-        store,
-        interval_s=interval_s,
-        backoff_s_max=0.01,
-        keys_remembered_s=KEYS_REMEMBERED_S,
-        remembered_max=remembered_max,
-    )
-    task = asyncio.create_task(recorder.run())
-    try:
-        yield
-    finally:
-        task.cancel()
-        await asyncio.wait((task,))
-        assert task.cancelled() or task.exception() is None
 
 
 async def test_completed_orders_are_written_in_order_and_marked() -> None:

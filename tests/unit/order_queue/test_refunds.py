@@ -12,8 +12,8 @@ from order_queue.released.rpcs import ReleasedRefundServicer
 from order_queue.shop_machine import ShopMachine
 from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words
+from tests.unit.order_queue.fake_store import FakeStore, recording
 from tests.unit.order_queue.harness import WAIT_MS, Context, Harness, started
-from tests.unit.order_queue.test_recorder import FakeStore, recording
 from tests.unit.order_queue.words import request_refund
 from utils.domain.changes.money import FinishRefund
 from utils.pb import refund_pb2 as pb

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from tests.unit.order_queue import words
-from tests.unit.order_queue.test_bills import OPENED, PAID, SHIP, Queue
+from tests.unit.order_queue.billing import OPENED, PAID, SHIP, Queue
 from utils.domain import bill_events as events
 from utils.domain.bill import REVIEW
 from utils.domain.order import Reason

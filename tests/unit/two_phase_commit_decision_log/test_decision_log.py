@@ -3,7 +3,7 @@
 import pytest
 
 from tests.unit.order_executor.world import order_id
-from utils.domain.order import Reason
+from tests.unit.two_phase_commit_decision_log.decisions import commit, reject
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import (
     Command,
@@ -15,16 +15,6 @@ from utils.two_phase_commit.decision_log import (
     resolve,
 )
 from utils.two_phase_commit.messages import Attempt, ResolutionKind
-
-NO_STOCK = Reason("out_of_stock", "Sold out.", "/items/0")
-
-
-def commit(number: int, epoch: int = 3, attempt: int = 1) -> OrderDecision:
-    return OrderDecision(Attempt(order_id(number), epoch, attempt), number, commit=True)
-
-
-def reject(number: int, epoch: int = 3, attempt: int = 1) -> OrderDecision:
-    return OrderDecision(Attempt(order_id(number), epoch, attempt), number, commit=False, reasons=(NO_STOCK,))
 
 
 def apply(log: DecisionLog, *commands: Command) -> list[OrderDecision | None]:

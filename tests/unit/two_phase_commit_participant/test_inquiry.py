@@ -2,12 +2,13 @@
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator
 from typing import Any, cast
 
 import pytest
 
 from tests.unit.two_phase_commit_participant.builders import abort, attempt, commit
+from tests.unit.two_phase_commit_participant.in_doubt import InDoubtParticipant
 from utils.pb import two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import NotLeader, Unavailable
@@ -15,7 +16,7 @@ from utils.rpc.server import RpcServer
 from utils.two_phase_commit.convert import attempt_from_proto, resolution_to_proto
 from utils.two_phase_commit.io.inquiry import InDoubtInquiry
 from utils.two_phase_commit.io.participant_service import LocalParticipant
-from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decision, Resolution, ResolutionKind
+from utils.two_phase_commit.messages import Attempt, Resolution, ResolutionKind
 
 IN_DOUBT_S = 0.1
 
@@ -36,28 +37,6 @@ class Coordinator(two_phase_commit_pb2_grpc.CoordinatorServiceServicer):
         kinds = [self.known.get(of, ResolutionKind.UNDECIDED) for of in attempts]
         resolutions = [Resolution(of, kind) for of, kind in zip(attempts, kinds, strict=True)]
         return pb.ResolveResponse(resolutions=[resolution_to_proto(resolution) for resolution in resolutions])
-
-
-class InDoubtParticipant:
-    """A participant that applies decisions immediately."""
-
-    def __init__(self, *in_doubt: Attempt) -> None:
-        self.doubts = list(in_doubt)
-        self.decided: list[Decision] = []
-        self.progress = asyncio.Event()
-        self.errors: list[Exception] = []
-
-    async def in_doubt(self) -> Sequence[Attempt]:
-        return self.doubts
-
-    async def decide(self, decisions: Sequence[Decision]) -> Sequence[Acknowledgement]:
-        if self.errors:
-            raise self.errors.pop()
-        self.decided += decisions
-        for decision in decisions:
-            self.doubts.remove(decision.attempt)
-        self.progress.set()
-        return [Acknowledgement(decision.attempt, done=True) for decision in decisions]
 
 
 @pytest.fixture

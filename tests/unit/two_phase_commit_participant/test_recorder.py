@@ -9,7 +9,7 @@ from unittest import mock
 
 from order_executor.servicer import ExecutorServicer
 from tests.unit.two_phase_commit_participant.builders import attempt
-from tests.unit.two_phase_commit_participant.test_inquiry import InDoubtParticipant
+from tests.unit.two_phase_commit_participant.in_doubt import InDoubtParticipant
 from utils.observe import recording
 from utils.pb.two_phase_commit_pb2_grpc import add_CoordinatorServiceServicer_to_server
 from utils.rpc.cluster import ClusterChannel

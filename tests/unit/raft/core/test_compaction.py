@@ -3,7 +3,7 @@
 import pytest
 
 from tests.unit.raft.core.support import Bench, entries_of, leader
-from utils.raft.core.log import continues_from
+from utils.raft.core import log
 from utils.raft.core.messages import AppendEntriesRequest, LogBase, RaftSnapshot, RequestVoteRequest
 from utils.raft.core.ready import Compaction
 
@@ -111,9 +111,9 @@ def test_a_log_is_kept_only_if_it_continues_from_the_snapshot_figure_13(
     snapshot: tuple[int, int], base: tuple[int, int], terms: tuple[int, ...], counts: bool
 ) -> None:
     entries = entries_of(*terms, first_index=base[0] + 1)
-    assert continues_from(RaftSnapshot(*snapshot), LogBase(*base), entries) is counts
+    assert log.continues_from(RaftSnapshot(*snapshot), LogBase(*base), entries) is counts
 
 
 def test_a_gap_between_snapshot_and_log_fails_an_assertion() -> None:
     with pytest.raises(AssertionError, match="a snapshot up to 3 is missing"):
-        continues_from(RaftSnapshot(2, 1), LogBase(3, 1), ())
+        log.continues_from(RaftSnapshot(2, 1), LogBase(3, 1), ())
