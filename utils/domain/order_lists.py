@@ -1,7 +1,7 @@
-"""The lists that an order can be on. This is the only declaration of each.
+"""The lists that an order can be on. order_queue/records/record_search.py also has SQL conditions for most of them.
 
-The queue stores the names of an order's lists in PostgreSQL whenever the order changes, so a new list needs no column,
-no SQL and no protobuf field. If it includes orders that exist already, a migration must set their `tags_index` to NULL.
+Any other list is stored by name in the column `tags` whenever the order changes, so a new list needs no column, SQL or
+protobuf field. If it includes orders that exist already, a migration must set their `derived_index` to NULL.
 """
 
 from collections.abc import Callable, Mapping

@@ -1,6 +1,6 @@
 """The queue's record of an order.
 
-RPCs carry only the fields in utils/pb/order_queue.proto, so outside the queue all other fields have default values.
+A new field reaches PostgreSQL and other services in `more_fields`. utils/rpc/shop_convert.py shows what RPCs omit.
 """
 
 import msgspec
