@@ -1,4 +1,4 @@
-"""Performs the steps of bills, and follows the provider's events (docs/shop/payments.md).
+"""Performs the steps of bills, and follows the provider's events (docs/develop/shop.md).
 
 The executors keep no state about bills. The queue hands out one step at a time, and hands it out again until an event
 shows that it is done. Steps are idempotent and late events are harmless, so a deposed leader needs no fencing.

@@ -1,4 +1,4 @@
-"""Collects bills on Stripe's hosted Checkout page (docs/shop/payments.md). Import this module only if a key is set."""
+"""Collects bills on Stripe's hosted Checkout page (docs/develop/shop.md). Import this module only if a key is set."""
 
 import uuid
 from collections.abc import Awaitable

@@ -1,4 +1,4 @@
-"""Sends the email that waits in the queue's outbox (docs/shop/email.md)."""
+"""Sends the email that waits in the queue's outbox (docs/develop/shop.md)."""
 
 import asyncio
 import hmac

@@ -1,1 +1,1 @@
-"""The queue's part in a backup (docs/operate/backups.md)."""
+"""The queue's part in a backup (docs/develop/shop.md)."""

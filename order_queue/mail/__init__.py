@@ -1,1 +1,1 @@
-"""The outbox, from which the orchestrators take the email that they send (docs/shop/email.md)."""
+"""The outbox, from which the orchestrators take the email that they send (docs/develop/shop.md)."""

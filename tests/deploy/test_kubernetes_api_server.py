@@ -106,7 +106,7 @@ def test_a_privileged_pod_is_refused(kubectl: Kubectl) -> None:
 
 def test_a_deployment_keeps_read_write_once_pod_with_the_documented_patch(kubectl: Kubectl, tmp_path: Path) -> None:
     overlay = own_overlay(tmp_path)
-    (patch,) = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/operate/upgrading.md").read_text(), re.DOTALL)
+    (patch,) = re.findall(r"```yaml\n(.*?)```", (ROOT / "CHANGELOG.md").read_text(), re.DOTALL)
     with (overlay / "kustomization.yaml").open("a") as kustomization:
         kustomization.write(patch)
     kubectl("apply", "--kustomize", overlay)

@@ -34,7 +34,7 @@ def test_the_development_guide_explains_every_dependency():
 
 
 def test_the_guide_to_orders_has_the_transitions_of_the_code():
-    section = (ROOT / "docs/shop/orders.md").read_text().partition("## States")[2].partition("\n## ")[0]
+    section = (ROOT / "docs/develop/shop.md").read_text().partition("## States")[2].partition("\n## ")[0]
     for state in (*PaymentState, *FulfilmentState):
         targets = {target for row in TRANSITIONS.values() if state in row.sources for target in row.targets}
         (shown,) = re.findall(rf"^\| {state} \|.*\|(.*)\|$", section, re.MULTILINE)
