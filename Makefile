@@ -47,6 +47,7 @@ status: setup ## Shows every process, its health and its memory
 # A worker runs one file at a time. Most tests wait for processes, so there may be more workers than cores.
 PYTEST := $(PYTHON) -m pytest -p no:schemathesis --dist loadgroup --no-loadscope-reorder
 FIRST_TESTS := tests/promises tests/unit
+OTHER_TESTS := $(addprefix --ignore=,$(FIRST_TESTS)) tests
 TEST_WORKERS := 2
 
 test: setup ## Tests every promise of the README on a running bookstore, and runs the unit tests
@@ -54,28 +55,12 @@ test: setup ## Tests every promise of the README on a running bookstore, and run
 	@$(PYTEST) -n $(TEST_WORKERS) $(FIRST_TESTS)
 	@echo "All tests passed, except for any that are listed as skipped. CI also runs 'make test-integration'."
 
-# CI runs these beside `make test`. They cover every service, and need neither Docker nor a random seed.
-# The order keeps the cores busy. The integration tests mostly wait, so they come first, beside the groups that
-# tests/conftest.py starts first. Short tests come last, so that all workers end together.
-INTEGRATION_TESTS := \
-	tests/integration --ignore=tests/integration/benchmarks \
-	tests/browser/shop/test_a_day_in_the_shop.py \
-	$(addprefix tests/e2e/test_,backup.py bills.py checkout.py covers.py fulfilment.py refunds.py own_books.py event_history.py) \
-	$(addprefix tests/browser/shop/test_,a_german_shop.py ordering.py course_template.py absence.py) \
-	$(addprefix tests/browser/,storefront lab_page) \
-	tests/e2e/secrets \
-	$(addprefix tests/e2e/test_,dependencies.py macos.py) \
-	$(addprefix tests/browser/,back_office shop/test_first_order.py) \
-	$(addprefix tests/faults/,model marking simulation crashes machines mutants) \
-	$(addprefix tests/deploy/test_,backup_schedule.py caddy.py health_checks.py https.py laptops.py ports.py served_certificate.py stack.py) \
-	$(addprefix tests/deploy/test_kubernetes_,availability.py callers.py ingress.py meaning.py renewal.py staging.py upgrade.py)
-
-test-integration: setup ## Tests services together, the page in a browser, and faults; CI runs this fixed selection
-	@$(PYTEST) -n 3 -m "not slow" $(INTEGRATION_TESTS)
+test-integration: setup ## Tests services together, the page in a browser, and faults, as CI does
+	@$(PYTEST) -n 3 -m "not slow and not not_in_ci" $(OTHER_TESTS)
 
 test-all: setup ## Runs every test that 'make test' leaves out, with containers: over an hour, or in the parts below
 	@echo "Testing services together, the page, faults and containers; the first images take minutes to build..."
-	@$(PYTEST) -n 3 $(addprefix --ignore=,$(FIRST_TESTS)) tests
+	@$(PYTEST) -n 3 $(OTHER_TESTS)
 
 # Run the parts one after the other, because some bind the same ports. tests/unit/test_suite_parts.py checks that they
 # add up to `test-all`.

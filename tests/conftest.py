@@ -40,6 +40,21 @@ PORTS, BOOKSTORE, PAGES, IMAGES = "fixed ports", "the bookstore", "sample pages"
 # Slow groups start first. Container tests run last, because their load would break timing assertions in other tests.
 RANKS = {IMAGES: 0, BOOKSTORE: 1, PAGES: 1, PORTS: 3}
 RANK_OF_OTHERS = 2
+# Within a rank, this order keeps the cores busy. Tests that mostly wait come first. Short tests come last, with all
+# that are not named here, so that the workers end together.
+EARLY_TESTS = (
+    "tests/integration/",
+    "tests/browser/shop/test_a_day_in_the_shop.py",
+    "tests/e2e/test_",
+    "tests/browser/shop/",
+    "tests/browser/lab",
+    "tests/e2e/",
+    "tests/browser/",
+    "tests/faults/model/",
+    "tests/faults/marking/",
+    "tests/faults/simulation/",
+    "tests/faults/",
+)
 SLOW_FOLDER_S = 5
 _RUNNING = pytest.StashKey[ExitStack]()
 _CHROMIUM = pytest.StashKey[tuple[ExitStack, "Browser"]]()
@@ -52,7 +67,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
     xdist reads the groups in its own implementation of this hook. This function is a hook wrapper so that it runs
     before xdist does.
     """
-    items.sort(key=lambda item: RANKS.get(_group(item), RANK_OF_OTHERS))
+    items.sort(key=_position)
     for item in items:
         item.add_marker(pytest.mark.xdist_group(_group(item)))
     return (yield)
@@ -76,6 +91,11 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
         terminalreporter.section(f"folders that took at least {SLOW_FOLDER_S} s")
         for folder, spent_s in slow:
             terminalreporter.write_line(f"{spent_s:6.0f} s  {folder}")
+
+
+def _position(item: pytest.Item) -> tuple[int, int]:
+    matches = (index for index, prefix in enumerate(EARLY_TESTS) if item.nodeid.startswith(prefix))
+    return RANKS.get(_group(item), RANK_OF_OTHERS), next(matches, len(EARLY_TESTS))
 
 
 def _group(item: pytest.Item) -> str:

@@ -10,7 +10,7 @@ from deploy.caddy import VERSION
 from tests.deploy.compose.compose import BUILD_TIMEOUT_S, ROOT, Compose, docker, docker_is_there
 from tests.support.needs import skip_without
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(4_800)]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.slow, pytest.mark.timeout(4_800)]
 
 
 def test_every_service_has_its_image() -> None:

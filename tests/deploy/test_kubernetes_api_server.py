@@ -17,7 +17,7 @@ from tests.deploy.api_server import Kubectl, KubectlError, api_server, needs_kub
 from tests.deploy.kustomization import Object
 from tests.deploy.manifests import BASE, CLUSTERS, JOINING, KUBERNETES, OVERLAYS, PRODUCTION, of_kind, own_overlay
 
-pytestmark = [pytest.mark.slow, needs_kubernetes]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.slow, needs_kubernetes]
 
 
 @pytest.fixture

@@ -23,7 +23,7 @@ from tests.deploy.certificate_secrets import Secrets, assert_all_trust_each_othe
 from tests.deploy.manifests import BASE
 from tests.support.waiting import eventually
 
-pytestmark = [pytest.mark.slow, needs_kubernetes]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.slow, needs_kubernetes]
 
 
 @dataclass

@@ -28,7 +28,7 @@ from tests.support.postgres import running_postgres
 from utils.cluster.engines import UNFINISHED_RESTORE
 from utils.raft.io.storage import FileStorage
 
-pytestmark = [pytest.mark.slow, needs_kubernetes]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.slow, needs_kubernetes]
 
 BACKUP = ROOT / "tests/e2e/version-1.backup"
 OVERLAY = KUBERNETES / "overlays/production"

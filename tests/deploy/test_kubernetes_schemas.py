@@ -12,6 +12,8 @@ import yaml
 from tests.deploy.kustomization import Object
 from tests.deploy.manifests import BASE, OVERLAYS, objects, with_external_postgres
 
+pytestmark = pytest.mark.not_in_ci
+
 # Two Kubernetes versions are checked: the oldest that supports StatefulSet start ordinals, which the manifests need,
 # and the newest for which a schema is available.
 VERSIONS = ("1.31", kubernetes_validate.latest_version())

@@ -13,6 +13,8 @@ import pytest
 
 from deploy.compose_file import ROOT
 
+pytestmark = pytest.mark.not_in_ci
+
 IN_IMAGES = {
     "bookstore-services": {"python3"},
     "bookstore-suggestions": {"python3", "python3-torch"},

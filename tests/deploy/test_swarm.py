@@ -22,7 +22,7 @@ from tests.deploy.compose.compose import Compose, docker
 from tests.support.needs import skip_without
 from tests.support.waiting import eventually
 
-pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]
 
 DEPLOY_TIMEOUT_S = 900
 ASK_ETCD = """

@@ -12,7 +12,7 @@ from tests.e2e.live_shop import LiveShop, account, paid_order, shop, stripe  # n
 from tests.support.fake_stripe import FakeStripe
 from utils.domain.bill import BillState
 
-pytestmark = [pytest.mark.system, pytest.mark.slow]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow]
 
 
 def test_the_export_and_the_totals_equal_the_ledger(shop: LiveShop, stripe: FakeStripe) -> None:  # noqa: F811

@@ -13,7 +13,7 @@ from bookstore.testing.running import RunningSystem
 from tests.support.waiting import eventually
 from utils.api.sample_order import order_body
 
-pytestmark = [pytest.mark.system, pytest.mark.slow]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow]
 PASSWORD = "correct horse battery"
 
 

@@ -11,7 +11,7 @@ from tests.support.waiting import eventually
 from utils.catalogue.details import BookDetails, encode, own_book_id
 from utils.db_client.keys import DETAILS_CHANGED, details_key, price_key, stock_key
 
-pytestmark = pytest.mark.system
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 
 KEY = "The Silent Wier"
 

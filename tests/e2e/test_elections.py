@@ -16,7 +16,7 @@ from tests.e2e.shop_http import shop_http
 from tests.support.shop import executor_leader
 from tests.support.waiting import eventually
 
-pytestmark = [pytest.mark.system]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 
 ORDERS = 40
 

@@ -18,7 +18,7 @@ from tests.support.etcd import EtcdMembers, needs_etcd
 from tests.support.shop import executor_leader
 from tests.support.waiting import eventually
 
-pytestmark = [pytest.mark.system, needs_etcd]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_etcd]
 
 ORDERS = 80
 

@@ -11,7 +11,7 @@ from tests.e2e.customers_log import CustomersLog
 from tests.e2e.shop_http import shop_http
 from tests.support.shop import kept_down, leader
 
-pytestmark = [pytest.mark.system]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 
 
 @pytest.fixture

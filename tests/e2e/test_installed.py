@@ -16,7 +16,7 @@ from bookstore.testing.shop_client import order_body
 from tests.support.model import model_files
 from tests.support.waiting import eventually
 
-pytestmark = pytest.mark.system
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 
 ROOT = Path(__file__).resolve().parents[2]
 READY_TIMEOUT_S = 120

@@ -16,7 +16,7 @@ from tests.support.fake_stripe import FakeStripe
 from tests.support.released import released_code
 from tests.support.waiting import eventually
 
-pytestmark = [pytest.mark.system, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(900)]
 
 SETTINGS = """
 name = "Quay Books"

@@ -31,7 +31,7 @@ from tests.support.shop import WITHOUT_MODEL, kept_down
 from tests.support.waiting import eventually
 from utils.cluster.topology import nodes_of
 
-pytestmark = [pytest.mark.system, pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow, pytest.mark.timeout(600)]
 
 TITLE = "Dune"
 # The queue keeps few orders, so that most of them are only in PostgreSQL. TLS puts the permissions to the test.

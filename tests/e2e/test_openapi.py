@@ -8,7 +8,7 @@ import pytest
 
 from bookstore.testing.running import RunningSystem
 
-pytestmark = pytest.mark.system
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 
 CHECKS = (
     "not_a_server_error",

@@ -18,7 +18,7 @@ from tests.e2e.shop_http import checked, shop_http
 from tests.support.shop import kept_down, leader, raft_status
 from tests.support.waiting import eventually
 
-pytestmark = pytest.mark.system
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 
 ROOT = Path(__file__).resolve().parent.parent.parent
 READY_TIMEOUT_S = 240

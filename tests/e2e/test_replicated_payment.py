@@ -35,7 +35,7 @@ from tests.support.shop import leader
 from tests.support.waiting import eventually
 from utils.cluster.topology import NODE_PREFIXES, PAYMENT
 
-pytestmark = [pytest.mark.system, pytest.mark.slow]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow]
 
 
 @contextlib.contextmanager

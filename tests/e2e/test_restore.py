@@ -43,7 +43,7 @@ from tests.support.waiting import eventually
 from utils.cluster.topology import NODE_PREFIXES
 from utils.domain.bill import BillState
 
-pytestmark = [pytest.mark.system, pytest.mark.slow]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow]
 
 BACKUPS = int(os.environ.get("BACKUPS", "3"))
 

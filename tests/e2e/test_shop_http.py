@@ -10,6 +10,8 @@ from tests.support.shiviz import LoggedEvent
 from utils.clocks.vector_clock import VectorClock
 from utils.verification.events import CAUSAL_ORDER, OWNER, Event
 
+pytestmark = pytest.mark.not_in_ci
+
 ALL = {"orchestrator": 1, "transaction_verification": 3, "fraud_detection": 2, "suggestions": 1}
 
 

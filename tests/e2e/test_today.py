@@ -12,7 +12,7 @@ from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body
 from tests.support.waiting import eventually
 
-pytestmark = [pytest.mark.system, pytest.mark.slow]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow]
 PASSWORD = "correct horse battery"
 
 

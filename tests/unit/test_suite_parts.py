@@ -19,7 +19,7 @@ def make(*arguments: str) -> str:
 
 def files_of(target: str) -> Counter[Path]:
     """Reads the target's pytest command, because collecting the tests would import all of them."""
-    [command] = re.findall(r" -m pytest .* -n \d+ (.*)", make("--dry-run", "--old-file=setup", target))
+    [command] = re.findall(r' -m pytest .* -n \d+ (?:-m ".*" )?(.*)', make("--dry-run", "--old-file=setup", target))
     files: Counter[Path] = Counter()
     ignored: list[Path] = []
     for argument in shlex.split(command):
@@ -35,6 +35,10 @@ def files_of(target: str) -> Counter[Path]:
 
 def test_make_test_and_make_test_all_run_every_test_file_once() -> None:
     assert files_of("test") + files_of("test-all") == Counter(TEST_FILES)
+
+
+def test_ci_collects_every_test_file_so_that_only_a_marker_leaves_one_out() -> None:
+    assert files_of("test") + files_of("test-integration") == Counter(TEST_FILES)
 
 
 def test_the_parts_that_make_help_lists_run_every_file_of_test_all_once() -> None:

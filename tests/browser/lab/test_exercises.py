@@ -19,7 +19,7 @@ from tests.faults.model.saving import save_counterexample
 from tests.faults.model.scenarios import explore_without, world_without
 from tests.support.chromium import needs_chromium, new_page, save_screenshot
 
-pytestmark = [pytest.mark.slow, needs_chromium]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.slow, needs_chromium]
 
 ROOT = Path(__file__).parents[3]
 EXERCISES = dict(

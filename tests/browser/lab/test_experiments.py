@@ -22,7 +22,7 @@ from tests.support.chromium import needs_chromium, new_page, save_screenshot, vi
 from tests.support.waiting import eventually
 from utils.cluster.topology import NODE_PREFIXES
 
-pytestmark = [pytest.mark.system, needs_chromium, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_chromium, pytest.mark.timeout(600)]
 
 # What the participants' cards must show while a step has these words.
 PHASES = {"vote to commit the": "prepared", "are in doubt": "in doubt", "have committed": "committed"}

@@ -14,7 +14,7 @@ from tests.e2e.secrets.shopper import Shopper
 from tests.support.chromium import needs_chromium, new_page, save_screenshot
 from tests.support.waiting import eventually
 
-pytestmark = [pytest.mark.system, needs_chromium]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_chromium]
 
 # Counts the messages of a kind that were sent up to the last drop, and never arrived. Heartbeats do not count.
 LOST_SINCE_RESTART = """async (message) => {

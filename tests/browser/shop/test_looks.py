@@ -10,7 +10,7 @@ from bookstore.testing.running import RunningSystem
 from tests.browser.shop.visit import expect_approved, expect_rejected, open_shop, order, shown_total
 from tests.support.chromium import needs_chromium, save_screenshot, violations
 
-pytestmark = [pytest.mark.system, needs_chromium]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_chromium]
 
 SCREENS = {"desktop": (1440, 900), "phone": (390, 844)}
 

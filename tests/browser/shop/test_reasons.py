@@ -7,7 +7,7 @@ from bookstore.testing.running import RunningSystem
 from tests.browser.shop.visit import expect_rejected, open_shop, order
 from tests.support.chromium import hook, needs_chromium, press
 
-pytestmark = [pytest.mark.system, needs_chromium]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_chromium]
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ from tests.deploy.compose.machines import Containers
 from tests.faults.chaos.run import Plan, new_seed, play
 from tests.faults.chaos.schedule import LEADER, Fault, Kind, Target, schedule
 
-pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]
 
 DURATION_S = 3.0
 CALM_ORDERS = 10

@@ -11,7 +11,7 @@ from tests.deploy.compose.compose import BUILD_TIMEOUT_S, Compose, docker, docke
 from tests.deploy.compose.customers import CLIENTS, DB_NODES, PLENTY, bookstore, checkout, customers, stock
 from tests.support.waiting import eventually
 
-pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]
 
 ORDER_QUEUE = "127.0.0.1:16071,127.0.0.1:16072,127.0.0.1:16073"
 

@@ -7,7 +7,7 @@ import pytest
 from tests.deploy.compose.compose import Compose, docker
 from tests.deploy.compose.containment_rules import AUTHORITY, RULES, _writable
 
-pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]
 
 # These one-shot containers run as root, with few capabilities and no network.
 MAKE_SECRETS = ("secrets", "certificates")

@@ -10,7 +10,7 @@ from bookstore.testing.shop_client import order_body
 from tests.deploy.compose.compose import ORCHESTRATOR_URL, Compose
 from tests.deploy.compose.customers import DB_NODES, PLENTY, bookstore, checkout
 
-pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]
 
 TITLE = "Harry Potter"
 SLOW = 300

@@ -22,7 +22,7 @@ from tests.deploy.compose.owner import set_first_password
 from tests.support.chromium import launched_chromium, needs_chromium, new_page
 from tests.support.waiting import eventually
 
-pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]
 
 DOMAIN = "shop.localhost"
 QUEUE_NODES = "127.0.0.1:16071,127.0.0.1:16072,127.0.0.1:16073"

@@ -14,7 +14,7 @@ from utils.rpc.channel import Channel
 from utils.rpc.errors import Unavailable
 from utils.rpc.transport import CLEAR_TEXT
 
-pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]
 
 PORTS = {
     "transaction_verification": 50052,

@@ -12,7 +12,7 @@ from tests.deploy.compose.compose import Compose, docker
 from tests.support.waiting import eventually
 from utils.cluster.topology import NODE_PREFIXES, PAYMENT, VERIFICATION_SERVICES, nodes_of
 
-pytestmark = pytest.mark.system
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 
 PARTS = {"processes", "promise charges"}
 # Each of these containers has to reach the lab through the shared volume.

@@ -13,7 +13,7 @@ from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
 
-pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]
 
 # The first node's port in each cluster, as published on the host's loopback interface.
 FIRST_PORTS = {"order_queue": 16071, "order_executor": 16061, "db_node": 16066}

@@ -18,7 +18,7 @@ from tests.support.plain_socket import answered
 from tests.support.waiting import eventually
 from utils.api.web_page import security_headers
 
-pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]
 
 
 @needs_chromium

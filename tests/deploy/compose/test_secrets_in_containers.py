@@ -13,7 +13,7 @@ from tests.e2e.secrets.marks import Mark, report, search
 from tests.e2e.secrets.shopper import Shopper
 from tests.e2e.secrets.tables import tables_of
 
-pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]
 
 # An approved order's id must be found in each of these places, which proves that the search covers them.
 PLACES_OF_AN_ORDER = (

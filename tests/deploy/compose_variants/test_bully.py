@@ -14,7 +14,7 @@ from utils.pb import order_executor_pb2, order_executor_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
 
-pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]
 
 PORTS = range(16061, 16065)
 TIMEOUT_S = 120

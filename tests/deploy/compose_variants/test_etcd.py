@@ -10,7 +10,7 @@ from tests.deploy.compose.customers import CLIENTS, PLENTY, checkout, customers,
 from tests.support.needs import skip_without
 from tests.support.waiting import eventually
 
-pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]
 
 TITLE = "Harry Potter"
 TIMEOUT_S = 240

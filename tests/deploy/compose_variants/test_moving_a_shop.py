@@ -24,7 +24,7 @@ from tests.support.needs import skip_without
 from tests.support.waiting import eventually
 from utils.pb.billing_pb2 import SetLiveRequest
 
-pytestmark = [pytest.mark.system, pytest.mark.timeout(4_800)]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(4_800)]
 
 # The backups' folder belongs to a user who is neither root nor the services' user.
 OWNER = os.getuid() or 1234

@@ -18,7 +18,7 @@ from utils.identity.authority import Authorities
 from utils.identity.distribution import CertificateOwner, distribute
 from utils.identity.files import CERTIFICATE
 
-pytestmark = [pytest.mark.system, needs_prometheus]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_prometheus]
 
 DISK = "A disk is nearly full"
 UNRECORDED = "PostgreSQL does not get the orders"

@@ -23,7 +23,7 @@ from tests.support.waiting import eventually
 from utils.pb import refund_pb2, refund_pb2_grpc
 from utils.rpc.cluster import ClusterChannel
 
-pytestmark = pytest.mark.system
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 
 SERVICES: Final = {
     **{name: name.replace("-", "_").rstrip("_123") for name in PORTS if name != POSTGRES},

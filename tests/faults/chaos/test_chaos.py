@@ -13,7 +13,7 @@ from tests.faults.chaos.processes import Processes
 from tests.faults.chaos.run import FIXED_PAYMENT_OUTCOMES, Plan, new_seed, run
 from tests.faults.chaos.schedule import Kind, schedule
 
-pytestmark = pytest.mark.system
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 
 SECONDS = 60
 # The first faults of this seed are a kill, a power cut, another kill and a partition.

@@ -14,7 +14,7 @@ from tests.faults.chaos.processes import Processes
 from tests.faults.chaos.run import FIXED_PAYMENT_OUTCOMES, Plan, new_seed, play
 from tests.faults.chaos.schedule import Fault, Kind, Target
 
-pytestmark = [pytest.mark.system, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.timeout(900)]
 
 CALM_ORDERS = 10
 # The cases are split into parts, so that each test ends well within its timeout.

@@ -25,6 +25,8 @@ from tests.faults.chaos.schedule import (
 )
 from utils import portability
 
+pytestmark = pytest.mark.not_in_ci
+
 # The faults that local processes support.
 LOCALLY = (Kind.KILL, Kind.CRASH, Kind.PAUSE, Kind.KEEP_DOWN, Kind.POWER_CUT, Kind.RESTART, *CUTS)
 LOCALLY += (Kind.SILENT_DEATH, Kind.OUTAGE)

@@ -22,6 +22,8 @@ from tests.faults.linearizability.models import (
     without_unread_values,
 )
 
+pytestmark = pytest.mark.not_in_ci
+
 
 def history(*lines: tuple[int, int | None, Any, Any]) -> list[Operation]:
     """Builds a history from (called_at, returned_at, call, result) tuples."""

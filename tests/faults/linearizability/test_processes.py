@@ -16,7 +16,7 @@ from tests.support.waiting import eventually_async
 from utils.pb import database_pb2 as pb
 from utils.rpc.cluster import ClusterChannel
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.slow]
 
 RUNS = (register.run, queue.run)
 

@@ -7,7 +7,7 @@ from benchmarks.comparison import RIVALS, SIDES
 from benchmarks.drive import APPROVED, REJECTED, TITLES
 from utils.api.sample_order import order_body
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.slow]
 
 
 @pytest.mark.parametrize("name", RIVALS)

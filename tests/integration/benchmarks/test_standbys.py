@@ -12,7 +12,7 @@ from benchmarks.processes import paused, running_postgres
 from benchmarks.standbys import running_standbys
 from tests.support.waiting import eventually
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.slow]
 
 
 def test_a_commit_waits_for_one_standby_and_a_lost_standby_fails_the_run(tmp_path: Path) -> None:

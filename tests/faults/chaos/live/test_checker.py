@@ -34,6 +34,8 @@ from utils.domain.mail import Mail, MailKind, MailState
 from utils.domain.movements import MovementKind
 from utils.domain.order_record import OrderRecord, OrderState, Sent
 
+pytestmark = pytest.mark.not_in_ci
+
 BOOK = "Book A"
 PART = Refund("part", "chaos", restock=True, copies={BOOK: 1})
 PART_ID = refund_id_of("sold", PART.key)
