@@ -17,7 +17,12 @@ SYNC = "$(UV)" sync --quiet --locked
 help: ## Shows what each target does
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## (.*)/\1|\2/' | awk -F'|' '{printf "  make %-17s %s\n", $$1, $$2}'
 
-setup: $(VENV)/.complete ## Installs Python packages and PostgreSQL into .venv
+setup: utils/pb/order_pb2.pyi ## Installs Python packages and PostgreSQL into .venv, and generates the type stubs of utils/pb
+
+# One stub stands for all. Only `make proto` writes the committed modules, so that `make check` notices stale ones.
+utils/pb/order_pb2.pyi: $(VENV)/.complete $(wildcard utils/pb/*.proto)
+	@rm -f utils/pb/*.pyi
+	@$(PYTHON) -m utils.pb.generate --stubs
 
 $(VENV)/.complete: pyproject.toml uv.lock
 	@python3 -c 'import sys; v = sys.version_info[:2]; sys.exit(0 if v >= (3, 11) else f"Python 3.11 or later is needed, and python3 is {v[0]}.{v[1]}: install a newer one, or put it first on PATH")'

@@ -1,6 +1,6 @@
 """Generates Python code from utils/pb/*.proto, or checks that the committed code is up to date.
 
-python -m utils.pb.generate [--check]
+python -m utils.pb.generate [--check | --stubs]
 """
 
 import argparse
@@ -15,7 +15,7 @@ ROOT = Path(__file__).resolve().parents[2]
 PROTO_DIRECTORY = Path("utils/pb")
 
 
-def generate(output: Path) -> None:
+def generate(output: Path, *, only_stubs: bool = False) -> None:
     """Generates the Python modules and type stubs for every .proto file, and writes them to `output`/utils/pb."""
     protos = sorted(str(path.relative_to(ROOT)) for path in (ROOT / PROTO_DIRECTORY).glob("*.proto"))
     scripts = Path(sys.executable).parent
@@ -25,8 +25,7 @@ def generate(output: Path) -> None:
         f"--proto_path={resources.files('grpc_tools') / '_proto'}",
         f"--plugin=protoc-gen-mypy={scripts / 'protoc-gen-mypy'}",
         f"--plugin=protoc-gen-mypy_grpc={scripts / 'protoc-gen-mypy_grpc'}",
-        f"--python_out={output}",
-        f"--grpc_python_out={output}",
+        *(() if only_stubs else (f"--python_out={output}", f"--grpc_python_out={output}")),
         f"--mypy_out=quiet:{output}",
         f"--mypy_grpc_out=quiet,only_async:{output}",
         *protos,
@@ -36,16 +35,13 @@ def generate(output: Path) -> None:
 
 
 def stale_files(fresh: Path) -> list[str]:
-    """Compares the repository's generated files with those in `fresh`.
+    """Compares the repository's generated modules with those in `fresh`.
 
     Returns the names of the files that are changed, missing or extra.
     """
 
     def generated(root: Path) -> dict[str, bytes]:
-        directory = root / PROTO_DIRECTORY
-        return {
-            path.name: path.read_bytes() for pattern in ("*_pb2*.py", "*_pb2*.pyi") for path in directory.glob(pattern)
-        }
+        return {path.name: path.read_bytes() for path in (root / PROTO_DIRECTORY).glob("*_pb2*.py")}
 
     ours, theirs = generated(ROOT), generated(fresh)
     return sorted(name for name in ours.keys() | theirs.keys() if ours.get(name) != theirs.get(name))
@@ -54,8 +50,10 @@ def stale_files(fresh: Path) -> list[str]:
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m utils.pb.generate", description=__doc__.splitlines()[0])
     parser.add_argument("--check", action="store_true", help="only check that the committed code is up to date")
-    if not parser.parse_args().check:
-        generate(ROOT)
+    parser.add_argument("--stubs", action="store_true", help="only write the type stubs, which are not committed")
+    arguments = parser.parse_args()
+    if not arguments.check:
+        generate(ROOT, only_stubs=arguments.stubs)
         return
     with tempfile.TemporaryDirectory() as scratch:
         generate(Path(scratch))
