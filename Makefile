@@ -14,8 +14,17 @@ PYTHON := $(VENV)/bin/python
 UV := $(shell command -v uv 2>/dev/null || echo $(VENV)-uv/bin/uv)
 SYNC = "$(UV)" sync --quiet --locked
 
+# `make help` shows these targets first, and each other target under the `##@` heading above it.
+MAIN_TARGETS := up status down test check chaos bench docs
+
+##@ Set up and run
+
 help: ## Shows what each target does
-	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## (.*)/\1|\2/' | awk -F'|' '{printf "  make %-17s %s\n", $$1, $$2}'
+	@awk -F ':.*## ' -v main="$(MAIN_TARGETS)" ' \
+		BEGIN { count = split(main, names, " "); for (i = 1; i <= count; i++) first[names[i]] = "" } \
+		/^##@ / { rest = rest "\n" substr($$0, 5) "\n" } \
+		/^[a-z0-9-]+:.*## / { line = sprintf("  make %-17s %s\n", $$1, $$2); if ($$1 in first) first[$$1] = line; else rest = rest line } \
+		END { print "Start here"; for (i = 1; i <= count; i++) printf "%s", first[names[i]]; printf "%s", rest }' $(MAKEFILE_LIST)
 
 setup: utils/pb/order_pb2.pyi ## Installs Python packages and PostgreSQL into .venv, and generates the type stubs of utils/pb
 
@@ -49,6 +58,8 @@ reset: setup ## Stops the bookstore and deletes its data
 status: setup ## Shows every process, its health and its memory
 	@$(PYTHON) -m bookstore status
 
+##@ Test
+
 # A worker runs one file at a time. Most tests wait for processes, so there may be more workers than cores.
 PYTEST := $(PYTHON) -m pytest -p no:schemathesis --dist loadgroup --no-loadscope-reorder
 FIRST_TESTS := tests/promises tests/unit
@@ -59,6 +70,9 @@ test: setup ## Tests every promise of the README on a running bookstore, and run
 	@echo "Testing every promise of the README on a separate bookstore, and running the unit tests..."
 	@$(PYTEST) -n $(TEST_WORKERS) $(FIRST_TESTS)
 	@echo "All tests passed, except for any that are listed as skipped. CI also runs 'make test-integration'."
+
+test-fast: setup ## Runs the tests that start no whole bookstore, for daily work
+	@$(PYTHON) -m pytest -n 2 -m "not system and not slow" --ignore=tests/browser
 
 test-integration: setup ## Tests services together, the page in a browser, and faults, as CI does
 	@$(PYTEST) -n 3 -m "not slow and not not_in_ci" $(OTHER_TESTS)
@@ -95,8 +109,7 @@ test-all-compose: setup ## Part of test-all: the default Compose project, with i
 test-all-variants: setup ## Part of test-all: Compose with the other elections, and a restored shop
 	@$(PYTEST) -n 3 tests/deploy/compose_variants
 
-test-fast: setup ## Runs the tests that start no whole bookstore, for daily work
-	@$(PYTHON) -m pytest -n 2 -m "not system and not slow" --ignore=tests/browser
+##@ Check and generate code
 
 check: setup ## Checks style, types, import rules, generated code and the public Python API
 	@$(VENV)/bin/ruff format --check .
@@ -132,8 +145,13 @@ audit: setup ## Queries osv.dev for known vulnerabilities of the locked packages
 proto: setup ## Generates the code of utils/pb/*.proto
 	@$(PYTHON) -m utils.pb.generate
 
+golden: setup ## Writes the golden files of new formats (docs/reference/formats.md)
+	@$(PYTHON) -m tests.integration.formats
+
 messages: setup ## Adds new texts for customers to the translation catalogues (docs/develop/recipes.md)
 	@$(PYTHON) -m utils.i18n.extract
+
+##@ Document
 
 site: setup ## Records all experiments of the lab as a static site in build/site
 	@$(PYTHON) -m tests.browser.lab.static_site build/site
@@ -141,8 +159,7 @@ site: setup ## Records all experiments of the lab as a static site in build/site
 animation: setup ## Draws the README's animation from the site's first experiment (RECORDING=file)
 	@$(PYTHON) -m tests.browser.lab.animation "$(or $(RECORDING),build/site/lab-queue-leader.html)" docs/images/lab.gif
 
-golden: setup ## Writes the golden files of new formats (docs/reference/formats.md)
-	@$(PYTHON) -m tests.integration.formats
+##@ Measure
 
 bench: setup ## Measures how fast a bookstore takes orders and what they cost, beside DBOS and, if installed, Temporal
 	@$(SYNC) --group rivals
@@ -182,13 +199,15 @@ bench-raft: setup ## Compares commits/s of utils/raft, pysyncobj and etcd; FAILO
 bench-suggest: setup ## Measures how well and how fast books are found and recommended
 	@$(PYTHON) -m benchmarks.suggestions
 
+##@ Inject faults and check the protocols
+
 chaos: setup ## Injects faults into a separate bookstore under load, and checks every promise (CYCLES=n, SEED=n, LIVE=1)
 	@$(PYTHON) -m tests.faults.chaos $(if $(LIVE),--live) $(if $(CYCLES),--cycles $(CYCLES)) $(if $(SEED),--seed $(SEED))
 
 chaos-outages: setup ## Takes each dependency down for five minutes under load, and checks that the shop heals (OUTAGE_S=n, ONLY=names, SEED=n, LIVE=1)
 	@$(PYTHON) -m tests.faults.chaos $(if $(LIVE),--live) --outages $(ONLY) $(if $(OUTAGE_S),--outage-s $(OUTAGE_S)) $(if $(SEED),--seed $(SEED))
 
-chaos-compose: setup ## Does the same in containers, and also breaks their networks and disks (CYCLES=n, SEED=n)
+chaos-compose: setup ## Runs 'make chaos' in containers, and also breaks their networks and disks (CYCLES=n, SEED=n)
 	@$(PYTHON) -m tests.faults.chaos --containers $(if $(CYCLES),--cycles $(CYCLES)) $(if $(SEED),--seed $(SEED))
 
 chaos-machines: setup ## Upgrades a live shop on Kubernetes in Docker, and kills each machine: about half an hour after the builds (SEED=n, UPGRADE_ONLY=1)
@@ -211,6 +230,8 @@ planted: mutants
 
 model: setup ## Explores every interleaving of two-phase commit, in a model and in the real code
 	@$(PYTHON) -m tests.faults.model
+
+##@ Teach
 
 mark: setup ## Marks a student's assignment (ASSIGNMENT=vector_clocks, raft_rules, participant or raft_node; FILE=path, STAGE=name, JSON=1)
 	@$(PYTHON) -m tests.faults.marking $(ASSIGNMENT) $(if $(FILE),"$(FILE)") $(if $(STAGE),--stage $(STAGE)) $(if $(JSON),--json)

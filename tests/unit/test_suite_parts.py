@@ -46,6 +46,14 @@ def test_the_parts_that_make_help_lists_run_every_file_of_test_all_once() -> Non
     assert sum(map(files_of, parts), Counter[Path]()) == files_of("test-all")
 
 
+def test_make_help_shows_a_few_targets_first_and_each_described_target_once() -> None:
+    groups = [re.findall(r"^  make (\S+)", group, re.MULTILINE) for group in make("help").split("\n\n")]
+    described = re.findall(r"^([\w-]+):.*## ", (ROOT / "Makefile").read_text(encoding="utf-8"), re.MULTILINE)
+    assert groups[0][0] == "up"
+    assert len(groups[0]) <= 8
+    assert sorted(target for group in groups for target in group) == sorted(described)
+
+
 def imports_a_test_file(source: str) -> bool:
     # Parsing every file would take seconds.
     statements = re.findall(r"^ *((?:from [\w.]+ )?import (?:\([^)]*\)|[\w., ]+))", source, re.MULTILINE)
