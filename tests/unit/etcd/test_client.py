@@ -104,5 +104,5 @@ async def test_a_learner_is_skipped(code: grpc.StatusCode) -> None:
 async def test_an_out_of_space_error_points_to_the_docs() -> None:
     full = Member(grpc.StatusCode.RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded")
     async with client_of(full) as client:
-        with pytest.raises(EtcdRefusedError, match=r"space exceeded .*docs/engines\.md"):
+        with pytest.raises(EtcdRefusedError, match=r"space exceeded .*docs/operate/etcd\.md"):
             await client.txn(pb.TxnRequest(), timeout_s=TIMEOUT_S)
