@@ -79,9 +79,13 @@ def test_1_accepted_orders_complete_once_though_every_leader_is_killed(
     log.check(http)
 
 
-def test_1_accepted_orders_complete_once_though_everything_loses_power(
+def test_1_accepted_orders_complete_once_though_every_process_is_killed(
     system: RunningSystem, http: httpx.Client
 ) -> None:
+    """This is no power failure: unsynced writes survive SIGKILL in the page cache.
+
+    tests/faults/simulation/test_power_cuts.py tests Raft's storage on a disk that loses them.
+    """
     log = CustomersLog(system)
     with paused(system, PAYMENT):
         log.order(http, 10)

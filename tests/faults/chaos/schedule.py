@@ -46,7 +46,8 @@ class Kind(enum.StrEnum):
     KEEP_DOWN = "keep down"
     # The process is paused with SIGSTOP, and resumed after `duration_s`.
     PAUSE = "pause"
-    # All processes are killed simultaneously, and restarted at new addresses.
+    # All processes are killed simultaneously, and restarted at new addresses. Unlike in a real power cut, unsynced
+    # writes survive in the page cache.
     POWER_CUT = "power cut"
     # All processes are stopped gracefully, and restarted at new addresses.
     RESTART = "restart of everything"
