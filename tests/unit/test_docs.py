@@ -68,7 +68,7 @@ def test_the_import_rule_covers_every_file_of_the_tour():
 
 
 def test_each_requirement_names_a_test_that_exists():
-    rows = re.findall(r"^\| (\d+) \|(.*)", (ROOT / "docs/learn/requirements.md").read_text(), re.MULTILINE)
+    rows = re.findall(r"^(\d+)\. (.*)", (ROOT / "docs/learn/requirements.md").read_text(), re.MULTILINE)
     assert [int(number) for number, _ in rows] == list(range(1, 35))
     for number, row in rows:
         tests = re.findall(r'\]\(\.\./\.\./(tests/[\w/]+\.py) "(test_\w+)"\)', row)

@@ -2,6 +2,14 @@
 
 Executors have no state here. A step that was ever handed out can be performed at any later time, and a report that was
 ever true can arrive at any later time, each any number of times or never. That covers any number of executors.
+
+The provider follows Stripe's documentation. The queue's leases and the code that calls Stripe are not modelled. The
+model assumes:
+
+- A page is either paid or expired, never both. A payment has at most one dispute, whose decision is final.
+- The owner records true amounts, and does not repay by hand while the dashboard shows a refund that the shop lacks.
+- The owner uses the dashboard at most once, and never after a repayment by hand. If a refund is owed, the owner
+  refunds exactly its amount there.
 """
 
 from collections.abc import Callable, Iterator

@@ -1,6 +1,12 @@
 """One order of two copies, what has really happened to its books and money, and what everybody can do next.
 
 The record changes only through the real rules. The owner's remedies are offered only while they are true.
+The model assumes:
+
+- States that differ only in reversed entries or released notices are the same.
+- An unpaid order is returned as a whole. The owner records any copy that the customer keeps as lost.
+- A mistaken mark as shipped stays on an order that has been refunded or erased since.
+- If a bank charges back money that was already refunded, the order ends with a balance that the customer owes.
 """
 
 from collections.abc import Callable, Hashable, Iterable, Iterator

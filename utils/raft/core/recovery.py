@@ -1,4 +1,4 @@
-"""Recovery of a node that may have forgotten its votes and acknowledgements. The README explains why it is safe.
+"""Recovery of a node that may have forgotten its votes and acknowledgements. docs/learn/raft.md says why it is safe.
 
 Such a node is *in doubt*. It receives the log like any follower, but counts in no majority until it has recovered:
 

@@ -118,7 +118,7 @@ class RaftNode:
 
         If `term` is given, the command is proposed in that term or not at all. Raises NotLeaderError,
         ProposalRefusedError, ProposalDroppedError or OutcomeUnknownError. A timeout also raises OutcomeUnknownError.
-        The README explains how to handle each error.
+        docs/learn/raft.md explains how to handle each error.
         """
         self._owner.leading_core()
         proposal = self._owner.proposals.add(command, term)
