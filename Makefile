@@ -1,5 +1,5 @@
 # Each target installs what it needs. It requires only Python 3.11+, make and a package registry.
-.PHONY: bench-ratios bench-rush bench-against bench-catalogue bench-orders bench-pages bench-growth bench-telemetry sbom audit help setup up up-bully site animation down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-outages chaos-compose chaos-machines last-copy sim mutants planted model mark handout grades linearizability golden messages
+.PHONY: bench-ratios bench-rush bench-against bench-catalogue bench-orders bench-pages bench-growth bench-telemetry sbom audit help setup up up-bully site animation screenshots down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-outages chaos-compose chaos-machines last-copy sim mutants planted model mark handout grades linearizability golden messages
 .DEFAULT_GOAL := help
 
 export UV_PYTHON_DOWNLOADS := never
@@ -158,6 +158,9 @@ site: setup ## Records all experiments of the lab as a static site in build/site
 
 animation: setup ## Draws the README's animation from the site's first experiment (RECORDING=file)
 	@$(PYTHON) -m tests.browser.lab.animation "$(or $(RECORDING),build/site/lab-queue-leader.html)" docs/images/lab.gif
+
+screenshots: setup ## Takes the screenshots of the manual and the README in docs/images
+	@$(PYTHON) -m tests.browser.shop.screenshots docs/images
 
 ##@ Measure
 
