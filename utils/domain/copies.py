@@ -1,7 +1,7 @@
 """What an order does to a book's copies.
 
 An approved order takes its copies from the available stock. They are committed to it until they leave the shop or
-return to the stock. docs/shop/stock.md has the whole model.
+return to the stock. docs/shop/stock.md defines the terms.
 """
 
 from collections import Counter

@@ -1,7 +1,7 @@
 """Reads a book's copies on hand, and the orders that hold some of them.
 
-The database knows the available copies, and the order queue knows the committed ones. docs/shop/stock.md
-says what happens when either is unavailable.
+The database knows the available copies, and the order queue knows the committed ones. docs/develop/shop.md
+says how their sum stays correct.
 """
 
 import contextlib

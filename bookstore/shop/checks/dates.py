@@ -1,4 +1,4 @@
-"""Finds the dates that a clock which ran ahead has left in the shop (docs/shop/accounts.md)."""
+"""Finds the dates that a clock which ran ahead has left in the shop (docs/operate/runbook.md)."""
 
 import contextlib
 import time
