@@ -3,8 +3,10 @@
 import contextlib
 import sqlite3
 import time
+from collections.abc import Mapping
+from concurrent.futures import Future, wait
 from dataclasses import dataclass
-from typing import Final, cast
+from typing import Any, Final, cast
 
 from flask import current_app, g, request
 from flask_login import current_user
@@ -80,3 +82,10 @@ def record(what: str, link: str = "") -> None:
     except sqlite3.Error as error:
         # The change itself was made, so an error page would make the owner repeat it.
         log.exception("a change is missing from the activity log", endpoint=request.endpoint, why=str(error))
+
+
+def results(calls: Mapping[str, Future[Any]], wait_s: float) -> dict[str, Any]:
+    """Waits for the parts of a page. A part is None if its call to the shop has failed or is still running."""
+    done, _ = wait(calls.values(), wait_s)
+    answered = {call for call in done if not isinstance(call.exception(), ShopError | TimeoutError)}
+    return {name: call.result() if call in answered else None for name, call in calls.items()}

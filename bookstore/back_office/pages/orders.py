@@ -1,8 +1,8 @@
 """The Orders page: the list, one order, and packing slips. The forms that change an order are in orders_changes.py."""
 
 import base64
-import concurrent.futures
 import itertools
+from concurrent.futures import Future, ThreadPoolExecutor
 from datetime import date
 from typing import Any, Final
 
@@ -12,11 +12,11 @@ from flask_login import current_user
 from msgspec.structs import replace
 
 from bookstore.back_office import forms
-from bookstore.back_office.context import config, display_settings, office, shop
+from bookstore.back_office.context import config, display_settings, office, results, shop
 from bookstore.back_office.display import money, moved
 from bookstore.shop.books import levels
 from bookstore.shop.customers import address_lines
-from bookstore.shop.errors import InvalidInputError, NotFoundError, ShopError
+from bookstore.shop.errors import InvalidInputError, NotFoundError
 from bookstore.shop.fulfilment import packing, parcels, slips
 from bookstore.shop.sales import accounts, bills, emails, notes, order_facts, order_timeline, orders, withdrawals
 from bookstore.shop.sales.order_search import QUERY_LENGTH_MAX, search_orders
@@ -213,7 +213,7 @@ def index() -> str:
         views={
             name: it for name, it in _VIEWS.items() if name != "lab" or name == view or not display_settings().is_live
         },
-        counts=_counts(),
+        counted=results(start_listing(*_COUNTED), _COUNT_WAIT_S),
         view=view,
         query=query,
         page=page,
@@ -222,14 +222,12 @@ def index() -> str:
     )
 
 
-def _counts() -> dict[str, str]:
-    """Returns the size of each list with open work, unless it is empty or slow."""
-    pool = concurrent.futures.ThreadPoolExecutor(len(_COUNTED))
-    calls = {pool.submit(orders.find_orders, shop(), _VIEWS[name][1], count=_COUNT_MAX): name for name in _COUNTED}
+def start_listing(*views: str) -> dict[str, Future[Any]]:
+    """Starts to fetch the newest orders of each view concurrently, for `context.results`."""
+    pool = ThreadPoolExecutor(len(views))
+    calls = {view: pool.submit(orders.find_orders, shop(), _VIEWS[view][1], count=_COUNT_MAX) for view in views}
     pool.shutdown(wait=False)
-    done, _ = concurrent.futures.wait(calls, _COUNT_WAIT_S)
-    pages = {calls[call]: call.result() for call in done if not isinstance(call.exception(), ShopError)}
-    return {name: f"{len(page.orders)}{'+' if page.before else ''}" for name, page in pages.items() if page.orders}
+    return calls
 
 
 @blueprint.post("/")

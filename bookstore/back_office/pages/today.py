@@ -3,20 +3,19 @@
 The parts of the page are loaded concurrently. A part whose service is down or slow says so, and the others still show.
 """
 
-import concurrent.futures
 import math
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
 from flask import Blueprint, render_template
 
-from bookstore.back_office.context import config, display_settings, shop
+from bookstore.back_office.context import config, display_settings, results, shop
+from bookstore.back_office.pages.orders import start_listing
 from bookstore.shop.books import browsing, levels, publishers
 from bookstore.shop.checks import duties, health, public_certificate
 from bookstore.shop.connection import Shop
-from bookstore.shop.errors import ShopError
 from bookstore.shop.sales import accounts, order_facts, orders, reports, withdrawals
-from bookstore.shop.sales.orders import OrderFilter
 from utils.cluster.topology import split_addresses
 from utils.domain.order_record import OrderRecord
 from utils.domain.settings import ShopSettings
@@ -28,14 +27,8 @@ _CHART_DAYS: Final = 30
 _SHOWN: Final = 5
 # A call to a cluster that is down retries for longer than anybody would wait for this page.
 _WAIT_S: Final = 8.0
-_LISTS: Final = {
-    "to_pack": OrderFilter(to_pack=True),
-    "ready": OrderFilter(ready=True),
-    "unpaid": OrderFilter(state="unpaid"),
-    "withdrawn": OrderFilter(withdrawn=True),
-    "attention": OrderFilter(attention=True),
-    "review": OrderFilter(review=True),
-}
+# Each part other than the lists of orders needs one of these threads.
+_THREADS: Final = 8
 
 
 @dataclass(frozen=True)
@@ -51,11 +44,8 @@ class _Chart:
 
 @blueprint.get("/")
 def index() -> str:
-    connection, pool = shop(), concurrent.futures.ThreadPoolExecutor(len(_LISTS) + 8)
-    calls: dict[str, concurrent.futures.Future[Any]] = {
-        name: pool.submit(orders.find_orders, connection, wanted, count=orders.PAGE_SIZE_MAX - 1)
-        for name, wanted in _LISTS.items()
-    }
+    connection, pool = shop(), ThreadPoolExecutor(_THREADS)
+    calls = start_listing("to-pack", "ready", "unpaid", "withdrawn", "attention", "review")
     calls["late_mail"] = pool.submit(reports.orders_with_late_mail, connection)
     calls["backup"] = pool.submit(health.last_backup, connection)
     calls["https"] = pool.submit(public_certificate.problem, config().tls_proxy, config().origin)
@@ -68,13 +58,13 @@ def index() -> str:
     today = reports.today(settings.time_zone)
     calls["sales"] = pool.submit(accounts.daily_totals, connection, today, _CHART_DAYS, settings)
     pool.shutdown(wait=False)
-    concurrent.futures.wait(calls.values(), _WAIT_S)
-    parts = {name: _result(call) for name, call in calls.items()}
+    parts = results(calls, _WAIT_S)
     if parts["https"]:
         parts["problems"] = [health.Problem("node", parts["https"]), *(parts["problems"] or ())]
     return render_template(
         "today/index.html",
         **parts,
+        to_pack=parts["to-pack"],
         today=today,
         shown=_SHOWN,
         alerts=_alerts(parts["withdrawn"], parts["attention"], parts["review"]),
@@ -84,14 +74,6 @@ def index() -> str:
         refund_by_ms=withdrawals.refund_by_ms,
         late_minutes=reports.MAIL_LATE_AFTER_S // 60,
     )
-
-
-def _result(call: concurrent.futures.Future[Any]) -> Any:
-    """Returns None if the call has failed or is still running."""
-    try:
-        return call.result(timeout=0)
-    except (ShopError, TimeoutError):
-        return None
 
 
 def _missing(connection: Shop) -> tuple[browsing.BookPage, list[str]]:

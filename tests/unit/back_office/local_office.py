@@ -18,7 +18,7 @@ from werkzeug.test import TestResponse
 from bookstore.back_office.app import connect, create_app
 from bookstore.back_office.config import BackOfficeConfig
 from bookstore.back_office.database_store import DatabaseStore
-from bookstore.back_office.pages import today
+from bookstore.back_office.pages import orders as orders_page, today
 from bookstore.back_office.store import Store
 from bookstore.shop import connection
 from bookstore.shop.checks import health
@@ -172,6 +172,7 @@ def local_office(folder: Path, **settings: Any) -> Iterator[LocalOffice]:
         # The addresses are placeholders, so Today must not probe them.
         mock.patch.object(today, "_nodes", health.Nodes),
         mock.patch.object(today, "_WAIT_S", TIMEOUT_S * PATIENCE),
+        mock.patch.object(orders_page, "_COUNT_WAIT_S", TIMEOUT_S * PATIENCE),
         connect(config) as shop,
     ):
         yield LocalOffice(config, shop, database, queue)

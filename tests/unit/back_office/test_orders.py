@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from bookstore.back_office.pages import orders as pages
 from bookstore.shop.customers import CustomerData
+from bookstore.shop.errors import UnavailableError
 from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.back_office.order_pages import listed
 from tests.unit.bookstore.local_queue import ADA, LAB_BOOK, NOW_MS
@@ -36,6 +37,15 @@ def test_each_view_lists_its_orders_newest_first(office: LocalOffice) -> None:
     views = {"": [flagged, paid, unpaid], "unpaid": [unpaid], "to-pack": [paid], "review": [flagged], "shipped": []}
     assert {view: listed(office.get("/office/orders", view=view)) for view in views} == views
     assert "Ada 2 × Emma 1 × 1984 £27.90 Paid To pack" in office.get("/office/orders").text
+
+
+def test_a_tab_whose_count_fails_does_not_look_empty(office: LocalOffice) -> None:
+    number = office.queue.order()
+    assert "All To pack Ready Unpaid 1 Overdue" in office.get("/office/orders").text
+    with mock.patch.object(pages.orders, "find_orders", side_effect=UnavailableError("no node leads")):
+        page = office.get("/office/orders")
+    assert "All To pack – Ready – Unpaid – Overdue –" in page.text
+    assert listed(page) == [number]
 
 
 def test_the_labs_orders_have_their_own_view_and_are_no_task(office: LocalOffice) -> None:
