@@ -85,8 +85,8 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
         is_applied = arguments.yes or (has_asked and book_questions.confirm("Import, and remember your answers?"))
         if is_applied:
             # The options of a script that is not strict must not change what its next run does.
-            if arguments.strict or has_asked:
-                imports.remember_choices(shop, rows)
+            if (arguments.strict or has_asked) and (warning := imports.remember_choices(shop, rows)):
+                warn(warning)
             with progress_bar(disable=not preview.changes) as bar:
                 task = bar.add_task("Books", total=len(preview.changes))
                 imports.apply_import(

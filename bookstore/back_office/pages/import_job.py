@@ -61,6 +61,7 @@ class ImportJob:
         self.counts, self.books_total, self.rows_refused = "", 0, 0
         self.books_changed = 0
         self.shortages: Sequence[str] = ()
+        self.warning = ""
         self.error: ShopError | None = None
         # The fields above are final for the current step once this is set.
         self.is_idle = threading.Event()
@@ -77,7 +78,7 @@ class ImportJob:
 
         def write() -> None:
             if self.rows:
-                imports.remember_choices(self._shop, self.rows)
+                self.warning = imports.remember_choices(self._shop, self.rows)
             imports.apply_import(self._shop, preview, skip_problems=True, on_progress=count, operator=operator)
             self.shortages = imports.shortages_after(self._shop, preview)
             # A long list takes hundreds of megabytes.

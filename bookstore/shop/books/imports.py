@@ -143,12 +143,15 @@ def read_memory(shop: Shop, key: str) -> Memory:
     return msgspec.json.decode(str(entry.value), type=Memory) if entry else Memory()
 
 
-def remember_choices(shop: Shop, rows: BookRows) -> None:
-    """Stores the choices for the list's header row. If they do not fit, the next such list asks its questions again."""
-    if rows.memory_key and read_memory(shop, rows.memory_key) != rows.memory:
-        text = msgspec.json.encode(rows.memory).decode()
-        put = Operation(_MEMORY_PREFIX + rows.memory_key, text if len(text) <= _MEMORY_LENGTH_MAX else "{}")
-        storage.transact(shop, [put], ())
+def remember_choices(shop: Shop, rows: BookRows) -> str:
+    """Stores the choices for the list's header row. Returns a warning if they do not fit, or else ""."""
+    if not rows.memory_key or read_memory(shop, rows.memory_key) == rows.memory:
+        return ""
+    text = msgspec.json.encode(rows.memory).decode()
+    fits = len(text) <= _MEMORY_LENGTH_MAX
+    # The earlier choices go in either case, because the new ones may contradict them.
+    storage.transact(shop, [Operation(_MEMORY_PREFIX + rows.memory_key, text if fits else "{}")], ())
+    return "" if fits else "Your answers are too long to be remembered, so the next import needs them again."
 
 
 def preview_import(

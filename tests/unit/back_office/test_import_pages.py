@@ -57,6 +57,14 @@ def test_unclear_columns_are_corrected_in_the_preview(office: LocalOffice) -> No
     assert office.activity() == ["Started the import of “list.csv”: 1 new, 0 changed, 0 unchanged."]
 
 
+def test_the_result_says_if_the_answers_are_not_remembered(
+    office: LocalOffice, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("bookstore.shop.books.imports._MEMORY_LENGTH_MAX", 10)
+    page = office.submit(upload(office, "Title,Price,Copies,Vitrine\nKelp,5,1,cave"), "Ignore the rest and preview")
+    assert "too long to be remembered" in office.submit(page, "Import 1 change").text
+
+
 def test_unknown_columns_are_explained_once_for_a_header_row(office: LocalOffice) -> None:
     header = "Title,Price,Copies,Stage,Kind,Bought\n"
     page = upload(office, f"{header}Kelp,5,1,live,<b>worn,2026-01-03\nDulse,6,2,draft,mint,2026-01-04")

@@ -222,6 +222,16 @@ def test_a_strict_import_needs_every_meaning_and_remembers_them(shop: Shop, file
         run("books", "import", file, "--strict", "--forget")
 
 
+def test_answers_that_are_too_long_to_remember_give_a_warning(shop: Shop, file: Path, capsys: Output) -> None:
+    names = [f"{'x' * 100}{number}" for number in range(100)]
+    file.write_text(f"Title,Price,Copies,{','.join(names)}\nFiasco,5,1{',abc' * len(names)}\n")
+    run("books", "import", file, "--strict", "--yes", *(f"--ignore={name}" for name in names))
+    assert "too long to be remembered" in capsys.readouterr().err
+    assert stock(shop) == {"Fiasco": 1}
+    with pytest.raises(SystemExit, match="What do these columns mean"):
+        run("books", "import", file, "--strict")
+
+
 @pytest.mark.parametrize(("last", "imported"), [("y\n", {"Fiasco": 1}), ("n\n", {}), ("", {})])
 def test_a_terminal_asks_and_then_imports_on_request(
     shop: Shop, file: Path, monkeypatch: pytest.MonkeyPatch, last: str, imported: dict[str, int]
