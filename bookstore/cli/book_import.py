@@ -10,7 +10,7 @@ from typing import Final
 
 from bookstore.cli import book_questions, book_stock
 from bookstore.cli.book_output import console, describe_change, print_first, progress_bar, warn
-from bookstore.cli.nodes import Commands, addressed_nodes
+from bookstore.cli.nodes import Commands, addressed_nodes, operator_of
 from bookstore.shop.book_lists.choices import Choices
 from bookstore.shop.book_lists.memory import Memory, Recall
 from bookstore.shop.book_lists.rows import BookRows, UnclearListError
@@ -94,7 +94,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
                     preview,
                     skip_problems=True,
                     on_progress=lambda n: bar.update(task, completed=n),
-                    operator=book_stock.operator(arguments),
+                    operator=operator_of(arguments),
                 )
             _show_lines("Some orders cannot be filled:", imports.shortages_after(shop, preview), "red")
     if has_asked and not is_applied:

@@ -2,7 +2,6 @@
 
 import argparse
 import datetime as dt
-import getpass
 import os
 import secrets
 import sys
@@ -13,7 +12,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from bookstore.cli.book_output import console, copies, describe_change, warn
-from bookstore.cli.nodes import addressed_nodes, is_remote
+from bookstore.cli.nodes import addressed_nodes, is_remote, operator_of
 from bookstore.shop.book_lists.counts import Counts
 from bookstore.shop.book_lists.rows import read_fields
 from bookstore.shop.books import catalogue, levels, movements, stock, totals
@@ -40,14 +39,6 @@ def queue_nodes(data_directory: Path, arguments: argparse.Namespace) -> Sequence
     if arguments.queue_nodes or arguments.nodes or (is_remote() and not os.environ.get("ORDER_QUEUE")):
         return list(arguments.queue_nodes)
     return addressed_nodes(data_directory, arguments, "order_queue")
-
-
-def operator(arguments: argparse.Namespace) -> str:
-    try:
-        return arguments.operator or getpass.getuser()
-    except (KeyError, OSError):
-        # A container may run under a user id that has no name.
-        return ""
 
 
 def levels_or_warn(shop: Shop, books: Sequence[ShopBook]) -> dict[str, Level]:
@@ -92,7 +83,7 @@ def count(shop: Shop, book: ShopBook, on_hand: int, author: str) -> None:
 
 def edit(shop: Shop, arguments: argparse.Namespace, fields: Mapping[str, Any]) -> None:
     """Edits a book. If its copies could mean either, exits with the question before anything is changed."""
-    name, author, seen = arguments.book, operator(arguments), None
+    name, author, seen = arguments.book, operator_of(arguments), None
     total = read_fields({"copies": fields["copies"]}).copies if "copies" in fields else None
     if total is not None and arguments.counts == Counts.ON_HAND:
         totals.require_queue(shop)

@@ -22,7 +22,15 @@ from typing import Final
 
 from bookstore.cli import book_import, book_stock, covers
 from bookstore.cli.book_output import LISTED_MAX, console, copies, print_book, print_books, progress_bar
-from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, parse_addresses, write_export
+from bookstore.cli.nodes import (
+    Commands,
+    add_command,
+    addressed_nodes,
+    error_text,
+    operator_of,
+    parse_addresses,
+    write_export,
+)
 from bookstore.shop.books import catalogue, imports, totals
 from bookstore.shop.books.browsing import LOW_STOCK_COPIES, running_low
 from bookstore.shop.books.catalogue import EDITABLE
@@ -120,13 +128,13 @@ def _act(shop: Shop, arguments: argparse.Namespace) -> None:
             print_book(book)
             book_stock.print_stock(shop, book)
         case "add":
-            book = catalogue.add_book(shop, arguments.title, operator=book_stock.operator(arguments), **fields)
+            book = catalogue.add_book(shop, arguments.title, operator=operator_of(arguments), **fields)
             console.print(f"{book.describe()} is now on sale.")
         case "edit":
             book_stock.edit(shop, arguments, fields)
         case "count":
             book = find_book(catalogue.list_books(shop, include_removed=True), arguments.book)
-            book_stock.count(shop, book, arguments.on_hand, book_stock.operator(arguments))
+            book_stock.count(shop, book, arguments.on_hand, operator_of(arguments))
         case "stock":
             _change_stock(shop, arguments)
         case "remove":
@@ -137,7 +145,7 @@ def _act(shop: Shop, arguments: argparse.Namespace) -> None:
 
 
 def _change_stock(shop: Shop, arguments: argparse.Namespace) -> None:
-    difference, operator = arguments.difference, book_stock.operator(arguments)
+    difference, operator = arguments.difference, operator_of(arguments)
     kind = MovementKind(arguments.kind) if arguments.kind else None
     if kind in (_TAKING if difference > 0 else _ADDING):
         raise InvalidInputError(f"a {kind} {'takes' if difference > 0 else 'adds'} copies: write {-difference:+}")

@@ -2,6 +2,7 @@
 
 import argparse
 import contextlib
+import getpass
 import os
 import sys
 from collections.abc import Callable, Iterator
@@ -56,6 +57,23 @@ def add_command(commands: Commands, name: str, description: str | None, run: Run
     )
     parser.set_defaults(run=run)
     return parser.add_subparsers(dest="action", required=True, metavar="action")
+
+
+def add_change(actions: Commands, name: str, summary: str, change: Callable[..., None]) -> argparse.ArgumentParser:
+    """Registers an action of `orders` that changes one order, and calls `change(shop, arguments, operator)`."""
+    parser = actions.add_parser(name, help=summary, description=f"{summary[0].upper()}{summary[1:]}.")
+    parser.add_argument("order_id", metavar="ORDER", help="the order number or the order id")
+    parser.add_argument("--operator", help="who is making the change (default: your user name)")
+    parser.set_defaults(change=change)
+    return parser
+
+
+def operator_of(arguments: argparse.Namespace) -> str:
+    try:
+        return arguments.operator or getpass.getuser()
+    except (KeyError, OSError):
+        # A container may run under a user id that has no name.
+        return ""
 
 
 def addressed_nodes(data_directory: Path, arguments: argparse.Namespace, cluster: str) -> list[str]:

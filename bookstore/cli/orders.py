@@ -40,7 +40,6 @@ The command connects to the local shop, or to the order_queue nodes given by --n
 
 import argparse
 import functools
-import getpass
 import sys
 from dataclasses import dataclass
 from pathlib import Path
@@ -52,6 +51,7 @@ from bookstore.cli.nodes import (
     addressed_nodes,
     error_text,
     is_remote,
+    operator_of,
     parse_addresses,
 )
 from bookstore.cli.orders_output import read_settings_or_warn, show_delivery, show_note, show_order, show_withdrawals
@@ -74,9 +74,7 @@ _ADVICE = {
     "number": " `orders show` lists the entries.",
     "note": "",
 }
-_CHANGES = orders_money.ACTIONS | orders_shipping.ACTIONS | orders_emails.ACTIONS
 _RETRY_HINTS = {
-    **dict.fromkeys(_CHANGES, _REPEAT),
     "refund": " The refund may have been requested: repeat the command.",
     "pack": _RESUME,
     "erase": _RESUME,
@@ -110,6 +108,7 @@ def add_parser(commands: Commands) -> None:
     unsend.add_argument("--packing-list", default="", help="all orders of this packing list")
     unsend.add_argument("--operator", help="who is making the correction (default: your user name)")
     erase = actions.add_parser("erase", help="erase the personal data of one customer")
+    erase.add_argument("--operator", help="who is erasing the data (default: your user name)")
     whose = erase.add_mutually_exclusive_group(required=True)
     whose.add_argument("contact", nargs="?", help="the customer's email address or phone number")
     whose.add_argument("--order", dest="order_id", metavar="ORDER", help="erase only this order; needs no key")
@@ -123,6 +122,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
         database = addressed_nodes(data_directory, arguments, "db_node")
     if arguments.action == "unsend" and not (arguments.order_id or arguments.packing_list):
         sys.exit("Give order numbers or a --packing-list: `orders list --sent` shows the shipped orders.")
+    hint = _RETRY_HINTS.get(arguments.action, _REPEAT if "change" in arguments else "")
     try:
         with Shop(queue_nodes=nodes, database_nodes=database, customers=_customers(data_directory, arguments)) as shop:
             _resolve_numbers(shop, arguments)
@@ -130,12 +130,12 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
         if arguments.action == "show":
             _show_history(data_directory, arguments)
     except UnavailableError as error:
-        sys.exit(f"{error_text(error)}.{_RETRY_HINTS.get(arguments.action, '')}")
+        sys.exit(f"{error_text(error)}.{hint}")
     except ShopError as error:
         sys.exit(f"{error}.{_ADVICE[error.argument]}" if error.argument in _ADVICE else error_text(error))
     except KeyboardInterrupt:
-        hints = _RETRY_HINTS | {"refund": " A requested refund continues in the background."}
-        sys.exit(f"Stopped.{hints.get(arguments.action, '')}")
+        hint = " A requested refund continues in the background." if arguments.action == "refund" else hint
+        sys.exit(f"Stopped.{hint}")
 
 
 def _customers(data_directory: Path, arguments: argparse.Namespace) -> CustomerData | None:
@@ -187,19 +187,19 @@ def _act(shop: Shop, slips_folder: Path, arguments: argparse.Namespace) -> None:
             if not packing.mark_not_shipped(shop, ids, packing_list=name, operator=operator, on_progress=_show_unsent):
                 print("No shipped order is on this packing list.")
         case "erase" if arguments.contact is None:
-            record = privacy.erase_order(shop, arguments.order_id)
+            record = privacy.erase_order(shop, arguments.order_id, _operator(arguments))
             _show_erased(OrderOutcome(record.order_id, number=order_number(record.position)))
             packing.delete_slips(slips_folder)
         case "erase":
-            _erase_customer(shop, arguments.contact, slips_folder)
+            _erase_customer(shop, arguments.contact, slips_folder, _operator(arguments))
         case "emails":
             orders_emails.show_emails(orders.get_order(shop, arguments.order_id))
-        case action:
-            _CHANGES[action](shop, arguments, _operator(arguments))
+        case _:
+            arguments.change(shop, arguments, _operator(arguments))
 
 
 def _operator(arguments: argparse.Namespace) -> str:
-    return arguments.operator or getpass.getuser()
+    return operator_of(arguments) or "owner"
 
 
 def _show_packing(result: packing.PackingResult, if_empty: str) -> None:
@@ -214,8 +214,8 @@ def _show_unsent(outcome: OrderOutcome) -> None:
     print(f"{prefix}{outcome.error}" if outcome.error else f"Order {outcome.number} is {state}.")
 
 
-def _erase_customer(shop: Shop, contact: str, slips_folder: Path) -> None:
-    if not (outcomes := privacy.erase_customer(shop, contact, slips_folder, _show_erased)):
+def _erase_customer(shop: Shop, contact: str, slips_folder: Path, operator: str) -> None:
+    if not (outcomes := privacy.erase_customer(shop, contact, slips_folder, _show_erased, operator)):
         cause = "`erase` needs a whole email address or phone number, because people share names"
         if could_be_contact(contact):
             cause = "none has this contact. That is expected if you have erased this customer before"

@@ -2,9 +2,8 @@
 
 import argparse
 import contextlib
-from typing import Final
 
-from bookstore.cli.nodes import Commands
+from bookstore.cli.nodes import Commands, add_change
 from bookstore.cli.orders_output import say
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
@@ -17,13 +16,10 @@ from utils.domain.order_record import OrderRecord
 
 def add_parsers(actions: Commands) -> None:
     listing = actions.add_parser("emails", help="list an order's email, with the number and state of each message")
-    contact = actions.add_parser("contact", help="correct the customer's email address or phone number")
-    resend = actions.add_parser("resend", help="send one of an order's messages again")
-    for parser in (listing, contact, resend):
-        parser.add_argument("order_id", metavar="ORDER", help="the order number or the order id")
-    for parser in (contact, resend):
-        parser.add_argument("--operator", help="who is making the change (default: your user name)")
+    listing.add_argument("order_id", metavar="ORDER", help="the order number or the order id")
+    contact = add_change(actions, "contact", "correct the customer's email address or phone number", _contact)
     contact.add_argument("contact", metavar="CONTACT", help="the right email address or phone number")
+    resend = add_change(actions, "resend", "send one of an order's messages again", _resend)
     resend.add_argument("message", type=int, metavar="MESSAGE", help="the number that `orders emails` shows")
 
 
@@ -57,6 +53,3 @@ def _resend(shop: Shop, given: argparse.Namespace, operator: str) -> None:
             f"Message {given.message} already has a copy, so nothing was added: message {copy.number} ({copy.state})."
         )
         print(f"To send it once more, run `orders resend {order_number(before.position)} {copy.number}`.")
-
-
-ACTIONS: Final = {"contact": _contact, "resend": _resend}

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from datetime import date
 from typing import Final
 
-from bookstore.cli.nodes import Commands, error_text
+from bookstore.cli.nodes import Commands, add_change, error_text
 from bookstore.cli.orders_output import read_settings_or_warn, say, show_order
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError
@@ -30,16 +30,8 @@ _WAIT_S_MAX: Final = 86_400
 
 
 def add_parsers(actions: Commands) -> None:
-    def add(name: str, summary: str, *, waits: bool = True) -> argparse.ArgumentParser:
-        parser = actions.add_parser(name, help=summary, description=f"{summary[0].upper()}{summary[1:]}.")
-        parser.add_argument("order_id", metavar="ORDER", help="the order number or the order id")
-        parser.add_argument("--operator", help="who is making the change (default: your user name)")
-        if waits:
-            text = "how long to wait (default: 30)"
-            parser.add_argument("--wait", type=_seconds, default=_WAIT_S, metavar="SECONDS", help=text)
-        return parser
 
-    payment = add("payment", "record one payment, in addition to earlier ones")
+    payment = add_change(actions, "payment", "record one payment, in addition to earlier ones", _payment)
     payment.add_argument("--amount", required=True, help="the amount of this payment, in the order's currency")
     payment.add_argument("--method", choices=TENDERS, help="how the money arrived (default: the order's method)")
     payment.add_argument(
@@ -49,19 +41,18 @@ def add_parsers(actions: Commands) -> None:
         help="the day on which the money arrived (default: today)",
     )
     payment.add_argument("--key", default="", help="any new word, to record a second payment of the same amount")
-    reverse = add("reverse", "correct a wrong entry by adding its opposite")
+    reverse = add_change(actions, "reverse", "correct a wrong entry by adding its opposite", _reverse)
     reverse.add_argument("entry", type=int, metavar="ENTRY", help="the entry's number, which `show` prints")
-    how = add("settle", "settle the difference between the money and the price").add_mutually_exclusive_group(
-        required=True
-    )
+    settle = add_change(actions, "settle", "settle the difference between the money and the price", _settle)
+    how = settle.add_mutually_exclusive_group(required=True)
     how.add_argument("--write-off", metavar="AMOUNT", help="do without the amount that is missing")
     how.add_argument("--keep", metavar="AMOUNT", help="keep what was paid too much, or is left of a cancelled order")
     how.add_argument("--repay", metavar="AMOUNT", help="owe the customer the amount that was paid too much")
-    paid = add("paid", "set the total that an unpaid order has received")
+    paid = add_change(actions, "paid", "set the total that an unpaid order has received", _paid)
     paid.add_argument("--amount", required=True, help="the total received so far, in the order's currency")
-    cancel = add("cancel", "cancel an unpaid order, and return its copies to stock")
+    cancel = add_change(actions, "cancel", "cancel an unpaid order, and return its copies to stock", _cancel)
     cancel.add_argument("--returned", action="store_true", help="its books had left the shop, and have come back")
-    refund = add("refund", "refund an approved order, in full or in part")
+    refund = add_change(actions, "refund", "refund an approved order, in full or in part", _refund)
     refund.add_argument("--reason", required=True, help="private in a live shop; otherwise shown to the customer")
     refund.add_argument("--no-restock", action="store_true", help="do not return the copies of a paid order to stock")
     refund.add_argument("--amount", help="refund only this amount; what exceeds --book and --delivery is goodwill")
@@ -73,9 +64,14 @@ def add_parsers(actions: Commands) -> None:
         "--copies", action="append", default=[], type=int, metavar="N", help="one for each --book (default: 1)"
     )
     refund.add_argument("--key", default="", help="any new word, to make the same partial refund again on purpose")
-    refunded = add("refunded", "confirm that you have returned the owed money by hand", waits=False)
+    refunded = add_change(actions, "refunded", "confirm that you have returned the owed money by hand", _refunded)
     refunded.add_argument("--method", choices=TENDERS, help="how you returned it (default: as most of it was paid)")
-    add("release", "approve an order that a notice or a fraud review holds, so that it can be packed", waits=False)
+    add_change(
+        actions, "release", "approve an order that a notice or a fraud review holds, so that it can be packed", _release
+    )
+    for parser in (payment, reverse, settle, paid, cancel, refund):
+        summary = "how long to wait (default: 30)"
+        parser.add_argument("--wait", type=_seconds, default=_WAIT_S, metavar="SECONDS", help=summary)
 
 
 def _seconds(text: str) -> float:
@@ -298,15 +294,3 @@ def _release(shop: Shop, given: argparse.Namespace, operator: str) -> None:
         sys.exit(f"A new notice holds order {number}: see `orders show {number}`.")
     if orders.get_order(shop, given.order_id).fulfilment is FulfilmentState.TO_PACK:
         print(f"Order {number} can be packed.")
-
-
-ACTIONS: Final = {
-    "payment": _payment,
-    "reverse": _reverse,
-    "settle": _settle,
-    "paid": _paid,
-    "cancel": _cancel,
-    "refund": _refund,
-    "refunded": _refunded,
-    "release": _release,
-}

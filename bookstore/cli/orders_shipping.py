@@ -2,11 +2,10 @@
 
 import argparse
 import sys
-from typing import Final
 
 from msgspec.structs import replace
 
-from bookstore.cli.nodes import Commands
+from bookstore.cli.nodes import Commands, add_change
 from bookstore.cli.orders_money import TENDERS
 from bookstore.cli.orders_output import read_settings_or_warn, say, show_delivery, show_withdrawals
 from bookstore.shop.connection import Shop
@@ -19,25 +18,25 @@ from utils.domain.order_states import FulfilmentState
 
 
 def add_parsers(actions: Commands) -> None:
-    ship = actions.add_parser("ship", help="mark an order as shipped, or add tracking to a shipped order")
+    ship = add_change(actions, "ship", "mark an order as shipped, or add tracking to a shipped order", _ship)
     tracking = "the parcel's tracking number or link, which the customer gets by email"
     ship.add_argument("--tracking", "--tracking-url", default="", metavar="NUMBER_OR_URL", help=tracking)
-    address = actions.add_parser("address", help="correct the shipping address; the fields that you leave out stay")
+    address = add_change(
+        actions, "address", "correct the shipping address; the fields that you leave out stay", _address
+    )
     address.add_argument("--name", help="the recipient")
     for field in Address.__struct_fields__:
         address.add_argument(f"--{field}")
-    ready = actions.add_parser("ready", help="mark an order as ready for collection, and tell the customer")
+    ready = add_change(actions, "ready", "mark an order as ready for collection, and tell the customer", _ready)
     ready.add_argument("--undo", action="store_true", help="remove the mark")
-    collected = actions.add_parser("collected", help="take what is left to pay, and mark an order as collected")
+    collected = add_change(actions, "collected", "take what is left to pay, and mark an order as collected", _collected)
     either = collected.add_mutually_exclusive_group()
     either.add_argument("--method", choices=TENDERS, help="how the customer pays, if the order is unpaid")
     either.add_argument("--undo", action="store_true", help="remove the mark; the payment stays")
-    note = actions.add_parser("note", help="write a private note, which `show` prints")
-    close = actions.add_parser("close-withdrawal", help="mark a customer's withdrawal as dealt with, and end its hold")
-    for parser in (ship, address, ready, collected, note, close):
-        parser.add_argument("order_id", metavar="ORDER", help="the order number or the order id")
-        parser.add_argument("--operator", help="who is making the change (default: your user name)")
+    note = add_change(actions, "note", "write a private note, which `show` prints", _note)
     note.add_argument("text", metavar="TEXT", help='replaces the earlier note; "" deletes it')
+    summary = "mark a customer's withdrawal as dealt with, and end its hold"
+    add_change(actions, "close-withdrawal", summary, _close_withdrawal)
 
 
 def _ship(shop: Shop, given: argparse.Namespace, operator: str) -> None:
@@ -105,13 +104,3 @@ def _address(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     )
     print(f"Order {order_number(record.position)} now goes to this address:")
     show_delivery(record, shop.customers)
-
-
-ACTIONS: Final = {
-    "ship": _ship,
-    "ready": _ready,
-    "collected": _collected,
-    "address": _address,
-    "note": _note,
-    "close-withdrawal": _close_withdrawal,
-}

@@ -1,5 +1,7 @@
 """The owner's private note on an order."""
 
+from unittest import mock
+
 import pytest
 from msgspec.structs import replace
 
@@ -62,3 +64,18 @@ def test_a_note_with_another_key_can_only_be_deleted(office: LocalOffice) -> Non
     office.shop.customers = CustomerData("the key of another shop")
     assert "encrypted with another key" in (page := office.submit(page, "Save note", note="New")).text
     assert f"Deleted the note of order {number}." in office.submit(page, "Delete note").text
+
+
+@pytest.mark.parametrize(
+    ("user", "options", "author"), [("mia", (), "mia"), ("mia", ("--operator", "Tom"), "Tom"), (KeyError, (), "owner")]
+)
+def test_the_history_says_who_ran_the_erase_command(
+    office: LocalOffice, user: object, options: tuple[str, ...], author: str
+) -> None:
+    queue = office.queue
+    first, second = queue.paid_order(), queue.paid_order()
+    queue.output("pack")
+    for number, whose in ((first, f"--order={first}"), (second, "ada@example.com")):
+        with mock.patch("getpass.getuser", side_effect=[user]):
+            queue.output("erase", whose, *options)
+        assert f"By {author}" in office.get(f"/office/orders/{number}").text.partition("personal data was erased.")[2]
