@@ -59,13 +59,18 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     except SystemExit as stopped:
         _give_up(str(stopped.code))
     with Shop(queue_nodes=queue, database_nodes=database, payment_node=",".join(payment)) as shop:
-        if arguments.accept_loss:
-            _accept_store_loss(shop, arguments.accept_loss)
-            return
-        _exit_if_stopped(shop, data_directory)
-        if arguments.accept_lost_orders:
-            _accept_loss(shop, arguments.accept_lost_orders)
-            return
+        try:
+            if arguments.accept_loss:
+                missing = witnesses.accept_loss(shop, arguments.accept_loss)
+                print(*missing, "The shop takes orders again. Run the audit, and then make a backup.", sep="\n")
+                return
+            _exit_if_stopped(shop, data_directory)
+            if arguments.accept_lost_orders:
+                health.accept_loss(shop, arguments.accept_lost_orders)
+                print("No lost order is reported any more. Make a backup now.")
+                return
+        except ShopError as error:
+            _give_up(f"The loss could not be accepted: {error_text(error)}")
         shop.run(warnings.print_advice, data_directory)
         try:
             report = audit(shop)
@@ -82,29 +87,12 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
 
 def _exit_if_stopped(shop: Shop, data_directory: Path) -> None:
     """The queue shows no orders while the witnesses object, so there is nothing more to audit."""
-    report = witnesses.examine(shop)
-    if report.waiting:
-        _give_up(report.waiting)
-    for finding in report.findings:
-        print(finding.text(warnings.command_for(data_directory)))
-    if report.findings:
+    verdict = shop.run(witnesses.ask, shop.cross_check)
+    if waiting := witnesses.why_waiting(verdict):
+        _give_up(waiting)
+    if verdict.findings:
+        print(*witnesses.losses(verdict, warnings.command_for(data_directory)), sep="\n")
         sys.exit(_MISMATCH)
-
-
-def _accept_store_loss(shop: Shop, stores: list[str]) -> None:
-    try:
-        missing = witnesses.accept_loss(shop, stores)
-    except ShopError as error:
-        _give_up(f"The loss could not be accepted: {error_text(error)}")
-    print(*missing, "The shop takes orders again. Run the audit, and then make a backup.", sep="\n")
-
-
-def _accept_loss(shop: Shop, orders: int) -> None:
-    try:
-        health.accept_loss(shop, orders)
-    except ShopError as error:
-        _give_up(f"The loss could not be accepted: {error_text(error)}")
-    print("No lost order is reported any more. Make a backup now.")
 
 
 def _give_up(message: str) -> NoReturn:

@@ -1,7 +1,6 @@
 """The parts of `bookstore books` that show and count the copies on hand. docs/shop/stock.md defines the terms."""
 
 import argparse
-import datetime as dt
 import os
 import secrets
 import sys
@@ -17,6 +16,7 @@ from bookstore.shop.book_lists.counts import Counts
 from bookstore.shop.book_lists.rows import read_fields
 from bookstore.shop.books import catalogue, levels, movements, stock, totals
 from bookstore.shop.books.levels import Level
+from bookstore.shop.checks.dates import in_utc
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, ShopError
 from bookstore.shop.shop_book import Change, ShopBook
@@ -137,6 +137,6 @@ def _print_edit(change: Change) -> None:
 
 
 def _describe_movement(line: movements.Line) -> str:
-    at = f"{dt.datetime.fromtimestamp(line.at_ms / 1000, dt.UTC):%Y-%m-%d %H:%M} UTC" if line.at_ms else "time unknown"
+    at = in_utc(line.at_ms) if line.at_ms else "time unknown"
     order = f"order {order_number(line.order.position)}" if line.order else ""
     return f"{at:<20}  {line.kind:<10} {line.difference:>+5}  {', '.join(filter(None, (line.author, order)))}".rstrip()

@@ -38,6 +38,7 @@ CLUSTERS = tuple(warnings.SERVICES)
 TIMEOUT_S = 15.0
 _STATUS_TIMEOUT_S = 2.0
 _POLL_INTERVAL_S = 0.5
+_Step = Callable[[], Awaitable[None]]
 _AT_RISK = {
     "order_queue": "confirmed orders, and their payments, refunds and shipments",
     "order_executor": "the decisions about orders in progress",
@@ -89,39 +90,42 @@ async def act(
 ) -> None:
     """`queue` has the order queue's nodes, for `recover`. Raises ServiceError, or exits with a message."""
     own_command = functools.partial(_with_nodes, addresses) if getattr(arguments, "nodes", None) else command
-    async with contextlib.AsyncExitStack() as stack:
-        cluster = _Cluster(arguments.cluster, addresses, stack, own_command)
-        try:
-            await cluster.refresh()
-        except Unimplemented as error:
-            await _act_without_raft(cluster, addresses, arguments, error.message)
-            return
-        match arguments.action:
-            case "status":
-                _show(cluster)
-            case "add":
-                request = raft_pb2.AddNodeRequest(node_id=arguments.node, address=arguments.address)
-                await cluster.call_leader("AddNode", request)
-                print(f"{arguments.node} is a learner; it becomes a voter once it runs and has caught up.")
-                await _until_voter(cluster, arguments)
-            case "remove":
-                cluster.check_member(arguments.node)
-                await cluster.call_leader("RemoveNode", raft_pb2.RemoveNodeRequest(node_id=arguments.node))
-                print(f"{arguments.node} is removed: its process can be stopped, and its disk deleted.")
-            case "replace":
-                await _replace(cluster, arguments)
-            case "recover":
-                await _recover(cluster, arguments, command, queue)
-            case "transfer":
-                target = raft_pb2.TransferLeadershipRequest(node_id=arguments.node)
-                await cluster.call_leader("TransferLeadership", target)
-                print(f"{await cluster.next_leader()} leads now.")
-            case "snapshot":
-                if arguments.node:
-                    cluster.check_reachable(arguments.node)
-                for node_id in [arguments.node] if arguments.node else list(cluster.nodes):
-                    response = await cluster.call(node_id, "TakeSnapshot", raft_pb2.TakeSnapshotRequest())
-                    print(f"{node_id}: a snapshot of the entries up to {response.last_included_index} is on its disk")
+    cluster = _Cluster(arguments.cluster, addresses, own_command)
+    try:
+        await cluster.refresh()
+    except Unimplemented as error:
+        await _act_without_raft(addresses, arguments, error.message)
+        return
+    match arguments.action:
+        case "status":
+            _show(cluster)
+        case "add":
+            request = raft_pb2.AddNodeRequest(node_id=arguments.node, address=arguments.address)
+            await cluster.call_leader("AddNode", request)
+            print(f"{arguments.node} is a learner; it becomes a voter once it runs and has caught up.")
+            await _until_voter(cluster, arguments.node, arguments.wait)
+        case "remove":
+            cluster.check_member(arguments.node)
+            await cluster.call_leader("RemoveNode", raft_pb2.RemoveNodeRequest(node_id=arguments.node))
+            print(f"{arguments.node} is removed: its process can be stopped, and its disk deleted.")
+        case "replace":
+            await _replace(cluster, arguments)
+        case "recover":
+            # With --nodes, the witnesses can be reached only if those nodes are the queue's.
+            queue = list(cluster.state.addresses.values()) if arguments.cluster == "order_queue" else queue
+            async with contextlib.aclosing(ClusterChannel(queue)) if queue else contextlib.nullcontext() as channel:
+                witnesses = channel and witness_pb2_grpc.CrossCheckServiceStub(channel)  # type: ignore[arg-type]
+                await _recover(cluster, arguments, command, witnesses)
+        case "transfer":
+            target = raft_pb2.TransferLeadershipRequest(node_id=arguments.node)
+            await cluster.call_leader("TransferLeadership", target)
+            print(f"{await cluster.next_leader()} leads now.")
+        case "snapshot":
+            if arguments.node:
+                cluster.check_reachable(arguments.node)
+            for node_id in [arguments.node] if arguments.node else list(cluster.nodes):
+                response = await cluster.call(node_id, "TakeSnapshot", raft_pb2.TakeSnapshotRequest())
+                print(f"{node_id}: a snapshot of the entries up to {response.last_included_index} is on its disk")
 
 
 def _with_nodes(addresses: Sequence[str], name: str, *arguments: str) -> str:
@@ -131,13 +135,9 @@ def _with_nodes(addresses: Sequence[str], name: str, *arguments: str) -> str:
 class _Cluster:
     """Calls the nodes of a cluster. `state` is what they said at the last `refresh`."""
 
-    def __init__(
-        self, name: str, addresses: Sequence[str], stack: contextlib.AsyncExitStack, command: clusters.FormatCommand
-    ) -> None:
+    def __init__(self, name: str, addresses: Sequence[str], command: clusters.FormatCommand) -> None:
         self.addresses = list(addresses)
-        self._stack = stack
         self._command = command
-        self._channels: dict[str, Channel] = {}
         self.state = clusters.ClusterState(name, 0, {}, {})
 
     async def refresh(self) -> None:
@@ -185,20 +185,30 @@ class _Cluster:
             await self.refresh()
         sys.exit(self._why_no_leader(self.newest.status.leader_id))
 
+    async def until(self, condition: Callable[[], object], wait_s: float, meanwhile: _Step | None = None) -> bool:
+        """Polls the nodes, and returns whether the condition was met in time."""
+        deadline = time.monotonic() + wait_s
+        await self.refresh()
+        while not condition():
+            if time.monotonic() > deadline:
+                return False
+            if meanwhile:
+                await meanwhile()
+            await asyncio.sleep(_POLL_INTERVAL_S)
+            await self.refresh()
+        return True
+
     async def next_leader(self) -> str:
         """Waits for a leader in a later term and returns its id. Exits on timeout."""
-        term, deadline = self.newest.status.term, time.monotonic() + TIMEOUT_S
-        while time.monotonic() < deadline:
-            await self.refresh()
-            status = self.newest.status
-            if status.leader_id and status.term > term:
-                return status.leader_id
-            await asyncio.sleep(_POLL_INTERVAL_S)
-        sys.exit(self._why_no_leader(""))
+        term = self.newest.status.term
+        if not await self.until(lambda: self.newest.status.leader_id and self.newest.status.term > term, TIMEOUT_S):
+            sys.exit(self._why_no_leader(""))
+        return self.newest.status.leader_id
 
     async def call(self, node_id: str, method: str, request: Any) -> Any:
-        stub = raft_pb2_grpc.RaftAdminServiceStub(self.channel(self.state.addresses[node_id]))  # type: ignore[arg-type]
-        return await getattr(stub, method)(request, timeout=TIMEOUT_S)
+        async with contextlib.aclosing(Channel(self.state.addresses[node_id])) as channel:
+            stub = raft_pb2_grpc.RaftAdminServiceStub(channel)  # type: ignore[arg-type]
+            return await getattr(stub, method)(request, timeout=TIMEOUT_S)
 
     def _why_no_leader(self, leader_id: str) -> str:
         if not leader_id or leader_id in self.nodes:
@@ -206,32 +216,20 @@ class _Cluster:
             return self.with_advice(f"no leader is available: {majority} must be running and connected")
         return f"the leader {leader_id} is unreachable at {self.leader_address}: give another address with --nodes"
 
-    def witnesses(self, queue: Sequence[str]) -> Any:
-        channel: Any = ClusterChannel(queue)
-        self._stack.push_async_callback(channel.close)
-        return witness_pb2_grpc.CrossCheckServiceStub(channel)
 
-    def channel(self, address: str) -> Channel:
-        if address not in self._channels:
-            self._channels[address] = Channel(address)
-            self._stack.push_async_callback(self._channels[address].close)
-        return self._channels[address]
-
-
-async def _act_without_raft(
-    cluster: _Cluster, addresses: Sequence[str], arguments: argparse.Namespace, why: str
-) -> None:
+async def _act_without_raft(addresses: Sequence[str], arguments: argparse.Namespace, why: str) -> None:
     if arguments.cluster == "payment":
         sys.exit("payment runs as a single process here, not as a cluster")
     if arguments.action != "status":
         sys.exit(why)
-    await _show_leader(cluster, addresses)
+    await _show_leader(addresses)
 
 
-async def _show_leader(cluster: _Cluster, addresses: Sequence[str]) -> None:
+async def _show_leader(addresses: Sequence[str]) -> None:
     """Prints each node's role and the current leader, for clusters that use Bully or etcd instead of Raft."""
-    channels = map(cluster.channel, addresses)
-    statuses = await asyncio.gather(*(status_or_none(channel, timeout_s=_STATUS_TIMEOUT_S) for channel in channels))
+    async with contextlib.AsyncExitStack() as stack:
+        channels = [await stack.enter_async_context(contextlib.aclosing(Channel(address))) for address in addresses]
+        statuses = await asyncio.gather(*(status_or_none(each, timeout_s=_STATUS_TIMEOUT_S) for each in channels))
     table = table_of("node", "address", "role", numbers=())
     for address, status in zip(addresses, statuses, strict=True):
         if status is None:
@@ -245,16 +243,13 @@ async def _show_leader(cluster: _Cluster, addresses: Sequence[str]) -> None:
 
 
 async def _recover(
-    cluster: _Cluster, arguments: argparse.Namespace, command: clusters.FormatCommand, queue: Sequence[str]
+    cluster: _Cluster, arguments: argparse.Namespace, command: clusters.FormatCommand, witnesses: Any
 ) -> None:
     state = cluster.state
     if state.down and not state.has_leader:
         sys.exit(cluster.with_advice("Nothing was changed, because every voter must take part in a recovery."))
     if not state.has_lost_majority:
         sys.exit(cluster.with_advice(f"Nothing was changed, because {state.name} needs no recovery."))
-    # With --nodes, the witnesses can be reached only if those nodes are the queue's.
-    queue = list(state.addresses.values()) if state.name == "order_queue" else queue
-    witnesses = cluster.witnesses(queue) if queue else None
     for node in state.voters:
         status = state.nodes[node].status
         print(f"{node} has {status.last_log_index:,} log entries. {status.disk_fault}".rstrip())
@@ -269,22 +264,16 @@ async def _recover(
         await cluster_loss.announce(witnesses)
     for node in state.voters:
         await cluster.call(node, "AcceptDataLoss", raft_pb2.AcceptDataLossRequest())
-    await _until(cluster, lambda: cluster.state.has_leader, arguments.wait)
+    too_late = f"{state.name} has not recovered after {arguments.wait:.0f} s."
+    if not await cluster.until(lambda: cluster.state.has_leader, arguments.wait):
+        sys.exit(cluster.with_advice(too_late))
     print(f"{cluster.newest.status.leader_id} leads now.")
     if witnesses:
         await cluster_loss.accept(witnesses, state.name, command, arguments.wait)
     else:
         print("Now run the audit, which says what is missing.")
-    await _until(cluster, lambda: cluster.state.is_whole, arguments.wait)
-
-
-async def _until(cluster: _Cluster, is_recovered: Callable[[], bool], wait_s: float) -> None:
-    deadline = time.monotonic() + wait_s
-    while not is_recovered():
-        if time.monotonic() > deadline:
-            sys.exit(cluster.with_advice(f"{cluster.state.name} has not recovered after {wait_s:.0f} s."))
-        await asyncio.sleep(_POLL_INTERVAL_S)
-        await cluster.refresh()
+    if not await cluster.until(lambda: cluster.state.is_whole, arguments.wait):
+        sys.exit(cluster.with_advice(too_late))
 
 
 def _is_confirmed() -> bool:
@@ -316,29 +305,22 @@ async def _replace(cluster: _Cluster, arguments: argparse.Namespace) -> None:
         await cluster.call_leader("RemoveNode", raft_pb2.RemoveNodeRequest(node_id=node))
         start = f"start it with an empty data directory and RAFT_JOIN={cluster.leader_address}"
         print(f"{node} is removed. Waiting for its replacement: {start if arguments.nodes else 'start it'}")
-    await _until_voter(cluster, arguments, add_if_it_runs)
+    await _until_voter(cluster, node, arguments.wait, add_if_it_runs)
 
 
-async def _until_voter(
-    cluster: _Cluster, arguments: argparse.Namespace, meanwhile: Callable[[], Awaitable[None]] | None = None
-) -> None:
-    """Waits until `arguments.node` is a voter that is not recovering. Exits on timeout."""
-    node, deadline = arguments.node, time.monotonic() + arguments.wait
-    # Fetch the membership again, because the cached copy is from before the membership change.
-    await cluster.refresh()
-    while node not in cluster.state.voters or (node in cluster.nodes and cluster.nodes[node].status.doubt):
-        if time.monotonic() > deadline:
-            sys.exit(
-                cluster.with_advice(
-                    f"{node} is not a voter after {arguments.wait:.0f} s: check its log. It must run with its "
-                    f"existing data directory, or with an empty one and RAFT_JOIN={cluster.leader_address}. "
-                    "It is promoted automatically once it has caught up."
-                )
-            )
-        if meanwhile:
-            await meanwhile()
-        await asyncio.sleep(_POLL_INTERVAL_S)
-        await cluster.refresh()
+async def _until_voter(cluster: _Cluster, node: str, wait_s: float, meanwhile: _Step | None = None) -> None:
+    """Waits until the node is a voter that is not recovering. Exits on timeout."""
+
+    def is_voter() -> bool:
+        return node in cluster.state.voters and not (node in cluster.nodes and cluster.nodes[node].status.doubt)
+
+    if not await cluster.until(is_voter, wait_s, meanwhile):
+        message = (
+            f"{node} is not a voter after {wait_s:.0f} s: check its log. It must run with its "
+            f"existing data directory, or with an empty one and RAFT_JOIN={cluster.leader_address}. "
+            "It is promoted automatically once it has caught up."
+        )
+        sys.exit(cluster.with_advice(message))
     print(f"{node} is a voter.")
 
 

@@ -11,8 +11,6 @@ from utils.pb.witness_pb2 import AcceptStoreLossRequest, AnnounceQueueLossReques
 from utils.rpc.errors import FailedPrecondition, ServiceError
 from utils.witnesses import ABSTAINS, ACCEPTABLE, names
 
-# The queue may have to read every order from PostgreSQL.
-_ACCEPT_TIMEOUT_S: Final = 3_600.0
 _ANNOUNCE_TIMEOUT_S: Final = 15.0
 _POLL_INTERVAL_S: Final = 0.2
 
@@ -34,25 +32,26 @@ async def accept(queue: Any, store: str, command: FormatCommand, wait_s: float) 
     deadline = time.monotonic() + wait_s
     # Callers need a moment to find the new leader.
     while True:
-        report = await witnesses.ask(queue)
-        if store not in report.unreachable or time.monotonic() > deadline:
+        verdict = await witnesses.ask(queue)
+        if store not in verdict.unreachable or time.monotonic() > deadline:
             break
         await asyncio.sleep(_POLL_INTERVAL_S)
-    stores = dict.fromkeys((store, *(finding.store for finding in report.findings)))
+    stores = dict.fromkeys((store, *(finding.store for finding in verdict.findings)))
     later = f"run `{command('audit', '--accept-loss', *stores)}`"
-    for finding in report.findings:
+    for finding in verdict.findings:
         print(finding.cause)
-    if report.unreachable:
-        sys.exit(f"The loss is not accepted yet, because it needs {names(report.unreachable)}. Afterwards, {later}.")
+    if verdict.unreachable:
+        sys.exit(f"The loss is not accepted yet, because it needs {names(verdict.unreachable)}. Afterwards, {later}.")
     if len(stores) > 1:
         sys.exit(f"The loss is not accepted yet, because another store has lost data too. To accept both, {later}.")
     try:
-        accepted = await queue.AcceptStoreLoss(AcceptStoreLossRequest(stores=[store]), timeout=_ACCEPT_TIMEOUT_S)
+        request = AcceptStoreLossRequest(stores=[store])
+        accepted = await queue.AcceptStoreLoss(request, timeout=witnesses.ACCEPT_TIMEOUT_S)
     except ABSTAINS:
         return
     except ServiceError as error:
         sys.exit(f"The loss is not accepted yet: {error.message}. To try again, {later}.")
-    if report.findings:
+    if verdict.findings:
         print(*accepted.missing, sep="\n")
     else:
         print("The other stores know of nothing that is missing.")

@@ -60,9 +60,10 @@ async def _about_cluster(
 
 
 async def _about_witnesses(channel: Any, command: FormatCommand) -> list[Advice]:
-    report = await witnesses.ask(CrossCheckServiceStub(channel))
-    found = [Advice(finding.text(command), needs_owner=True) for finding in report.findings]
-    return [Advice(report.waiting)] if report.waiting else found
+    verdict = await witnesses.ask(CrossCheckServiceStub(channel))
+    if waiting := witnesses.why_waiting(verdict):
+        return [Advice(waiting)]
+    return [Advice(text, needs_owner=True) for text in witnesses.losses(verdict, command)]
 
 
 async def _about_pending_orders(channel: Any) -> list[Advice]:
@@ -78,7 +79,7 @@ async def _about_pending_orders(channel: Any) -> list[Advice]:
         return []
     if time.time() * 1_000 - record.order.accepted_at_ms < PENDING_MINUTES_MAX * 60_000:
         return []
-    since = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(record.order.accepted_at_ms / 1_000))
+    since = dates.in_utc(record.order.accepted_at_ms)
     text = (
         f"Order {order_number(oldest.position)} has been pending since {since}. It completes once the executors, the "
         f"database and the payment service all work. If they do, search their logs for {oldest.order_id}."

@@ -3,9 +3,12 @@
 import asyncio
 import contextlib
 import shlex
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
+
+from babel.lists import format_list
 
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.rpc.channel import Channel
@@ -15,6 +18,7 @@ from utils.rpc.transport import Credentials
 Description = raft_pb2.DescribeClusterResponse
 # Takes the arguments of `bookstore`, and returns a shell command that the owner can paste.
 FormatCommand = Callable[..., str]
+_and = partial(format_list, locale="en_GB")
 
 
 def plain_command(*arguments: str) -> str:
@@ -163,8 +167,3 @@ def own_address(state: ClusterState, node: str) -> str:
     """Returns the address at which its peers reach a responding node, as far as any node still knows it."""
     known = (member.address for it in state.nodes.values() for member in it.members if member.node_id == node)
     return next(known, state.addresses[node])
-
-
-def _and(names: Iterable[str]) -> str:
-    *first, last = names
-    return f"{', '.join(first)} and {last}" if first else last

@@ -33,12 +33,12 @@ async def future_dates(queue: Any, command: Callable[..., str], timeout_s: float
         status = await archive.CheckArchive(CheckArchiveRequest(), timeout=timeout_s)
         if is_future(status.closed_before_ms):
             found.append(
-                f"The accounts are closed until {_moment(status.closed_before_ms)}, so every new invoice gets that "
+                f"The accounts are closed until {in_utc(status.closed_before_ms)}, so every new invoice gets that "
                 f"date. Check the server's clock. Once it is right, run `{command('ledger', 'reopen')}`."
             )
         if is_future(status.last_backup_ms):
             found.append(
-                f"The last backup is dated {_moment(status.last_backup_ms)}, so its age is unknown. "
+                f"The last backup is dated {in_utc(status.last_backup_ms)}, so its age is unknown. "
                 "Check the server's clock. Once it is right, make a backup."
             )
         request = ListOrdersRequest(entries_from_ms=_horizon_ms(), entries_before_ms=2**63 - 1)
@@ -54,14 +54,14 @@ def _about_entries(page: ListOrdersResponse) -> list[str]:
     listed = ", ".join(documents[:_DOCUMENTS_SHOWN]) + (" and others" if documents[_DOCUMENTS_SHOWN:] else "")
     text = (
         f"Entries in the accounts are dated in the future: {'at least ' if page.next else ''}{len(entries):,}, up to "
-        f"{_moment(max(entry.at_ms for entry in entries))}{listed and f', with the documents {listed}'}. "
+        f"{in_utc(max(entry.at_ms for entry in entries))}{listed and f', with the documents {listed}'}. "
         "Check the server's clock. If it is right, tell your accountant: these dates cannot be changed, and a report "
         "or export has the entries only if it includes those days."
     )
     return [text]
 
 
-def _moment(at_ms: int) -> str:
+def in_utc(at_ms: int) -> str:
     return time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(at_ms / 1_000))
 
 
