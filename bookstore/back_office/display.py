@@ -7,13 +7,14 @@ from zoneinfo import ZoneInfo
 
 from babel import Locale
 from babel.dates import format_date
-from flask import Flask, current_app, g, request, url_for
+from flask import Flask, g, request, url_for
 
 from bookstore.back_office import forms
 from bookstore.back_office.context import config, display_settings
 from bookstore.back_office.stock_display import levels_of
 from bookstore.shop import owner_money
 from bookstore.shop.books.browsing import is_one_off
+from bookstore.shop.sales.accounts import kind_label, method_label
 from utils.catalogue.attributes import ATTRIBUTES, PER_COPY_FIELDS, TEXT_FIELDS
 from utils.domain.delivery import is_tracking_url
 from utils.domain.money import format_cents
@@ -52,6 +53,8 @@ def install(app: Flask) -> None:
         TEMPLATE_STATES, menu=_menu, settings=display_settings, shop_url=shop_url, url_with=url_with
     )
     app.jinja_env.globals.update(book_attributes=ATTRIBUTES, text_fields=TEXT_FIELDS, per_copy_fields=PER_COPY_FIELDS)
+    tenders = [(tender, method_label(tender)) for tender in Tender]
+    app.jinja_env.globals.update(kind_label=kind_label, method_label=method_label, tenders=tenders)
     # The macros see only the globals that exist when they are loaded, so this comes last.
     app.jinja_env.globals["ui"] = app.jinja_env.get_template("macros.html").module
 
@@ -116,8 +119,4 @@ def _local(at_ms: int) -> datetime:
 
 
 def _menu() -> list[tuple[str, str, bool]]:
-    return [
-        (label, url_for(f"{names[0]}.index"), request.blueprint in names)
-        for label, names in _MENU.items()
-        if f"{names[0]}.index" in current_app.view_functions
-    ]
+    return [(label, url_for(f"{names[0]}.index"), request.blueprint in names) for label, names in _MENU.items()]

@@ -29,8 +29,9 @@ def add_parser(commands: Commands) -> None:
 
 
 def _link(data_directory: Path, _: argparse.Namespace) -> None:
-    directory, url, state = _find(data_directory)
-    print(password_link(url, _link_in_database() if state == "database" else _link_in_file(directory)))
+    with exit_on(ConfigError, FormatTooNewError):
+        directory, url, state = _find(data_directory)
+        print(password_link(url, _link_in_database() if state == "database" else _link_in_file(directory)))
     print(f"Open this link to set the password. It works once, for {LINK_LIFETIME_S // 60} minutes.", file=sys.stderr)
 
 
@@ -40,8 +41,6 @@ def _link_in_database() -> str:
         use_credentials(credentials_from(from_environment(TlsConfig)))
         with Shop(database_nodes=config.db_nodes) as shop:
             return DatabaseStore(shop, config.order_id_key).new_link()
-    except ConfigError as error:
-        sys.exit(str(error))
     except ShopError as error:
         sys.exit(f"The link cannot be stored in the database: {error}")
 
@@ -49,8 +48,6 @@ def _link_in_database() -> str:
 def _link_in_file(directory: Path) -> str:
     try:
         return Store(directory).new_link()
-    except FormatTooNewError as error:
-        sys.exit(str(error))
     except sqlite3.Error as error:
         sys.exit(
             f"{directory / FILE_NAME} cannot be used: {error}. If it is damaged, move it away and run this command "
@@ -69,8 +66,7 @@ def _find(data_directory: Path) -> tuple[Path, str, str]:
         return data_directory / BACK_OFFICE, system.back_office, "file"
     # In the back office's container, its own variables describe it.
     if system is None and "DATA_DIR" in os.environ and data_directory == hints.DATA_DIRECTORY.resolve():
-        with exit_on(ConfigError):
-            site = from_environment(SiteConfig)
+        site = from_environment(SiteConfig)
         return site.directory, site.home, site.state
     if system:
         sys.exit("The bookstore is starting: try again in a moment.")

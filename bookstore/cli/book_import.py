@@ -6,21 +6,18 @@ import sys
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from bookstore.cli import book_questions, book_stock
-from bookstore.cli.book_output import console, describe_change, print_first, progress_bar, warn
+from bookstore.cli.book_output import SHOWN_MAX, console, describe_change, print_first, progress_bar, warn
 from bookstore.cli.nodes import Commands, addressed_nodes, operator_of
 from bookstore.shop.book_lists.choices import Choices
-from bookstore.shop.book_lists.memory import Memory, Recall
 from bookstore.shop.book_lists.rows import BookRows, UnclearListError
 from bookstore.shop.books import imports
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, ShopError
 from bookstore.shop.settings import read_settings
-from utils.domain.money import CURRENCY_CODE
 
-SHOWN_MAX: Final = 20
 _HELD: Final = "Orders hold copies of these books, so their quantities could mean either:"
 
 
@@ -60,7 +57,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
         # Report an unusable file even if no shop is running. A question about columns may be due to the currency, which
         # only the shop knows.
         try:
-            _read(arguments, choices, CURRENCY_CODE)
+            _read(arguments, choices=choices)
         except InvalidInputError as error:
             if not error.argument:
                 raise
@@ -87,14 +84,10 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
             # The options of a script that is not strict must not change what its next run does.
             if (arguments.strict or has_asked) and (warning := imports.remember_choices(shop, rows)):
                 warn(warning)
-            with progress_bar(disable=not preview.changes) as bar:
-                task = bar.add_task("Books", total=len(preview.changes))
+            total, operator = len(preview.changes), operator_of(arguments)
+            with progress_bar("Books", disable=not total) as show:
                 imports.apply_import(
-                    shop,
-                    preview,
-                    skip_problems=True,
-                    on_progress=lambda n: bar.update(task, completed=n),
-                    operator=operator_of(arguments),
+                    shop, preview, skip_problems=True, on_progress=lambda done: show(done, total), operator=operator
                 )
             _show_lines("Some orders cannot be filled:", imports.shortages_after(shop, preview), "red")
     if has_asked and not is_applied:
@@ -128,25 +121,11 @@ def _choices(arguments: argparse.Namespace) -> Choices:
     return Choices(columns=columns, defaults=defaults, ignored=ignored, values=values, counts=arguments.counts)
 
 
-def _read(
-    arguments: argparse.Namespace,
-    choices: Choices,
-    currency: str,
-    recall: Recall = lambda _: Memory(),
-    *,
-    is_strict: bool = False,
-) -> BookRows:
+def _read(arguments: argparse.Namespace, **options: Any) -> BookRows:
+    """Takes the options of `imports.read_list`."""
     try:
         with arguments.file.open("rb") as file:
-            return imports.read_list(
-                file,
-                sheet=arguments.sheet,
-                encoding=arguments.encoding,
-                currency=currency,
-                choices=choices,
-                recall=recall,
-                is_strict=is_strict,
-            )
+            return imports.read_list(file, sheet=arguments.sheet, encoding=arguments.encoding, **options)
     except OSError as error:
         sys.exit(f"{arguments.file} cannot be read: {error.strerror}")
 
@@ -155,10 +134,11 @@ def _clear_rows(shop: Shop, arguments: argparse.Namespace, choices: Choices) -> 
     """Returns the rows, and whether the user had to answer questions. Exits if there is nobody to ask."""
     may_ask = (arguments.strict or not arguments.yes) and sys.stdin.isatty() and sys.stdout.isatty()
     is_strict, has_asked, currency = arguments.strict or may_ask, False, read_settings(shop).currency
-    recall: Recall = (lambda _: Memory()) if arguments.forget else partial(imports.read_memory, shop)
+    recall = None if arguments.forget else partial(imports.read_memory, shop)
     while True:
         try:
-            rows, is_clear = _read(arguments, choices, currency, recall, is_strict=is_strict), True
+            rows = _read(arguments, choices=choices, currency=currency, recall=recall, is_strict=is_strict)
+            is_clear = True
         except UnclearListError as error:
             rows, is_clear = error.guessed, False
         unclear: Sequence[str] = ()

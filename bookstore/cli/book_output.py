@@ -1,11 +1,12 @@
 """Prints books and the changes to books."""
 
+import contextlib
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final, TypeVar
 
 from rich.console import Console
-from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn
+from rich.progress import BarColumn, MofNCompleteColumn, Progress
 
 from bookstore.cli.table import print_table, table_of
 from bookstore.shop.books.catalogue import EDITABLE
@@ -14,6 +15,7 @@ from bookstore.shop.shop_book import Change, ShopBook
 from utils.i18n.money_text import display_amount
 
 LISTED_MAX: Final = 200
+SHOWN_MAX: Final = 20
 _LONG_FIELDS: Final = ("subjects", "description")
 _T = TypeVar("_T")
 
@@ -83,9 +85,12 @@ def copies(count: int) -> str:
     return "1 copy" if count == 1 else f"{count:,} copies"
 
 
-def progress_bar(*, disable: bool = False) -> Progress:
-    columns = TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn()
-    return Progress(*columns, console=console, transient=True, disable=disable)
+@contextlib.contextmanager
+def progress_bar(name: str, *, disable: bool = False) -> Iterator[Callable[[int, int], None]]:
+    """Yields a function that takes the work done and its total, which is 0 while it is unknown."""
+    with Progress(name, BarColumn(), MofNCompleteColumn(), console=console, transient=True, disable=disable) as bar:
+        task = bar.add_task(name, total=None)
+        yield lambda done, total: bar.update(task, completed=done, total=total or None)
 
 
 def _fields(book: ShopBook) -> dict[str, str]:

@@ -168,7 +168,6 @@ def _difference(text: str) -> int:
 
 
 def _show_indexing(address: str) -> None:
-    with Shop(suggestions_node=address) as shop, progress_bar() as bar:
-        task = bar.add_task("Books", total=None)
-        imports.wait_until_indexed(shop, lambda done, total: bar.update(task, completed=done, total=total or None))
+    with Shop(suggestions_node=address) as shop, progress_bar("Books") as show:
+        imports.wait_until_indexed(shop, show)
     console.print("Semantic search has indexed every book.")

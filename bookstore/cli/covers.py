@@ -5,14 +5,11 @@ import sys
 import warnings
 from collections import Counter
 from pathlib import Path
-from typing import Final
 
-from bookstore.cli.book_output import console, print_first, progress_bar
+from bookstore.cli.book_output import SHOWN_MAX, console, print_first, progress_bar
 from bookstore.cli.nodes import Commands, addressed_nodes, parse_address
 from bookstore.shop.books import covers
 from bookstore.shop.connection import Shop
-
-SHOWN_MAX: Final = 20
 
 
 def add_actions(actions: Commands) -> None:
@@ -68,9 +65,8 @@ def _suggestions_node(data_directory: Path, arguments: argparse.Namespace) -> st
 
 def _set_from_folder(shop: Shop, folder: Path, *, applies: bool, shown_max: int | None) -> None:
     process = covers.apply_folder if applies else covers.preview_folder
-    with progress_bar() as bar:
-        task = bar.add_task("Images", total=None)
-        report = process(shop, folder, lambda done, total: bar.update(task, completed=done, total=total))
+    with progress_bar("Images") as show:
+        report = process(shop, folder, show)
     print_first(report.changes, shown_max, "changes", _description)
     replaced = sum(bool(change.book.details.cover) for change in report.changes)
     console.print(

@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Any, Final, NoReturn, ParamSpec, Protocol, Self, TypeVar
 
 import msgspec
@@ -144,6 +144,13 @@ class Shop:
             return self._runtime.run(on_loop())
         except ServiceError as error:
             raise _ERRORS.get(error.code, errors.ShopError)(error.message, code=error.code) from error
+
+    def pages(self, call: Callable[..., Awaitable[Any]], request: Any, cursor: str, timeout_s: float) -> Iterator[Any]:
+        """Yields each page of a listing. `cursor` names the request's field that takes the `next` of a page."""
+        while (page := self.run(call, request, timeout=timeout_s)).next:
+            yield page
+            setattr(request, cursor, page.next)
+        yield page
 
     def run_for_order(
         self, call: Callable[_P, Awaitable[_OrderResponse]], *arguments: _P.args, **options: _P.kwargs

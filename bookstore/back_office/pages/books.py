@@ -106,8 +106,8 @@ def add() -> ResponseReturnValue:
     counter = request.args.get("counter")
     # A delivery is now in stock, but any other scan still has to be confirmed.
     scan: dict[str, Any] = {"added": book.book_id, "copies": request.args.get("copies")} if counter != "receive" else {}
-    location = url_for("counter.index", mode=counter, **scan) if counter else _url(book)
-    return forms.done(f"Added “{book.title}”, with {book.copies:,} in stock.", location, link=_url(book))
+    location = url_for("counter.index", mode=counter, **scan) if counter else book_url(book)
+    return forms.done(f"Added “{book.title}”, with {book.copies:,} in stock.", location, link=book_url(book))
 
 
 @blueprint.get("/<book_id>")
@@ -200,13 +200,13 @@ def _save(
     except ShopError as error:
         _show_error(error)
     if message := " ".join(filter(None, saved)):
-        record(message, _url(book))
+        record(message, book_url(book))
         flash(message)
     if "errors" in g:
         return show(book_id, seen)
     if not message:
         flash("There were no changes to save.", "notice")
-    return redirect(_url(book), 303)
+    return redirect(book_url(book), 303)
 
 
 def _save_cover(book: ShopBook, *, needs_image: bool) -> str:
@@ -307,5 +307,5 @@ def _show_error(error: ShopError) -> None:
         forms.show_error(f"{LABELS.get(name, name)}: {problem}", name)
 
 
-def _url(book: ShopBook) -> str:
-    return url_for(".show", book_id=book.book_id)
+def book_url(book: ShopBook) -> str:
+    return url_for("books.show", book_id=book.book_id)

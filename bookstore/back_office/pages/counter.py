@@ -12,6 +12,7 @@ from flask.typing import ResponseReturnValue
 from bookstore.back_office import forms
 from bookstore.back_office.context import display_settings, operator, record, shop
 from bookstore.back_office.display import count
+from bookstore.back_office.pages.books import book_url
 from bookstore.back_office.stock_display import claims_on, stock_text
 from bookstore.back_office.till import current_till
 from bookstore.shop import storage
@@ -101,8 +102,7 @@ def _shown_in(mode: str, code: str) -> dict[str, object]:
         }
     if mode == "return":
         found = counter.find_sales(shop(), code) if code else []
-        tenders = [(tender, accounts.method_label(tender)) for tender in Tender]
-        return {"sales": [(_sale(record), record, lines) for record, lines in found], "tenders": tenders}
+        return {"sales": [(_sale(record), record, lines) for record, lines in found]}
     return {"counts": stocktake.list_counts(shop())} if mode == "count" else {"recent": _recent()}
 
 
@@ -200,7 +200,7 @@ def finish_counts() -> ResponseReturnValue:
             if saved.problem:
                 forms.show_error(RefusedError(f"the count of “{book.title}” was not saved: {saved.problem}"))
             elif difference:
-                record(f"Changed the stock of “{book.title}” by {difference:+,} in a stocktake.", _url(book))
+                record(f"Changed the stock of “{book.title}” by {difference:+,} in a stocktake.", book_url(book))
             if book.missing:
                 forms.show_error(RefusedError(f"“{book.title}” has too few copies. {levels.claims(shop(), book)}"))
     except ShopError as error:
@@ -246,8 +246,4 @@ def _recent() -> list[_Scanned]:
 
 def _done(action: str, book: ShopBook, mode: str) -> ResponseReturnValue:
     message = f"{action} “{book.title}” at the counter. {stock_text(book)}"
-    return forms.done(message, url_for(".index", mode=mode), link=_url(book))
-
-
-def _url(book: ShopBook) -> str:
-    return url_for("books.show", book_id=book.book_id)
+    return forms.done(message, url_for(".index", mode=mode), link=book_url(book))

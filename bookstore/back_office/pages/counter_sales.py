@@ -11,12 +11,13 @@ from flask.typing import ResponseReturnValue
 from bookstore.back_office import forms
 from bookstore.back_office.context import office, operator, record, settings, shop
 from bookstore.back_office.display import count, money, moved
+from bookstore.back_office.pages.books import book_url
 from bookstore.back_office.pages.counter import blueprint, index
 from bookstore.back_office.stock_display import stock_text
 from bookstore.back_office.till import LastSale, Payment, current_till
 from bookstore.shop.books import browsing, levels, stock
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError
-from bookstore.shop.sales import accounts, bills, counter, owner_orders, reports
+from bookstore.shop.sales import bills, counter, owner_orders, reports
 from utils.domain import spelling
 from utils.domain.bill import OWED, RETURNED, BillRefund
 from utils.domain.entries import EntryKind
@@ -60,7 +61,7 @@ def count_in() -> ResponseReturnValue:
         shop(), book, copies, request_id=forms.form_token(), kind=MovementKind.COUNT, operator=operator()
     ).book
     message = f"Counted in {count(copies, 'copy', 'copies')} of “{book.title}” at the counter. {stock_text(book)}"
-    return forms.done(message, url_for(".index"), link=url_for("books.show", book_id=book.book_id))
+    return forms.done(message, url_for(".index"), link=book_url(book))
 
 
 @blueprint.post("/payment")
@@ -152,7 +153,7 @@ def takings() -> str:
     except ValueError:
         forms.show_error("enter the day like 2030-03-17")
     rows = counter.takings(shop(), day, time_zone)
-    return render_template("counter/takings.html", day=day, rows=rows, method_label=accounts.method_label)
+    return render_template("counter/takings.html", day=day, rows=rows)
 
 
 def _require_seen() -> None:
@@ -184,10 +185,8 @@ def _keep_unsold(payment: Payment, sale: OrderRecord) -> None:
 
 def _finish(sale: OrderRecord, change_cents: int | None) -> None:
     assert sale.order is not None, "an approved order has its content"
-    copies, paid = (
-        count(sale.order.quantity, "copy", "copies"),
-        _money_text(sale, sale.order.amount_cents, paid_by(sale)),
-    )
+    copies = count(sale.order.quantity, "copy", "copies")
+    paid = _money_text(sale, sale.order.amount_cents, paid_by(sale))
     text = f"Sold {copies} for {paid}, as order {order_number(sale.position)}."
     receipt = next((n for n, it in enumerate(entries_of(sale), 1) if it.kind is EntryKind.SALE and it.document), 0)
     till = current_till()

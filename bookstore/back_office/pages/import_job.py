@@ -19,7 +19,6 @@ import msgspec
 
 from bookstore.shop import owner_money
 from bookstore.shop.book_lists.choices import Choices
-from bookstore.shop.book_lists.memory import Memory
 from bookstore.shop.book_lists.outline import Outline, OutlineColumn
 from bookstore.shop.book_lists.questions import Answer, Question, still_open
 from bookstore.shop.book_lists.rows import BookRows, UnclearListError
@@ -100,7 +99,7 @@ class ImportJob:
                 currency=read_settings(self._shop).currency,
                 on_outline=lambda outline: setattr(self, "outline", outline),
                 choices=options.choices,
-                recall=(lambda _: Memory()) if options.forget else partial(imports.read_memory, self._shop),
+                recall=None if options.forget else partial(imports.read_memory, self._shop),
                 is_strict=True,
             )
         except UnclearListError as error:

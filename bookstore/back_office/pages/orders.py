@@ -18,7 +18,7 @@ from bookstore.shop.books import levels
 from bookstore.shop.customers import address_lines
 from bookstore.shop.errors import InvalidInputError, NotFoundError
 from bookstore.shop.fulfilment import packing, parcels, slips
-from bookstore.shop.sales import accounts, bills, emails, notes, order_facts, order_timeline, orders, withdrawals
+from bookstore.shop.sales import bills, emails, notes, order_facts, order_timeline, orders, withdrawals
 from bookstore.shop.sales.order_search import QUERY_LENGTH_MAX, search_orders
 from bookstore.shop.sales.orders import OrderFilter, OrderPage
 from bookstore.shop.sales.refunds import is_charged_back
@@ -27,7 +27,7 @@ from utils.domain.bookings import Reversal, Settlement
 from utils.domain.disputes import DisputeState
 from utils.domain.lab_orders import is_lab_order
 from utils.domain.ledger import entries_of, paid_by, refund_tender
-from utils.domain.order import ORDER_ID, Tender
+from utils.domain.order import ORDER_ID
 from utils.domain.order_lists import LISTS, TO_ERASE_AGAIN
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
@@ -271,9 +271,6 @@ def show(order_id: str) -> str:
         billing_address=addresses.address_lines(delivery.customer.name, billing) if delivery and billing else [],
         entries=entries_of(record),
         title_of=title_of,
-        kind_label=accounts.kind_label,
-        method_label=accounts.method_label,
-        tenders=[(tender, accounts.method_label(tender)) for tender in Tender],
         refund_tender=refund_tender(record),
         sales=sale_of_record(record),
         note=shop().require_customers().note(record),

@@ -137,12 +137,8 @@ def countries() -> list[tuple[str, str]]:
 
 def locales(current: str) -> list[tuple[str, str]]:
     """Returns the languages to choose from, by their English names. A settings file may have named another one."""
-    named = (
-        (tag, Locale.parse(tag, sep="-").get_display_name(ENGLISH)) for tag in {current} - _locales().keys() if tag
-    )
-    return sorted(
-        (*_locales().items(), *((tag, name or tag) for tag, name in named)), key=lambda it: spelling.key(it[1])
-    )
+    other = {current: Locale.parse(current, sep="-").get_display_name(ENGLISH) or current} if current else {}
+    return sorted((other | _locales()).items(), key=lambda it: spelling.key(it[1]))
 
 
 @cache

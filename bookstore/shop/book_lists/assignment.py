@@ -7,7 +7,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from bookstore.shop.book_lists.cells import FileTable, Row
-from bookstore.shop.book_lists.choices import QUANTITIES
+from bookstore.shop.book_lists.choices import QUANTITIES, Choices
 from bookstore.shop.book_lists.columns import (
     Column,
     Header,
@@ -45,14 +45,18 @@ def assign_columns(
     defaulted: Collection[str],
     *,
     ask: Ask = refuse,
-    ignored: Collection[str] = (),
-    values: Mapping[str, Mapping[str, str]] = {},
 ) -> Header:
-    """`chosen` maps fields to the headings that the user chose for them. `ignored` and `values` are as in Choices."""
+    """The released form of `apply_choices`."""
+    return apply_choices(table, row, headings, Choices(columns=chosen, defaults=dict.fromkeys(defaulted, "")), ask)
+
+
+def apply_choices(table: FileTable, row: int, headings: Sequence[str], choices: Choices, ask: Ask) -> Header:
+    """Returns the header, in which the owner's choices override what the headings suggest."""
+    chosen, defaulted = choices.columns, choices.defaults.keys()
     layout, body = find_layout(headings), table.rows[row:]
     explicit = _chosen_columns(headings, chosen, body, ask)
-    left_out = {named_column(headings, name) for name in ignored}
-    by_values = {named_column(headings, name): each for name, each in values.items()}
+    left_out = {named_column(headings, name) for name in choices.ignored}
+    by_values = {named_column(headings, name): each for name, each in choices.values.items()}
     stated = {*left_out, *by_values}
     taken = stated.union(*explicit.values())
     # A row states either the total stock or a delivery. If the user chose a column for one, do not detect the other.

@@ -9,7 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from bookstore.shop.book_lists import attributes, texts
-from bookstore.shop.book_lists.assignment import assign_columns
+from bookstore.shop.book_lists.assignment import apply_choices
 from bookstore.shop.book_lists.cells import ROWS_MAX, FileTable, FileTables, Row, is_empty
 from bookstore.shop.book_lists.choices import FOR_SALE, USED, Choices
 from bookstore.shop.book_lists.columns import COLUMNS_MAX, Column, Header, suitability
@@ -140,7 +140,7 @@ def read_rows(
     columns: Mapping[str, str] = {},
     defaults: Mapping[str, str] = {},
     choices: Choices | None = None,
-    recall: Recall = lambda _: Memory(),
+    recall: Recall | None = None,
     is_strict: bool = False,
 ) -> BookRows:
     """Parses the books in a file. Raises InvalidInputError if the file as a whole is unusable or unclear.
@@ -157,21 +157,12 @@ def read_rows(
     context = context_of(table, row, tables.file_name)
     below = [cells for cells in table.rows[row:] if not is_empty(cells)]
     key = memory_key(headings, context)
-    memory = recall(key) if key else Memory()
+    memory = recall(key) if recall and key else Memory()
     choices, unseen = memory.applied_to(headings, below)
     choices = choices.updated(given.for_headings(headings))
 
     questions: list[Question] = []
-    header = assign_columns(
-        table,
-        row,
-        headings,
-        choices.columns,
-        choices.defaults.keys(),
-        ask=questions.append,
-        ignored=choices.ignored,
-        values=choices.values,
-    )
+    header = apply_choices(table, row, headings, choices, questions.append)
     check_surroundings(table, header, tables.file_name, choices.columns.keys(), questions.append)
     notes = Notes()
     body, problems = _body(table, header, notes)
@@ -244,26 +235,18 @@ def read_fields(fields: Mapping[str, object]) -> BookRow:
 def _book(record: Record, header: Header, offers: OfferReader) -> BookRow:
     # Marketplaces allow longer titles than this shop does. Shorten those, so that their exports can be imported as is.
     title = attributes.title(record, may_shorten=header.layout.is_foreign)
-    offer = offers.read(record)
+    offer = msgspec.structs.asdict(offers.read(record))
     book = BookRow(
         row=record.number,
         title=title,
         author=attributes.author(record),
         isbn=attributes.isbn(record),
-        price_cents=offer.price_cents,
-        copies=offer.copies,
         year=record.first("year", texts.year, is_optional=True),
         subjects=attributes.subjects(record),
         description=attributes.optional_text(record, "description"),
         book_id=attributes.identifier(record, "id"),
         sku=attributes.identifier(record, "sku"),
-        **{name: attributes.optional_text(record, name) for name in TEXT_FIELDS if name in record.cells},
-        copies_added=offer.copies_added,
-        copies_exported=offer.copies_exported,
-        for_sale=offer.for_sale,
-        defaulted=(),
-        counts=offer.counts,
-        copies_on_hand=offer.copies_on_hand,
+        **{name: attributes.optional_text(record, name) for name in TEXT_FIELDS if name in record.cells} | offer,
     )
     return replace(book, condition="Used") if USED in record.cells and not works.is_one_off(book.condition) else book
 

@@ -230,16 +230,10 @@ def _inventory_in(shop: Shop, currency: str) -> storage.Inventory:
 
 
 def _write(
-    shop: Shop,
-    inventory: storage.Inventory,
-    change: Change,
-    kind: MovementKind = MovementKind.CORRECTION,
-    operator: str = "",
+    shop: Shop, inventory: storage.Inventory, change: Change, kind: MovementKind | None = None, operator: str = ""
 ) -> None:
-    writer = storage.Writer(
-        shop, inventory.identities_version, inventory.settings_version, kind=kind, operator=operator
-    )
-    writer.write([change], storage.PUBLISH)
+    writer = storage.Writer(shop, inventory.identities_version, inventory.settings_version, operator=operator)
+    writer.write([change], storage.PUBLISH, kind=kind)
 
 
 def _find(shop: Shop, name: str, *, partial: bool = False) -> ShopBook:

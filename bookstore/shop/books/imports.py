@@ -118,7 +118,7 @@ def read_list(
     currency: str = CURRENCY_CODE,
     on_outline: Callable[[Outline], None] | None = None,
     choices: Choices | None = None,
-    recall: Recall = lambda _: Memory(),
+    recall: Recall | None = None,
     is_strict: bool = False,
 ) -> BookRows:
     """Parses a CSV, TSV, Excel, JSON or ONIX file. Raises InvalidInputError if the file as a whole is unusable.

@@ -118,15 +118,11 @@ def iter_orders_of(
     wanted = OrderFilter(book_key=key, has_committed_copies=has_committed_copies)
     request = ListOrdersRequest(newest_first=True, book_key=key, has_committed_copies=has_committed_copies)
     request.after, request.before, request.count = after, before, page_size
-    while True:
-        page = shop.run(shop.fulfilment.ListOrders, request, timeout=timeout_s)
+    for page in shop.pages(shop.fulfilment.ListOrders, request, "before", timeout_s):
         records = list(map(order_record_from_proto, page.orders))
         if not all(map(wanted.includes, records)):
             raise UnavailableError("the order queue cannot list a book's orders until its upgrade is finished")
         yield from records
-        if not page.next:
-            return
-        request.before = page.next
 
 
 def holders(shop: Shop, key: str, missing: int, *, timeout_s: float = TIMEOUT_S) -> list[Holder]:
@@ -185,16 +181,8 @@ def _numbers(found: Sequence[Holder]) -> str:
 
 def _sums(shop: Shop, book_keys: Collection[str], timeout_s: float) -> Mapping[str, CommittedCopies]:
     request = SumCommittedRequest(book_keys=book_keys if len(book_keys) <= _NAMED_MAX else ())
-
-    def pages() -> Iterator[CommittedCopies]:
-        while True:
-            page = shop.run(shop.fulfilment.SumCommitted, request, timeout=timeout_s)
-            yield from page.books
-            if not page.next:
-                return
-            request.after_key = page.next
-
-    return {book.book_key: book for book in pages()} if book_keys else {}
+    pages = shop.pages(shop.fulfilment.SumCommitted, request, "after_key", timeout_s) if book_keys else ()
+    return {book.book_key: book for page in pages for book in page.books}
 
 
 def _stock(shop: Shop, book_keys: Collection[str], timeout_s: float = TIMEOUT_S) -> dict[str, DatabaseEntry]:

@@ -65,31 +65,24 @@ def read_ledger(shop: Shop) -> Ledger | None:
     """Returns None if the shop has no key for the provider."""
     payments: dict[str, list[LedgerLine]] = defaultdict(list)
     refunded_cents: Counter[str] = Counter()
-    request = ListLedgerRequest()
-    while True:
-        try:
-            page = shop.run(shop.provider.ListLedger, request, timeout=_PROVIDER_TIMEOUT_S)
-        except RefusedError:
-            return None
-        for line in page.lines:
-            if line.is_refund:
-                refunded_cents[line.payment_id] += line.amount_cents
-            else:
-                payments[line.order_id].append(line)
-        if not page.next:
-            return Ledger(dict(payments), refunded_cents, page.is_sandbox)
-        request.after = page.next
+    try:
+        for page in shop.pages(shop.provider.ListLedger, ListLedgerRequest(), "after", _PROVIDER_TIMEOUT_S):
+            for line in page.lines:
+                if line.is_refund:
+                    refunded_cents[line.payment_id] += line.amount_cents
+                else:
+                    payments[line.order_id].append(line)
+    except RefusedError:
+        return None
+    return Ledger(dict(payments), refunded_cents, page.is_sandbox)
 
 
 def read_recent_events(shop: Shop) -> dict[str, list[BillEvent]]:
     """Returns the provider's events that the shop may not have read yet, by order id."""
     events: dict[str, list[BillEvent]] = defaultdict(list)
     request = ListProviderEventsRequest(since_ms=int(time.time() * 1_000) - _UNREAD_MS_MAX)
-    while True:
-        page = shop.run(shop.provider.ListProviderEvents, request, timeout=_PROVIDER_TIMEOUT_S)
+    for page in shop.pages(shop.provider.ListProviderEvents, request, "after", _PROVIDER_TIMEOUT_S):
         for entry in page.entries:
             if (event := event_from_proto(entry.event)) is not None:
                 events[entry.order_id].append(event)
-        if not page.next:
-            return events
-        request.after = page.next
+    return events

@@ -64,7 +64,7 @@ def add_payment(
         raise InvalidInputError("a payment must be more than 0", argument="amount")
     arrived_at_ms = _arrived_at_ms(record, arrived_on, time_zone) if arrived_on else 0
     payment = Payment(key, amount_cents, tender, arrived_at_ms or UNSET, is_handover or UNSET)
-    return _book(shop, order_id, payment, operator, wait_s)
+    return shop.change(order_id, Book(payment), operator=operator, wait_s=wait_s)
 
 
 def _arrived_at_ms(record: OrderRecord, day: date, time_zone: str) -> int:
@@ -106,7 +106,7 @@ def reverse_entry(shop: Shop, order_id: str, number: int, *, operator: str, wait
     """Adds the opposite of a mistaken entry. An order's entries are numbered from 1."""
     if not 1 <= number <= len(entries_of(get_order(shop, order_id))):
         raise InvalidInputError(f"the order has no entry {number}", argument="number")
-    return _book(shop, order_id, Reversal(number), operator, wait_s)
+    return shop.change(order_id, Book(Reversal(number)), operator=operator, wait_s=wait_s)
 
 
 def settle_difference(
@@ -115,7 +115,7 @@ def settle_difference(
     """Writes off the `Bill.difference_cents` that the owner has seen. With `repay`, a surplus is owed instead."""
     if not 0 < abs(difference_cents) <= AMOUNT_CENTS_MAX:
         raise RefusedError("the order has no such difference to settle")
-    return _book(shop, order_id, Settlement(difference_cents, repay), operator, wait_s)
+    return shop.change(order_id, Book(Settlement(difference_cents, repay)), operator=operator, wait_s=wait_s)
 
 
 def cancel_order(shop: Shop, order_id: str, *, operator: str, wait_s: float = 0) -> OrderRecord:
@@ -143,10 +143,6 @@ def release_notices(shop: Shop, order_id: str, keys: Collection[str], *, operato
 
 def change_bill(shop: Shop, order_id: str, event: OwnerRequest, operator: str, wait_s: float = 0) -> OrderRecord:
     return shop.change(order_id, EditBill(event), operator=operator, wait_s=wait_s)
-
-
-def _book(shop: Shop, order_id: str, booking: Booking, operator: str, wait_s: float) -> OrderRecord:
-    return shop.change(order_id, Book(booking), operator=operator, wait_s=wait_s)
 
 
 def require_bill(record: OrderRecord) -> Bill:

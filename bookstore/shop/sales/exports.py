@@ -75,10 +75,9 @@ def _full_refund(record: OrderRecord) -> tuple[int, str]:
     parts = [refund for refund in bill.refunds if refund.amount_cents and not refund.is_surplus]
     returned = [refund for refund in parts if refund.state in RETURNED]
     is_done = returned and sum(refund.amount_cents for refund in returned) >= full_cents
+    code = (returned[-1].provider_id or returned[-1].refund_id) if is_done else ""
     # The reversal of a payment can leave a refund without an amount.
-    return (parts or bill.refunds)[-1].requested_at_ms, (
-        returned[-1].provider_id or returned[-1].refund_id
-    ) if is_done else ""
+    return (parts or bill.refunds)[-1].requested_at_ms, code
 
 
 def summary(record: OrderRecord, time_zone: str = "") -> dict[str, str]:

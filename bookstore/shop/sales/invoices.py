@@ -32,7 +32,7 @@ def list_documents(
     accounts.entry_sums(shop, first_day, last_day, time_zone)
     from_ms, before_ms = reports.period_ms(first_day, last_day, time_zone)
     documents: list[Document] = []
-    for record in orders.iter_orders(shop, entries_ms=(from_ms, before_ms)):
+    for record in accounts.orders_with_entries(shop, from_ms, before_ms):
         documents += (
             _document(shop, record, number)
             for number, entry in enumerate(entries_of(record), 1)

@@ -207,12 +207,8 @@ def _page(found: list[OrderRecord], count: int, *, compared_to: int = 0, is_last
 
 
 def _all(shop: Shop, request: ListOrdersRequest) -> Iterator[OrderRecord]:
-    while True:
-        page = shop.run(shop.fulfilment.ListOrders, request, timeout=FULFILMENT_TIMEOUT_S)
+    for page in shop.pages(shop.fulfilment.ListOrders, request, "after", FULFILMENT_TIMEOUT_S):
         yield from map(order_record_from_proto, page.orders)
-        if not page.next:
-            return
-        request.after = page.next
 
 
 def _request(shop: Shop, wanted: OrderFilter, time_zone: str) -> ListOrdersRequest:

@@ -56,10 +56,8 @@ def encode_graphic(file: IO[bytes]) -> bytes:
         )
     for colours in (None, 256, 64, 16):
         # An octree keeps the colours of small areas, such as a flag on a white page.
-        if (
-            len(png := _png(image.quantize(colours, Image.Quantize.FASTOCTREE) if colours else image))
-            <= GRAPHIC_BYTES_MAX
-        ):
+        png = _png(image.quantize(colours, Image.Quantize.FASTOCTREE) if colours else image)
+        if len(png) <= GRAPHIC_BYTES_MAX:
             return png
     raise InvalidInputError(
         f"the image has too much detail for {GRAPHIC_BYTES_MAX // 1000} kB: use the original, not a photo or a scan"
