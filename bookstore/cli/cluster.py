@@ -188,6 +188,7 @@ class _Cluster:
     async def until(self, condition: Callable[[], object], wait_s: float, meanwhile: _Step | None = None) -> bool:
         """Polls the nodes, and returns whether the condition was met in time."""
         deadline = time.monotonic() + wait_s
+        # The cached state is from before the change that the caller waits for.
         await self.refresh()
         while not condition():
             if time.monotonic() > deadline:
