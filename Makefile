@@ -111,7 +111,7 @@ test-all-variants: setup ## Part of test-all: Compose with the other elections, 
 
 ##@ Check and generate code
 
-check: setup ## Checks style, types, import rules, generated code and the public Python API
+check: setup ## Checks style, types, import rules, generated code, the public Python API and the manual's links
 	@$(VENV)/bin/ruff format --check .
 	@$(VENV)/bin/ruff check .
 	@$(MAKE) --no-print-directory -j 2 check-types check-interfaces
@@ -127,6 +127,7 @@ check-interfaces: setup
 	@$(VENV)/bin/lint-imports
 	@$(PYTHON) -m utils.pb.generate --check
 	@$(PYTHON) -m tests.support.public_api
+	@$(PYTHON) -m docs.builder --check
 
 format: setup ## Formats the code
 	@$(VENV)/bin/ruff format .
@@ -152,6 +153,10 @@ messages: setup ## Adds new texts for customers to the translation catalogues (d
 	@$(PYTHON) -m utils.i18n.extract
 
 ##@ Document
+
+.PHONY: docs
+docs: setup ## Builds the manual as a website in build/docs, with the recordings that 'make site' has made
+	@$(PYTHON) -m docs.builder
 
 site: setup ## Records all experiments of the lab as a static site in build/site
 	@$(PYTHON) -m tests.browser.lab.static_site build/site

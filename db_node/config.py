@@ -22,9 +22,9 @@ _DEFAULT_DATA_DIR = str(user_data_path("bookstore-db", appauthor=False) / "<id>-
 
 @dataclass(frozen=True, kw_only=True)
 class DatabaseConfig(EtcdConfig):
-    node_id: str = variable("DB_NODE_ID")
-    port: int = variable("DB_PORT", default=50052, minimum=1, maximum=65535)
-    # DB_PEERS may omit this node, in which case the node's id is used as its host name.
+    node_id: str = variable("DB_NODE_ID")  # The node's name in its cluster.
+    port: int = variable("DB_PORT", default=50052, minimum=1, maximum=65535)  # The gRPC port.
+    # The initial members, as name=host:port. If this node is omitted, its id is used as its host name.
     peers: dict[str, str] = variable("DB_PEERS")
     cluster_id: str = variable("CLUSTER_ID", default="db_node")
     data_dir: str = variable("DATA_DIR", default=_DEFAULT_DATA_DIR)

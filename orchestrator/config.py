@@ -13,21 +13,19 @@ ORDER_ID_KEY_LENGTH_MIN = 16
 
 @dataclass(frozen=True, kw_only=True)
 class OrchestratorConfig:
-    """Addresses are host:port. A cluster's setting lists the addresses of all its nodes.
-
-    The settings of the verification services and payment are comma-separated lists too. See `ReplicaChannel`.
-    """
-
-    order_id_key: str = variable("ORDER_ID_KEY", secret=True)
+    order_id_key: str = variable("ORDER_ID_KEY", secret=True)  # The key from which order ids are derived.
     # The keys that encrypt customers' names and addresses, separated by whitespace. New data is encrypted with the
     # first key. If this setting is empty, ORDER_ID_KEY is used.
     delivery_key: str = variable("DELIVERY_KEY", default="", secret=True)
     # The mail server, with its login. With "off", the shop sends no email. If this setting is empty, a live shop's
     # email waits in the outbox.
     smtp_url: str = variable("SMTP_URL", default="", secret=True)
+    # TRANSACTION_VERIFICATION, FRAUD_DETECTION and SUGGESTIONS list the host:port of every replica, separated by
+    # commas. `dns:///name:port` means every address of that name.
     transaction_verification: str = variable("TRANSACTION_VERIFICATION")
     fraud_detection: str = variable("FRAUD_DETECTION")
     suggestions: str = variable("SUGGESTIONS")
+    # PAYMENT_SERVICE, ORDER_QUEUE, ORDER_EXECUTOR and DB_NODES list the host:port of every node, separated by commas.
     payment_service: str = variable("PAYMENT_SERVICE")
     # The participants in two-phase commit, other than the database and the payment service.
     participants: dict[str, str] | None = variable("PARTICIPANTS", default=None)
@@ -39,7 +37,7 @@ class OrchestratorConfig:
     port: int = variable("PORT", default=5000, minimum=1, maximum=65535)
     # The origins of the pages that may call this service from a browser.
     cors_origins: tuple[str, ...] = variable("CORS_ORIGINS", default=("http://localhost:8080", "http://127.0.0.1:8080"))
-    # The storefront's public address, for the links in book pages and the sitemap. The default is the request's host.
+    # The storefront's public address, for links. The default is the setting `url`, or else the request's host.
     shop_url: str = variable("SHOP_URL", default="")
     # The back office's public address, for the links in the owner's email. Empty if there is no back office.
     back_office_url: str = variable("BACK_OFFICE_URL", default="")
@@ -53,12 +51,13 @@ class OrchestratorConfig:
     http_threads_per_address: int = variable("HTTP_THREADS_PER_ADDRESS", default=128, minimum=1, maximum=1024)
     # Connections beyond this limit wait for a free slot. A connection that sends nothing for 10 s is closed.
     http_connections: int = variable("HTTP_CONNECTIONS", default=2048, minimum=16, maximum=65536)
-    # This timeout must be shorter than the drain timeout at shutdown (DRAIN_S).
+    # The time to send a request's body. It must be shorter than the drain timeout at shutdown (DRAIN_S).
     body_timeout_s: float = variable("BODY_TIMEOUT_S", default=5.0, minimum=0.1, maximum=6)
     # The connection is closed if the client stops reading the response for this long.
     response_timeout_s: float = variable("ANSWER_TIMEOUT_S", default=30.0, minimum=1, maximum=600)
+    # The timeout for one attempt to verify an order.
     verification_timeout_s: float = variable("VERIFICATION_TIMEOUT_S", default=5.0, minimum=0.1, maximum=60)
-    # How long POST /checkout waits until the order is approved or rejected.
+    # How long POST /checkout waits until the order is approved or rejected, before it responds with 504.
     checkout_wait_s: float = variable("CHECKOUT_WAIT_S", default=25.0, minimum=0.1, maximum=120)
 
     def __post_init__(self) -> None:

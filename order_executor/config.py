@@ -20,14 +20,14 @@ class ExecutorConfig(EtcdConfig):
     order_queue: tuple[str, ...] = variable("ORDER_QUEUE")
     db_nodes: tuple[str, ...] = variable("DB_NODES")
     payment_service: str = variable("PAYMENT_SERVICE")
-    # Maps the name of each additional participant in two-phase commit to its address.
+    # The additional participants in two-phase commit, as name=host:port.
     participants: dict[str, str] | None = variable("PARTICIPANTS", default=None)
     # The maximum number of undecided orders that the leader processes concurrently.
     in_flight_max: int = variable("EXECUTOR_IN_FLIGHT_MAX", default=64, minimum=1, maximum=512)
     # How the executors elect their leader: by consensus (Raft or etcd), or by Bully. With Bully, RAFT_PEERS still lists
     # the nodes, HEARTBEAT_INTERVAL_MS is the ping interval, and ELECTION_TIMEOUT_MS is the timeout for a silent leader.
     election: str = variable("EXECUTOR_ELECTION", default=RAFT, choices=(RAFT, ETCD, "bully"), alias="ELECTION")
-    # The value is `never`, or `every:<n>` to transfer the leadership after every n orders.
+    # The value is `never`, or `every:<n>` to transfer the leadership after every n orders. Bully cannot rotate.
     leadership_rotation: str = variable("LEADERSHIP_ROTATION", default="never")
     # How often the leader asks the payment provider for failed refunds, disputes and other events.
     provider_events_interval_s: float = variable(

@@ -10,14 +10,14 @@ from utils.etcd.config import EtcdConfig
 @dataclass(frozen=True, kw_only=True)
 class QueueConfig(EtcdConfig):
     cluster_id: str = variable("CLUSTER_ID", default="order_queue")
-    engine: str = variable("QUEUE", default=RAFT, choices=ENGINES)
+    engine: str = variable("QUEUE", default=RAFT, choices=ENGINES)  # The consensus engine of the queue's log.
     # Completed orders are stored in this PostgreSQL database. Without a database, new orders are refused once
     # QUEUE_UNRECORDED_MAX is reached.
     database_url: str = variable("DATABASE_URL", default="", secret=True)
     # With RAFT_RECOVERY=on, the queue compares its data with these clusters (docs/operate/runbook.md).
     db_nodes: tuple[str, ...] = variable("DB_NODES", default=())
     order_executor: tuple[str, ...] = variable("ORDER_EXECUTOR", default=())
-    # A pending order takes about 3 KB of memory, so the default limit allows 30 MB.
+    # With this many pending orders, new ones get 503. A pending order takes about 3 KB of memory.
     pending_max: int = variable("QUEUE_WAITING_MAX", default=10_000, minimum=1)
     # At most this many completed orders may wait for PostgreSQL. The default covers a half-hour outage at 60 orders/s.
     unrecorded_max: int = variable("QUEUE_UNRECORDED_MAX", default=100_000, minimum=1)

@@ -14,8 +14,9 @@ from utils.two_phase_commit.io.process import ParticipantConfig
 @dataclass(frozen=True, kw_only=True)
 class PaymentConfig(ParticipantConfig):
     node_id: str = variable("NODE_ID", default="payment-service")
-    # If no rate is set, the default success rate applies, and the test cards have fixed outcomes.
+    # The share of simulated card payments that succeed. If it is unset, it is 0.95 and test cards have fixed outcomes.
     card_success_rate: float | None = variable("PAYMENT_CARD_SUCCESS_RATE", default=None, minimum=0, maximum=1)
+    # The share of simulated bank transfers that succeed.
     bank_success_rate: float = variable("PAYMENT_BANK_SUCCESS_RATE", default=0.90, minimum=0, maximum=1)
     # The simulated gateway derives each outcome deterministically from this seed and the order id.
     seed: str = variable("PAYMENT_SEED", default="bookstore")
@@ -35,7 +36,7 @@ class PaymentNodeConfig(PaymentConfig, EtcdConfig):
 
 @dataclass(frozen=True)
 class _Peers:
-    peers: tuple[str, ...] = variable("RAFT_PEERS", default=())
+    peers: tuple[str, ...] = variable("RAFT_PEERS", default=())  # With peers, the payment service is a cluster.
 
 
 def read_config() -> PaymentConfig:
@@ -57,8 +58,8 @@ def read_config() -> PaymentConfig:
 class StripeConfig:
     """Without a key, the shop cannot use Stripe."""
 
-    secret_key: str = variable("STRIPE_SECRET_KEY", default="", secret=True)
-    # Only tests change the address.
+    secret_key: str = variable("STRIPE_SECRET_KEY", default="", secret=True)  # It starts with "sk_" or "rk_".
+    # Where requests to Stripe are sent, together with the key. Only tests change it.
     api_base: str | None = variable("STRIPE_API_BASE", default=None)
 
     def __post_init__(self) -> None:

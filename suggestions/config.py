@@ -15,6 +15,7 @@ class SuggestionsConfig(GenerativeAiConfig):
     db_nodes: tuple[str, ...] = variable("DB_NODES")
     # Both encoders produce the same vectors, but sentence-transformers requires torch.
     embedder: str = variable("EMBEDDER", default="numpy", choices=("numpy", "sentence-transformers"))
+    # Choose the multilingual model (480 MB instead of 90 MB) if most books are not in English. It always uses numpy.
     embedder_model: str = variable("EMBEDDER_MODEL", default=ENGLISH.name, choices=tuple(MODELS))
-    # The directory of the model files. If it is empty, they are downloaded from the model hub.
+    # The directory of the model files. If it is empty, they are downloaded once from Hugging Face, or HF_ENDPOINT.
     embedder_dir: str = variable("EMBEDDER_DIR", default="")

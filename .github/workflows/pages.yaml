@@ -1,10 +1,9 @@
-# Publishes the lab's recorded experiments. In the repository's settings, set the source of Pages to "GitHub Actions".
+# Publishes the manual with the lab's recordings. In the repository's settings, set the source of Pages to "GitHub Actions".
 name: Pages
 
 on:
   push:
     branches: [main]
-    paths: [lab/**, tests/browser/lab/**, .github/workflows/pages.yaml]
   workflow_dispatch:
 
 permissions:
@@ -19,16 +18,17 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with:
           python-version: "3.13"
       - run: make site
-      - uses: actions/upload-pages-artifact@v4
+      - run: make docs
+      - uses: actions/upload-pages-artifact@v5
         with:
-          path: build/site
+          path: build/docs
 
   deploy:
     needs: build
@@ -42,4 +42,4 @@ jobs:
       url: ${{ steps.deployment.outputs.page_url }}
     steps:
       - id: deployment
-        uses: actions/deploy-pages@v4
+        uses: actions/deploy-pages@v5

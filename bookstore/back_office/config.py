@@ -20,8 +20,9 @@ class SiteConfig:
 
     data_dir: str = variable("DATA_DIR")
     port: int = variable("PORT", default=DEFAULT_PORT, minimum=1, maximum=65535)
-    # The origin at which the owner's browser reaches the back office.
+    # The origin at which the owner's browser reaches the back office. Other hosts are refused, except for loopback.
     url: str = variable("BACK_OFFICE_URL", default="")
+    # Where the login is stored. Several replicas need "database".
     state: str = variable("BACK_OFFICE_STATE", default="file", choices=("file", "database"))
 
     def __post_init__(self) -> None:

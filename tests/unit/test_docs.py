@@ -1,28 +1,26 @@
-"""The manual names only files and tests that exist, quotes the code correctly, and explains every dependency."""
+"""The manual is short, names only files and tests that exist, and agrees with the code."""
 
 import re
-import tomllib
-from pathlib import Path
+import subprocess
+import sys
 from textwrap import indent
 
 import pytest
 
+from docs.builder.pages import HOME, INDEX, PROJECT, ROOT, navigation, read, written_pages
 from utils.domain.disputes import DisputeStatus
 from utils.domain.order_states import TRANSITIONS, FulfilmentState, PaymentState
 
-ROOT = Path(__file__).parents[2]
-PATTERNS = ("*.md", "docs/**/*.md")
-PAGES = sorted(page for pattern in PATTERNS for page in ROOT.glob(pattern))
-PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
-FOLDERS = "|".join([*PROJECT["tool"]["mypy"]["files"], "tests", "docker", "docs"])
+FOLDERS = sorted({path.split("/")[0] for path in PROJECT["tool"]["mypy"]["files"]} | {"tests", "docker"})
+PATTERNS = ("*.md", *(f"{folder}/**/*.md" for folder in FOLDERS))
+MARKDOWN = sorted(str(page.relative_to(ROOT)) for pattern in PATTERNS for page in ROOT.glob(pattern))
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
-def test_a_page_names_and_links_only_files_that_exist(page):
-    text = page.read_text()
-    named = [ROOT / path for path in re.findall(rf"`((?:{FOLDERS})/[\w./-]+)`", text)]
-    linked = [page.parent / path for path in re.findall(r"\]\(([\w./-]+)[#)]", text)]
-    assert [str(path) for path in named + linked if not path.exists()] == []
+@pytest.mark.parametrize("page", written_pages())
+def test_a_page_names_only_files_that_exist(page):
+    """`make check` covers the links."""
+    named = re.findall(rf"`((?:{'|'.join(FOLDERS)})/[\w./-]+)`", read(page))
+    assert [path for path in named if not (ROOT / path).exists()] == []
 
 
 def test_the_development_guide_explains_every_dependency():
@@ -81,6 +79,37 @@ def test_the_readme_has_at_most_900_words():
     assert len((ROOT / "README.md").read_text().split()) <= 900
 
 
-def test_the_index_links_every_page():
-    linked = set(re.findall(r"\]\(([\w.]+)[#)]", (ROOT / "docs/README.md").read_text()))
-    assert {page.name for page in ROOT.glob("docs/*.md")} - linked == {"README.md"}
+def test_all_markdown_has_at_most_55000_words():
+    assert sum(len(read(page).split()) for page in MARKDOWN) <= 55_000
+
+
+def test_every_page_is_in_the_navigation_once():
+    listed = [page for section in navigation().values() for page in section]
+    assert sorted([HOME, INDEX, *listed]) == sorted(written_pages())
+
+
+def test_the_booksellers_pages_name_no_source_file():
+    source = rf"[\w/]+\.(?:py|proto|js)\b|\]\(\.\./\.\./(?:{'|'.join(FOLDERS)})\b"
+    pages = [page for page in MARKDOWN if page.startswith("docs/shop/")]
+    assert [(page, name) for page in pages for name in re.findall(source, read(page))] == []
+
+
+def test_only_the_changelog_names_the_commit_of_a_release():
+    commits = re.findall(r"\b([0-9a-f]{7})[0-9a-f]*\b", read("CHANGELOG.md"))
+    assert [page for page in MARKDOWN if any(commit in read(page) for commit in commits)] == ["CHANGELOG.md"]
+
+
+def test_the_site_fails_on_each_kind_of_broken_link():
+    working = ["#home", "other.md#a-heading", "Makefile", "utils/raft", "utils/config.py#L1"]
+    broken = ["absent.md", "other.md#no-heading", "utils/absent.py", "#nowhere", "#other", "#tests"]
+    links = " ".join(f"[link]({target})" for target in working + broken)
+    pages = {
+        HOME: f"# Home\n{links} ![image](absent.png)\n```{{toctree}}\nother\n```",
+        "other.md": "# Other\n## A heading",
+    }
+    # Sphinx changes the logging of its process.
+    program = f"from docs.builder.__main__ import build; raise SystemExit(not build({pages}))"
+    result = subprocess.run([sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True, check=False)
+    warnings = re.findall(r"WARNING: .*: '?([\w./-]+)", result.stderr)
+    assert sorted(warnings) == sorted(target.split("#")[-1] for target in [*broken, "absent.png"]), result.stderr
+    assert result.returncode == 1

@@ -15,8 +15,8 @@ class EtcdConfig(RaftConfig):
     # The TTL of the leader's lease, which is how long it takes to replace an unresponsive leader. etcd raises the TTL
     # to at least 1.5 times its own election timeout.
     etcd_lease_s: int = variable("ETCD_LEASE_S", default=2, minimum=1, maximum=60)
-    # These settings hold PEM data for an etcd that uses a different CA than our services. Operators usually set them
-    # through ETCD_CA_FILE and so on.
+    # ETCD_CA, ETCD_CERTIFICATE and ETCD_KEY hold PEM data for an etcd that uses a different CA than our services.
+    # Operators usually set them through ETCD_CA_FILE and so on.
     etcd_ca: str = variable("ETCD_CA", default="")
     etcd_certificate: str = variable("ETCD_CERTIFICATE", default="")
     etcd_key: str = variable("ETCD_KEY", default="", secret=True)

@@ -28,6 +28,7 @@ class AuthorityConfig:
     granted_dir: str = variable("GRANTED_DIR")
     # A space-separated list of service/node or service/node=host,host.
     identities: str = variable("IDENTITIES")
+    # The lifetime of a certificate.
     certificate_hours: float = variable("CERTIFICATE_HOURS", default=24.0, minimum=0.01, maximum=24 * 30)
     # A new CA is trusted for this long before it signs. The new ca.pem must reach every process within this time.
     authority_overlap_hours: float = variable("AUTHORITY_OVERLAP_HOURS", default=1.0, minimum=0, maximum=24 * 30)

@@ -13,7 +13,7 @@ class TelemetryConfig:
     """See https://opentelemetry.io/docs/specs/otel/configuration/sdk-environment-variables."""
 
     is_disabled: bool = variable("OTEL_SDK_DISABLED", default=False)
-    # Each of the next three settings is a list of exporter names.
+    # OTEL_TRACES_EXPORTER, OTEL_METRICS_EXPORTER and OTEL_LOGS_EXPORTER are lists of exporter names.
     traces: tuple[str, ...] = variable("OTEL_TRACES_EXPORTER", default=())
     metrics: tuple[str, ...] = variable("OTEL_METRICS_EXPORTER", default=())
     logs: tuple[str, ...] = variable("OTEL_LOGS_EXPORTER", default=())

@@ -18,23 +18,23 @@ class RaftConfig:
     whose event loops lag by up to 35 ms and whose fsyncs take up to 20 ms.
     """
 
-    node_id: str = variable("NODE_ID")
-    bind_host: str = variable("BIND_HOST", default="0.0.0.0")
-    port: int = variable("PORT", minimum=1, maximum=65535)
-    # Maps the id of each initial member to its host:port. All initial members must be given the same map. After the
-    # first membership change, the members are read from the log instead. This node advertises its own address from this
-    # map to peers and clients.
+    node_id: str = variable("NODE_ID")  # The process's name in logs, clocks and its cluster.
+    bind_host: str = variable("BIND_HOST", default="0.0.0.0")  # The IP address or host name to listen on.
+    port: int = variable("PORT", minimum=1, maximum=65535)  # The port to listen on.
+    # The initial members, as a comma-separated list of name=host:port. All of them must be given the same list. After
+    # the first membership change, the members are read from the log instead. This node advertises its own address from
+    # this list to peers and clients.
     peers: dict[str, str] = variable("RAFT_PEERS")
     # A node with an empty disk joins an existing cluster through the members at these host:port addresses.
     join: tuple[str, ...] = variable("RAFT_JOIN", default=())
     # A node rejects messages and files that have another cluster id.
     cluster_id: str = variable("CLUSTER_ID", default="bookstore")
-    data_dir: str = variable("DATA_DIR")
+    data_dir: str = variable("DATA_DIR")  # The directory of the node's log and snapshots.
     # Each election timeout is random, between this value and twice this value.
     election_timeout_ms: int = variable("ELECTION_TIMEOUT_MS", default=ELECTION_TIMEOUT_MS, minimum=50, maximum=60_000)
-    # If this is not set, it is HEARTBEAT_INTERVAL_MS, or proportionally less if the election timeout is shortened.
+    # At most half the election timeout. If unset, it is 150, or less if that timeout is shortened. Bully uses 75.
     heartbeat_interval_ms: int = variable("HEARTBEAT_INTERVAL_MS", default=0, minimum=10, maximum=10_000)
-    # A snapshot is due after this many entries, or this many bytes of commands (io/snapshots.py).
+    # A snapshot is due after SNAPSHOT_ENTRIES entries, or SNAPSHOT_LOG_BYTES bytes of commands (io/snapshots.py).
     snapshot_entries: int = variable("SNAPSHOT_ENTRIES", default=10_000, minimum=10, maximum=1_000_000)
     snapshot_log_bytes: int = variable("SNAPSHOT_LOG_BYTES", default=16 * 1024 * 1024, minimum=1024, maximum=1024**3)
     # With "on", a node with missing or damaged data recovers from its peers. A first start needs all initial voters.

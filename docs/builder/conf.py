@@ -1,0 +1,27 @@
+"""Sphinx's configuration."""
+
+from docs.builder.pages import PROJECT
+
+project = "Bookstore"
+release = PROJECT["project"]["version"]
+root_doc = "README"
+extensions = ["myst_parser", "sphinxcontrib.mermaid", "docs.builder.source_links"]
+
+# These settings make a page read as it does on GitHub.
+myst_heading_anchors = 6
+myst_fence_as_directive = ["mermaid"]
+highlight_language = "text"
+smartquotes = False
+# Pygments does not know every language that GitHub knows, such as csv.
+suppress_warnings = ["misc.highlighting_failure"]
+
+# The reader's browser loads Mermaid from a CDN. Everything else works offline.
+mermaid_height = "auto"
+
+html_theme = "furo"
+html_title = f"{project} {release}"
+html_static_path = ["manual.css"]
+html_css_files = ["manual.css"]
+html_copy_source = False
+html_show_copyright = False
+html_use_index = False
