@@ -20,7 +20,8 @@ def grade(assignment: str, folder: Path, table: Path, **limits: float) -> list[d
     """Returns the rows, and prints each result. `limits` are those of `mark_in_child`. Raises OSError."""
     stages = tuple(getattr(importlib.import_module(f"tests.faults.marking.{assignment}"), "STAGES", ()))
     columns = ("submission", "result", *map(_column, stages), "property", "message", "hint", "recording")
-    table, rows = table.resolve(), []
+    table = table.resolve()
+    rows: list[dict[str, str]] = []
     recordings = table.with_name(f"{table.stem}-recordings")
     entries = [each for each in sorted(folder.resolve().iterdir()) if each not in (table, recordings)]
 

@@ -5,6 +5,7 @@ import importlib
 import random
 from pathlib import Path
 
+from tests.faults.marking.finding import Finding
 from tests.faults.marking.submission import Broken, Submission
 from tests.faults.marking.verdict import Verdict
 
@@ -19,11 +20,12 @@ def mark(assignment: str, path: Path, recording: Path, running_line: ctypes.c_in
         submission = Submission(path, running_line)
         for name in module.NAMES:
             submission.find(name)
-        finding = module.search(submission) if stage is None else module.search(submission, stage)
+        finding: Finding = module.search(submission) if stage is None else module.search(submission, stage)
     except Broken as broken:
         return Verdict(0, *broken.fault)
     if finding.fault is None:
         return Verdict(finding.states, stages=finding.stages)
+    assert finding.handout is not None
     steps = tuple(step.text for step in finding.handout.steps)
     ending = f'The property "{finding.fault.guarantee}" is broken: {finding.fault.what}.'
     finding.handout.tell(f"{ending} {finding.hint}" if finding.hint else ending)

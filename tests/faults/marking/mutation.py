@@ -12,10 +12,12 @@ _OPPOSITE_NAMES = {"max": "min", "any": "all"}
 
 def mutants_of(source: str) -> dict[str, str]:
     """Maps a description of each change to the changed source."""
-    tree, mutants = ast.parse(source), {}
+    tree = ast.parse(source)
+    mutants: dict[str, str] = {}
     for function in (node for node in ast.walk(tree) if isinstance(node, ast.FunctionDef)):
         for node in ast.walk(function):
             for replacement in _replacements(node, function):
+                assert isinstance(node, ast.expr | ast.stmt)
                 # A prepared memo makes deepcopy put the replacement where the node was.
                 mutant = ast.unparse(copy.deepcopy(tree, {id(node): replacement}))
                 old, new = (ast.unparse(each).splitlines()[0] for each in (node, replacement))
@@ -48,18 +50,18 @@ def _replacements(node: ast.AST, function: ast.FunctionDef) -> Iterator[ast.AST]
         case ast.Expr() | ast.Assign() | ast.Return():
             yield ast.Pass()
         case ast.Constant(value):
-            yield from map(ast.Constant, _other_values(value, function))
+            yield from _other_constants(value, function)
         case ast.Name(name, ast.Load()):
             yield from map(ast.Name, _other_names(name, function))
 
 
-def _other_values(value: object, function: ast.FunctionDef) -> list[object]:
+def _other_constants(value: object, function: ast.FunctionDef) -> list[ast.Constant]:
     if isinstance(value, bool):
-        return [not value]
+        return [ast.Constant(not value)]
     if isinstance(value, int):
-        return [value - 1, value + 1]
+        return [ast.Constant(value - 1), ast.Constant(value + 1)]
     constants = [node.value for node in ast.walk(function) if isinstance(node, ast.Constant)]
-    return [each for each in constants if type(each) is type(value)]
+    return [ast.Constant(each) for each in constants if type(each) is type(value)]
 
 
 def _other_names(name: str, function: ast.FunctionDef) -> list[str]:

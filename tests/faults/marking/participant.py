@@ -10,7 +10,7 @@ from tests.faults.marking.submission import Broken, Submission
 from tests.faults.model.coordinator import ModelCoordinator
 from tests.faults.model.decision_log import ModelLog
 from tests.faults.model.drawing import draw_moves
-from tests.faults.model.explorer import Explorer
+from tests.faults.model.explorer import CounterExample, Explorer
 from tests.faults.model.messages import NOTHING, PAYMENT, Message, PowerCut, Standing, ToParticipant
 from tests.faults.model.nodes import Nodes, Outcome
 from tests.faults.model.participant import Resource, code_of
@@ -57,8 +57,9 @@ def search(submission: Submission) -> Finding:
     return finding if finding.fault else _shortest(worlds, checks_liveness=True)
 
 
-def _shortest(worlds: list[World], *, checks_liveness: bool) -> Finding:
-    states, shortest = 0, None
+def _shortest(worlds: Sequence[World], *, checks_liveness: bool) -> Finding:
+    states = 0
+    shortest: tuple[World, CounterExample] | None = None
     for world in worlds:
         world.scenario = replace(world.scenario, states_max=STATES_MAX - states)
         depth_max = len(shortest[1].moves) - 1 if shortest else None
@@ -66,7 +67,7 @@ def _shortest(worlds: list[World], *, checks_liveness: bool) -> Finding:
             world, reduction=_Reduction(world), checks_liveness=checks_liveness, depth_max=depth_max
         ).run()
         states += explored.states
-        if (example := explored.counter_example) and (not shortest or len(example.moves) <= depth_max):
+        if (example := explored.counter_example) and (depth_max is None or len(example.moves) <= depth_max):
             shortest = world, example
         if not shortest and not explored.is_complete:
             raise Broken("finite state", _TOO_MANY)
@@ -81,7 +82,7 @@ def _drawn(world: World, moves: Sequence[Move]) -> tuple[Handout, dict[str, list
     instances = {name: student.new_instance() for name, student in world._parts.participants.items()}
 
     def remark(move: Move) -> str:
-        instance = instances.get(move.step.actor)
+        instance = instances.get(str(move.step.actor))
         return instance.narrate(_call_for(world.message(move.step.message))[0]) if instance else ""
 
     card = " The customer's card will be declined." if world.scenario.declined else ""
@@ -120,11 +121,11 @@ class _Student:
         *_, result = map(instance.perform, calls)
         is_yes = call.method == "prepare" and result
         answer: Vote | Acknowledgement | None = None
-        if is_yes:
+        if attempt and is_yes:
             if not instance.held and not instance.done:
                 raise Broken("votes are binding", f"{name} votes True on {attempt_name(attempt)}, but holds nothing")
             answer = Vote(attempt, VoteKind.COMMIT)
-        elif call.method == "prepare":
+        elif attempt and call.method == "prepare":
             answer = Vote(attempt, VoteKind.ABORT, (self._resource.reason,))
         elif attempt:
             code = code_of(attempt) if (name, call.method) == (PAYMENT, "commit") else ""
@@ -141,12 +142,13 @@ class _Student:
         return state
 
 
-def _call_for(message: ToParticipant) -> tuple[Call, Attempt | None]:
+def _call_for(message: Message) -> tuple[Call, Attempt | None]:
     if isinstance(message, PowerCut):
         return RESTART, None
     if isinstance(message, SendPrepare):
         method, attempt = "prepare", message.attempt
     else:
+        assert isinstance(message, SendDecision)
         method, attempt = "commit" if message.decision.commit else "abort", message.decision.attempt
     return Call(method, (attempt.epoch, attempt.number)), attempt
 
@@ -157,7 +159,7 @@ def _standing(before: Standing, instance: Instance, attempt: Attempt | None, *, 
     if (held, done) != (before.held, before.done):
         phase = "committed" if done else "prepared" if held else "aborted"
         return Standing(before.attempt if before.done else attempt, phase, held, done)
-    return before._replace(attempt=max(attempt, before.attempt or attempt)) if is_yes and held else before
+    return before._replace(attempt=max(attempt, before.attempt or attempt)) if attempt and is_yes and held else before
 
 
 class _Nodes(Nodes):

@@ -97,7 +97,8 @@ def _frozen(value: Any, owners: tuple[int, ...]) -> Hashable:
     if isinstance(value, _thread.LockType | _thread.RLock):
         return type(value), isinstance(value, _thread.LockType) and value.locked()
     if callable(value) and hasattr(value, "__qualname__"):
-        return getattr(value, "__code__", value.__qualname__)
+        code: Hashable = getattr(value, "__code__", value.__qualname__)
+        return code
     if id(value) in owners:
         return "owner", owners.index(id(value))
     owners = (*owners, id(value))

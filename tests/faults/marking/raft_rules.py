@@ -12,7 +12,7 @@ from tests.faults.marking.raft_drawing import Drawing
 from tests.faults.marking.raft_exchanges import Cluster, Rules, Step
 from tests.faults.marking.raft_specification import cases
 from tests.faults.marking.submission import NO_EXCEPTION, SPECIFICATION, TERMINATION, VALID, Broken, Submission
-from tests.faults.model.explorer import Explorer
+from tests.faults.model.explorer import Search
 from tests.faults.model.invariants import Fault
 from tests.support.handout import Handout
 
@@ -29,15 +29,16 @@ _cases = functools.cache(cases)
 
 
 def search(submission: Submission) -> Finding:
-    rules, states, failures = rules_of(submission), 0, []
+    rules, states = rules_of(submission), 0
+    failures: list[tuple[tuple[str, ...], tuple[Step, ...], Fault]] = []
     for size, steps_max in STEPS_MAX.items():
         world = _World(tuple(f"node_{number}" for number in range(1, size + 1)), rules)
         depth_max = min([steps_max, *(len(script) for _, script, _ in failures)])
-        explorer = Explorer(world, reduces=False, checks_liveness=False, depth_max=depth_max)
+        explorer = Search(world, depth_max=depth_max)
         explored = explorer.run()
         states += explored.states
         if example := explored.counter_example:
-            failures.append((world.names, tuple(move.step for move in example.moves), example.fault))
+            failures.append((world.names, explorer.steps_to_fault, example.fault))
         elif stuck := world.first_without_progress(explorer.known):
             failures.append((world.names, *stuck))
     # A run shows what harm a wrong result does, so the marker prefers it.
@@ -54,13 +55,13 @@ def search(submission: Submission) -> Finding:
 def rules_of(submission: Submission) -> Rules:
     @functools.cache
     def grants_vote(voted_for: str | None, log: tuple[int, ...], *request: Any) -> bool:
-        granted = submission.call("grants_vote", voted_for, list(log), *request)
+        granted: bool = submission.call("grants_vote", voted_for, list(log), *request)
         submission.require(isinstance(granted, bool), granted, "True or False")
         return granted
 
     @functools.cache
     def new_commit_index(term: int, log: tuple[int, ...], stored: tuple[int, ...], commit_index: int) -> int:
-        index = submission.call("new_commit_index", term, list(log), list(stored), commit_index)
+        index: int = submission.call("new_commit_index", term, list(log), list(stored), commit_index)
         is_index = type(index) is int and commit_index <= index <= len(log)
         submission.require(is_index, index, f"an integer from {commit_index} to {len(log)}")
         return index
@@ -128,7 +129,7 @@ class _World:
 
     def _key(self, cluster: Cluster) -> Hashable:
         def renamed(order: tuple[str, ...]) -> Iterator[Hashable]:
-            for node in map(cluster.nodes.get, order):
+            for node in (cluster.nodes[name] for name in order):
                 stored = tuple(node.stored[self.names.index(name)] for name in order) if node.leads else ()
                 vote = order.index(node.voted_for) if node.voted_for else -1
                 yield node.term, node.log, node.commit_index, vote, stored

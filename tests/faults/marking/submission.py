@@ -9,7 +9,7 @@ import traceback
 from collections.abc import Callable
 from pathlib import Path
 from types import FrameType, ModuleType
-from typing import Any
+from typing import Any, TypeVar
 
 from tests.faults.marking import own_work
 from tests.faults.model.invariants import Fault
@@ -18,6 +18,7 @@ from tests.faults.model.invariants import Fault
 LINES_PER_CALL_MAX = 10_000
 VALID, NO_EXCEPTION, TERMINATION = "valid code", "no exception", "termination"
 OWN_WORK, SPECIFICATION = "own work", "specification"
+ResultT = TypeVar("ResultT")
 
 
 class Broken(Exception):
@@ -51,7 +52,7 @@ class Submission:
         # Dataclasses look their module up by its name.
         self._module = sys.modules["submission"] = ModuleType("submission")
         self._module.__file__ = str(path)
-        self._module.__builtins__ = vars(builtins) | {"__import__": self._import}
+        vars(self._module)["__builtins__"] = vars(builtins) | {"__import__": self._import}
         self.run("loading the file", lambda: exec(code, vars(self._module)))
 
     def find(self, name: str) -> Any:
@@ -67,7 +68,7 @@ class Submission:
         function = self.find(name)
         return self.run(f"{name}({', '.join(map(repr, arguments))})", lambda: function(*arguments))
 
-    def run(self, call: str, action: Callable[[], Any]) -> Any:
+    def run(self, call: str, action: Callable[[], ResultT]) -> ResultT:
         """Returns the result of `action`, which `call` describes. Raises Broken."""
         self._call, self._line, self._lines_left = call, 0, LINES_PER_CALL_MAX
         self._borrowed = None

@@ -4,11 +4,11 @@ import functools
 import itertools
 from collections import Counter
 from collections.abc import Iterator
-from typing import NamedTuple
+from typing import Any, NamedTuple, cast
 
 from tests.faults.marking.finding import Finding
 from tests.faults.marking.submission import SPECIFICATION, Broken, Submission
-from tests.faults.model.explorer import Explorer
+from tests.faults.model.explorer import Search
 from tests.faults.model.invariants import Fault
 from tests.support.handout import Handout
 from utils.observe.recording import Happened
@@ -51,14 +51,16 @@ Run = tuple[Event, ...]
 def search(submission: Submission) -> Finding:
     world = _World(submission)
     # A wrong comparison shows what harm a wrong count does, so the search prefers it.
-    explored = Explorer(world, reduces=False, checks_liveness=False, depth_max=EVENTS_MAX).run()
+    explorer = Search(world, depth_max=EVENTS_MAX)
+    explored = explorer.run()
     if explored.counter_example is None and world.has_wrong_count:
         world.checks_counts = True
-        explored = Explorer(world, reduces=False, checks_liveness=False, depth_max=EVENTS_MAX).run()
+        explorer = Search(world, depth_max=EVENTS_MAX)
+        explored = explorer.run()
     if (example := explored.counter_example) is None:
         world.compare_with_specification()
         return Finding(explored.states)
-    return Finding(explored.states, example.fault, _drawn([move.step for move in example.moves]))
+    return Finding(explored.states, example.fault, _drawn(explorer.steps_to_fault))
 
 
 class _World:
@@ -67,7 +69,8 @@ class _World:
     def __init__(self, submission: Submission) -> None:
         self._submission = submission
         self.has_wrong_count = self.checks_counts = False
-        self._call = functools.cache(self._call_anew)
+        self._clock = functools.cache(self._clock_anew)
+        self._compare = functools.cache(self._compare_anew)
 
     def initial(self) -> Run:
         return ()
@@ -81,8 +84,8 @@ class _World:
                 event = Event(process, name, sender.name if sender else "", past)
                 try:
                     clock = own[-1].clock if own else ()
-                    clock = self._call("merge", clock, sender.clock) if sender else clock
-                    event = event._replace(clock=self._call("tick", clock, process))
+                    clock = self._clock("merge", clock, sender.clock) if sender else clock
+                    event = event._replace(clock=self._clock("tick", clock, process))
                     self._check(event, run)
                 except Broken as broken:
                     yield event, run, broken.fault
@@ -108,11 +111,11 @@ class _World:
             # No event has the empty clock.
             if x and y:
                 relation = _RELATIONS[events[x] <= events[y], events[y] <= events[x]]
-                said = self._call_anew("compare", x, y[::-1])
+                said = self._compare_anew(x, y[::-1])
                 self._submission.require(said == relation, said, repr(relation), SPECIFICATION)
 
     def _require_clock(self, events: frozenset[tuple[str, int]], name: str, *arguments: Clock | str) -> None:
-        result, expected = dict(self._call_anew(name, *arguments)), Counter(process for process, _ in sorted(events))
+        result, expected = dict(self._clock_anew(name, *arguments)), Counter(process for process, _ in sorted(events))
         self._submission.require(Counter(result) == expected, result, repr(dict(expected)), SPECIFICATION)
 
     def _check(self, event: Event, earlier: Run) -> None:
@@ -124,17 +127,20 @@ class _World:
             else:
                 self._expect(other, event, "concurrent", "concurrency", "{0} and {1} are concurrent")
                 self._expect(event, other, "concurrent", "concurrency", "{0} and {1} are concurrent")
+        assert event.clock is not None
         if {process: count for process, count in event.clock if count} != event.counts:
             self.has_wrong_count = True
             if self.checks_counts:
                 raise Broken("exact counts", f"{event.name} has the clock {dict(event.clock)}, not {event.counts}")
 
     def _expect(self, x: Event, y: Event, relation: str, guarantee: str, truth: str) -> None:
-        if (said := self._call("compare", x.clock, y.clock)) != relation:
+        assert x.clock is not None
+        assert y.clock is not None
+        if (said := self._compare(x.clock, y.clock)) != relation:
             call = f"compare({dict(x.clock)}, {dict(y.clock)})"
             raise Broken(guarantee, f"{truth.format(x.name, y.name)}, but {call} returns {said!r}")
 
-    def _call_anew(self, name: str, *arguments: Clock | str) -> Clock | str:
+    def _call(self, name: str, *arguments: Clock | str) -> Any:
         def thawed() -> list[dict[str, int] | str]:
             return [each if isinstance(each, str) else dict(each) for each in arguments]
 
@@ -142,12 +148,18 @@ class _World:
         result = submission.call(name, *given)
         if given != thawed():
             raise submission.blame("changes its argument, which is also the clock of an earlier event")
-        if name == "compare":
-            is_relation = isinstance(result, str) and result in ("before", "after", "concurrent", "equal")
-            submission.require(is_relation, result, "'before', 'after', 'concurrent' or 'equal'")
-            return result
+        return result
+
+    def _compare_anew(self, x: Clock, y: Clock) -> str:
+        result = self._call("compare", x, y)
+        is_relation = isinstance(result, str) and result in ("before", "after", "concurrent", "equal")
+        self._submission.require(is_relation, result, "'before', 'after', 'concurrent' or 'equal'")
+        return cast("str", result)
+
+    def _clock_anew(self, name: str, *arguments: Clock | str) -> Clock:
+        result = self._call(name, *arguments)
         is_clock = isinstance(result, dict) and all(type(key) is str and type(n) is int for key, n in result.items())
-        submission.require(is_clock, result, "a dict that maps the names of processes to integers")
+        self._submission.require(is_clock, result, "a dict that maps the names of processes to integers")
         return tuple(result.items())
 
 
@@ -157,7 +169,7 @@ def _sentence(event: Event) -> str:
     return f"{event.process} {receives}has event {event.name}. {clock}"
 
 
-def _drawn(events: list[Event]) -> Handout:
+def _drawn(events: tuple[Event, ...]) -> Handout:
     handout, rows, names = Handout(), [], [event.name for event in events]
     for event in events:
         number = handout.add(Happened(f"has event {event.name}", node=event.process))["number"]

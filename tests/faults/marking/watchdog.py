@@ -6,7 +6,7 @@ import os
 import sys
 from multiprocessing.connection import Connection
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 from unittest import mock
 
 from tests.faults.marking.verdict import Verdict
@@ -43,7 +43,7 @@ def mark_in_child(
                 return Verdict(0, "termination", f"{path.name}, line {line}: still running after {running_s_max:g} s")
             if (total_s := total_s + _SAMPLE_S) > total_s_max:
                 return Verdict(0, "termination", f"{path.name} is still being marked after {total_s_max:g} s")
-        return results.recv()
+        return cast("Verdict", results.recv())
     except EOFError:
         if line := running_line.value:
             return Verdict(0, "no exception", f"{path.name}, line {line}: the process ends here")

@@ -117,7 +117,8 @@ def _unsafe(world: BillWorld, before: State, state: State) -> Fault | None:
 
 def _run_fairly(world: BillWorld, state: State, settling: set[State]) -> tuple[Fault | None, list[Move]]:
     """Makes fair moves until none changes anything. `settling` caches the states from which that ends well."""
-    seen, moves = {state}, []
+    seen = {state}
+    moves: list[Move] = []
     while state not in settling:
         move = next((move for move in world.fair_moves(state) if move[1] != state), None)
         if move is None:

@@ -14,6 +14,7 @@ model assumes:
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from operator import attrgetter
 from typing import NamedTuple
 
 import msgspec
@@ -34,7 +35,7 @@ REFUSED, UNCERTAIN = "refused", "uncertain"
 # The provider has refused the refund, or has failed it, because of a dispute.
 BLOCKED, STOPPED = "blocked", "stopped"
 
-REQUESTS = {
+REQUESTS: dict[str, tuple[str, events.BillEvent]] = {
     "withdraw": ("the customer withdraws", events.Withdraw()),
     "give up": ("the customer cancels on the order's page", events.CustomerCancel()),
     "cancel": ("the owner cancels", events.Cancel()),
@@ -50,7 +51,7 @@ class BillRules:
 
     apply: Callable[[QueuedOrder, Bill, events.BillEvent, int], Bill] = events.apply
     next_step: Callable[[Bill], Step | None] = bill_steps.next_step
-    is_to_be_sent: Callable[[OrderRecord], bool] = OrderRecord.is_to_be_sent.fget
+    is_to_be_sent: Callable[[OrderRecord], bool] = attrgetter("is_to_be_sent")
 
 
 @dataclass(frozen=True)
@@ -77,7 +78,7 @@ class Task(NamedTuple):
     # A page's or a refund's id.
     subject: str = ""
     # The amount of a refund, or the copies of a restock.
-    count: int = 0
+    quantity: int = 0
 
 
 class ProviderRefund(NamedTuple):
@@ -128,12 +129,12 @@ class BillWorldState(NamedTuple):
 
     @property
     def copies_returned(self) -> int:
-        return sum(restock.count for restock in self.restocks)
+        return sum(restock.quantity for restock in self.restocks)
 
 
 State = BillWorldState
 # A move's description is a format string and its arguments, because few moves are ever printed.
-Move = tuple[tuple[object, ...], State]
+Move = tuple[tuple[str, *tuple[object, ...]], State]
 
 
 class BillWorld:
@@ -275,10 +276,10 @@ class BillWorld:
             case _ if known := _refund(state, task.subject):
                 yield state, known.report(known.history[-1])
             case StepKind.REFUND:
-                is_possible = self.is_hosted and _covers(state, task.count)
+                is_possible = self.is_hosted and _covers(state, task.quantity)
                 outcomes = self.scenario.refund_outcomes if is_possible else (REFUSED,)
                 for outcome in (BLOCKED,) if state.is_disputed else outcomes:
-                    refund = ProviderRefund(task.subject, task.count, (outcome,))
+                    refund = ProviderRefund(task.subject, task.quantity, (outcome,))
                     yield _with_refund(state, refund), refund.report(outcome)
 
     def _reports(self, state: State) -> Iterator[events.Report]:
@@ -326,7 +327,7 @@ class BillWorld:
         index = self._indexes.setdefault(msgspec.msgpack.encode(bill), len(self.bills))
         if index == len(self.bills):
             self.bills.append(bill)
-            self._tasks.append((step := self.rules.next_step(bill)) and _task(bill, step))
+            self._tasks.append(_task(bill, step) if (step := self.rules.next_step(bill)) else None)
         return index
 
 

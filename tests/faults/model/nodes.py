@@ -136,9 +136,9 @@ class Nodes:
 
     def _at_queue(self, results: tuple[Complete | None, ...], message: Any) -> Outcome:
         at = self._order_ids.index(message.order_id)
-        if results[at] is None:
+        if (first := results[at]) is None:
             results = (*results[:at], message, *results[at + 1 :])
-        elif fault := check_later_answer(results[at], message):
+        elif fault := check_later_answer(first, message):
             return results, [], fault
         return results, [Completed(message.order_id)], None
 

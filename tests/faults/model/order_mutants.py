@@ -1,7 +1,7 @@
 """Mutants of an order's rules. Each names the guarantee that the checker must find broken."""
 
 from collections.abc import Callable
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
@@ -14,6 +14,8 @@ from utils.domain.disputes import Disputed, DisputeStatus
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_status import Problem, findings
 
+ChangeT = TypeVar("ChangeT", bound=Change)
+
 
 class OrderMutant(NamedTuple):
     scenario: str
@@ -21,9 +23,9 @@ class OrderMutant(NamedTuple):
     rules: OrderRules
 
 
-def on(kind: type[Change], mistake: Callable[[OrderRecord, Change, Cause], OrderRecord | None]) -> OrderRules:
+def on(kind: type[ChangeT], mistake: Callable[[OrderRecord, ChangeT, Cause], OrderRecord | None]) -> OrderRules:
     def rule(record: OrderRecord, change: Change, cause: Cause) -> OrderRecord | None:
-        return (mistake if isinstance(change, kind) else changed)(record, change, cause)
+        return mistake(record, change, cause) if isinstance(change, kind) else changed(record, change, cause)
 
     return OrderRules(changed=rule)
 
@@ -51,7 +53,7 @@ def ignores_a_chargeback(kind: type[Change]) -> OrderRules:
 
 
 def a_win_is_final(record: OrderRecord, change: ReportOnBill, cause: Cause) -> OrderRecord | None:
-    is_ignored = isinstance(change.event, Disputed) and record.bill.dispute_status is DisputeStatus.WON
+    is_ignored = isinstance(change.event, Disputed) and record.bill and record.bill.dispute_status is DisputeStatus.WON
     return replace(record, revised_index=0) if is_ignored else changed(record, change, cause)
 
 

@@ -32,7 +32,6 @@ from utils.domain.changes.personal_data import Erase
 from utils.domain.disputes import Case, Details, Disputed, DisputeState, DisputeStatus
 from utils.domain.entries import EntryKind, standing
 from utils.domain.order import (
-    QUEUE_VERSION,
     BillTerms,
     PaymentInstrument,
     PaymentMethod,
@@ -71,7 +70,7 @@ FEE = "fee"
 
 _D = DisputeStatus
 _CASES = {_D.INQUIRY: Case.INQUIRY, _D.CLOSED: Case.INQUIRY, _D.RESOLVED: Case.PREVENTION, _D.BLOCKED: Case.PREVENTION}
-_CAUSE = Cause(index=9, at_ms=1, operator="owner", format=QUEUE_VERSION)
+_CAUSE = Cause(index=9, at_ms=1, operator="owner", format=log_format.VERSION)
 
 
 @dataclass(frozen=True)

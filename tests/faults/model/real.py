@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from db_node.database_machine import DatabaseMachine, Decide, OrderedCopies, Prepare, Seed, encode
+from db_node.database_machine import DatabaseMachine, OrderedCopies, Prepare, Seed, encode
 from payment.payments import PaymentState
 from payment.simulated_gateway import SimulatedGateway
 from tests.faults.model.messages import (
@@ -43,7 +43,7 @@ from utils.two_phase_commit.decision_log import (
     encode as encode_log,
     resolve,
 )
-from utils.two_phase_commit.messages import Acknowledgement, Attempt, ResolutionKind, Transaction, Vote
+from utils.two_phase_commit.messages import Acknowledgement, Attempt, Decide, ResolutionKind, Transaction, Vote
 from utils.two_phase_commit.participant import Record
 
 TITLE = "The Last Copy"

@@ -72,10 +72,10 @@ class Reduction:
         are a Prepare that found the participant busy and an in-doubt inquiry. Both can get a different response later,
         so they are kept.
         """
-        live, leaders, in_network = 0, state.leaders, state.messages
+        live, nodes, leaders, in_network = 0, state.nodes, state.leaders, state.messages
         for reader, theirs in self._matter_to.items():
             if messages := in_network & theirs:
-                key = (messages, state[PLACES[reader]] if reader in PLACES else -1, leaders)
+                key = (messages, nodes[PLACES[reader]] if reader in PLACES else -1, leaders)
                 if (of_use := self._live.get(key)) is None:
                     of_use = sum(1 << message for message in bits_of(messages) if self._is_live(state, message))
                     self._live[key] = of_use
@@ -93,7 +93,7 @@ class Reduction:
         if addressee == "log" and not self._world.may_commit(state, message):
             return False
         if isinstance(addressee, str) and addressee != "leaders":
-            return self._makes_a_difference(state, addressee, state[PLACES[addressee]], message)
+            return self._makes_a_difference(state, addressee, state.nodes[PLACES[addressee]], message)
         return any(
             addressee in ("leaders", self._world.leader(leader).epoch)
             and self._makes_a_difference(state, "leader", leader, message)

@@ -18,6 +18,11 @@ class State(NamedTuple):
     # The messages in the network, as a bit set.
     messages: int
 
+    @property
+    def nodes(self) -> tuple[int, ...]:
+        """The nodes that are not leaders, at their PLACES."""
+        return self[:4]
+
 
 # The index in a State of each node that is not a leader.
 PLACES: dict[str | int, int] = {name: place for place, name in enumerate(State._fields[:4])}

@@ -78,10 +78,10 @@ class World:
         # Without ANSWER_AFTER_STORED, the customer learns a result as soon as a leader sends it to the queue.
         self._early_answers = 0
         # These methods depend only on interned states, and are called for nearly every state of the world.
-        self._standings = functools.cache(self._standings)
-        self._is_finished = functools.cache(self._is_finished)
-        self._reads_the_log = functools.cache(self._reads_the_log)
-        self._applied = functools.cache(self._applied)
+        self._standings = functools.cache(self._standings_anew)
+        self._is_finished = functools.cache(self._is_finished_anew)
+        self._reads_the_log = functools.cache(self._reads_the_log_anew)
+        self._applied = functools.cache(self._applied_anew)
 
     # Methods that build and inspect states.
 
@@ -113,20 +113,20 @@ class World:
         return (
             None not in self._states["queue"].values[state.queue]
             and all(self._is_finished(state.log, order_id) for order_id in self._order_ids)
-            and not any(it.held for name in PARTICIPANTS for it in self._standings(name, state[PLACES[name]]))
+            and not any(it.held for name in PARTICIPANTS for it in self._standings(name, state.nodes[PLACES[name]]))
         )
 
     def check(self, state: State) -> Fault | None:
         """Returns the guarantee or auxiliary invariant that this state violates, if any."""
         key = (state.log, state.queue, state.database, state.payment, state.messages & self._early_answers)
         if key not in self._checked:
-            early = map(self.message, bits_of(key[-1]))
+            early = (self._messages.values[number] for number in bits_of(key[-1]))
             log = self._states["log"].values[state.log]
             copies, order_ids, has_lost_disk = self.scenario.copies, self._order_ids, self.scenario.has_lost_disk
             decisions = {order_id: self._parts.log.decision(log, order_id) for order_id in order_ids}
             results = dict(zip(order_ids, self._states["queue"].values[state.queue], strict=True))
             standings = {
-                name: dict(zip(order_ids, self._standings(name, state[PLACES[name]]), strict=True))
+                name: dict(zip(order_ids, self._standings(name, state.nodes[PLACES[name]]), strict=True))
                 for name in PARTICIPANTS
             }
             # The customer's view comes first, so that no other violation can hide one of its own.
@@ -153,6 +153,7 @@ class World:
         """Yields every step that changes the state or causes a violation."""
         yield from self.election_steps(state)
         log, queue, database, payment, leaders, messages = state
+        nodes = state.nodes
         answers_early = Rule.ONLY_A_READY_LEADER_ANSWERS in self._without
         ignored = 0 if answers_early else -1
         for leader in leaders:
@@ -174,12 +175,13 @@ class World:
                     if after != state or fault is not None:
                         yield Step(reader, message), after, fault
             else:
+                assert isinstance(reader, str)
                 place = PLACES[reader]
-                number, sent, fault = self.outcome(reader, state[place], message)
-                if number != state[place] or sent & ~messages or fault is not None:
-                    nodes = [log, queue, database, payment]
-                    nodes[place] = number
-                    yield Step(reader, message), State(*nodes, leaders, messages | sent), fault
+                number, sent, fault = self.outcome(reader, nodes[place], message)
+                if number != nodes[place] or sent & ~messages or fault is not None:
+                    fields = [*nodes, leaders, messages | sent]
+                    fields[place] = number
+                    yield Step(reader, message), State._make(fields), fault
         yield from self.catch_up(state)
 
     def healed_steps(self, state: State) -> Iterator[tuple[Step, State, Fault | None]]:
@@ -237,7 +239,7 @@ class World:
                 leaders = (*state.leaders[:at], applied, *state.leaders[at + 1 :])
                 yield Step(EPOCHS[at], -1), State(*state[:4], leaders, state.messages), None
 
-    def _reads_the_log(self, leader: int) -> bool:
+    def _reads_the_log_anew(self, leader: int) -> bool:
         """Returns whether the leader's copy of the log still lacks a decision for some order.
 
         Once a leader knows every decision, applying more of the log cannot change its behaviour.
@@ -285,12 +287,12 @@ class World:
     def addressee(self, message: int) -> str | int:
         return self._addressees[message]
 
-    def leader(self, number: int) -> Leader:
-        leader: Leader = self._states["leader"].values[number]
+    def leader(self, number: int) -> Leader | Dead:
+        leader: Leader | Dead = self._states["leader"].values[number]
         return leader
 
     def standing(self, name: str, state: State, order_id: str) -> Standing:
-        return self._standings(name, state[PLACES[name]])[self._order_ids.index(order_id)]
+        return self._standings(name, state.nodes[PLACES[name]])[self._order_ids.index(order_id)]
 
     def new_leader(self, epoch: int, log: Any) -> int:
         return self._states["leader"].number(self._nodes.new_leader(epoch, log))
@@ -300,11 +302,11 @@ class World:
             return self._parts.log.initial()
         return self._states["log"].values[state.log]
 
-    def _applied(self, leader: int, log: int) -> int:
+    def _applied_anew(self, leader: int, log: int) -> int:
         value: Leader = self._states["leader"].values[leader]
         return self._states["leader"].number(value._replace(log=self._states["log"].values[log]))
 
-    def _is_finished(self, log: int, order_id: str) -> bool:
+    def _is_finished_anew(self, log: int, order_id: str) -> bool:
         is_finished: bool = self._parts.log.is_finished(self._states["log"].values[log], order_id)
         return is_finished
 
@@ -327,6 +329,6 @@ class World:
             bits |= 1 << number
         return bits
 
-    def _standings(self, name: str, node: int) -> tuple[Standing, ...]:
+    def _standings_anew(self, name: str, node: int) -> tuple[Standing, ...]:
         standings: tuple[Standing, ...] = self._parts.participants[name].standings(self._states[name].values[node])
         return standings

@@ -134,7 +134,7 @@ class SimulatedFiles:
         for inode in self._seen.values():
             inode.sync()
 
-    def replace(self, name: str, data: bytes | None) -> None:
+    def replace(self, name: str, data: bytes | bytearray | None) -> None:
         """Changes a file behind its program's back, or deletes it if `data` is None. Call `write_back` first."""
         if data is None:
             del self._seen[name], self._durable[name]

@@ -11,14 +11,14 @@ import msgspec
 from db_node import database_machine as database
 from db_node.database_machine import DatabaseMachine, encode as encode_for_database
 from db_node.remembered_requests import RequestId
-from order_queue import commands as queue
+from order_queue import commands as queue, log_format
 from order_queue.shop_machine import ShopMachine
 from utils.db_client.keys import stock_key
 from utils.domain.order import PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
 from utils.domain.order_result import OrderResult
 from utils.two_phase_commit import decision_log as decisions
 from utils.two_phase_commit.actions import OrderDecision
-from utils.two_phase_commit.messages import Attempt, Decision
+from utils.two_phase_commit.messages import Attempt, Decide, Decision
 
 _FILLER_BYTES_MAX = 600
 _ORDERS = 40
@@ -136,7 +136,7 @@ class Commands:
         if kind < 0.4:
             command = Command(self._number, "register", b"." * self._rng.choice((0, 0, 10, 300)))
         elif kind < 0.6:
-            command = Command(self._number, "queue", queue.encode(self._for_queue()))
+            command = Command(self._number, "queue", log_format.encode(self._for_queue()))
         elif kind < 0.7:
             command = Command(self._number, "decisions", decisions.encode(self._for_decisions()))
         else:
@@ -196,4 +196,4 @@ class Commands:
         if kind < 0.75:
             copies = database.OrderedCopies(attempt, self._number, {title: self._rng.randint(1, 5)})
             return database.Prepare((copies,), 0)
-        return database.Decide((Decision(attempt, commit=self._rng.random() < 0.5),))
+        return Decide((Decision(attempt, commit=self._rng.random() < 0.5),))

@@ -13,6 +13,7 @@ from utils.raft.core.messages import (
     Doubt,
     PreVoteRequest,
     PreVoteResponse,
+    RaftMessage,
     RequestVoteRequest,
     RequestVoteResponse,
     TimeoutNowRequest,
@@ -236,7 +237,7 @@ def obeys_two_leaders_of_one_term(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a leader steps down instead of stopping the process when it finds another leader in its own term."""
     become_follower = NodeState.become_follower
 
-    def step(core: RaftCore, message: object) -> None:
+    def step(core: RaftCore, message: RaftMessage) -> None:
         if core.role is RaftRole.LEADER:
             become_follower(core._state, core.current_term, None, "another leads")
         original(core, message)

@@ -46,7 +46,7 @@ def counts_votes_in_doubt(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=_VOTES)
 def trusts_any_unanimous_election(patch: pytest.MonkeyPatch) -> None:
     """Mutant: after two disks are lost, the cluster silently continues from a node that may have lagged."""
-    is_won = VoteTally.is_won.fget
+    is_won = vars(VoteTally)["is_won"].fget
     patch.setattr(VoteTally, "is_won", property(lambda tally: tally.is_unanimous or is_won(tally)))
 
 

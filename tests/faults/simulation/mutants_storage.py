@@ -147,11 +147,11 @@ def cuts_the_end_of_any_file(patch: pytest.MonkeyPatch) -> None:
     """Mutant: corruption at the end of an older log file is mistaken for a torn write, although later files hold
     acknowledged records.
     """
-    original = LogFile.open.__func__
+    original = LogFile.open
 
     def open_as_last(cls: type[LogFile], /, files: Files, path: Path, *, is_last: bool, **options: Any) -> Any:
         del is_last
-        return original(cls, files, path, is_last=True, **options)
+        return original(files, path, is_last=True, **options)
 
     patch.setattr(LogFile, "open", classmethod(open_as_last))
 

@@ -163,6 +163,7 @@ class ScriptedCluster(CoreCluster, recording.Recorder):
         for message, event in list(self._in_flight):
             if is_lost(message):
                 self._in_flight.remove((message, event))
+                assert event is not None
                 self.handout.retire(event, is_lost=True)
 
     def _store_and_send(self, name: str, received: Sequence[RaftMessage], ready: Ready | None) -> None:

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -18,11 +19,15 @@ ONE, TWO, THREE = NODES
 _SALE = b"\x02" + msgspec.msgpack.encode({"type": "Sale"})
 
 
+def _is_candidate(cluster: ScriptedCluster, name: str) -> bool:
+    return cluster.cores[name].role is RaftRole.CANDIDATE
+
+
 def _lost_vote(cluster: ScriptedCluster) -> None:
     cores, tell = cluster.cores, cluster.handout.tell
     for name in (ONE, THREE):
         cluster.time_out(name)
-        cluster.deliver(name, TWO, until=lambda name=name: cores[name].role is RaftRole.CANDIDATE)
+        cluster.deliver(name, TWO, until=partial(_is_candidate, cluster, name))
     cluster.lose(lambda message: TWO not in (message.sender, message.recipient))
     assert cores[ONE].current_term == cores[THREE].current_term == 1, "there are no two candidates in term 1"
     tell(f"{ONE} and {THREE} cannot reach each other. Both become candidates in term 1, and ask {TWO} for its vote.")
@@ -55,7 +60,9 @@ def _old_entry(cluster: ScriptedCluster) -> None:
     tell(f"{ONE} restarts, and {TWO} elects it in term 3. It appends entry 3.")
     cluster.deliver(ONE, TWO, until=lambda: cores[TWO].last_index == 2)
     cluster.lose(lambda message: message.sender == ONE)
-    cluster.deliver(ONE, TWO, until=lambda: cores[ONE].replication.match_index(TWO) == 2)
+    replication = cores[ONE].replication
+    assert replication is not None, f"{ONE} does not lead"
+    cluster.deliver(ONE, TWO, until=lambda: replication.match_index(TWO) == 2)
     cluster.lose()
     assert cores[TWO].latest_terms(3) == [1, 1], f"{TWO} does not get exactly the sale"
     verdict = "commits it" if cores[ONE].commit_index >= 2 else "does not commit it"

@@ -159,14 +159,17 @@ class Simulation:
     def _accept_data_loss(self) -> bool:
         """Acts as the operator. Returns False if the best log lacks a committed entry, which is then lost for good."""
         nodes = self._initial_nodes()
-        best = max(nodes, key=lambda node: (node.core.last_term, node.core.last_index))
+        cores = {node: node.core for node in nodes if node.core is not None}
+        best = max(nodes, key=lambda node: (cores[node].last_term, cores[node].last_index))
         index = self.invariants.committed_index
         if not best.witness.chain.holds(index, self.invariants.prefix(index)):
             self._end = "stopped"
             return False
         self._end = "by the operator"
-        self.invariants.terms_forgotten(after=max(node.core.current_term for node in nodes))
+        self.invariants.terms_forgotten(after=max(core.current_term for core in cores.values()))
         for node in nodes:
+            assert node.process is not None
+            assert node.raft is not None
             node.process.context.run(node.raft.accept_data_loss)
         return self._wait_for_recoveries()
 

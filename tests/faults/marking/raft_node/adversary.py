@@ -7,7 +7,7 @@ The adversary reads the nodes' states to choose a move, but that never affects w
 
 import contextlib
 import random
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from tests.faults.marking.raft_node.cluster import Cluster, Envelope
 from tests.faults.marking.raft_node.moves import Enough, Moves, never
@@ -28,11 +28,9 @@ class Adversary:
 
     def play(self, reigns: int) -> None:
         """Raises Broken."""
-        plots = [
-            self._contest,
-            self._split,
-            *([self._duel, self._duel, self._comeback] if self._stage.proposes else []),
-        ]
+        plots: list[Callable[..., None]] = [self._contest, self._split]
+        if self._stage.proposes:
+            plots += [self._duel, self._duel, self._comeback]
         with contextlib.suppress(Enough):
             if len(self._nodes) > 2 and self._happens(0.5):
                 reigns //= 4
