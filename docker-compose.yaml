@@ -443,7 +443,7 @@ services:
       TRUSTED_PROXIES: ${TRUSTED_PROXIES:-}
     networks: [page]
     ports: ["${PAGE_ADDRESS:-8080}:80"]
-    depends_on:
+    depends_on: &after-orchestrator
       orchestrator:
         condition: service_healthy
     healthcheck:
@@ -544,9 +544,7 @@ services:
     profiles: [load]
     command: python -m benchmarks.load orchestrator:5000 --clients ${LOAD_CLIENTS:-8}
     networks: [page]
-    depends_on:
-      orchestrator:
-        condition: service_healthy
+    depends_on: *after-orchestrator
 
   # The lab page, a live view of the system. `docker compose logs lab` shows its URL.
   lab:
@@ -557,9 +555,7 @@ services:
     volumes: [lab_identity:/run/identity:ro, *recording]
     networks: [page, core, payments]
     ports: ["127.0.0.1:8082:8082"]
-    depends_on:
-      orchestrator:
-        condition: service_healthy
+    depends_on: *after-orchestrator
 
   # Grafana and its data stores. `--env-file docker/observability.env` starts it and sends all telemetry to it.
   grafana:

@@ -30,7 +30,7 @@ def _build(directory: Path, parent: "_Build | None" = None) -> "_Build":
     build = parent or _Build()
     for name in described.pop("resources"):
         path = directory / name
-        build.objects += _build(path).objects if path.is_dir() else yaml.safe_load_all(path.read_text())
+        build.objects += _build(path).objects if path.is_dir() else _read(path)
     for generator in described.pop("configMapGenerator", ()):
         build.generate(**generator)
     for name in described.pop("components", ()):
@@ -50,6 +50,12 @@ def _build(directory: Path, parent: "_Build | None" = None) -> "_Build":
         build.place(described.pop("namespace"))
     assert described == {}, f"{directory}: the tests do not know {sorted(described)}"
     return build
+
+
+def _read(file: Path) -> list[Object]:
+    """Replaces a List by its items. Each is a copy, so that a patch cannot reach another item through a YAML alias."""
+    documents = yaml.safe_load_all(file.read_text())
+    return [copy.deepcopy(item) for one in documents for item in (one["items"] if one["kind"] == "List" else [one])]
 
 
 class _Build:

@@ -98,15 +98,13 @@ paths:
           description: |
             `body_invalid` or `request_invalid`, as for a checkout. The reason `book_unknown` means that the shop does
             not sell one of the books.
-          content:
+          content: &error
             application/json:
               schema: {$ref: "#/components/schemas/Error"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "409":
           description: "`book_ambiguous`: an item's `name` matches several books. Use the id of one of `candidates`."
-          content:
-            application/json:
-              schema: {$ref: "#/components/schemas/Error"}
+          content: *error
         "413": {$ref: "#/components/responses/BodyTooLarge"}
         "415": {$ref: "#/components/responses/UnsupportedMediaType"}
         "429": {$ref: "#/components/responses/TooManyRequests"}
@@ -148,9 +146,7 @@ paths:
           headers:
             Location: {$ref: "#/components/headers/Location"}
             Retry-After: {$ref: "#/components/headers/RetryAfter"}
-          content:
-            application/json:
-              schema: {$ref: "#/components/schemas/Error"}
+          content: *error
   /v2/checkout:
     post:
       operationId: checkoutAsync
@@ -190,9 +186,7 @@ paths:
             `POST /checkout`, and mean that the request is malformed.
           headers:
             Location: {$ref: "#/components/headers/Location"}
-          content:
-            application/json:
-              schema: {$ref: "#/components/schemas/Error"}
+          content: *error
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "409": {$ref: "#/components/responses/CheckoutConflict"}
         "413": {$ref: "#/components/responses/BodyTooLarge"}
@@ -226,15 +220,11 @@ paths:
                     items: {$ref: "#/components/schemas/Reason"}
         "400":
           description: "`body_invalid`: the body is not a JSON object."
-          content:
-            application/json:
-              schema: {$ref: "#/components/schemas/Error"}
+          content: *error
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "409":
           description: "`orders_paused`, as for a checkout."
-          content:
-            application/json:
-              schema: {$ref: "#/components/schemas/Error"}
+          content: *error
         "413": {$ref: "#/components/responses/BodyTooLarge"}
         "415": {$ref: "#/components/responses/UnsupportedMediaType"}
         "429": {$ref: "#/components/responses/TooManyRequests"}
@@ -263,9 +253,7 @@ paths:
               schema: {$ref: "#/components/schemas/Order"}
         "400":
           description: "`idempotency_key_invalid`: the key is missing or malformed."
-          content:
-            application/json:
-              schema: {$ref: "#/components/schemas/Error"}
+          content: *error
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -314,9 +302,7 @@ paths:
         "404": {$ref: "#/components/responses/NotFound"}
         "409":
           description: "`not_cancellable`: the order has another payment method, so only the shop can cancel it."
-          content:
-            application/json:
-              schema: {$ref: "#/components/schemas/Error"}
+          content: *error
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -364,9 +350,7 @@ paths:
               schema: {type: string}
         "400":
           description: "`request_invalid`: `format` is neither `json` nor `shiviz`."
-          content:
-            application/json:
-              schema: {$ref: "#/components/schemas/Error"}
+          content: *error
         "404": {$ref: "#/components/responses/NotFound"}
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "500": {$ref: "#/components/responses/Internal"}
@@ -516,7 +500,7 @@ paths:
       operationId: getBook
       summary: One book, with its other editions and copies
       description: The price and stock come from the same cache as those of `/books`.
-      parameters:
+      parameters: &bookId
         - name: bookId
           in: path
           required: true
@@ -569,12 +553,7 @@ paths:
       operationId: getGeneratedCoverSvg
       summary: A generated cover with title and author, for pages
       description: Pages show this image, which may be cached for an hour, for a book without an uploaded cover.
-      parameters:
-        - name: bookId
-          in: path
-          required: true
-          schema: {type: string}
-          example: dune
+      parameters: *bookId
       responses:
         "200":
           description: The image.
@@ -590,12 +569,7 @@ paths:
       operationId: getGeneratedCover
       summary: The same cover, for link previews
       description: Link previews show this image, which may be cached for an hour, for a book without an uploaded cover.
-      parameters:
-        - name: bookId
-          in: path
-          required: true
-          schema: {type: string}
-          example: dune
+      parameters: *bookId
       responses:
         "200":
           description: The image, of 600 × 900 pixels.
@@ -628,9 +602,7 @@ paths:
         "404": {$ref: "#/components/responses/NotFound"}
         "409":
           description: "`book_ambiguous`: several books have this title. Use the id of one of `candidates`."
-          content:
-            application/json:
-              schema: {$ref: "#/components/schemas/Error"}
+          content: *error
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -745,56 +717,40 @@ components:
         `request_invalid` also refuses what the shop does not offer. Its reason is then `country_not_served`,
         `country_unknown`, `collection_required`, `amount_not_accepted` (by Stripe), or `field_invalid` for an unknown
         delivery option or payment method.
-      content:
-        application/json:
-          schema: {$ref: "#/components/schemas/Error"}
+      content: *error
     QueryInvalid:
       description: "`query_invalid`: a parameter of the query string is missing, or has a value that is not allowed."
-      content:
-        application/json:
-          schema: {$ref: "#/components/schemas/Error"}
+      content: *error
     QueryTooLong:
       description: The URL and the headers exceed 16 KiB. Split the list of books. This response has no body.
     NotFound:
       description: |
         `order_not_found`, `book_not_found`, `cover_not_found`, `not_public` for an event history in a live shop, or
         `not_found` if there is no such path.
-      content:
-        application/json:
-          schema: {$ref: "#/components/schemas/Error"}
+      content: *error
     BodyTooSlow:
       description: "`body_too_slow`: the body did not arrive within 5 s."
-      content:
-        application/json:
-          schema: {$ref: "#/components/schemas/Error"}
+      content: *error
     CheckoutConflict:
       description: |
         `total_raised`: the order's total, `totalCents`, is higher than `shownTotalCents`. `book_ambiguous`: an item's
         `name` matches several books; choose one of `candidates`, and send its `bookId`. `currency_changed`: the shop's
         currency is not `shownCurrency`. `orders_paused`: the shop has paused online orders, and `message` is its notice
         for customers; a retry of an earlier order still returns that order. Nothing was ordered.
-      content:
-        application/json:
-          schema: {$ref: "#/components/schemas/Error"}
+      content: *error
     BodyTooLarge:
       description: "`body_too_large`: the body is larger than 256 KiB."
-      content:
-        application/json:
-          schema: {$ref: "#/components/schemas/Error"}
+      content: *error
     UnsupportedMediaType:
       description: |
         `unsupported_media_type`: the body is neither `application/json` nor `text/plain`, is compressed, or names a
         charset other than UTF-8 and UTF-16.
-      content:
-        application/json:
-          schema: {$ref: "#/components/schemas/Error"}
+      content: *error
     KeyReused:
       description: |
         `idempotency_key_reused`: this key was used with another body, or its order was withdrawn by
         `POST /v2/checkout/outcome`. This request ordered nothing.
-      content:
-        application/json:
-          schema: {$ref: "#/components/schemas/Error"}
+      content: *error
     TooManyRequests:
       description: |
         `too_many_requests`: the client's address has 128 requests in progress. `too_many_unpaid`: a checkout would
@@ -802,16 +758,12 @@ components:
         and its message says what to do. Nothing was ordered.
       headers:
         Retry-After: {$ref: "#/components/headers/RetryAfter"}
-      content:
-        application/json:
-          schema: {$ref: "#/components/schemas/Error"}
+      content: *error
     Internal:
       description: |
         `internal`: an unexpected server error. A checkout may still have been accepted, so retry it only with the same
         `Idempotency-Key`.
-      content:
-        application/json:
-          schema: {$ref: "#/components/schemas/Error"}
+      content: *error
     Unavailable:
       description: |
         `unavailable`, `queue_full` or `overloaded`: this request ordered nothing. `order_unconfirmed`: it is unknown
@@ -821,9 +773,7 @@ components:
       headers:
         Location: {$ref: "#/components/headers/Location"}
         Retry-After: {$ref: "#/components/headers/RetryAfter"}
-      content:
-        application/json:
-          schema: {$ref: "#/components/schemas/Error"}
+      content: *error
   schemas:
     CheckoutRequest:
       type: object

@@ -1,63 +1,32 @@
 # While machines are drained, at most one pod of each replicated workload is unavailable.
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata: {name: order-queue}
-spec:
-  maxUnavailable: 1
-  selector: {matchLabels: {app: order-queue}}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata: {name: order-executor}
-spec:
-  maxUnavailable: 1
-  selector: {matchLabels: {app: order-executor}}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata: {name: db-node}
-spec:
-  maxUnavailable: 1
-  selector: {matchLabels: {app: db-node}}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata: {name: payment}
-spec:
-  maxUnavailable: 1
-  selector: {matchLabels: {app: payment}}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata: {name: orchestrator}
-spec:
-  maxUnavailable: 1
-  selector: {matchLabels: {app: orchestrator}}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata: {name: transaction-verification}
-spec:
-  maxUnavailable: 1
-  selector: {matchLabels: {app: transaction-verification}}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata: {name: fraud-detection}
-spec:
-  maxUnavailable: 1
-  selector: {matchLabels: {app: fraud-detection}}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata: {name: suggestions}
-spec:
-  maxUnavailable: 1
-  selector: {matchLabels: {app: suggestions}}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata: {name: frontend}
-spec:
-  maxUnavailable: 1
-  selector: {matchLabels: {app: frontend}}
+apiVersion: v1
+kind: List
+x-shared: &budget {apiVersion: policy/v1, kind: PodDisruptionBudget}
+items:
+  - <<: *budget
+    metadata: {name: order-queue}
+    spec: {maxUnavailable: 1, selector: {matchLabels: {app: order-queue}}}
+  - <<: *budget
+    metadata: {name: order-executor}
+    spec: {maxUnavailable: 1, selector: {matchLabels: {app: order-executor}}}
+  - <<: *budget
+    metadata: {name: db-node}
+    spec: {maxUnavailable: 1, selector: {matchLabels: {app: db-node}}}
+  - <<: *budget
+    metadata: {name: payment}
+    spec: {maxUnavailable: 1, selector: {matchLabels: {app: payment}}}
+  - <<: *budget
+    metadata: {name: orchestrator}
+    spec: {maxUnavailable: 1, selector: {matchLabels: {app: orchestrator}}}
+  - <<: *budget
+    metadata: {name: transaction-verification}
+    spec: {maxUnavailable: 1, selector: {matchLabels: {app: transaction-verification}}}
+  - <<: *budget
+    metadata: {name: fraud-detection}
+    spec: {maxUnavailable: 1, selector: {matchLabels: {app: fraud-detection}}}
+  - <<: *budget
+    metadata: {name: suggestions}
+    spec: {maxUnavailable: 1, selector: {matchLabels: {app: suggestions}}}
+  - <<: *budget
+    metadata: {name: frontend}
+    spec: {maxUnavailable: 1, selector: {matchLabels: {app: frontend}}}

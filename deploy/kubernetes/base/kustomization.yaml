@@ -22,7 +22,6 @@ resources:
   - shop.yaml
   - disruption-budgets.yaml
   - network-policies.yaml
-  - owner-policies.yaml
 # kustomize adds a hash of the content to the name, so a changed address restarts the pods that use it.
 configMapGenerator:
   - name: addresses
