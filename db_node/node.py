@@ -21,9 +21,7 @@ from utils.config import ConfigError
 from utils.db_client.keys import price_key, stock_key
 from utils.identity.permissions import DB_NODE
 from utils.observe.logging import get_logger
-from utils.pb.database_pb2_grpc import add_DatabaseServiceServicer_to_server
-from utils.pb.decision_log_pb2_grpc import add_DecisionLogServiceServicer_to_server
-from utils.pb.witness_pb2_grpc import add_WitnessServiceServicer_to_server
+from utils.pb.servicers import add_servicers
 from utils.raft.consensus import Consensus
 from utils.raft.errors import RaftError
 from utils.rpc.cluster import ClusterChannel
@@ -64,11 +62,9 @@ class DatabaseNode:
             self._node = GatedNode(self.consensus, gate)
             confirm_empty = lambda: gate.enter(self.consensus.status.term)  # noqa: E731
         witness = DatabaseWitness(self.consensus, self.machine, partial(_unseeded, self.machine, books))
-        add_WitnessServiceServicer_to_server(witness, self._server)  # type: ignore[arg-type]
         database = DatabaseServicer(self._node, self.machine, self._freshness, confirm_empty)
-        add_DatabaseServiceServicer_to_server(database, self._server)  # type: ignore[arg-type]
         decisions = DecisionLogServicer(self.consensus, self.machine)
-        add_DecisionLogServiceServicer_to_server(decisions, self._server)  # type: ignore[arg-type]
+        add_servicers(self._server, witness, database, decisions)
         BackupServicer(partial(capture_machine, self.consensus, self.machine)).add_to(self._server)
         self._replica = Replica(
             self.consensus,

@@ -25,10 +25,7 @@ from utils.identity.permissions import ORDER_EXECUTOR
 from utils.observe import metrics
 from utils.pb.archive_pb2_grpc import ArchiveServiceStub
 from utils.pb.billing_pb2_grpc import BillServiceStub, ProviderServiceStub
-from utils.pb.order_executor_pb2_grpc import add_OrderExecutorServiceServicer_to_server
-from utils.pb.story_pb2_grpc import add_StoryServiceServicer_to_server
-from utils.pb.two_phase_commit_pb2_grpc import add_CoordinatorServiceServicer_to_server
-from utils.pb.witness_pb2_grpc import add_WitnessServiceServicer_to_server
+from utils.pb.servicers import add_servicers
 from utils.raft.consensus import ConsensusNode
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.replicas import ReplicaChannel
@@ -87,11 +84,8 @@ class ExecutorNode:
         self._server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
         self._member.add_to(self._server)
         servicer = ExecutorServicer(self.election, self.executor, ArchiveServiceStub(queue))  # type: ignore[arg-type]
-        add_CoordinatorServiceServicer_to_server(servicer, self._server)  # type: ignore[arg-type]
-        add_OrderExecutorServiceServicer_to_server(servicer, self._server)  # type: ignore[arg-type]
-        add_StoryServiceServicer_to_server(servicer, self._server)  # type: ignore[arg-type]
         witness = ExecutorWitness(self.election, config.election, participants[PAYMENT], tuple(participants))
-        add_WitnessServiceServicer_to_server(witness, self._server)  # type: ignore[arg-type]
+        add_servicers(self._server, servicer, witness)
         BackupServicer(partial(capture_decisions, self.election)).add_to(self._server)
 
     async def run(self, stopping: asyncio.Event) -> None:

@@ -20,12 +20,7 @@ from order_queue.records.archive_store import ArchiveStore
 from order_queue.records.record_store import RecordStore
 from order_queue.records.recorder import OrderRecorder
 from order_queue.records.totals import CountingMachine
-from order_queue.released.rpcs import (
-    ReleasedBillServicer,
-    ReleasedCustomerServicer,
-    ReleasedFulfilmentServicer,
-    ReleasedRefundServicer,
-)
+from order_queue.released import rpcs
 from order_queue.servicer import OrderQueueServicer
 from order_queue.shop_machine import ShopMachine
 from order_queue.wakeups import Wakeups, WakingMachine
@@ -36,16 +31,8 @@ from utils.cluster.engines import claim, consensus_node
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR
 from utils.observe import metrics
 from utils.observe.logging import get_logger
-from utils.pb.archive_pb2_grpc import add_ArchiveServiceServicer_to_server
-from utils.pb.billing_pb2_grpc import add_BillServiceServicer_to_server
-from utils.pb.change_pb2_grpc import add_ChangeServiceServicer_to_server
-from utils.pb.customer_pb2_grpc import add_CustomerServiceServicer_to_server
-from utils.pb.fulfilment_pb2_grpc import add_FulfilmentServiceServicer_to_server
-from utils.pb.order_queue_pb2_grpc import add_OrderQueueServiceServicer_to_server
-from utils.pb.outbox_pb2_grpc import add_OutboxServiceServicer_to_server
-from utils.pb.refund_pb2_grpc import add_RefundServiceServicer_to_server
-from utils.pb.story_pb2_grpc import add_StoryServiceServicer_to_server
-from utils.pb.witness_pb2_grpc import WitnessServiceStub, add_CrossCheckServiceServicer_to_server
+from utils.pb.servicers import add_servicers
+from utils.pb.witness_pb2_grpc import WitnessServiceStub
 from utils.raft.consensus import Consensus, ConsensusNode
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.server import RpcServer
@@ -90,23 +77,15 @@ class QueueNode:
         bounds = Bounds(config.pending_max, config.unrecorded_max)
         shared = (self._node, self.machine, self.claims, self.wakeups, bounds)
         records: dict[str, Any] = {"archive": self._archive, "keeper": self._keeper}
-        add_ChangeServiceServicer_to_server(ChangeServicer(*shared, **records), self._server)  # type: ignore[arg-type]
-        self._fulfilment = ReleasedFulfilmentServicer(*shared, **records)
-        bills = ReleasedBillServicer(*shared, **records, read_interval_s=config.bill_read_interval_s)
-        orders = OrderQueueServicer(*shared, **records, check_bill=bills.check_soon)
-        add_OrderQueueServiceServicer_to_server(orders, self._server)  # type: ignore[arg-type]
-        add_BillServiceServicer_to_server(bills, self._server)  # type: ignore[arg-type]
+        self._fulfilment = rpcs.ReleasedFulfilmentServicer(*shared, **records)
         self._outbox = OutboxServicer(*shared, **records)
-        add_OutboxServiceServicer_to_server(self._outbox, self._server)  # type: ignore[arg-type]
-        add_StoryServiceServicer_to_server(HistoryServicer(*shared, **records), self._server)  # type: ignore[arg-type]
-        refunds = ReleasedRefundServicer(*shared, **records)
-        add_RefundServiceServicer_to_server(refunds, self._server)  # type: ignore[arg-type]
-        add_FulfilmentServiceServicer_to_server(self._fulfilment, self._server)  # type: ignore[arg-type]
-        customers = ReleasedCustomerServicer(*shared, **records)
-        add_CustomerServiceServicer_to_server(customers, self._server)  # type: ignore[arg-type]
+        bills = rpcs.ReleasedBillServicer(*shared, **records, read_interval_s=config.bill_read_interval_s)
+        orders = OrderQueueServicer(*shared, **records, check_bill=bills.check_soon)
+        refunds = rpcs.ReleasedRefundServicer(*shared, **records)
+        add_servicers(self._server, orders, bills, refunds, self._fulfilment, self._outbox)
+        for servicer in (ChangeServicer, HistoryServicer, rpcs.ReleasedCustomerServicer, ArchiveServicer):
+            add_servicers(self._server, servicer(*shared, **records))
         QueueBackupServicer(self._node, self.machine, self.wakeups).add_to(self._server)
-        archive = ArchiveServicer(*shared, **records)
-        add_ArchiveServiceServicer_to_server(archive, self._server)  # type: ignore[arg-type]
         self._tasks: list[asyncio.Task[None]] = []
         self.failed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
@@ -163,7 +142,7 @@ class QueueNode:
         postgres = MarksStore(self._config.database_url) if self._config.database_url else None
         check = CrossCheck(self.consensus, self.machine, self.claims, self.wakeups, stubs=stubs, postgres=postgres)
         self.wakeups.is_stopped = check.is_stopped
-        add_CrossCheckServiceServicer_to_server(CrossCheckServicer(check), self._server)  # type: ignore[arg-type]
+        add_servicers(self._server, CrossCheckServicer(check))
         return check
 
     async def _follow_leadership(self) -> None:

@@ -19,9 +19,7 @@ with no_garbage_collection():
     from utils.clocks.history import PAYMENT
     from utils.config import from_environment
     from utils.observe.logging import configure_logging
-    from utils.pb.billing_pb2_grpc import add_ProviderServiceServicer_to_server
-    from utils.pb.payment_pb2_grpc import add_PaymentServiceServicer_to_server
-    from utils.pb.witness_pb2_grpc import add_PaymentWitnessServiceServicer_to_server
+    from utils.pb.servicers import add_servicers
     from utils.raft.io.failure import DISK_FAILED, INVARIANT_BROKEN, end_process
     from utils.rpc.server import RpcServer
     from utils.rpc.service import run_service
@@ -40,7 +38,7 @@ async def main(stopping: asyncio.Event) -> None:
         stripe = StripeProvider(stripe_config)
     server = config.server()
     # The providers keep no state, so every node of a cluster serves them, with or without a leader.
-    add_ProviderServiceServicer_to_server(ProviderServicer(stripe), server)  # type: ignore[arg-type]
+    add_servicers(server, ProviderServicer(stripe))
     try:
         if isinstance(config, PaymentNodeConfig):
             await serve_node(config, server, stopping)
@@ -57,11 +55,10 @@ async def _serve_alone(config: PaymentConfig, server: RpcServer, stopping: async
     journal = open_journal(path)
     payments = Payments(journal.database, config.gateway)
     participant = JournalledParticipant(journal, payments, Record[Charge], host=PAYMENT)
-    add_PaymentServiceServicer_to_server(PaymentServicer(participant, payments, marker.exists), server)  # type: ignore[arg-type]
     rebuild = Rebuild(participant, payments, config.gateway)
     is_behind = asyncio.Event()
     witness = PaymentWitness(participant, payments, is_behind.set, marker.exists)
-    add_PaymentWitnessServiceServicer_to_server(witness, server)  # type: ignore[arg-type]
+    add_servicers(server, PaymentServicer(participant, payments, marker.exists), witness)
     rebuilding = asyncio.create_task(rebuild.keep_complete(marker, config.order_executor, is_behind))
     rebuilding.add_done_callback(_exit_if_failed)
     # The rebuild must end before the journal closes.

@@ -12,9 +12,8 @@ from payment.witness import PaymentWitness
 from utils.clocks.history import PAYMENT
 from utils.cluster.backup_service import BackupServicer
 from utils.cluster.engines import RAFT, consensus_node
-from utils.pb.payment_pb2_grpc import add_PaymentServiceServicer_to_server
+from utils.pb.servicers import add_servicers
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceStub
-from utils.pb.witness_pb2_grpc import add_PaymentWitnessServiceServicer_to_server
 from utils.rpc.server import RpcServer
 from utils.two_phase_commit.io.replica import Replica
 
@@ -26,10 +25,9 @@ async def serve_node(config: PaymentNodeConfig, server: RpcServer, stopping: asy
         node = consensus_node(RAFT, config, machine)
         participant = ReplicatedPayments(node, machine, config.gateway)
         queries = PaymentServicer(participant, participant.payments, lambda: machine.is_rebuilding)
-        add_PaymentServiceServicer_to_server(queries, server)  # type: ignore[arg-type]
         is_behind = asyncio.Event()
         witness = PaymentWitness(participant, participant.payments, is_behind.set, lambda: machine.is_rebuilding)
-        add_PaymentWitnessServiceServicer_to_server(witness, server)  # type: ignore[arg-type]
+        add_servicers(server, queries, witness)
         BackupServicer(participant.capture).add_to(server)
         replica = Replica(
             node, server, participant, name=PAYMENT, executors=config.order_executor, in_doubt_s=config.in_doubt_s

@@ -20,7 +20,7 @@ from order_executor.recorder import record_decided
 from order_executor.retry_policy import DRAIN_TIMEOUT_S, EPOCH_CHECK_S, until_answered
 from utils.observe import metrics, recording
 from utils.observe.logging import get_logger
-from utils.pb.bully_pb2_grpc import add_BullyServiceServicer_to_server
+from utils.pb.servicers import add_servicers
 from utils.raft.io.failure import INVARIANT_BROKEN, end_process
 from utils.raft.io.ticker import Ticker
 from utils.rpc.errors import FailedPrecondition, ServiceError, Unavailable
@@ -55,7 +55,7 @@ class BullyElection:
         metrics.watch("bookstore.cluster.term", lambda: self.status.epoch)
 
     def add_to(self, server: RpcServer) -> None:
-        add_BullyServiceServicer_to_server(self._servicer, server)  # type: ignore[arg-type]
+        add_servicers(server, self._servicer)
 
     async def start(self) -> None:
         self._ticker.start()
