@@ -83,26 +83,21 @@ class ShopMachine(RetainedOrders):
                 return result
             case commands.MarkRecorded(up_to_index):
                 self._mark_recorded(up_to_index)
-                return None
             case commands.Evict(up_to_index, orders_max):
                 return self._evict(up_to_index, orders_max)
-            case commands.SetLive(live):
-                self._set_live(index, live=live)
-                return None
+            case commands.SetLive(live) if live != self.is_live:
+                self.test_below = _ALL_POSITIONS if live else index
             case commands.MarkEventsRead(read_to_ms):
                 self.events_read_to_ms = read_to_ms
-                return None
             case commands.ClosePeriod(before_ms):
                 self.ledger.closed_before_ms = max(before_ms, self.ledger.closed_before_ms)
-                return None
             case commands.ReopenPeriod(from_ms):
                 self.ledger.closed_before_ms = min(from_ms, self.ledger.closed_before_ms)
-                return None
             case commands.ChangeOrder():
                 return self._change(index, decoded)
             case commands.Resume() | commands.Adopt():
                 self._recover(index, decoded)
-                return None
+        return None
 
     def snapshot(self) -> bytes:
         """Serializes the state deterministically: equal states give equal bytes."""
@@ -255,10 +250,6 @@ class ShopMachine(RetainedOrders):
             self._keep(record)
             if record.refund is not None and not record.refund.done_index:
                 self._unfinished_refunds[record.order_id] = None
-
-    def _set_live(self, index: int, *, live: bool) -> None:
-        if live != self.is_live:
-            self.test_below = _ALL_POSITIONS if live else index
 
     def _with_consequences(
         self, before: OrderRecord, after: OrderRecord, posting: Posting, operator: str = ""

@@ -100,11 +100,6 @@ class CatalogueFollower:
             )
             self._refreshed.notify_all()
 
-    def wait_for(self, details_version: int, *, timeout_s: float) -> Catalogue | None:
-        """Like `wait_until_loaded`, but returns only the catalogue."""
-        loaded = self.wait_until_loaded(details_version, timeout_s=timeout_s)
-        return loaded.catalogue if loaded else None
-
     def wait_until_loaded(self, details_version: int, *, timeout_s: float) -> Loaded | None:
         """Waits until the cached catalogue is at least as new as `details_version`, and returns it with the settings.
 

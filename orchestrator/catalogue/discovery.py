@@ -1,9 +1,9 @@
 """Book search, and recommendations for a basket."""
 
 import threading
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from typing import Final, TypeVar
+from typing import Final
 
 from orchestrator.catalogue.book_finder import BookFinder
 from orchestrator.catalogue.part import number_of
@@ -25,8 +25,6 @@ RECOMMENDED_MAX: Final = 20
 # Each concurrent query blocks a request thread. This limit leaves the other threads free for orders.
 CONCURRENT_QUERIES_MAX: Final = 32
 _NO_OTHERS: Final = FoundBooks((), "full-text")
-
-_T = TypeVar("_T")
 
 
 class Discovery:
@@ -75,26 +73,24 @@ class Discovery:
             )
         limit = number_of("limit", limits, RECOMMENDED_DEFAULT, 1, RECOMMENDED_MAX)
         keys = self._finder.keys(book_ids, titles)
-        return self._call(lambda: self._suggestions.recommend(keys, limit))
+        with self._slot():
+            return self._suggestions.recommend(keys, limit)
 
     def by_meaning(self, query: str, limit: int) -> FoundBooks:
         """Asks only the suggestions service. The query must be valid. Raises ComponentUnavailable."""
-        return self._call(lambda: self._suggestions.search(query, limit))
-
-    def _call(self, request: Callable[[], _T]) -> _T:
-        try:
-            with self._slot():
-                return request()
-        except (Unavailable, DeadlineExceeded, ResourceExhausted) as error:
-            log.warning("a search or recommendation request failed", error=error.message)
-            raise ComponentUnavailable("Search and recommendations are temporarily unavailable.") from error
+        with self._slot():
+            return self._suggestions.search(query, limit)
 
     @contextmanager
     def _slot(self) -> Iterator[None]:
+        """Raises ComponentUnavailable if too many queries are running, or if the suggestions service fails."""
         if not self._slots.acquire(blocking=False):
             raise ComponentUnavailable("Search is busy right now. Please try again.")
         try:
             yield
+        except (Unavailable, DeadlineExceeded, ResourceExhausted) as error:
+            log.warning("a search or recommendation request failed", error=error.message)
+            raise ComponentUnavailable("Search and recommendations are temporarily unavailable.") from error
         finally:
             self._slots.release()
 

@@ -66,19 +66,14 @@ def compose(
     if not is_current(record, number):
         raise SkippedError("the order has changed since")
     delivery, statement = _personal_data(record, mail, sealer)
-    owner = mailbox(settings.email)
     own = delivery and not (statement and statement.is_other_address) and mailbox(delivery.customer.contact)
     customer = own or (statement and mailbox(statement.email)) or None
-    recipient, reply_to = (owner, customer) if mail.kind.is_for_owner else (customer, owner)
-    if not recipient:
-        raise SkippedError(
-            "the settings have no email" if mail.kind.is_for_owner else "the contact is no email address"
-        )
+    parties = _parties(customer, settings, is_for_owner=mail.kind.is_for_owner)
     if (withdrawal := withdrawal_of(record, mail)) and statement and not (own or mail.kind.is_for_owner):
         content = render_acknowledgement(order_number(record.position), statement, withdrawal.at_ms, settings)
     else:
         content = render(record, number, delivery, settings, back_office_url, links=links, statement=statement)
-    return _message(content, message_id(record.order_id, number), recipient, reply_to, settings=settings, server=server)
+    return _message(content, message_id(record.order_id, number), parties, settings, server)
 
 
 def compose_acknowledgement(
@@ -95,23 +90,24 @@ def compose_acknowledgement(
 
     The Message-ID follows from `token`, which must be random, and the same for every attempt.
     """
-    owner, customer = mailbox(settings.email), mailbox(statement.email)
+    parties = _parties(mailbox(statement.email), settings, is_for_owner=is_for_owner)
+    content = render_acknowledgement(number, statement, at_ms, settings, is_for_owner=is_for_owner)
+    return _message(content, message_id(token, 0), parties, settings, server)
+
+
+def _parties(customer: str | None, settings: ShopSettings, *, is_for_owner: bool) -> tuple[str, str | None]:
+    """Returns the recipient and the address for replies. Raises SkippedError."""
+    owner = mailbox(settings.email)
     recipient, reply_to = (owner, customer) if is_for_owner else (customer, owner)
     if not recipient:
         raise SkippedError("the settings have no email" if is_for_owner else "the contact is no email address")
-    content = render_acknowledgement(number, statement, at_ms, settings, is_for_owner=is_for_owner)
-    return _message(content, message_id(token, 0), recipient, reply_to, settings=settings, server=server)
+    return recipient, reply_to
 
 
 def _message(
-    content: Content,
-    identifier: str,
-    recipient: str,
-    reply_to: str | None,
-    *,
-    settings: ShopSettings,
-    server: SmtpServer,
+    content: Content, identifier: str, parties: tuple[str, str | None], settings: ShopSettings, server: SmtpServer
 ) -> Message:
+    recipient, reply_to = parties
     sender = sender_of(settings, server)
     headers = {
         "From": f"{_phrase(settings.name)} <{sender}>",

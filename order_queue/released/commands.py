@@ -20,8 +20,11 @@ from utils.domain.order_record import OrderRecord, Ready, Sent
 from utils.domain.withdrawal import Withdrawal
 
 
-class RequestRefund(msgspec.Struct, frozen=True, tag=True):
+class _OfOrder(msgspec.Struct, frozen=True):
     order_id: str
+
+
+class RequestRefund(_OfOrder, frozen=True, tag=True):
     operator: str
     reason: str
     restock: bool
@@ -30,31 +33,27 @@ class RequestRefund(msgspec.Struct, frozen=True, tag=True):
     archived: OrderRecord | None = None
 
 
-class CompleteRefund(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
+class CompleteRefund(_OfOrder, frozen=True, tag=True, omit_defaults=True):
     """This command was also written in format 14."""
 
-    order_id: str
     refund_code: str
     story: EventHistory = ()
     at_ms: int = 0
 
 
-class MarkSent(msgspec.Struct, frozen=True, tag=True):
-    order_id: str
+class MarkSent(_OfOrder, frozen=True, tag=True):
     sent: Sent
     bounds: Bounds
     archived: OrderRecord | None = None
 
 
-class TakeBackSent(msgspec.Struct, frozen=True, tag=True):
-    order_id: str
+class TakeBackSent(_OfOrder, frozen=True, tag=True):
     bounds: Bounds
     archived: OrderRecord | None = None
     packing_list: str = ""
 
 
-class ErasePersonalData(msgspec.Struct, frozen=True, tag=True):
-    order_id: str
+class ErasePersonalData(_OfOrder, frozen=True, tag=True):
     bounds: Bounds
     archived: OrderRecord | None = None
 
@@ -63,8 +62,7 @@ class EraseWithTexts(ErasePersonalData, frozen=True, tag=True):
     """Also erases the texts that may be about the customer, and skips the email that is still waiting."""
 
 
-class CorrectDelivery(msgspec.Struct, frozen=True, tag=True):
-    order_id: str
+class CorrectDelivery(_OfOrder, frozen=True, tag=True):
     before_digest: bytes
     after: bytes
     bounds: Bounds
@@ -77,24 +75,21 @@ class CorrectContact(CorrectDelivery, frozen=True, tag=True, kw_only=True):
     customer_hash: str
 
 
-class ChangeBill(msgspec.Struct, frozen=True, tag=True):
-    order_id: str
+class ChangeBill(_OfOrder, frozen=True, tag=True):
     event: BillEvent
     at_ms: int
     archived: OrderRecord | None = None
     operator: str = ""
 
 
-class AddBooking(msgspec.Struct, frozen=True, tag=True):
-    order_id: str
+class AddBooking(_OfOrder, frozen=True, tag=True):
     booking: Booking
     at_ms: int
     operator: str
     archived: OrderRecord | None = None
 
 
-class MarkReady(msgspec.Struct, frozen=True, tag=True):
-    order_id: str
+class MarkReady(_OfOrder, frozen=True, tag=True):
     ready: Ready | None
     bounds: Bounds
     archived: OrderRecord | None = None
@@ -104,34 +99,29 @@ class SetNote(CorrectDelivery, frozen=True, tag=True):
     """Replaces the encrypted note, unless it has changed since the operator read it."""
 
 
-class FinishMail(msgspec.Struct, frozen=True, tag=True):
-    order_id: str
+class FinishMail(_OfOrder, frozen=True, tag=True):
     number: int
     state: MailState
     archived: OrderRecord | None = None
 
 
-class SendMailAgain(msgspec.Struct, frozen=True, tag=True):
-    order_id: str
+class SendMailAgain(_OfOrder, frozen=True, tag=True):
     number: int
     bounds: Bounds
     archived: OrderRecord | None = None
 
 
-class SendLink(msgspec.Struct, frozen=True, tag=True):
-    order_id: str
+class SendLink(_OfOrder, frozen=True, tag=True):
     at_ms: int
     archived: OrderRecord | None = None
 
 
-class AddWithdrawal(msgspec.Struct, frozen=True, tag=True):
-    order_id: str
+class AddWithdrawal(_OfOrder, frozen=True, tag=True):
     withdrawal: Withdrawal
     archived: OrderRecord | None = None
 
 
-class CloseWithdrawals(msgspec.Struct, frozen=True, tag=True):
-    order_id: str
+class CloseWithdrawals(_OfOrder, frozen=True, tag=True):
     count: int
     at_ms: int
     operator: str

@@ -15,7 +15,6 @@ class OrderIds:
     def __init__(self, dump: bytes = b"") -> None:
         """Restores a set from the output of `dump()`. Raises ValueError if the bytes are truncated."""
         self._buckets: dict[int, array[int]] = {}
-        self._count = 0
         ids = array("Q")
         ids.frombytes(dump)
         for number in ids:
