@@ -86,7 +86,11 @@ def test_faults_that_need_linux_are_shown_as_unavailable(
     assert violations(page) == []
 
 
-def test_everything_works_by_keyboard_and_only_changes_are_drawn(page: Page, lab: FakeLab) -> None:
+def test_everything_works_by_keyboard_and_only_changes_are_drawn(
+    page: Page, lab: FakeLab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # The fake lab injects nothing, so it can accept a partition on any system.
+    monkeypatch.setattr(portability, "why_no_packet_loss", lambda: "")
     page.locator("#db-node1").press("Enter")
     page.get_by_label("The fault lasts").select_option("30 s")
     page.get_by_role("button", name="Pause it").press("Enter")
