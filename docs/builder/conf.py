@@ -16,12 +16,14 @@ smartquotes = False
 suppress_warnings = ["misc.highlighting_failure"]
 
 # The reader's browser loads Mermaid from a CDN. Everything else works offline.
+mermaid_version = "11.16.0"
 mermaid_height = "auto"
 
 html_theme = "furo"
 html_title = f"{project} {release}"
 html_static_path = ["manual.css"]
 html_css_files = ["manual.css"]
+html_search_scorer = "scorer.js"
 html_copy_source = False
 html_show_copyright = False
 html_use_index = False
