@@ -245,13 +245,13 @@ def reason_from_proto(message: order_pb2.Reason) -> Reason:
 
 def queued_order_to_proto(order: QueuedOrder) -> order_queue_pb2.QueuedOrder:
     return order_queue_pb2.QueuedOrder(
-        items=[priced_item_to_proto(item) for item in order.items],
+        items=fields_of(order.items),
         instrument=instrument_to_proto(order.instrument),
-        suggested_books=[book_to_proto(book) for book in order.suggested_books],
+        suggested_books=fields_of(order.suggested_books),
         clock=clock_to_proto(order.clock),
         terms=fields_of(order.terms),
-        review_reasons=[reason_to_proto(reason) for reason in order.review_reasons],
-        adjustments=[fields_of(line) for line in order.adjustments],
+        review_reasons=fields_of(order.review_reasons),
+        adjustments=fields_of(order.adjustments),
         from_lab=order.from_lab,
         # An order in euros is sent exactly as earlier versions sent it.
         currency="" if order.currency == CURRENCY_CODE else order.currency,

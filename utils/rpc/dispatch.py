@@ -70,8 +70,8 @@ async def run_unary(
         log.exception("a call failed", method=method)
         raise Internal(f"{method} failed; see the service's log") from None
     finally:
-        duration_s = loop.time() - began_at
-        failure = sys.exception()
-        status = failure.code.upper() if isinstance(failure, ServiceError) else "CANCELLED" if failure else "OK"
-        labels = {"rpc.method": method.lstrip("/"), "rpc.status_code": status}
-        metrics.record("rpc.server.call.duration", duration_s, labels)
+        if metrics.is_on():
+            failure = sys.exception()
+            status = failure.code.upper() if isinstance(failure, ServiceError) else "CANCELLED" if failure else "OK"
+            labels = {"rpc.method": method.lstrip("/"), "rpc.status_code": status}
+            metrics.record("rpc.server.call.duration", loop.time() - began_at, labels)

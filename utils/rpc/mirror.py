@@ -15,8 +15,8 @@ _T = TypeVar("_T")
 _M = TypeVar("_M", bound=Message)
 
 
-def fields_of(struct: msgspec.Struct | None) -> Any:
-    """Returns the struct as a dictionary, which a message's constructor accepts in place of a nested message."""
+def fields_of(struct: msgspec.Struct | tuple[msgspec.Struct, ...] | None) -> Any:
+    """Returns each struct as a dictionary, which a message's constructor accepts in place of a nested message."""
     return msgspec.to_builtins(struct)
 
 

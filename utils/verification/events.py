@@ -2,6 +2,7 @@
 
 import enum
 from collections import Counter
+from functools import cache
 from typing import Final
 
 from utils.clocks.vector_clock import VectorClock
@@ -47,6 +48,7 @@ CLOCK_OF: Final = {
 }
 
 
+@cache
 def events_of(service: str) -> tuple[Event, ...]:
     """Returns the events that `service` performs, in causal order."""
     return tuple(event for event in CAUSAL_ORDER if OWNER[event] == service)

@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import REASONS_MAX, Reason
 from utils.observe import recording, tracing
 from utils.observe.logging import get_logger
@@ -73,7 +74,7 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
         assert tuple(check.event for check in checks) == events_of(self.service)
         if len(start.over) > wire.OVER_MAX:
             raise InvalidArgument(f"`over` may list at most {wire.OVER_MAX} runs")
-        within_final = tuple(self._forget(request).within_final for request in start.over)
+        within_final = tuple(self._forget(request)[0] for request in start.over)
         peers = wire.peers_of(self.service, start.peers)
         with self.runs.begin(wire.run_id(start.run_id), wire.clock(start.clock), start.deadline_ms / 1_000) as run:
             run.peers = peers
@@ -113,13 +114,11 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
         return pb.StopResponse()
 
     async def Forget(self, request: pb.ForgetRequest, context: Any) -> pb.ForgetResponse:
-        return self._forget(request)
+        within_final, clock = self._forget(request)
+        return pb.ForgetResponse(within_final=within_final, clock=clock_to_proto(clock.entries))
 
-    def _forget(self, request: pb.ForgetRequest) -> pb.ForgetResponse:
-        """Evicts the run and compares its clock with the final clock.
-
-        Raises InvalidArgument for a malformed request.
-        """
+    def _forget(self, request: pb.ForgetRequest) -> tuple[bool, VectorClock]:
+        """Evicts the run. Returns whether its clock is within the final one, and that clock. Raises InvalidArgument."""
         run_id, final_clock = wire.run_id(request.run_id), wire.clock(request.final_clock)
         clock = self.runs.evict(run_id)
         within_final = clock <= final_clock or not request.HasField("final_clock")
@@ -131,7 +130,7 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
             recording.happened(
                 "evicted", order_id=run_id.order_id, clock=own, final_clock=final, is_ahead=not within_final
             )
-        return pb.ForgetResponse(within_final=within_final, clock=clock_to_proto(clock.entries))
+        return within_final, clock
 
     def _receive(self, notification: pb.Notification) -> None:
         """Applies a peer's notification. Raises InvalidArgument, ImpossibleNotificationError or ResourceExhausted."""

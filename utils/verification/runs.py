@@ -7,6 +7,7 @@ messages do not restart the run.
 """
 
 import asyncio
+from collections import OrderedDict
 from collections.abc import Awaitable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -101,7 +102,8 @@ class RunTable:
         self._limits = limits
         self._pending: dict[RunId, LocalRun] = {}
         self._started: dict[RunId, LocalRun] = {}
-        self._tombstones: dict[RunId, tuple[float, VectorClock]] = {}
+        # Each run's expiry time and last clock. The oldest comes first, so a sweep need not read them all.
+        self._tombstones: OrderedDict[RunId, tuple[float, VectorClock]] = OrderedDict()
         self._sweeper: asyncio.TimerHandle | None = None
 
     def __len__(self) -> int:
@@ -164,7 +166,7 @@ class RunTable:
             run.evicted = True
         clock = run.clock if run is not None else VectorClock()
         while len(self._tombstones) >= self._limits.tombstones_max:
-            del self._tombstones[next(iter(self._tombstones))]
+            self._tombstones.popitem(last=False)
         self._tombstones[run_id] = (asyncio.get_running_loop().time() + self._limits.tombstone_age_s_max, clock)
         self._schedule_sweep()
         return clock
@@ -198,7 +200,7 @@ class RunTable:
             self.evict(run_id)
         for run_id in [run_id for run_id, run in self._pending.items() if run.expires_at <= now]:
             self._pending.pop(run_id).stop("expired")
-        for run_id in [run_id for run_id, (expires_at, _) in self._tombstones.items() if expires_at <= now]:
-            del self._tombstones[run_id]
+        while self._tombstones and next(iter(self._tombstones.values()))[0] <= now:
+            self._tombstones.popitem(last=False)
         if len(self):
             self._schedule_sweep()
