@@ -9,6 +9,7 @@ The command runs only the rivals that RATIOS names; benchmarks/checkout.py runs 
 
 import argparse
 import json
+import platform
 import shutil
 import statistics
 from collections.abc import Callable, Mapping, Sequence
@@ -23,6 +24,7 @@ from benchmarks.shops import (
     Shop,
     running_flask_shop,
     running_ours,
+    running_pinned_shop,
     running_plain_shop,
     running_replicated_shop,
     running_temporal_shop,
@@ -41,10 +43,15 @@ class Ratio:
     rival: str
     # The least median that meets the project's goal, if it has one. The whole interval must also be above 1.
     goal: float | None = None
+    # Other ways to run the rival. In each run, the way with the most orders per second counts.
+    tunings: tuple[str, ...] = ()
 
 
 # A commit waits for a second node on our side, so latency is compared with a rival whose commits do too.
-RATIOS: Final = (Ratio("orders_per_s", "dbos-steps", goal=1.15), Ratio("p50_ms", "dbos-replicated"))
+RATIOS: Final = (
+    Ratio("orders_per_s", "dbos-steps", goal=1.5, tunings=("dbos-pinned", "dbos-batch")),
+    Ratio("p50_ms", "dbos-replicated"),
+)
 
 
 @dataclass(frozen=True)
@@ -78,6 +85,18 @@ SIDES: Final = {
         partial(running_flask_shop, "benchmarks.rivals.dbos_shop:with_steps"),
         "The same, but reserve and record are ordinary at-least-once steps, made idempotent in SQL.",
         package="dbos",
+    ),
+    "dbos-pinned": Side(
+        partial(running_pinned_shop, "benchmarks.rivals.dbos_shop:with_steps"),
+        "Ordinary steps, with the Flask process pinned to one core, so that the GIL never moves between cores.",
+        package="dbos",
+        program="taskset",
+    ),
+    "dbos-batch": Side(
+        partial(running_pinned_shop, "benchmarks.rivals.dbos_shop:with_steps", "chrt", "--batch", "0"),
+        "Pinned, and with the scheduling policy of our services, SCHED_BATCH.",
+        package="dbos",
+        program="chrt",
     ),
     "dbos-replicated": Side(
         partial(running_replicated_shop, "benchmarks.rivals.dbos_shop:with_steps"),
@@ -128,7 +147,8 @@ def compare(rivals: Sequence[str], runs: int, seconds: float) -> dict[str, Any]:
     for name in names:
         print(f"{name}: {SIDES[name].description}")
     print(_ALL_RIVALS)
-    ratios = {one.rival: verdict(one, found[OURS], found[one.rival]) for one in RATIOS if one.rival in found}
+    print(f"All sides ran on the same Python {platform.python_version()}.")
+    ratios = {one.rival: verdict(one, found[OURS], fastest(one, found)) for one in RATIOS if one.rival in found}
     return {"medians": medians, "ours_by_service": services, "goal": ratios}
 
 
@@ -169,6 +189,12 @@ def _print_table(medians: Mapping[str, Mapping[str, float]], services: Mapping[s
     print()
 
 
+def fastest(ratio: Ratio, found: Mapping[str, Sequence[Figures]]) -> list[Figures]:
+    """Returns the figures of the rival's fastest tuning in each run."""
+    ways = [found[name] for name in (ratio.rival, *ratio.tunings) if name in found]
+    return [max(run, key=lambda figures: figures.totals["orders_per_s"]) for run in zip(*ways, strict=True)]
+
+
 def verdict(ratio: Ratio, ours: Sequence[Figures], theirs: Sequence[Figures]) -> dict[str, float]:
     """Prints and returns the median and the range of the runs' ratios, and whether they meet the goal, if any.
 
@@ -178,8 +204,9 @@ def verdict(ratio: Ratio, ours: Sequence[Figures], theirs: Sequence[Figures]) ->
     ratios = [our.totals[ratio.figure] / their.totals[ratio.figure] for our, their in zip(ours, theirs, strict=True)]
     median, low, high = statistics.median(ratios), min(ratios), max(ratios)
     result = {ratio.figure: round(median, 3), "low": round(low, 3), "high": round(high, 3)}
+    rival = f"{ratio.rival} at its best" if ratio.tunings else ratio.rival
     print(
-        f"{LABELS[ratio.figure]}: ours / {ratio.rival} = {median:.2f} (median of {len(ratios)} runs, range {low:.2f} to"
+        f"{LABELS[ratio.figure]}: ours / {rival} = {median:.2f} (median of {len(ratios)} runs, range {low:.2f} to"
         f" {high:.2f})."
     )
     if ratio.goal is not None:
@@ -193,10 +220,10 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=10.0, help="the duration of the load in each run")
     parser.add_argument("--runs", type=int, default=5, help="how often each side is measured")
     arguments = parser.parse_args()
-    rivals = [ratio.rival for ratio in RATIOS]
-    for name in rivals:
-        if why := SIDES[name].why_skipped():
+    for ratio in RATIOS:
+        if why := SIDES[ratio.rival].why_skipped():
             parser.error(why)
+    rivals = [name for ratio in RATIOS for name in (ratio.rival, *ratio.tunings)]
     print(json.dumps(compare(rivals, max(1, arguments.runs), arguments.seconds)))
 
 

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any, Final
 
 import httpx
+import psutil
 import psycopg
 
 from benchmarks.costs import service_of, settle
@@ -83,10 +84,16 @@ def running_plain_shop() -> AbstractContextManager[Shop]:
 
 
 @contextmanager
-def running_flask_shop(factory: str) -> Iterator[Shop]:
-    """Runs a PostgreSQL and the app that `factory` ("module:function") returns."""
-    with _running_store() as store, _serving(factory, store, {}) as shop:
+def running_flask_shop(factory: str, *prefix: str) -> Iterator[Shop]:
+    """Runs a PostgreSQL and the app that `factory` ("module:function") returns. `prefix` precedes the app's command."""
+    with _running_store() as store, _serving(factory, store, {}, *prefix) as shop:
         yield shop
+
+
+def running_pinned_shop(factory: str, *prefix: str) -> AbstractContextManager[Shop]:
+    """Is `running_flask_shop` with all threads of the app on one core. It needs Linux."""
+    this: Any = psutil.Process()
+    return running_flask_shop(factory, "taskset", "--cpu-list", str(this.cpu_affinity()[-1]), *prefix)
 
 
 @contextmanager
@@ -157,10 +164,10 @@ def _running_store() -> Iterator[_Store]:
 
 
 @contextmanager
-def _serving(factory: str, store: _Store, others: Mapping[int, str], **settings: str) -> Iterator[Shop]:
+def _serving(factory: str, store: _Store, others: Mapping[int, str], *prefix: str, **settings: str) -> Iterator[Shop]:
     [port] = free_ports(("shop",)).values()
     command = (
-        sys.executable, "-m", "granian", "--interface", "wsgi", "--host", HOST, "--port", str(port),
+        *prefix, sys.executable, "-m", "granian", "--interface", "wsgi", "--host", HOST, "--port", str(port),
         "--blocking-threads", str(_HTTP_THREADS), "--log-level", "error", "--workers-kill-timeout", "1",
         "--factory", factory,
     )  # fmt: skip

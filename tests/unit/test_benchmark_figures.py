@@ -9,7 +9,7 @@ import pytest
 
 from benchmarks import figures, rush
 from benchmarks.against import ratio_with_interval
-from benchmarks.comparison import RATIOS, verdict
+from benchmarks.comparison import RATIOS, fastest, verdict
 from benchmarks.drive import APPROVED, REJECTED, LoadPhase
 from benchmarks.processes import Usage, growth, paused
 from benchmarks.shops import Shop
@@ -131,8 +131,14 @@ def test_a_goal_is_judged_by_the_median_and_the_range_of_the_ratios_within_each_
     throughput, latency = (verdict(ratio, ours, theirs) for ratio in RATIOS)
     assert throughput == {"orders_per_s": 1.3, "low": 0.5, "high": 2, "is_met": False}
     assert latency == {"p50_ms": 1.3, "low": 0.5, "high": 2}
-    assert verdict(RATIOS[0], runs(11, 12, 13), runs(10, 10, 10))["is_met"]
-    assert not verdict(RATIOS[0], runs(11, 11, 13), runs(10, 10, 10))["is_met"]
+    assert verdict(RATIOS[0], runs(11, 15, 16), runs(10, 10, 10))["is_met"]
+    assert not verdict(RATIOS[0], runs(11, 14, 16), runs(10, 10, 10))["is_met"]
+
+
+def test_the_fastest_tuning_of_the_rival_counts_in_each_run() -> None:
+    rates = {"dbos-steps": (10, 30), "dbos-pinned": (20, 25), "plain": (99, 99)}
+    found = {name: [figures.Figures({"orders_per_s": rate}) for rate in runs] for name, runs in rates.items()}
+    assert [one.totals["orders_per_s"] for one in fastest(RATIOS[0], found)] == [20, 30]
 
 
 def test_a_figure_is_averaged_over_the_turns_that_measured_it() -> None:
