@@ -57,7 +57,23 @@ class _Line(msgspec.Struct):
 
 
 _buffer: LogBuffer[_Line] | None = None
-_is_debugging = False
+_level = ""
+
+
+class _Logger:
+    """structlog's logger, with a shortcut for the default level. An order logs two dozen lines at that level."""
+
+    def __init__(self) -> None:
+        self._full = structlog.get_logger()
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._full, name)
+
+    def info(self, event: str, *arguments: Any, **fields: Any) -> None:
+        if _level == "INFO" and not arguments:
+            _collect(None, "info", fields | {"event": event})
+        else:
+            self._full.info(event, *arguments, **fields)
 
 
 def configure_logging(service: str, node_id: str) -> None:
@@ -65,12 +81,11 @@ def configure_logging(service: str, node_id: str) -> None:
 
     Tracebacks do not show local variables.
     """
-    global _buffer, _is_debugging  # noqa: PLW0603 a process has one log
+    global _buffer, _level  # noqa: PLW0603 a process has one log
     config = from_environment(LogConfig)
-    level = config.level
-    _is_debugging = level == "DEBUG"
     recording.start(config.recording_file, node_id)
     _buffer = LogBuffer(partial(_write, service, node_id))
+    _level = level = config.level
     atexit.register(_buffer.flush)
     structlog.configure(
         processors=[_collect],
@@ -88,7 +103,7 @@ def configure_logging(service: str, node_id: str) -> None:
 
 def get_logger() -> Any:
     """Use it like this: `log.info("order enqueued", order_id=..., epoch=...)`. Never change a logged value later."""
-    return structlog.get_logger()
+    return _Logger()
 
 
 def flush_logs() -> None:
@@ -111,7 +126,7 @@ def _collect(_logger: Any, level: str, fields: Any, *, is_from_library: bool = F
         _buffer.add_from_library(line)
         return ""
     _buffer.add(line)
-    if _is_debugging or level not in _ROUTINE_LEVELS or "order_id" not in fields:
+    if _level == "DEBUG" or level not in _ROUTINE_LEVELS or "order_id" not in fields:
         _buffer.flush()
     return ""
 
