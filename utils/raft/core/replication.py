@@ -33,8 +33,8 @@ class CoreLimits:
     committed_per_ready: int = 1024
     # The maximum size of the data in one InstallSnapshot.
     bytes_per_chunk: int = 256 * 1024
-    # A heartbeat interval is busy if the log grows by this many entries, which is more than a single order adds.
-    busy_entries: int = 4
+    # A heartbeat interval is busy if the log grows by this many entries. A whole group of orders may add only one.
+    busy_entries: int = 1
     # The load counts as sustained once there have been this many more busy intervals than quiet ones.
     busy_intervals: int = 6
 

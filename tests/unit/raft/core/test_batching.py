@@ -40,6 +40,12 @@ def test_sustained_load_goes_to_the_fastest_majority_immediately() -> None:
     assert recipients(loaded_leader(FIVE)) == {"b", "c"}
 
 
+def test_one_entry_in_each_interval_is_sustained_load_by_default() -> None:
+    bench = leader(limits=CoreLimits())
+    run_intervals(bench, CoreLimits().busy_intervals, entries=1)
+    assert recipients(bench) == {"b"}
+
+
 def test_a_spare_follower_that_asks_for_a_read_index_gets_its_batch_immediately() -> None:
     bench = loaded_leader()
     assert recipients(bench) == {"b"}
