@@ -1,6 +1,6 @@
 """Sphinx's configuration."""
 
-from docs.builder.pages import PROJECT
+from docs.builder.pages import PROJECT, ROOT
 
 project = "Bookstore"
 release = PROJECT["project"]["version"]
@@ -23,7 +23,7 @@ html_theme = "furo"
 html_title = f"{project} {release}"
 html_static_path = ["manual.css"]
 html_css_files = ["manual.css"]
-html_search_scorer = "scorer.js"
+html_search_scorer = str(ROOT / "docs/builder/scorer.js")
 html_copy_source = False
 html_show_copyright = False
 html_use_index = False

@@ -69,13 +69,16 @@ def _report_unresolved(_: Sphinx, document: nodes.document) -> None:
 
 
 def _source_pages(linked: set[str], app: Sphinx) -> Iterator[tuple[str, dict[str, str], str]]:
-    # A folder shows only what git tracks, because a deployment's folder may also hold its owner's secrets.
-    tracked = subprocess.check_output(["git", "ls-files", "-z"], cwd=ROOT, text=True).split("\0")
-    tracked = [file for file in tracked if (ROOT / file).is_file()]
-    contents = {path: [file for file in tracked if file.startswith(f"{path}/")] for path in linked}
+    contents = {path: _tracked(path) for path in linked if (ROOT / path).is_dir()}
     for path in sorted(linked.union(*contents.values())):
-        body = _listing(app, path, contents[path]) if (ROOT / path).is_dir() else _highlighted(path)
+        body = _listing(app, path, contents[path]) if path in contents else _highlighted(path)
         yield _page_name(path), {"title": escape(path), "body": f"<h1>{escape(path)}</h1>{body}"}, "page.html"
+
+
+def _tracked(folder: str) -> list[str]:
+    """A folder shows only what git tracks, because a deployment's folder may also hold its owner's secrets."""
+    files = subprocess.check_output(["git", "ls-files", "-z", folder], cwd=ROOT, text=True).split("\0")
+    return [file for file in files if (ROOT / file).is_file()]
 
 
 def _listing(app: Sphinx, folder: str, files: list[str]) -> str:

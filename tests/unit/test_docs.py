@@ -99,6 +99,19 @@ def test_only_the_changelog_names_the_commit_of_a_release():
     assert [page for page in MARKDOWN if any(commit in read(page) for commit in commits)] == ["CHANGELOG.md"]
 
 
+def build(*arguments):
+    """Sphinx changes the logging of its process, so it gets its own."""
+    program = f"from pathlib import PosixPath; from docs.builder.__main__ import build; exit(not build(*{arguments}))"
+    return subprocess.run([sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True, check=False)
+
+
+def test_the_site_shows_a_linked_source_file(tmp_path):
+    result = build({HOME: "# Home\n[link](utils/config.py#L2)"}, tmp_path)
+    assert result.returncode == 0, result.stderr
+    assert 'href="source/utils/config.py.html#L-2"' in (tmp_path / "README.html").read_text()
+    assert 'id="L-2"' in (tmp_path / "source/utils/config.py.html").read_text()
+
+
 def test_the_site_fails_on_each_kind_of_broken_link():
     working = ["#home", "other.md#a-heading", "Makefile", "utils/raft", "utils/config.py#L1"]
     broken = ["absent.md", "other.md#no-heading", "utils/absent.py", "#nowhere", "#other", "#tests"]
@@ -107,9 +120,7 @@ def test_the_site_fails_on_each_kind_of_broken_link():
         HOME: f"# Home\n{links} ![image](absent.png)\n```{{toctree}}\nother\n```",
         "other.md": "# Other\n## A heading",
     }
-    # Sphinx changes the logging of its process.
-    program = f"from docs.builder.__main__ import build; raise SystemExit(not build({pages}))"
-    result = subprocess.run([sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True, check=False)
+    result = build(pages)
     warnings = re.findall(r"WARNING: .*: '?([\w./-]+)", result.stderr)
     assert sorted(warnings) == sorted(target.split("#")[-1] for target in [*broken, "absent.png"]), result.stderr
     assert result.returncode == 1
