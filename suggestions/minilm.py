@@ -80,7 +80,7 @@ class MiniLmEncoder:
                 inner[start : start + _GELU_ROWS] = _gelu(inner[start : start + _GELU_ROWS])
             states = self._normalise(f"{layer}.output.LayerNorm", states + self._dense(f"{layer}.output.dense", inner))
         means = [states[span].mean(axis=0) for span in spans]
-        return [mean / np.linalg.norm(mean) for mean in means]
+        return [np.divide(mean, np.linalg.norm(mean), dtype=np.float32) for mean in means]
 
     def _embed(self, ids: Sequence[int]) -> Array:
         weights = self._weights

@@ -58,7 +58,7 @@ class Postings:
         if not self._has_replaced:
             return
         terms, rows = self._terms[: self._size], self._rows[: self._size]
-        starts = grown(self._starts, int(rows.max(initial=0)) + 1)
+        starts = grown(self._starts, int(np.max(rows, initial=0)) + 1)
         is_current = np.arange(self._size, dtype=np.int32) >= starts[rows]
         self._size = int(np.count_nonzero(is_current))
         self._terms[: self._size], self._rows[: self._size] = terms[is_current], rows[is_current]
