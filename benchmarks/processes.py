@@ -27,8 +27,13 @@ def running(command: Sequence[str], environment: Mapping[str, str], log: Path) -
     try:
         yield process
     finally:
-        process.terminate()
-        process.wait(_TIMEOUT_S)
+        # Granian can miss a SIGTERM that arrives just after it has been resumed, so the signal is repeated.
+        for _ in range(_TIMEOUT_S):
+            process.terminate()
+            with suppress(subprocess.TimeoutExpired):
+                process.wait(1)
+                break
+        process.wait(0)
 
 
 @contextmanager
