@@ -2,7 +2,7 @@
 # If no image registry is reachable, run docker/base-image.sh first.
 # GRPC_PORT_PREFIX=250 moves the published gRPC ports from 500xx to 250xx. docker/https.yaml puts the shop on the internet.
 
-# Hardening and resource limits for every container. docs/operate/performance.md has the actual resource use.
+# Hardening and resource limits for every container.
 x-contained: &contained
   init: true
   restart: unless-stopped
