@@ -2,8 +2,10 @@
 
 import asyncio
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from db_node import measures
 from db_node.config import DatabaseConfig
@@ -22,12 +24,15 @@ from utils.db_client.keys import price_key, stock_key
 from utils.identity.permissions import DB_NODE
 from utils.observe.logging import get_logger
 from utils.pb.servicers import add_servicers
+from utils.pb.witness_pb2 import CrossCheckRequest
+from utils.pb.witness_pb2_grpc import CrossCheckServiceStub
 from utils.raft.consensus import Consensus
 from utils.raft.errors import RaftError
 from utils.rpc.cluster import ClusterChannel
+from utils.rpc.errors import ServiceError
 from utils.rpc.server import RpcServer
 from utils.two_phase_commit.io.replica import Replica
-from utils.witnesses import GatedNode, HaltedError, gate_of_store
+from utils.witnesses import VERDICT_TIMEOUT_S, GatedNode, HaltedError, gate_of_store
 
 log = get_logger()
 
@@ -77,11 +82,29 @@ class DatabaseNode:
 
     async def run(self, stopping: asyncio.Event) -> None:
         """Runs until `stopping` is set. Raises LogDamagedError, and RuntimeError if the port is in use."""
+        seeding = partial(seed, self._node, self.machine, self._books)
         try:
-            await self._replica.run(stopping, self._freshness.run, partial(seed, self._node, self.machine, self._books))
+            await self._replica.run(stopping, self._freshness.run, seeding, self._announce_leadership)
         finally:
             if self._queue is not None:
                 await self._queue.close()
+
+    async def _announce_leadership(self) -> None:
+        """Has the queue look for this node as soon as it leads. The verdict is left to the gate, which asks again.
+
+        The executors and the queue each need 1.5 s to notice a silent primary. If the queue began only when the first
+        write reached the gate, orders would wait for both in turn.
+        """
+        announced_in = None
+        while self._queue is not None:
+            status = self.consensus.status
+            if not status.ready or status.term == announced_in:
+                await self.consensus.changed()
+                continue
+            announced_in = status.term
+            stub: Any = CrossCheckServiceStub(self._queue)  # type: ignore[arg-type]
+            with suppress(ServiceError):
+                await stub.CrossCheck(CrossCheckRequest(fresh=True), timeout=VERDICT_TIMEOUT_S)
 
 
 def _unseeded(machine: DatabaseMachine, books: Sequence[CatalogueBook]) -> dict[str, int]:
