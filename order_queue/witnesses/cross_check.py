@@ -140,9 +140,7 @@ class CrossCheck:
                 await self.store(self._updated(heard), heard)
             except (ServiceError, *STORE_ERRORS) as error:
                 log.warning("the shop's marks were not stored; the next round tries again", error=str(error))
-        verdict = pb.Verdict(
-            is_open=is_open, findings=findings, unreachable=unreachable, last_position=rules.last_position(heard)
-        )
+        verdict = pb.Verdict(is_open=is_open, findings=findings, unreachable=unreachable)
         self._publish(verdict, term)
         if POSTGRES in heard:
             self._postgres_heard_in = term

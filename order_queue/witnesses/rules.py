@@ -98,10 +98,6 @@ def is_first_start(heard: Heard, queue: ShopMachine) -> bool:
     return is_empty and not identity_of(heard).version
 
 
-def last_position(heard: Heard) -> int:
-    return max((order.position for marks in heard.values() for order in marks.orders), default=0)
-
-
 def _are_of_two_shops(heard: Heard) -> bool:
     return len({identity_in(heard, store).shop_id for store in (DB_NODE, POSTGRES)} - {""}) > 1
 

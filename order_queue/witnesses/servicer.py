@@ -51,8 +51,7 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
         if request.without_leader and status.leader_id is None:
             heard, unreachable = await check.collect()
             findings = list(rules.about_database(heard))[:1]
-            last_position = rules.last_position(heard)
-            return pb.Verdict(findings=findings, unreachable=[ORDER_QUEUE, *unreachable], last_position=last_position)
+            return pb.Verdict(findings=findings, unreachable=[ORDER_QUEUE, *unreachable])
         is_new_key = request.takes_orders and request.key != check.key
         if request.takes_orders:
             check.key = request.key

@@ -261,10 +261,13 @@ async def test_witnesses_of_an_earlier_version_are_left_out(stores: Stores) -> N
 
 
 async def test_a_queue_without_a_leader_reports_what_the_others_know(stores: Stores) -> None:
-    position = await stores.sell(1)
+    await stores.sell(1)
     stores.lose(QUEUE)
     stores.queue.consensus.become(leader_id=None, ready=False)
-    assert await stores.verdict(without_leader=True) == pb.Verdict(unreachable=[QUEUE], last_position=position)
+    assert await stores.verdict(without_leader=True) == pb.Verdict(unreachable=[QUEUE])
+    stores.lose(DATABASE)
+    (finding,) = (await stores.verdict(without_leader=True)).findings
+    assert finding.cause == "The database is empty, but PostgreSQL knows that it had more."
 
 
 async def test_an_announced_loss_stops_the_next_leader_although_no_witness_knows_the_lost_order(stores: Stores) -> None:
