@@ -57,7 +57,7 @@ class Containers:
             Kind.BAD_NETWORK: self._degrade_network,
             Kind.MOVE: self._move,
             Kind.FULL_DISK: self._fill_disk,
-            Kind.POWER_CUT: self._cut_power,
+            Kind.KILL_ALL: self._kill_and_start_everything,
             Kind.RESTART: self._restart,
         }
 
@@ -165,7 +165,7 @@ class Containers:
         self._in_holder(f"cat /dev/zero >>{disk}/filling 2>/dev/null || true")
         return self._in_holder(f"df --output=avail {disk}").split() == ["Avail", "0"]
 
-    def _cut_power(self, _nodes: list[str], _duration_s: float) -> None:
+    def _kill_and_start_everything(self, _nodes: list[str], _duration_s: float) -> None:
         docker("kill", *self._ids.values())
         self._start_all()
 

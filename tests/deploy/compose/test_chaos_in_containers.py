@@ -25,7 +25,7 @@ def test_faults_of_containers_break_no_promise(compose: Compose, tmp_path: Path,
     machines = Containers(compose)
     leaders = itertools.cycle(Target(cluster, LEADER) for cluster in CLUSTERS)
     each = [
-        Fault(kind, () if kind in (Kind.POWER_CUT, Kind.RESTART) else (next(leaders),), DURATION_S, CALM_ORDERS)
+        Fault(kind, () if kind in (Kind.KILL_ALL, Kind.RESTART) else (next(leaders),), DURATION_S, CALM_ORDERS)
         for kind in sorted(machines.harms)[part::PARTS]
     ]
     plan = Plan(new_seed(), 0.0, cycles=len(each) + BY_SEED, where="--containers")

@@ -49,7 +49,7 @@ class Disks:
         if fault.circumstance is Circumstance.LAGGING_PEER:
             self._damage_the_second_copy(fault, *nodes)
             return
-        with self._machines.halted([] if fault.circumstance is Circumstance.POWER_CUT else nodes):
+        with self._machines.halted([] if fault.circumstance is Circumstance.KILL_ALL else nodes):
             for node in nodes:
                 self._machines.on_disk(node, damage_script(fault.kind, fault.permille))
         if fault.circumstance is Circumstance.PAUSED_PEER:

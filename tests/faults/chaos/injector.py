@@ -54,7 +54,7 @@ class Injector:
             f"{what}: {', '.join(nodes) or 'all'}" + (f" for {fault.duration_s:.1f} s" if fault.duration_s else "")
         )
         from_s = self._recorder.now_s()
-        if not nodes or fault.circumstance is Circumstance.POWER_CUT:
+        if not nodes or fault.circumstance is Circumstance.KILL_ALL:
             self._shop.closed()
         with self._watching_memory(fault, nodes):
             if self._disks and fault.kind in DISK_FAULTS:

@@ -57,7 +57,7 @@ class Processes(RunningSystem):
             Kind.CRASH: self._crash,
             Kind.KEEP_DOWN: self._keep_down,
             Kind.PAUSE: self._pause,
-            Kind.POWER_CUT: self._cut_power,
+            Kind.KILL_ALL: self._kill_and_start_everything,
             Kind.RESTART: self._restart,
             **{kind: partial(self._cut, kind) for kind in CUTS},
             **({} if portability.why_no_packet_loss() else silent),
@@ -186,7 +186,7 @@ class Processes(RunningSystem):
         """Returns the nodes' processes and their descendants. Waits for a node that is being restarted."""
         return list(itertools.chain.from_iterable(_tree(self.pid(node)) for node in nodes))
 
-    def _cut_power(self, _nodes: list[str], _duration_s: float) -> None:
+    def _kill_and_start_everything(self, _nodes: list[str], _duration_s: float) -> None:
         self._kill_everything()
         self.start()
 

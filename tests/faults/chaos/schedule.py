@@ -48,7 +48,7 @@ class Kind(enum.StrEnum):
     PAUSE = "pause"
     # All processes are killed simultaneously, and restarted at new addresses. Unlike in a real power cut, unsynced
     # writes survive in the page cache.
-    POWER_CUT = "power cut"
+    KILL_ALL = "kill of everything"
     # All processes are stopped gracefully, and restarted at new addresses.
     RESTART = "restart of everything"
     # The process is stopped gracefully, and restarted after `duration_s`.
@@ -96,7 +96,7 @@ class Circumstance(enum.StrEnum):
     # only intact copy, returns `duration_s` after the rest.
     LAGGING_PEER = "with a lagging peer"
     # All processes are killed, and one node of each cluster is damaged.
-    POWER_CUT = "in a power cut"
+    KILL_ALL = "while everything is killed"
 
 
 # The kinds of fault that target specific nodes. Each value is (weight in the random draw, range of durations in
@@ -156,7 +156,7 @@ class Fault:
 def schedule(seed: int, possible: Collection[Kind]) -> Iterator[Fault]:
     """Yields an endless sequence of faults of the `possible` kinds.
 
-    `possible` must include KILL, PAUSE, POWER_CUT and RESTART. Most faults target one node. Some target a node of each
+    `possible` must include KILL, PAUSE, KILL_ALL and RESTART. Most faults target one node. Some target a node of each
     cluster, a whole cluster, or everything.
     """
     # Silent deaths, disk faults and the outage have fixed places, so that a run of ordinary length meets every victim.
@@ -190,7 +190,7 @@ def disk_faults(seed: int) -> Iterator[Fault]:
     for kind, circumstance, cluster in zip(
         shuffled(DISK_FAULTS), shuffled(Circumstance), shuffled(CLUSTERS), strict=True
     ):
-        clusters = CLUSTERS if circumstance is Circumstance.POWER_CUT else (cluster,)
+        clusters = CLUSTERS if circumstance is Circumstance.KILL_ALL else (cluster,)
         has_duration = circumstance in (Circumstance.PAUSED_PEER, Circumstance.LAGGING_PEER)
         yield Fault(
             kind,
@@ -289,7 +289,7 @@ def _whole_cluster(random_source: random.Random, possible: Collection[Kind]) -> 
 
 
 def _everything(random_source: random.Random) -> Fault:
-    return _fault(random_source, random_source.choice((Kind.POWER_CUT, Kind.RESTART)))
+    return _fault(random_source, random_source.choice((Kind.KILL_ALL, Kind.RESTART)))
 
 
 def _node(random_source: random.Random, cluster: str) -> Target:

@@ -16,7 +16,7 @@ from tests.faults.chaos.schedule import Kind, schedule
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
 
 SECONDS = 60
-# The first faults of this seed are a kill, a power cut, another kill and a partition.
+# The first faults of this seed are a kill, a kill of everything, another kill and a partition.
 LIVE_PLAN = Plan(seed=1, seconds=0, cycles=4, where="--live")
 # This seed empties a queue node's disk while a peer lags, which loses orders with RAFT_RECOVERY=off.
 DISKS_PLAN = Plan(seed=4, seconds=0, cycles=4, disks=True)

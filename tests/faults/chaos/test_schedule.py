@@ -28,7 +28,7 @@ from utils import portability
 pytestmark = pytest.mark.not_in_ci
 
 # The faults that local processes support.
-LOCALLY = (Kind.KILL, Kind.CRASH, Kind.PAUSE, Kind.KEEP_DOWN, Kind.POWER_CUT, Kind.RESTART, *CUTS)
+LOCALLY = (Kind.KILL, Kind.CRASH, Kind.PAUSE, Kind.KEEP_DOWN, Kind.KILL_ALL, Kind.RESTART, *CUTS)
 LOCALLY += (Kind.SILENT_DEATH, Kind.OUTAGE)
 needs_linux = pytest.mark.skipif(bool(portability.why_no_packet_loss()), reason="outages need packet filters")
 
@@ -47,7 +47,7 @@ def test_enough_cycles_cover_every_process_and_kind_of_fault(cycles: int, possib
     faults = first(cycles, possible=possible)
     assert {fault.kind for fault in faults} == set(possible)
     alone = {(fault.kind, fault.targets[0].cluster) for fault in faults if len(fault.targets) == 1}
-    kinds = set(possible) - {Kind.POWER_CUT, Kind.RESTART, Kind.SPLIT, Kind.CUT_CLIENTS, Kind.OUTAGE}
+    kinds = set(possible) - {Kind.KILL_ALL, Kind.RESTART, Kind.SPLIT, Kind.CUT_CLIENTS, Kind.OUTAGE}
     assert alone >= {(kind, cluster) for kind in kinds for cluster in CLUSTERS}
     crashes = {
         target.node for fault in first(9_000, possible=possible) if fault.kind is Kind.CRASH for target in fault.targets

@@ -16,7 +16,10 @@ GOOD = Verdict(
     orders=ORDERS_MIN,
     fault_cycles=5,
     violations=[],
-    gaps={"kill": Gap(1, 2.5, "kill", one_node=True), "power cut": Gap(10, 30, "power cut", one_node=False)},
+    gaps={
+        "kill": Gap(1, 2.5, "kill", one_node=True),
+        "kill of everything": Gap(10, 30, "kill of everything", one_node=False),
+    },
     responses=Counter(REQUIRED_RESPONSES),
     cycles_min=5,
     handed_out=HANDED_OUT_MIN,
