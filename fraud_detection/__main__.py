@@ -14,7 +14,7 @@ with no_garbage_collection():
     from utils.config import from_environment
     from utils.generative_ai.client import open_generative_ai
     from utils.observe.logging import configure_logging
-    from utils.pb.fraud_detection_pb2_grpc import add_FraudDetectionServiceServicer_to_server
+    from utils.pb.servicers import add_servicers
     from utils.rpc.server import RpcServer
     from utils.rpc.service import run_service
     from utils.verification.events import FRAUD_DETECTION
@@ -26,11 +26,10 @@ async def main(stopping: asyncio.Event) -> None:
     configure_logging(FRAUD_DETECTION, config.node_id)
     server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
     verification = VerificationPeer(FRAUD_DETECTION)
-    verification.add_to(server)
     fingerprints = Fingerprints(config.fraud_key or secrets.token_hex(32))
     ai = open_generative_ai(config)
     servicer = FraudDetectionServicer(verification, config, Detector(config, fingerprints), time.monotonic, ai)
-    add_FraudDetectionServiceServicer_to_server(servicer, server)  # type: ignore[arg-type]
+    add_servicers(server, verification, servicer)
     await server.start()
     await server.set_serving(True)
     # Load the AI client in the background, so that orders do not have to wait for it.

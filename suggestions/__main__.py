@@ -30,7 +30,7 @@ with no_garbage_collection():
     from utils.db_client.client import DatabaseClient
     from utils.generative_ai.client import open_generative_ai
     from utils.observe.logging import configure_logging
-    from utils.pb import covers_pb2_grpc, suggestions_pb2_grpc
+    from utils.pb.servicers import add_servicers
     from utils.rpc.server import RpcServer
     from utils.rpc.service import run_service
     from utils.verification.events import SUGGESTIONS
@@ -57,19 +57,11 @@ async def main(stopping: asyncio.Event) -> None:
     recommender = Recommender(store, catalogue.listings, stock.sold_out, Chooser(ai) if ai is not None else None)
     verification = VerificationPeer(SUGGESTIONS)
     server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
-    verification.add_to(server)
-    covers_pb2_grpc.add_CoverServiceServicer_to_server(CoverServicer(covers), server)  # type: ignore[arg-type]
     searcher = Searcher(
         store, encoder, stock.sold_out, partial(server.set_serving, part=SEMANTIC_SEARCH), model.distance_max
     )
-    suggestions_pb2_grpc.add_SuggestionsServiceServicer_to_server(
-        SuggestionsServicer(verification, recommender),
-        server,  # type: ignore[arg-type]
-    )
-    suggestions_pb2_grpc.add_DiscoveryServiceServicer_to_server(
-        DiscoveryServicer(recommender, searcher),
-        server,  # type: ignore[arg-type]
-    )
+    add_servicers(server, SuggestionsServicer(verification, recommender), DiscoveryServicer(recommender, searcher))
+    add_servicers(server, verification, CoverServicer(covers))
 
     async def load_encoder() -> None:
         # If loading fails, the encoder logs the error and the service falls back to full-text search.

@@ -11,7 +11,7 @@ with no_garbage_collection():
     from transaction_verification.servicer import TransactionVerificationServicer
     from utils.config import from_environment
     from utils.observe.logging import configure_logging
-    from utils.pb.transaction_verification_pb2_grpc import add_TransactionVerificationServiceServicer_to_server
+    from utils.pb.servicers import add_servicers
     from utils.rpc.server import RpcServer
     from utils.rpc.service import run_service
     from utils.verification.events import TRANSACTION_VERIFICATION
@@ -27,9 +27,7 @@ async def main(stopping: asyncio.Event) -> None:
     configure_logging(TRANSACTION_VERIFICATION, config.node_id)
     server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
     verification = VerificationPeer(TRANSACTION_VERIFICATION)
-    verification.add_to(server)
-    servicer = TransactionVerificationServicer(verification, _today)
-    add_TransactionVerificationServiceServicer_to_server(servicer, server)  # type: ignore[arg-type]
+    add_servicers(server, verification, TransactionVerificationServicer(verification, _today))
     await server.start()
     await server.set_serving(True)
     await stopping.wait()

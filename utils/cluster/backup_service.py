@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import IO, Any, Final
 
 from utils.pb import backup_pb2 as pb, backup_pb2_grpc
+from utils.pb.servicers import add_servicers
 from utils.raft.consensus import Consensus
 from utils.raft.io.service_errors import raft_errors
 from utils.raft.state_machine import StateMachine, capture
@@ -56,7 +57,7 @@ class BackupServicer(backup_pb2_grpc.BackupServiceServicer):
         self._expiry: asyncio.TimerHandle | None = None
 
     def add_to(self, server: RpcServer) -> None:
-        backup_pb2_grpc.add_BackupServiceServicer_to_server(self, server)  # type: ignore[arg-type]
+        add_servicers(server, self)
 
     async def CaptureState(self, request: pb.CaptureStateRequest, context: Any) -> pb.CaptureStateResponse:
         # Taking a capture may change the content of the previous one, so that one is dropped first.

@@ -23,6 +23,7 @@ from utils.etcd.lease import Lease
 from utils.etcd.replica import CALL_TIMEOUT_S, Replica
 from utils.observe.logging import get_logger
 from utils.pb import raft_pb2, raft_pb2_grpc
+from utils.pb.servicers import add_servicers
 from utils.raft.core.ready import RaftRole
 from utils.raft.errors import NotLeaderError, TransferFailedError
 from utils.raft.io.failure import FORMAT_TOO_NEW, INVARIANT_BROKEN, end_process
@@ -72,7 +73,7 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
         self._watch = StatusWatch()
 
     def add_to(self, server: RpcServer) -> None:
-        raft_pb2_grpc.add_RaftServiceServicer_to_server(self, server)  # type: ignore[arg-type]
+        add_servicers(server, self)
 
     async def start(self) -> None:
         self._tasks = [asyncio.create_task(part) for part in (self._run(), self._watch_etcd(), self._check_space())]

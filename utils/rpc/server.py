@@ -7,8 +7,8 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import Any, NoReturn
 
 import grpc
-from grpc_health.v1 import health, health_pb2, health_pb2_grpc
-from grpc_reflection.v1alpha import reflection, reflection_pb2_grpc
+from grpc_health.v1 import health, health_pb2
+from grpc_reflection.v1alpha import reflection
 
 from utils.config import ConfigError, from_environment
 from utils.identity.certificate import Certificate
@@ -16,6 +16,7 @@ from utils.observe import tracing
 from utils.observe.counters import count, counters, problems
 from utils.observe.logging import get_logger
 from utils.pb import introspection_pb2, introspection_pb2_grpc, multiplex_pb2, multiplex_pb2_grpc
+from utils.pb.servicers import add_servicers
 from utils.rpc import errors
 from utils.rpc.dispatch import run_unary
 from utils.rpc.gate import certificate_of, check_caller
@@ -37,7 +38,7 @@ class RpcServer:
     """Serves gRPC services on one address, and HTTP health checks on HEALTH_PORT if that is set.
 
     server = RpcServer("0.0.0.0:50051", node_id="order_queue_1")
-    add_OrderQueueServiceServicer_to_server(servicer, server)
+    add_servicers(server, servicer)
     await server.start()
     """
 
@@ -51,11 +52,8 @@ class RpcServer:
         self._handlers: dict[str, Any] = {}
         self._health = health.aio.HealthServicer()
         self._services: list[str] = []
-        health_pb2_grpc.add_HealthServicer_to_server(self._health, self)
-        introspection_pb2_grpc.add_IntrospectionServiceServicer_to_server(_Introspection(node_id), self)  # type: ignore[arg-type]
         self._stopping = asyncio.Event()
-        multiplex = _Multiplex(self._respond, self._stopping)
-        multiplex_pb2_grpc.add_MultiplexServiceServicer_to_server(multiplex, self)  # type: ignore[arg-type]
+        add_servicers(self, self._health, _Introspection(node_id), _Multiplex(self._respond, self._stopping))
         self._bind_address = bind_address
         self._is_serving = self._has_fallback = False
         self._probe_port = from_environment(ProbeConfig).port
@@ -90,8 +88,7 @@ class RpcServer:
     async def start(self) -> None:
         """Starts accepting calls. The health service reports NOT_SERVING until `set_serving(True)`."""
         # The reflection servicer takes a copy of the service list, so all services must be registered by now.
-        reflection_servicer = reflection.aio.ReflectionServicer([*self._services, reflection.SERVICE_NAME])
-        reflection_pb2_grpc.add_ServerReflectionServicer_to_server(reflection_servicer, self)
+        add_servicers(self, reflection.aio.ReflectionServicer([*self._services, reflection.SERVICE_NAME]))
         await self.set_serving(False)
         await self._grpc_server.start()
         if self._probe_port is not None:

@@ -16,6 +16,7 @@ from utils.domain.order import REASONS_MAX, Reason
 from utils.observe import recording, tracing
 from utils.observe.logging import get_logger
 from utils.pb import verification_pb2 as pb, verification_pb2_grpc
+from utils.pb.servicers import add_servicers
 from utils.rpc.convert import clock_to_proto
 from utils.rpc.errors import InvalidArgument, ResourceExhausted, Unavailable
 from utils.rpc.server import RpcServer
@@ -62,7 +63,7 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
         self._notifier = Notifier()
 
     def add_to(self, server: RpcServer) -> None:
-        verification_pb2_grpc.add_VerificationPeerServicer_to_server(self, server)  # type: ignore[arg-type]
+        add_servicers(server, self)
 
     async def perform(self, start: pb.RunStart, checks: Sequence[Check]) -> RunOutcome:
         """Performs this service's events until all have happened, one fails, or the run is stopped.
