@@ -10,6 +10,7 @@ import asyncio
 import itertools
 import secrets
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Any, TypeVar
 
 import msgspec
@@ -126,8 +127,7 @@ class DatabaseClient:
 
         Each page is linearizable, but the scan is not atomic.
         """
-        entries, _ = await _pages(self._any_node, prefix, pb.CONSISTENCY_LINEARIZABLE, timeout_s)
-        return entries
+        return (await _scan(prefix, pb.CONSISTENCY_LINEARIZABLE, self._any_node, timeout_s)).entries
 
     async def read_stock_histories(self, title: str = "", *, timeout_s: float) -> list[BookStock]:
         """Returns the stock of the book with this key, or else of all books. `timeout_s` applies to each page."""
@@ -169,11 +169,7 @@ class DatabaseClient:
 
     async def read_all_stale(self, prefix: str, *, timeout_s: float) -> StaleEntries:
         """Returns every key that begins with `prefix`, sorted, from any one node."""
-
-        async def ask(node: database_pb2_grpc.DatabaseServiceStub, timeout: float) -> StaleEntries:
-            return StaleEntries(*await _pages(node, prefix, pb.CONSISTENCY_STALE, timeout))
-
-        return await self._read_round_robin(ask, timeout_s)
+        return await self._read_round_robin(partial(_scan, prefix, pb.CONSISTENCY_STALE), timeout_s)
 
     async def read_page_stale(self, prefix: str, after_key: str, *, min_revision: int = 0, timeout_s: float) -> Page:
         """Returns the next page of keys that begin with `prefix`, from any node that has reached `min_revision`."""
@@ -271,9 +267,9 @@ class DatabaseClient:
         raise error or DeadlineExceeded("no time was left to read")
 
 
-async def _pages(
-    node: database_pb2_grpc.DatabaseServiceStub, prefix: str, consistency: pb.Consistency.ValueType, timeout_s: float
-) -> tuple[tuple[DatabaseEntry, ...], int | None]:
+async def _scan(
+    prefix: str, consistency: pb.Consistency.ValueType, node: database_pb2_grpc.DatabaseServiceStub, timeout_s: float
+) -> StaleEntries:
     """Returns all entries, and the highest staleness bound among the pages (None if one is unknown)."""
     deadline = asyncio.get_running_loop().time() + timeout_s
     entries: list[DatabaseEntry] = []
@@ -285,10 +281,9 @@ async def _pages(
         is_stale = consistency == pb.CONSISTENCY_STALE
         page = await node.ReadAll(request, timeout=min(remaining, STALE_TRY_TIMEOUT_S) if is_stale else remaining)
         entries += [_entry(entry) for entry in page.entries]
-        known = oldest is not None and page.HasField("stale_ms")
-        oldest = max(oldest or 0, page.stale_ms) if known else None
+        oldest = max(oldest, page.stale_ms) if oldest is not None and page.HasField("stale_ms") else None
         more, after_key = page.more, entries[-1].key if entries else ""
-    return tuple(entries), oldest
+    return StaleEntries(tuple(entries), oldest)
 
 
 def _staleness_ms(response: StaleEntries) -> float:

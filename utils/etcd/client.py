@@ -156,9 +156,8 @@ class EtcdClient:
         deadline = loop.time() + timeout_s
         tries = 0
         while True:
-            member_index = self._current
             try:
-                return await self._call_member(member_index, call, min(TRY_TIMEOUT_S, deadline - loop.time()))
+                return await self._call_member(self._current, call, min(TRY_TIMEOUT_S, deadline - loop.time()))
             except EtcdUnavailableError:
                 tries += 1
                 pause_s = backoff_s(tries)

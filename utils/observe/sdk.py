@@ -14,7 +14,7 @@ from typing import Any, Final
 import psutil
 from opentelemetry.context import Context
 from opentelemetry.exporter.prometheus import PrometheusMetricReader
-from opentelemetry.logs import LogRecord, SeverityNumber
+from opentelemetry.logs import Logger, LogRecord, SeverityNumber
 from opentelemetry.metrics import CallbackOptions, Observation
 from opentelemetry.sdk.logs import LoggerProvider
 from opentelemetry.sdk.logs.export import BatchLogRecordProcessor
@@ -77,34 +77,30 @@ def start(config: TelemetryConfig, service: str, node_id: str) -> Callable[[], N
         ending.callback(lines.shutdown)
         exporter = _otlp("log_exporter.OTLPLogExporter", config)
         lines.add_log_record_processor(BatchLogRecordProcessor(exporter, schedule_delay_millis=config.logs_delay_ms))
-        log_export.use(_LogLines(lines).write)
+        log_export.use(partial(_export_line, lines.get_logger(SCOPE)))
     return ending.close
 
 
-class _LogLines:
-    def __init__(self, provider: LoggerProvider) -> None:
-        self._logger = provider.get_logger(SCOPE)
-
-    def write(self, line: Mapping[str, Any]) -> None:
-        """Exports warnings, errors and the lines of traced requests. Exporting every line would cost too much CPU."""
-        if "trace_id" not in line and line["level"] not in _SEVERITIES:
-            return
-        # The line may have waited in a buffer, so its time and its span are not the current ones.
-        is_traced = "trace_id" in line
-        self._logger.emit(
-            LogRecord(
-                timestamp=round(datetime.fromisoformat(line["timestamp"]).timestamp() * 1e6) * 1_000,
-                context=context_of(f"00-{line['trace_id']}-{line['span_id']}-01") if is_traced else Context(),
-                severity_text=line["level"],
-                severity_number=_SEVERITIES.get(line["level"], SeverityNumber.INFO),
-                body=line["event"],
-                attributes={
-                    name: value if isinstance(value, str | int | float) else str(value)
-                    for name, value in line.items()
-                    if name not in _RECORD_FIELDS
-                },
-            )
+def _export_line(logger: Logger, line: Mapping[str, Any]) -> None:
+    """Exports warnings, errors and the lines of traced requests. Exporting every line would cost too much CPU."""
+    if "trace_id" not in line and line["level"] not in _SEVERITIES:
+        return
+    # The line may have waited in a buffer, so its time and its span are not the current ones.
+    is_traced = "trace_id" in line
+    logger.emit(
+        LogRecord(
+            timestamp=round(datetime.fromisoformat(line["timestamp"]).timestamp() * 1e6) * 1_000,
+            context=context_of(f"00-{line['trace_id']}-{line['span_id']}-01") if is_traced else Context(),
+            severity_text=line["level"],
+            severity_number=_SEVERITIES.get(line["level"], SeverityNumber.INFO),
+            body=line["event"],
+            attributes={
+                name: value if isinstance(value, str | int | float) else str(value)
+                for name, value in line.items()
+                if name not in _RECORD_FIELDS
+            },
         )
+    )
 
 
 class SdkMeter:
@@ -199,13 +195,9 @@ def _measure_process(config: TelemetryConfig) -> None:
     started_at = time.monotonic()
     metrics.watch("process.uptime", lambda: time.monotonic() - started_at)
     metrics.watch("process.cpu.time", time.process_time)
-    metrics.watch("process.memory.usage", _memory_bytes)
+    metrics.watch("process.memory.usage", lambda: psutil.Process().memory_info().rss)
     if config.data_dir:
         metrics.watch_all("system.filesystem.usage", partial(_disk, Path(config.data_dir)))
-
-
-def _memory_bytes() -> float:
-    return float(psutil.Process().memory_info().rss)
 
 
 def _disk(data: Path) -> list[Figure]:
