@@ -118,10 +118,8 @@ def _facts(request: pb.DetectFraudRequest) -> OrderFacts:
         raise InvalidArgument("currency must be an ISO 4217 code")
     if request.card.cvv:
         raise InvalidArgument("the CVV must be sent only to transaction verification")
-    customer, address = (
-        convert.customer_from_proto(request.customer),
-        convert.address_from_proto(request.billing_address),
-    )
+    customer = convert.customer_from_proto(request.customer)
+    address = convert.address_from_proto(request.billing_address)
     items = convert.items_from_proto(request.items)
     method = convert.payment_method_from_proto(request.payment_method)
     instrument = None

@@ -51,7 +51,7 @@ class Indexer:
     on_changes: Callable[[], None]
 
     def __post_init__(self) -> None:
-        self._covers = LostCovers(self.writer, self.on_covers)
+        self._covers = LostCovers(self.writer)
         self._outage = Outage()
         self._has_books: bool | None = None
         # The epoch is None until the tables are prepared, and is reset to None after a failed write.
@@ -141,7 +141,7 @@ class Indexer:
         """Raises StoreUnavailableError."""
         if update.starts_over:
             self._reconciled = False
-            self._covers.clear()
+            self._covers = LostCovers(self.writer)
         if update.changes_listings:
             self.on_changes()
         if self._missed_updates or not self._has_books:
@@ -163,7 +163,7 @@ class Indexer:
         if self._has_pending_words:
             self._has_pending_words = False
             await self.writer.merge_pending_words()
-        await self._covers.report()
+        await self.on_covers(await self._covers.recheck())
 
     async def _delete_unlisted(self) -> None:
         after = ""

@@ -1,7 +1,7 @@
 """Finds the books whose cover image PostgreSQL has lost. Only a backup or another upload brings an image back."""
 
 import itertools
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from suggestions.book_writer import BookWriter
@@ -16,14 +16,10 @@ _RECHECKED_MAX: Final = 500
 class LostCovers:
     """An image is stored before its book refers to it, so an absent image is lost. May raise StoreUnavailableError."""
 
-    def __init__(self, writer: BookWriter, on_complete: Callable[[bool], Awaitable[None]]) -> None:
+    def __init__(self, writer: BookWriter) -> None:
         self._writer = writer
-        self._on_complete = on_complete
         # The digest of each lost image, by the key of its book.
         self._lost: dict[str, str] = {}
-
-    def clear(self) -> None:
-        self._lost.clear()
 
     async def update(self, books: Sequence[CatalogueBook], removed: Iterable[str]) -> None:
         absent = await self._writer.absent_covers({book.cover for book in books if book.cover})
@@ -34,11 +30,11 @@ class LostCovers:
             self._lost.pop(key, None)
         self._lost |= lost
 
-    async def report(self) -> None:
-        """Call this periodically, because a restored image does not change the catalogue."""
+    async def recheck(self) -> bool:
+        """Returns True if none is lost. Call it periodically, because a restored image changes no book."""
         some = dict(itertools.islice(self._lost.items(), _RECHECKED_MAX))
         absent = await self._writer.absent_covers(set(some.values()))
         for key, digest in some.items():
             if digest not in absent:
                 del self._lost[key]
-        await self._on_complete(not self._lost)
+        return not self._lost

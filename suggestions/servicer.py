@@ -10,7 +10,7 @@ from suggestions.recommender import Recommender, Suggestions
 from suggestions.searcher import Searcher
 from utils.domain.order import ITEMS_MAX, TITLE_LENGTH_MAX
 from utils.observe.logging import get_logger
-from utils.pb import suggestions_pb2, suggestions_pb2_grpc
+from utils.pb import suggestions_pb2 as pb, suggestions_pb2_grpc as pb_grpc
 from utils.rpc.convert import book_to_proto
 from utils.rpc.errors import InvalidArgument, Unavailable
 from utils.verification.events import Event
@@ -25,17 +25,16 @@ QUERY_LENGTH_MAX: Final = 200
 _CUSTOMER_HASH: Final = re.compile(r"([0-9a-f]{32})?")
 
 
-class SuggestionsServicer(suggestions_pb2_grpc.SuggestionsServiceServicer):
+class SuggestionsServicer(pb_grpc.SuggestionsServiceServicer):
     """Event F: suggests books for an order that has passed all checks."""
 
     def __init__(self, verification: VerificationPeer, recommender: Recommender) -> None:
         self._verification = verification
         self._recommender = recommender
 
-    async def SuggestBooks(
-        self, request: suggestions_pb2.SuggestBooksRequest, context: Any
-    ) -> suggestions_pb2.SuggestBooksResponse:
-        log.info("request received", method="SuggestBooks", order_id=request.start.run_id.order_id)
+    async def SuggestBooks(self, request: pb.SuggestBooksRequest, context: Any) -> pb.SuggestBooksResponse:
+        order_id = request.start.run_id.order_id
+        log.info("request received", method="SuggestBooks", order_id=order_id)
         _check_request(request.titles, request.limit)
         if not _CUSTOMER_HASH.fullmatch(request.customer_hash):
             raise InvalidArgument("customer_hash must have 32 hexadecimal digits")
@@ -49,38 +48,27 @@ class SuggestionsServicer(suggestions_pb2_grpc.SuggestionsServiceServicer):
             )
 
         outcome = await self._verification.perform(request.start, [Check(Event.F, work=suggest)])
-        response = suggestions_pb2.SuggestBooksResponse(outcome=outcome_to_proto(outcome))
+        response = pb.SuggestBooksResponse(outcome=outcome_to_proto(outcome))
         if suggestions is not None and not outcome.stopped:
-            response.books.extend(book_to_proto(book) for book in suggestions.books)
+            response.books.extend(map(book_to_proto, suggestions.books))
             response.source = suggestions.source
-            log.info(
-                "books suggested",
-                order_id=request.start.run_id.order_id,
-                books=len(suggestions.books),
-                source=suggestions.source,
-            )
+            log.info("books suggested", order_id=order_id, books=len(suggestions.books), source=suggestions.source)
         return response
 
 
-class DiscoveryServicer(suggestions_pb2_grpc.DiscoveryServiceServicer):
+class DiscoveryServicer(pb_grpc.DiscoveryServiceServicer):
     """Serves search and recommendations to visitors before checkout."""
 
     def __init__(self, recommender: Recommender, searcher: Searcher) -> None:
         self._recommender = recommender
         self._searcher = searcher
 
-    async def RecommendBooks(
-        self, request: suggestions_pb2.RecommendBooksRequest, context: Any
-    ) -> suggestions_pb2.RecommendBooksResponse:
+    async def RecommendBooks(self, request: pb.RecommendBooksRequest, context: Any) -> pb.RecommendBooksResponse:
         _check_request(request.titles, request.limit)
         suggestions = await self._recommender.recommend(request.titles, request.limit)
-        return suggestions_pb2.RecommendBooksResponse(
-            books=[book_to_proto(book) for book in suggestions.books], source=suggestions.source
-        )
+        return pb.RecommendBooksResponse(books=map(book_to_proto, suggestions.books), source=suggestions.source)
 
-    async def SearchBooks(
-        self, request: suggestions_pb2.SearchBooksRequest, context: Any
-    ) -> suggestions_pb2.SearchBooksResponse:
+    async def SearchBooks(self, request: pb.SearchBooksRequest, context: Any) -> pb.SearchBooksResponse:
         if not request.query.strip() or len(request.query) > QUERY_LENGTH_MAX or "\0" in request.query:
             raise InvalidArgument(f"query must have 1 to {QUERY_LENGTH_MAX} characters, not only spaces, and no NUL")
         if request.limit > FOUND_MAX:
@@ -89,9 +77,7 @@ class DiscoveryServicer(suggestions_pb2_grpc.DiscoveryServiceServicer):
             found = await self._searcher.search(request.query, request.limit)
         except StoreUnavailableError as error:
             raise Unavailable("search is temporarily unavailable") from error
-        return suggestions_pb2.SearchBooksResponse(
-            books=[book_to_proto(book) for book in found.books], ranking=found.ranking
-        )
+        return pb.SearchBooksResponse(books=map(book_to_proto, found.books), ranking=found.ranking)
 
 
 def _check_request(titles: Sequence[str], limit: int) -> None:
