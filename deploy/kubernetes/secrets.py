@@ -10,11 +10,27 @@ import json
 from pathlib import Path
 from typing import Any, Final
 
+from deploy.compose_file import Process
+from deploy.kubernetes import certificates
+from deploy.kubernetes.certificates import REPLICAS_MAX as REPLICAS_MAX  # noqa: PLC0414 a released name
 from deploy.secret_files import SecretFiles
+from utils.identity.distribution import CertificateOwner
 
 _HOLDERS: Final = (
     "orchestrator", "payment", "fraud_detection", "suggestions", "order_queue", "postgres", "back_office", "operator",
 )  # fmt: skip
+
+
+def workload_of(process: Process) -> str:
+    return certificates.workload_name(process.module, process.node_id)
+
+
+def hosts_of(process: Process) -> tuple[str, ...]:
+    return certificates.host_names(process.module, process.node_id)
+
+
+def member_of(process: Process) -> CertificateOwner:
+    return certificates.owner(process.module, process.node_id)
 
 
 def secrets(files: SecretFiles) -> dict[str, dict[str, bytes]]:
