@@ -57,32 +57,30 @@ class BookIndex:
             if not (_fits_title(row, with_sku) if row.title else _agree(row.isbn, with_sku.details.isbn)):
                 raise _contradiction("SKU", with_sku)
             return with_sku
-        edition = next(self._with_isbn(row.isbn), None)
-        if edition and row.title and not any(_fits_title(row, book) for book in self._with_isbn(row.isbn)):
+        isbn = _isbn_keys(row.isbn)
+        edition = next(self._books(isbn), None)
+        if edition and row.title and not any(_fits_title(row, book) for book in self._books(isbn)):
             raise _contradiction("ISBN", edition)
-        copies = self._with_isbn(row.isbn, without_sku=bool(row.sku))
+        copies = self._books(isbn, without_sku=bool(row.sku))
         found = [book for book in copies if self._may_be(row, book) and (not row.title or _fits_title(row, book))]
         if not found and row.title:
-            titled = self._with_title(row, without_sku=bool(row.sku), without_isbn=bool(row.isbn))
+            titled = self._books(_title_keys(row), without_sku=bool(row.sku), without_isbn=bool(row.isbn))
             found = [book for book in titled if self._may_be(row, book) and _fits_author(row, book)]
         return _closest(row, found)
 
     def similar(self, row: BookRow) -> ShopBook | None:
         """Returns any book with the row's ISBN or title."""
-        return next(self._with_isbn(row.isbn), None) or next(self._with_title(row), None)
+        return next(self._books([*_isbn_keys(row.isbn), *_title_keys(row)]), None)
 
     def _may_be(self, row: BookRow, book: ShopBook) -> bool:
         if self._states_conditions and not _has_condition(row, book):
             return False
         return _agree(names.format_key(row.format), names.format_key(book.details.format))
 
-    def _with_isbn(self, isbn: str, *, without_sku: bool = False) -> Iterator[ShopBook]:
-        for has_sku in _choices(without_sku) if isbn else ():
-            yield from self._buckets.get(_isbn_bucket(isbn, has_sku), ())
-
-    def _with_title(self, row: BookRow, *, without_sku: bool = False, without_isbn: bool = False) -> Iterator[ShopBook]:
-        for parts in product(_title_keys(row), _choices(without_sku), _choices(without_isbn)):
-            yield from self._buckets.get(_title_bucket(*parts), ())
+    def _books(self, keys: list[str], *, without_sku: bool = False, without_isbn: bool = False) -> Iterator[ShopBook]:
+        for key, has_sku, has_isbn in product(keys, (False, True), (False, True)):
+            if not (has_sku and without_sku) and not (has_isbn and without_isbn):
+                yield from self._buckets.get(_bucket(key, has_sku, has_isbn), ())
 
 
 def corrected_title(row: BookRow, book: ShopBook) -> str:
@@ -168,21 +166,15 @@ def _indexed_titles(book: ShopBook) -> set[str]:
     return _past_and_present_titles(book) if is_corrected else {names.title_key(title)}
 
 
-def _buckets_of(book: ShopBook) -> Iterator[str]:
-    has_sku, isbn = bool(book.details.sku), book.details.isbn
-    if isbn:
-        yield _isbn_bucket(isbn, has_sku)
-    for title in _indexed_titles(book):
-        yield _title_bucket(title, has_sku, bool(isbn))
+def _isbn_keys(isbn: str) -> list[str]:
+    # The colon keeps the key apart from a normalized title that consists of the same digits.
+    return [f"isbn:{isbn}"] if isbn else []
 
 
-def _isbn_bucket(isbn: str, has_sku: bool) -> str:
-    return f"{has_sku:d}:{isbn}"
+def _buckets_of(book: ShopBook) -> list[str]:
+    sku, isbn = book.details.sku, book.details.isbn
+    return [_bucket(key, bool(sku), bool(isbn)) for key in (*_isbn_keys(isbn), *_indexed_titles(book))]
 
 
-def _title_bucket(title: str, has_sku: bool, has_isbn: bool) -> str:
-    return f"{has_sku:d}{has_isbn:d}:{title}"
-
-
-def _choices(only_false: bool) -> tuple[bool, ...]:
-    return (False,) if only_false else (False, True)
+def _bucket(key: str, has_sku: bool, has_isbn: bool) -> str:
+    return f"{has_sku:d}{has_isbn:d}:{key}"
