@@ -5,13 +5,13 @@ import re
 import zipfile
 from collections.abc import Mapping
 from typing import IO, Final
+from xml.etree.ElementTree import Element, TreeBuilder
 from xml.parsers import expat
 
 from openpyxl.utils import column_index_from_string
 
 from bookstore.shop.book_lists.workbooks.marks import NO_VALUE, SheetMarks, Unit, error_cell, parse_xml, unit_of_format
 
-_Elements = list[tuple[str, dict[str, str]]]
 # A sheet that was formatted as a whole has a million rows of empty cells, which would each cost a call of the scanner.
 # Such a row can be skipped if the next row states its own number.
 _EMPTY_ROW: Final = re.compile(rb'<row r="[ \w=":.]*(?:/>|>(?:<c [ \w="]*/>)*</row>)(?=<row r=")')
@@ -23,16 +23,16 @@ def scan(archive: zipfile.ZipFile) -> dict[str, SheetMarks]:
     path = next((path for kind, path in package.related("").values() if kind == "officeDocument"), "xl/workbook.xml")
     if path.endswith(".bin"):
         return {}
-    workbook, related = package.elements(path), package.related(path)
+    workbook, related = package.tree(path), package.related(path)
     styles = next((path for kind, path in related.values() if kind == "styles"), "xl/styles.xml")
-    units = _units(package.elements(styles))
-    is_uncalculated = any(each.get("fullCalcOnLoad") in ("1", "true") for name, each in workbook if name == "calcPr")
+    units = _units(package.tree(styles))
+    is_uncalculated = any(each.get("fullCalcOnLoad") in ("1", "true") for each in workbook.iter("calcPr"))
     sheets = {}
-    for sheet in (attributes for name, attributes in workbook if name == "sheet"):
+    for sheet in workbook.iter("sheet"):
         kind, path = related.get(sheet.get("id", ""), ("", ""))
         if kind == "worksheet":
             with package.open(path) as file:
-                sheets[sheet["name"]] = _SheetScanner(units, is_uncalculated).scan(file)
+                sheets[sheet.attrib["name"]] = _SheetScanner(units, is_uncalculated).scan(file)
     return sheets
 
 
@@ -45,28 +45,29 @@ class _Package:
     def open(self, path: str) -> IO[bytes]:
         return self._archive.open(self._names[path.lower()])
 
-    def elements(self, path: str) -> _Elements:
-        """Returns the part's elements in document order, without namespace prefixes. A missing part has no elements."""
-        found: _Elements = []
+    def tree(self, path: str) -> Element:
+        """Returns the part's elements, without text or namespace prefixes. A missing part is an empty element."""
+        if path.lower() not in self._names:
+            return Element("missing")
+        builder, parser = TreeBuilder(), expat.ParserCreate()
 
         def start(name: str, attributes: dict[str, str]) -> None:
-            found.append((_local(name), {_local(key): value for key, value in attributes.items()}))
+            builder.start(_local(name), {_local(key): value for key, value in attributes.items()})
 
-        if path.lower() in self._names:
-            with self.open(path) as file:
-                parse_xml(file, expat.ParserCreate(), start)
-        return found
+        parser.EndElementHandler = lambda name: builder.end(_local(name))
+        with self.open(path) as file:
+            parse_xml(file, parser, start)
+        return builder.close()
 
     def related(self, path: str) -> dict[str, tuple[str, str]]:
         """Returns the relationships of the part at `path`, as {relationship id: (type, path of the target)}."""
         folder, file = posixpath.split(path)
         return {
-            each["Id"]: (
+            each.attrib["Id"]: (
                 posixpath.basename(each.get("Type", "")),
-                posixpath.normpath(posixpath.join(folder, each["Target"])).lstrip("/"),
+                posixpath.normpath(posixpath.join(folder, each.attrib["Target"])).lstrip("/"),
             )
-            for name, each in self.elements(posixpath.join(folder, "_rels", f"{file}.rels"))
-            if name == "Relationship"
+            for each in self.tree(posixpath.join(folder, "_rels", f"{file}.rels")).iter("Relationship")
         }
 
 
@@ -74,18 +75,10 @@ def _local(name: str) -> str:
     return name.rpartition(":")[2]
 
 
-def _units(styles: _Elements) -> dict[str, Unit | None]:
+def _units(styles: Element) -> dict[str, Unit | None]:
     """Returns the unit of each style, by style index. A cell gives its style index in the attribute `s`."""
-    codes: dict[int, str] = {}
-    format_ids = []
-    section = ""
-    for name, attributes in styles:
-        if name in ("numFmts", "cellStyleXfs", "cellXfs", "dxfs"):
-            section = name
-        elif (section, name) == ("numFmts", "numFmt"):
-            codes[int(attributes["numFmtId"])] = attributes.get("formatCode", "")
-        elif (section, name) == ("cellXfs", "xf"):
-            format_ids.append(int(attributes.get("numFmtId", 0)))
+    codes = {int(each.attrib["numFmtId"]): each.get("formatCode", "") for each in styles.findall(".//numFmts//numFmt")}
+    format_ids = [int(each.get("numFmtId", "0")) for each in styles.findall(".//cellXfs//xf")]
     return {str(index): unit_of_format(format_id, codes) for index, format_id in enumerate(format_ids)}
 
 
