@@ -1,6 +1,7 @@
 """The parts of `bookstore books` that show and count the copies on hand. docs/shop/stock.md defines the terms."""
 
 import argparse
+import contextlib
 import os
 import secrets
 import sys
@@ -78,7 +79,7 @@ def count(shop: Shop, book: ShopBook, on_hand: int, author: str) -> None:
     totals.require_queue(shop)
     on_hand_now = totals.read_levels(shop, [book], are_plain=False)[book.key].on_hand
     seen = replace(stock.Baseline.of(book), copies=on_hand_now)
-    _print_count(shop, _save_count(shop, book, on_hand, seen, author), seen.copies, on_hand)
+    _save_count(shop, book, on_hand, seen, author)
 
 
 def edit(shop: Shop, arguments: argparse.Namespace, fields: Mapping[str, Any]) -> None:
@@ -92,7 +93,7 @@ def edit(shop: Shop, arguments: argparse.Namespace, fields: Mapping[str, Any]) -
         others = {field: value for field, value in fields.items() if field != "copies"}
         if others or arguments.title is not None:
             _print_edit(catalogue.edit_book(shop, book.book_id, title=arguments.title, operator=author, **others))
-        _print_count(shop, _save_count(shop, book, total, baseline, author), baseline.copies, total)
+        _save_count(shop, book, total, baseline, author)
         return
     if total is not None and not arguments.counts and shop.has_queue:
         book = catalogue.get_book(shop, name, include_removed=True)
@@ -108,24 +109,17 @@ def edit(shop: Shop, arguments: argparse.Namespace, fields: Mapping[str, Any]) -
 
 
 def parse_count(text: str) -> int:
-    try:
+    with contextlib.suppress(InvalidInputError):
         if (total := read_fields({"copies": text}).copies) is not None:
             return total
-    except InvalidInputError:
-        pass
     raise argparse.ArgumentTypeError(f"{text!r} is not a number of copies; `stock` adds or takes copies")
 
 
-def _save_count(shop: Shop, book: ShopBook, on_hand: int, seen: stock.Baseline, author: str) -> ShopBook:
+def _save_count(shop: Shop, book: ShopBook, on_hand: int, seen: stock.Baseline, author: str) -> None:
     request_id = secrets.token_hex(16)
-    return (
-        stock.set_stock(shop, book.book_id, on_hand, seen, request_id=request_id, is_count=True, operator=author)
-        or book
-    )
-
-
-def _print_count(shop: Shop, book: ShopBook, before: int, after: int) -> None:
-    change = f"on hand {before:,} → {after:,}" if before != after else f"{after:,} on hand, as recorded"
+    changed = stock.set_stock(shop, book.book_id, on_hand, seen, request_id=request_id, is_count=True, operator=author)
+    book = changed or book
+    change = f"on hand {seen.copies:,} → {on_hand:,}" if seen.copies != on_hand else f"{on_hand:,} on hand, as recorded"
     console.print(f"“{book.title}”: {change}, {book.copies:,} available.")
     if claims := levels.claims(shop, book):
         console.print(claims, style="red" if book.missing else None)

@@ -38,16 +38,10 @@ _Found = Sequence[tuple[Meaning, Column]]
 
 
 def assign_columns(
-    table: FileTable,
-    row: int,
-    headings: Sequence[str],
-    chosen: Mapping[str, str],
-    defaulted: Collection[str],
-    *,
-    ask: Ask = refuse,
+    table: FileTable, row: int, headings: Sequence[str], chosen: Mapping[str, str], defaulted: Collection[str]
 ) -> Header:
     """The released form of `apply_choices`."""
-    return apply_choices(table, row, headings, Choices(columns=chosen, defaults=dict.fromkeys(defaulted, "")), ask)
+    return apply_choices(table, row, headings, Choices(columns=chosen, defaults=dict.fromkeys(defaulted, "")), refuse)
 
 
 def apply_choices(table: FileTable, row: int, headings: Sequence[str], choices: Choices, ask: Ask) -> Header:
@@ -61,9 +55,8 @@ def apply_choices(table: FileTable, row: int, headings: Sequence[str], choices: 
     taken = stated.union(*explicit.values())
     # A row states either the total stock or a delivery. If the user chose a column for one, do not detect the other.
     settled = {*chosen, *(QUANTITIES if explicit.keys() & QUANTITIES else ())}
-    known = layout_columns(
-        layout, headings, _place(layout, headings, explicit, body, ask, is_settled="copies" in settled)
-    )
+    place = _place(layout, headings, explicit, body, ask, is_settled="copies" in settled)
+    known = layout_columns(layout, headings, place)
     columns = {
         role: free
         for role, each in known.items()
@@ -91,9 +84,7 @@ def apply_choices(table: FileTable, row: int, headings: Sequence[str], choices: 
             ask(Question("price", objection))
     header = _with_identifier(header, body, chosen, ask)
     if "copies" not in settled and "received" not in header.columns:
-        named = (meaning.role for meaning in map(meaning_of, headings) if meaning)
-        fields = {*map(field_of, (*header.columns, *named)), *chosen}
-        header = _with_numbers(header, body, fields, defaulted, ask)
+        header = _with_numbers(header, body, choices, ask)
     return with_unused_statuses(header, body, chosen, ask)
 
 
@@ -212,15 +203,15 @@ def _with_identifier(header: Header, body: Sequence[Row], chosen: Mapping[str, s
     return replace(header, columns={**header.columns, "title": titles[:1]}) if titles else header
 
 
-def _with_numbers(
-    header: Header, body: Sequence[Row], fields: set[str], defaulted: Collection[str], ask: Ask
-) -> Header:
+def _with_numbers(header: Header, body: Sequence[Row], choices: Choices, ask: Ask) -> Header:
     """Asks about the unknown columns that may hold the copies, judging by their values."""
-    copies, is_bare = header.columns.get("copies", ()), len(fields) < 2 and not defaulted
+    named = (meaning.role for meaning in map(meaning_of, header.headings) if meaning)
+    fields = {*map(field_of, (*header.columns, *named)), *choices.columns}
+    copies, is_bare = header.columns.get("copies", ()), len(fields) < 2 and not choices.defaults
     if not copies and any(header.headings) and not is_bare:
         return header
     numbers = [each for each in header.unused() if not header.layout.ignores(each.name) and may_be_counts(each, body)]
-    if copies and not _OF_A_CATALOGUE.isdisjoint({*fields, *defaulted}):
+    if copies and not _OF_A_CATALOGUE.isdisjoint({*fields, *choices.defaults}):
         # A catalogue has many other numbers, such as weights and ratings.
         numbers = [column for column in numbers if is_recount(column, copies[0], body)]
     if numbers:

@@ -1,13 +1,9 @@
 """Reads the attributes that identify and describe a book from a record."""
 
-from typing import Final
-
 from bookstore.shop.book_lists import texts
 from bookstore.shop.book_lists.identifiers import ISBN_PREFIXES, NoIsbnError, read_barcode, read_isbn, read_sku
 from bookstore.shop.book_lists.problems import CellError, RowProblem, TooLongError
 from bookstore.shop.book_lists.records import Entry, Record, column_names, parsed
-
-_SHORTENED: Final = "The rest is left out"
 
 
 def title(record: Record, *, may_shorten: bool) -> str:
@@ -30,10 +26,8 @@ def identifier(record: Record, role: str) -> str:
 
 
 def optional_text(record: Record, role: str) -> str:
-    if role not in record.cells:
-        return ""
     parse = texts.paragraphs if role == "description" else texts.line
-    return _limited(record, role, record.parse(record.cells[role][0], parse, is_optional=True))
+    return _limited(record, role, record.first(role, parse, is_optional=True))
 
 
 def subjects(record: Record) -> tuple[str, ...]:
@@ -75,7 +69,7 @@ def _limited(record: Record, role: str, text: str | None, *, may_shorten: bool =
         return texts.limited(text or "", role)
     except TooLongError as error:
         if may_shorten:
-            record.remark(record.cells[role][0], str(error), _SHORTENED)
+            record.remark(record.cells[role][0], str(error), "The rest is left out")
         else:
             record.reject(record.cells[role][0], f"{error}: shorten it")
         return str(error.kept)

@@ -4,6 +4,7 @@ Detection libraries compare letter frequencies, which needs more text than a sho
 whether the decoded words fit the alphabet of some language: "Příběhy" is Czech, but "Stanis³aw" fits none.
 """
 
+import contextlib
 import math
 import re
 import unicodedata
@@ -45,11 +46,9 @@ def guess(data: bytes) -> tuple[str, str] | None:
     """Returns the code page and the text, or None if no code page fits, or several fit equally well."""
     found: list[tuple[float, str, str]] = []
     for name in _CODE_PAGES:
-        try:
+        with contextlib.suppress(UnicodeDecodeError):
             text = data.decode(name)
-        except UnicodeDecodeError:
-            continue
-        found.append((_cost(text), name, text))
+            found.append((_cost(text), name, text))
     best, name, text = min(found, key=lambda each: each[0])
     if best == math.inf or any(cost == best and other != text for cost, _, other in found):
         return None
@@ -76,7 +75,7 @@ def _letters(word: str) -> frozenset[str]:
     """Returns the word's non-ASCII letters, or _NOT_A_WORD if the word mixes scripts or has irregular case."""
     letters = frozenset(letter for letter in word.lower() if not letter.isascii())
     scripts = {unicodedata.name(letter, "?").split()[0] for letter in word}
-    has_wrong_case = not (word.islower() or word.isupper() or word[1:].islower() or word.isascii())
+    has_wrong_case = not (word.islower() or word.isupper() or word[1:].islower())
     if len(scripts) > 1 or (has_wrong_case and word.lower() != word.upper()):
         return _NOT_A_WORD
     return letters

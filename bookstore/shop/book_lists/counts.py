@@ -37,11 +37,8 @@ def counts_of(heading: str) -> Counts | None:
 def may_be_counts(column: Column, body: Sequence[Row]) -> bool:
     """Returns whether the column holds mostly whole numbers, and neither its heading nor their order explains them."""
     words, values = DATA.qualifiers["copies"], values_of(column, body)
-    if (
-        not values
-        or meaning_of(column.name)
-        or has_phrase(words_of(column.name), f"{words.other}, {words.unrelated}, {DATA.documents.figures}")
-    ):
+    other_numbers = f"{words.other}, {words.unrelated}, {DATA.documents.figures}"
+    if not values or meaning_of(column.name) or has_phrase(words_of(column.name), other_numbers):
         return False
     is_numbering = column.index == 0 and values == {str(number + 1) for number in range(len(values))}
     return not is_numbering and 2 * sum(bool(_COUNT.fullmatch(value)) for value in values) >= len(values)

@@ -70,16 +70,13 @@ def _clear_role(heading: str) -> str:
 
 def _withdrawing_value(column: Column, body: Sequence[Row], header: Header) -> str:
     """Returns a value that would withdraw a book if the column is a status, or ""."""
-    if not (values := values_of(column, body) - {column.name}):
+    values = values_of(column, body) - {column.name}
+    if not 0 < len(values) <= VALUES_MAX or header.layout.ignores(column.name):
         return ""
     words, role = words_of(column.name), status_role(column.name)
-    if (
-        role == "remarks"
-        or header.layout.ignores(column.name)
-        or has_phrase(words, DATA.qualifiers["status"].unrelated)
-    ):
+    if role == "remarks" or has_phrase(words, DATA.qualifiers["status"].unrelated):
         return ""
-    statuses = {value: status_of(value) for value in sorted(values)} if len(values) <= VALUES_MAX else {}
+    statuses = {value: status_of(value) for value in sorted(values)}
     if 2 * sum(map(bool, statuses.values())) < len(statuses):
         return ""
     is_hinted = has_phrase(words, f"{DATA.flags.offering}, {DATA.flags.withdrawing}")

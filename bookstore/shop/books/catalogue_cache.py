@@ -38,7 +38,7 @@ class CatalogueCache:
         self.entries = storage.BookEntries()
         self.rows: SortedList[Row] = SortedList()
         self._rows_by_key: dict[str, Row] = {}
-        self._keys_by_id: dict[str, str] = {}
+        self._books_by_id: dict[str, ShopBook] = {}
         # Several books can share an ISBN. An SKU is in the form of `names.sku_key`.
         self._keys_by_code: dict[str, tuple[str, ...]] = {}
         self._changed: set[str] = set()
@@ -48,8 +48,7 @@ class CatalogueCache:
         return [book for _, _, book in self._rows_by_key.values()]
 
     def with_id(self, book_id: str) -> ShopBook | None:
-        key = self._keys_by_id.get(book_id)
-        return None if key is None else self._rows_by_key[key][2]
+        return self._books_by_id.get(book_id)
 
     def with_codes(self, *codes: str) -> list[ShopBook]:
         """Returns the books that have one of these ISBNs or SKUs."""
@@ -88,11 +87,11 @@ class CatalogueCache:
     def _put(self, book: ShopBook) -> None:
         if old := self._rows_by_key.get(book.key):
             self.rows.remove(old)
-            del self._keys_by_id[old[2].book_id]
+            del self._books_by_id[old[2].book_id]
             for code in _codes(old[2]):
                 self._keys_by_code[code] = tuple(key for key in self._keys_by_code[code] if key != book.key)
         row = self._rows_by_key[book.key] = (lookup.search_text(book), book.key, book)
-        self._keys_by_id[book.book_id] = book.key
+        self._books_by_id[book.book_id] = book
         for code in _codes(book):
             self._keys_by_code[code] = (*self._keys_by_code.get(code, ()), book.key)
         self.rows.add(row)

@@ -60,8 +60,11 @@ def match_files(paths: Sequence[Path], books: Sequence[ShopBook]) -> tuple[list[
             by_key[item.key].append(CoverFile(path, [item]))
         elif copies := with_isbn.get(isbn := isbn_in(name) or ""):
             by_isbn[isbn].append(CoverFile(path, copies))
+        elif isbn:
+            problems.append(FileProblem(path.name, "unmatched", f"no book on sale has the ISBN {isbn}"))
         else:
-            problems.append(FileProblem(path.name, "unmatched", _why_unmatched(name, isbn)))
+            cause = f"“{name}” is neither a valid ISBN nor the SKU of a book on sale"
+            problems.append(FileProblem(path.name, "unmatched", cause))
     files = []
     for code, groups in (("SKU", by_key), ("ISBN", by_isbn)):
         for group in groups.values():
@@ -74,9 +77,3 @@ def match_files(paths: Sequence[Path], books: Sequence[ShopBook]) -> tuple[list[
                 cause = "every item with this ISBN also has a file that is named by its SKU"
                 problems.append(FileProblem(group[0].path.name, "duplicate", cause))
     return sorted(files, key=lambda file: file.path), problems
-
-
-def _why_unmatched(name: str, isbn: str) -> str:
-    if isbn:
-        return f"no book on sale has the ISBN {isbn}"
-    return f"“{name}” is neither a valid ISBN nor the SKU of a book on sale"
