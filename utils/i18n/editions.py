@@ -1,47 +1,20 @@
 """Translates the usual English names of a book's format and condition. Any other text stays as the bookseller wrote it.
 
-frontend/page/js/editions.js does the same in the browser. A test compares the two.
+frontend/page/js/editions.js does the same in the browser. It lists the terms, and so puts them into the catalogues.
 """
 
 import functools
-from collections.abc import Callable, Mapping
-from typing import Final
+
+from babel.messages.catalog import Message
 
 from utils.domain import spelling
-from utils.i18n.translation import ENGLISH, LANGUAGES, catalogue, current_language, pgettext
-
-# Each key is the term's `spelling.key`.
-_TERMS: Final[Mapping[str, Callable[[], str]]] = {
-    "paperback": lambda: pgettext("book format", "Paperback"),
-    "softcover": lambda: pgettext("book format", "Softcover"),
-    "massmarketpaperback": lambda: pgettext("book format", "Mass market paperback"),
-    "hardcover": lambda: pgettext("book format", "Hardcover"),
-    "hardback": lambda: pgettext("book format", "Hardback"),
-    "boardbook": lambda: pgettext("book format", "Board book"),
-    "audiobook": lambda: pgettext("book format", "Audiobook"),
-    "ebook": lambda: pgettext("book format", "E-book"),
-    "new": lambda: pgettext("book condition", "New"),
-    "likenew": lambda: pgettext("book condition", "Like new"),
-    "asnew": lambda: pgettext("book condition", "As new"),
-    "fine": lambda: pgettext("book condition", "Fine"),
-    "nearfine": lambda: pgettext("book condition", "Near fine"),
-    "verygood": lambda: pgettext("book condition", "Very good"),
-    "good": lambda: pgettext("book condition", "Good"),
-    "acceptable": lambda: pgettext("book condition", "Acceptable"),
-    "fair": lambda: pgettext("book condition", "Fair"),
-    "poor": lambda: pgettext("book condition", "Poor"),
-    "used": lambda: pgettext("book condition", "Used"),
-    "usedlikenew": lambda: pgettext("book condition", "Used - Like New"),
-    "usedverygood": lambda: pgettext("book condition", "Used - Very Good"),
-    "usedgood": lambda: pgettext("book condition", "Used - Good"),
-    "usedacceptable": lambda: pgettext("book condition", "Used - Acceptable"),
-}
+from utils.i18n.translation import LANGUAGES, catalogue, current_language, pgettext
 
 
 def term_text(text: str) -> str:
     """Returns a format or a condition in the current language. In English, it keeps the bookseller's spelling."""
-    translate = _TERMS.get(spelling.key(text))
-    return translate() if translate and current_language() != ENGLISH else text
+    term = _terms(current_language()).get(spelling.key(text))
+    return text if term is None else pgettext(str(term.context), str(term.id))
 
 
 def english_term(kind: str, text: str) -> str:
@@ -53,12 +26,18 @@ def english_term(kind: str, text: str) -> str:
 
 
 @functools.cache
+def _terms(language: str) -> dict[str, Message]:
+    """Returns the terms by the `spelling.key` of their English names. English has no catalogue, and so no terms."""
+    terms = (message for message in catalogue(language) if message.context in ("book format", "book condition"))
+    return {spelling.key(str(term.id)): term for term in terms}
+
+
+@functools.cache
 def _english_terms() -> dict[tuple[str, str], str]:
     terms: dict[tuple[str, str], str] = {}
-    for message in (message for language in LANGUAGES for message in catalogue(language)):
-        if message.context in ("book format", "book condition"):
-            for name in (message.id, message.string):
-                terms.setdefault((message.context, spelling.key(str(name))), str(message.id))
+    for term in (term for language in LANGUAGES for term in _terms(language).values()):
+        for name in (term.id, term.string):
+            terms.setdefault((str(term.context), spelling.key(str(name))), str(term.id))
     return terms
 
 

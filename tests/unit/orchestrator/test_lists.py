@@ -265,6 +265,7 @@ def test_lists_and_book_pages_are_translated(visit: Visit) -> None:
 
 
 def test_the_browser_translates_the_same_formats_and_conditions() -> None:
-    sources = Path(editions.__file__), Path(__file__).parents[3] / "frontend/page/js/editions.js"
-    server, browser = (re.findall(r'"(\w+)".*(pgettext\(.*?\))', source.read_text()) for source in sources)
+    source = (Path(__file__).parents[3] / "frontend/page/js/editions.js").read_text()
+    browser = re.findall(r'"(\w+)", pgettext\("(.*?)", "(.*?)"\)', source)
+    server = [(key, term.context, term.id) for key, term in editions._terms("de").items()]
     assert server == browser != []
