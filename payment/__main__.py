@@ -15,7 +15,6 @@ with no_garbage_collection():
     from payment.provider_servicer import ProviderServicer
     from payment.rebuild import Rebuild, mark_if_new
     from payment.servicer import PaymentServicer
-    from payment.witness import PaymentWitness
     from utils.clocks.history import PAYMENT
     from utils.config import from_environment
     from utils.observe.logging import configure_logging
@@ -57,8 +56,7 @@ async def _serve_alone(config: PaymentConfig, server: RpcServer, stopping: async
     participant = JournalledParticipant(journal, payments, Record[Charge], host=PAYMENT)
     rebuild = Rebuild(participant, payments, config.gateway)
     is_behind = asyncio.Event()
-    witness = PaymentWitness(participant, payments, is_behind.set, marker.exists)
-    add_servicers(server, PaymentServicer(participant, payments, marker.exists), witness)
+    add_servicers(server, PaymentServicer(participant, payments, marker.exists, is_behind.set))
     rebuilding = asyncio.create_task(rebuild.keep_complete(marker, config.order_executor, is_behind))
     rebuilding.add_done_callback(_exit_if_failed)
     # The rebuild must end before the journal closes.

@@ -8,7 +8,6 @@ from payment.config import PaymentNodeConfig
 from payment.payment_machine import PaymentMachine
 from payment.replicated_payments import ReplicatedPayments
 from payment.servicer import PaymentServicer
-from payment.witness import PaymentWitness
 from utils.clocks.history import PAYMENT
 from utils.cluster.backup_service import BackupServicer
 from utils.cluster.engines import RAFT, consensus_node
@@ -24,10 +23,9 @@ async def serve_node(config: PaymentNodeConfig, server: RpcServer, stopping: asy
     with contextlib.closing(machine.journal):
         node = consensus_node(RAFT, config, machine)
         participant = ReplicatedPayments(node, machine, config.gateway)
-        queries = PaymentServicer(participant, participant.payments, lambda: machine.is_rebuilding)
         is_behind = asyncio.Event()
-        witness = PaymentWitness(participant, participant.payments, is_behind.set, lambda: machine.is_rebuilding)
-        add_servicers(server, queries, witness)
+        queries = PaymentServicer(participant, participant.payments, lambda: machine.is_rebuilding, is_behind.set)
+        add_servicers(server, queries)
         BackupServicer(participant.capture).add_to(server)
         replica = Replica(
             node, server, participant, name=PAYMENT, executors=config.order_executor, in_doubt_s=config.in_doubt_s

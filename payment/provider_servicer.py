@@ -4,7 +4,7 @@ Nothing here uses the journal or its thread, so a slow or broken provider cannot
 """
 
 import asyncio
-from collections.abc import Awaitable, Mapping
+from collections.abc import Awaitable
 from typing import Any, Final, TypeVar
 
 import msgspec
@@ -32,11 +32,7 @@ _T = TypeVar("_T")
 class ProviderServicer(billing_pb2_grpc.ProviderServiceServicer):
     def __init__(self, stripe: Provider | None) -> None:
         """`stripe` is None if no key is set."""
-        self._providers: Mapping[PaymentMethod, Provider | None] = {
-            PaymentMethod.STRIPE: stripe,
-            PaymentMethod.PREPAYMENT: ManualProvider(),
-            PaymentMethod.ON_COLLECTION: ManualProvider(),
-        }
+        self._stripe = stripe
         self._has_logged_missing_key = False
 
     async def PerformStep(self, request: pb.PerformStepRequest, context: Any) -> pb.PerformStepResponse:
@@ -51,17 +47,17 @@ class ProviderServicer(billing_pb2_grpc.ProviderServiceServicer):
         self, request: pb.ListProviderEventsRequest, context: Any
     ) -> pb.ListProviderEventsResponse:
         response = pb.ListProviderEventsResponse()
-        if (stripe := self._providers[PaymentMethod.STRIPE]) is not None:
-            page = await _in_time(stripe.events(request.since_ms, request.after))
+        if self._stripe is not None:
+            page = await _in_time(self._stripe.events(request.since_ms, request.after))
             response.next = page.next
             for order_id, event in page.entries:
                 response.entries.add(order_id=order_id, event=event_to_proto(event))
         return response
 
     async def ListLedger(self, request: pb.ListLedgerRequest, context: Any) -> pb.ListLedgerResponse:
-        if (stripe := self._providers[PaymentMethod.STRIPE]) is None:
+        if self._stripe is None:
             raise FailedPrecondition("STRIPE_SECRET_KEY is not set")
-        return pb.ListLedgerResponse(**msgspec.to_builtins(await _in_time(stripe.ledger(request.after))))
+        return pb.ListLedgerResponse(**msgspec.to_builtins(await _in_time(self._stripe.ledger(request.after))))
 
     async def CheckProvider(self, request: pb.CheckProviderRequest, context: Any) -> pb.CheckProviderResponse:
         provider = self._provider(payment_method_from_proto(request.method))
@@ -72,12 +68,14 @@ class ProviderServicer(billing_pb2_grpc.ProviderServiceServicer):
     def _provider(self, method: PaymentMethod) -> Provider:
         if method.is_simulated:
             raise InvalidArgument(f"the simulated method {method} has no provider")
-        if (provider := self._providers[method]) is None:
+        if not method.is_hosted:
+            return ManualProvider()
+        if self._stripe is None:
             if not self._has_logged_missing_key:
                 self._has_logged_missing_key = True
                 log.error("alarm: the shop needs Stripe, but STRIPE_SECRET_KEY is not set")
             raise Unusable(Cause.NO_KEY, f"STRIPE_SECRET_KEY is not set. {SET_KEY}")
-        return provider
+        return self._stripe
 
 
 async def _perform(provider: Provider, billed: BilledOrder, step: Step) -> Report | None:

@@ -8,7 +8,7 @@ none. A lost vote needs no repair unless it led to a commit.
 |---|---|
 | The executors, the queue or PostgreSQL is slow or down. | The page is requested again. |
 | PostgreSQL has lost orders. | The rebuild adds the others, and starts over once the loss is repaired or accepted. |
-| The journal is an old copy, which lacks the queue's latest capture. | It is filled in the same way (witness.py). |
+| The journal is an old copy, which lacks the queue's latest capture. | It is filled in the same way (GetMarks). |
 | This process crashes. | The marker file is still there, so the rebuild starts over. Every step is idempotent. |
 | The leader of a cluster changes. | The log has no FinishRebuild yet, so the next leader starts over. |
 | A vote or a refund from the lost journal takes effect later. | Unsettled orders are read again until they settle. |
@@ -105,7 +105,7 @@ class CommitReader:
 
 
 class Rebuild(CommitReader):
-    """The rebuild of a single process. ReplicatedPayments.rebuild is that of a cluster."""
+    """The rebuild of a single process. ReplicatedPayments.keep_complete is that of a cluster."""
 
     def __init__(
         self, participant: JournalledParticipant[Charge], payments: Payments, gateway: SimulatedGateway
@@ -117,19 +117,15 @@ class Rebuild(CommitReader):
     async def keep_complete(self, marker: Path, executors: Sequence[str], is_behind: asyncio.Event) -> None:
         """Rebuilds a marked journal, and rebuilds it again whenever `is_behind` is set. Runs until it is cancelled."""
         while True:
-            await self.run_if_marked(marker, executors)
+            if await asyncio.to_thread(marker.exists):
+                async with contextlib.aclosing(ClusterChannel(executors)) as channel:
+                    await self.run(two_phase_commit_pb2_grpc.CoordinatorServiceStub(channel))  # type: ignore[arg-type]
+                await asyncio.to_thread(marker.unlink)
+                await asyncio.to_thread(sync_directory, marker.parent)
             await is_behind.wait()
             is_behind.clear()
             await asyncio.to_thread(marker.touch)
             await asyncio.to_thread(sync_directory, marker.parent)
-
-    async def run_if_marked(self, marker: Path, executors: Sequence[str]) -> None:
-        if not await asyncio.to_thread(marker.exists):
-            return
-        async with contextlib.aclosing(ClusterChannel(executors)) as channel:
-            await self.run(two_phase_commit_pb2_grpc.CoordinatorServiceStub(channel))  # type: ignore[arg-type]
-        await asyncio.to_thread(marker.unlink)
-        await asyncio.to_thread(sync_directory, marker.parent)
 
 
 def _commit(order: pb.CommittedOrder) -> Commit:

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from typing import Any
 
 from payment import payment_machine
-from payment.commits import Commits
 from payment.payment_machine import ChargedOrder, PaymentMachine
 from payment.payments import JOURNAL_FILE, Charge, Payments
 from payment.rebuild import CommitReader
@@ -58,17 +57,16 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
         content = self._machine.journal.database.serialize()
         return Capture(lambda: io.BytesIO(content), file_name=JOURNAL_FILE)
 
-    async def rebuild(self, coordinator: Any) -> None:
-        """Fills a new cluster's journal whenever this node leads. `coordinator` is a stub of CoordinatorService."""
+    async def keep_complete(self, coordinator: Any, is_behind: asyncio.Event) -> None:
+        """As the leader, fills a new cluster's journal, and fills it again whenever `is_behind` is set.
+
+        `coordinator` is a stub of CoordinatorService. Runs until it is cancelled.
+        """
         while self._machine.is_rebuilding:
             if self._node.status.ready:
                 await self._fill_while_leading(coordinator)
             else:
                 await self._node.changed()
-
-    async def keep_complete(self, coordinator: Any, is_behind: asyncio.Event) -> None:
-        """Like `rebuild`, and fills the journal again whenever `is_behind` is set. Runs until it is cancelled."""
-        await self.rebuild(coordinator)
         while True:
             await is_behind.wait()
             is_behind.clear()
@@ -82,15 +80,11 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
                 task.cancel()
 
     async def _fill(self, coordinator: Any) -> None:
-        await CommitReader(self._restore).run(coordinator)
+        await CommitReader(lambda commits: self._propose(payment_machine.Restore(commits))).run(coordinator)
         try:
             await self._propose(payment_machine.FinishRebuild())
         except ServiceError as error:
             log.warning("the end of the rebuild may not be recorded, so the leader repeats it", error=str(error))
-
-    async def _restore(self, commits: Commits) -> int:
-        restored: int = await self._propose(payment_machine.Restore(commits))
-        return restored
 
     async def _until_deposed(self) -> None:
         while self._node.status.ready:

@@ -164,9 +164,6 @@ class Dispute(msgspec.Struct):
         details = Details(at_s * 1_000, (self.reason or "")[:100], (due_s or 0) * 1_000, "appeal" in self.status)
         return Disputed(self.id, state, amount_cents, case, is_converted or msgspec.UNSET, details)
 
-    def notice(self) -> Noticed:
-        return Noticed(self.id, f"The customer's bank disputes the payment. Respond to {self.id} in Stripe.")
-
 
 class Event(msgspec.Struct):
     """Only `id` is required, so that one strange event cannot make a whole page unreadable."""

@@ -9,6 +9,7 @@ from payment.provider import BilledOrder, Cause, Unusable
 from payment.stripe_amounts import payable_units
 from payment.stripe_api import Refused, StripeApi
 from payment.stripe_objects import Session
+from utils.domain.bill_events import Opened
 from utils.rpc.errors import Unavailable
 
 # A Checkout Session lives from 30 minutes to 24 hours. The margins cover the time that a request takes.
@@ -19,7 +20,7 @@ _PROBE_UNITS: Final = (2_000, 200_000, 20_000_000)
 _PROBE_RETURN_URL: Final = "https://dashboard.stripe.com/"
 
 
-async def open_page(api: StripeApi, billed: BilledOrder) -> Session:
+async def open_page(api: StripeApi, billed: BilledOrder) -> Opened:
     """Raises Refused or FailedPrecondition if a retry cannot succeed.
 
     Every request has a new idempotency key, from the SDK. That is safe because the queue keeps only one page.
@@ -49,12 +50,12 @@ async def try_page(api: StripeApi, currency: str) -> None:
     for units in _PROBE_UNITS:
         parameters = _parameters("Test of the shop's payment page", units, currency, _PROBE_RETURN_URL, {"probe": "1"})
         try:
-            session = await _create(api, parameters, LIFETIME_S_MIN)
+            page = await _create(api, parameters, LIFETIME_S_MIN)
         except Refused as error:
             if error.metadata["code"] != "amount_too_small" or units == _PROBE_UNITS[-1]:
                 raise
         else:
-            await api.call(api.v1.checkout.sessions.expire_async(session.id), Session)
+            await api.call(api.v1.checkout.sessions.expire_async(page.session_id), Session)
             return
 
 
@@ -67,7 +68,7 @@ def pages_refused(refusal: Refused) -> Unusable:
     return Unusable(Cause.PAGE_REFUSED, f"Stripe refuses to open payment pages: “{refusal.message}” {remedy}")
 
 
-async def _create(api: StripeApi, parameters: SessionCreateParams, lifetime_s: int) -> Session:
+async def _create(api: StripeApi, parameters: SessionCreateParams, lifetime_s: int) -> Opened:
     lifetime_s = min(max(lifetime_s, LIFETIME_S_MIN), LIFETIME_S_MAX)
     # A refusal of the expiry time also reveals Stripe's clock, so the second attempt corrects for any skew.
     for _ in range(2):
@@ -79,7 +80,7 @@ async def _create(api: StripeApi, parameters: SessionCreateParams, lifetime_s: i
                 raise
         else:
             if session.url:
-                return session
+                return Opened(session.id, session.url, session.expires_at * 1_000)
     raise Unavailable("Stripe has refused the expiry time, or returned no link")
 
 

@@ -72,9 +72,7 @@ class StripeProvider(Provider):
 
     async def create_page(self, billed: BilledOrder) -> Opened:
         """Raises Refused or FailedPrecondition if a retry cannot succeed."""
-        session = await open_page(self._api, billed)
-        assert session.url
-        return Opened(session.id, session.url, session.expires_at * 1_000)
+        return await open_page(self._api, billed)
 
     async def read(self, billed: BilledOrder) -> Report | None:
         request = self._sessions.retrieve_async(billed.bill.session_id, {"expand": ["payment_intent"]})

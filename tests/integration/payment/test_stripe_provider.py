@@ -3,7 +3,7 @@
 import asyncio
 import logging
 import time
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import Iterator
 from unittest import mock
 
 import pytest
@@ -15,7 +15,7 @@ from payment import stripe_health, stripe_objects, stripe_provider
 from payment.config import StripeConfig
 from payment.provider import BilledOrder
 from payment.stripe_provider import StripeProvider
-from tests.integration.payment.stripe_account import DAY_S, HOUR_S, MINUTE_S, RETURN_URL, new_order
+from tests.integration.payment.stripe_account import DAY_S, HOUR_S, MINUTE_S, RETURN_URL, new_order, provider
 from tests.support.fake_stripe import FakeStripe, Fault
 from utils.domain.bill import BillRefund, RefundState
 from utils.domain.bill_events import (
@@ -30,6 +30,8 @@ from utils.domain.bill_events import (
 from utils.domain.disputes import Case, Disputed, DisputeState
 from utils.rpc.errors import Unavailable
 
+__all__ = ["provider"]
+
 PART, WHOLE = BillRefund("a" * 32, 500), BillRefund("b" * 32, 1_250)
 
 
@@ -37,13 +39,6 @@ PART, WHOLE = BillRefund("a" * 32, 500), BillRefund("b" * 32, 1_250)
 def stripe() -> Iterator[FakeStripe]:
     with FakeStripe() as fake:
         yield fake
-
-
-@pytest.fixture
-async def provider(stripe: FakeStripe) -> AsyncIterator[StripeProvider]:
-    made = StripeProvider(StripeConfig(secret_key=stripe.key, api_base=stripe.url), timeout_s=300)
-    yield made
-    await made.disconnect()
 
 
 def after(billed: BilledOrder, event: Report) -> BilledOrder:

@@ -18,7 +18,7 @@ from order_queue.commands import Bounds
 from payment import rebuild
 from payment.payments import open_journal
 from payment.rebuild import Rebuild, mark_if_new
-from payment.witness import PaymentWitness
+from payment.servicer import PaymentServicer
 from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context, Harness
@@ -142,7 +142,7 @@ async def test_a_journal_that_lacks_a_capture_is_rebuilt_although_it_is_not_new(
     await world.lose_disk()
     await world.sell(2)
     payment, is_behind = world.payment, asyncio.Event()
-    witness = PaymentWitness(payment.participant, payment.payments, is_behind.set)
+    witness = PaymentServicer(payment.participant, payment.payments, start_rebuild=is_behind.set)
     await witness.GetMarks(GetMarksRequest(captured_ids=[words.order_id(2)]), Context())
     assert not is_behind.is_set()
     rebuilder, marker = Rebuild(payment.participant, payment.payments, GATEWAY), tmp_path / "rebuilding"
