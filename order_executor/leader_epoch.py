@@ -6,12 +6,12 @@ concurrently, each with its own coordinator. Messages to the same destination ar
 
 import asyncio
 import contextlib
+import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 import msgspec
 
-from order_executor.measures import measure_wait
 from order_executor.order_clock import OrderClock
 from order_executor.ports import BackgroundWork, Claimed, Election, OrderQueue
 from order_executor.recorder import record_decision
@@ -21,7 +21,7 @@ from order_executor.rotation import Rotation
 from utils.clocks.history import EventHistory, PackedClock, last_clock, pack_clock, unpack_clock
 from utils.domain.order import QueuedOrder
 from utils.domain.order_result import OrderResult
-from utils.observe import tracing
+from utils.observe import metrics, tracing
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.rpc.batching import Batcher
@@ -222,7 +222,8 @@ class LeaderEpoch:
         self._undecided.add(order_id)
         with tracing.of_clock(unpack_clock(clock).entries):
             if order is not None:
-                measure_wait(order)
+                tracing.past("wait in the queue", order.accepted_at_ms)
+                metrics.record("bookstore.order.wait.duration", max(0.0, time.time() - order.accepted_at_ms / 1_000))
             with tracing.consumed("take order", {"bookstore.order_id": order_id, "bookstore.epoch": self.epoch}):
                 self._perform(taken, coordinator.start())
 

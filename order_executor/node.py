@@ -4,7 +4,6 @@ import asyncio
 from functools import partial
 from pathlib import Path
 
-from order_executor.backup_capture import capture_decisions
 from order_executor.bills import Bills
 from order_executor.bully.election import BullyElection
 from order_executor.bully.fenced_log_client import FencedLogClient
@@ -86,7 +85,7 @@ class ExecutorNode:
         servicer = ExecutorServicer(self.election, self.executor, ArchiveServiceStub(queue))  # type: ignore[arg-type]
         witness = ExecutorWitness(self.election, config.election, participants[PAYMENT], tuple(participants))
         add_servicers(self._server, servicer, witness)
-        BackupServicer(partial(capture_decisions, self.election)).add_to(self._server)
+        BackupServicer(servicer.capture).add_to(self._server)
 
     async def run(self, stopping: asyncio.Event) -> None:
         """Runs until `stopping` is set. Raises LogDamagedError, and RuntimeError if the port is in use."""

@@ -33,17 +33,16 @@ class Refunds:
         self._tasks = tasks
         self._held: set[str] = set()
         self._has_room = asyncio.Event()
-        self._has_room.set()
 
     async def run(self) -> None:
         """Runs until it is cancelled."""
         while True:
-            await self._has_room.wait()
             for refund in await until_answered("poll for refunds", self._poll):
                 self._held.add(refund.compensation.order_id)
                 self._tasks.create_task(self._traced(refund))
             if len(self._held) >= REFUNDS_MAX:
                 self._has_room.clear()
+                await self._has_room.wait()
 
     async def _poll(self) -> Sequence[UnfinishedRefund]:
         return await self._queue.poll_refunds(sorted(self._held), REFUNDS_MAX - len(self._held), REFUND_POLL_WAIT_S)

@@ -1,10 +1,12 @@
 """The executors' gRPC services."""
 
+import io
 from typing import Any
 
 from order_executor.commits import list_commits
 from order_executor.executor import Executor
 from order_executor.ports import Election
+from utils.cluster.backup_service import Capture
 from utils.pb import order_executor_pb2, story_pb2, two_phase_commit_pb2
 from utils.pb.order_executor_pb2_grpc import OrderExecutorServiceServicer
 from utils.pb.story_pb2_grpc import StoryServiceServicer
@@ -12,6 +14,7 @@ from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceServicer
 from utils.rpc.convert import history_to_proto, order_id_from_proto
 from utils.rpc.errors import InvalidArgument
 from utils.two_phase_commit import convert
+from utils.two_phase_commit.decision_log import PublishFinished
 from utils.two_phase_commit.io.recorder import record_received, record_sent
 
 # The maximum number of two-phase commit attempts in one Resolve request. Participants send smaller batches.
@@ -71,6 +74,15 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
                 events=history_to_proto(history), under_way=convert.attempt_to_proto(attempt)
             )
         return story_pb2.GetStoryResponse()
+
+    async def capture(self) -> Capture:
+        """Captures the decision log for BackupService, with any kind of election. Raises NotLeader or Unavailable."""
+        epoch = self._election.status.epoch
+        # Only the epoch's leader can record this no-op, and it then has every decision that a participant has seen.
+        await self._election.record([PublishFinished(0)], epoch=epoch)
+        data = self._election.decisions.snapshot()
+        # Nothing refers to the indexes of the decision log, so a restored log can begin anywhere.
+        return Capture(lambda: io.BytesIO(data), index=1, term=epoch)
 
     def _check_leads(self) -> None:
         """Raises NotLeader unless this node is the leader and has caught up on all decisions."""
