@@ -173,10 +173,9 @@ def read_inventory(shop: Shop, settings: StoredSettings | None = None) -> Invent
 def read_book(shop: Shop, book_id: str) -> ShopBook | None:
     """Finds one of the shop's own books by its id, without reading the details of the other books."""
     entries = BookEntries()
-    book_keys = list(
-        map(entries.put, shop.run(shop.database.read_all, keys.PRICE_PREFIX, timeout_s=READ_ALL_TIMEOUT_S))
-    )
-    if (key := next((key for key in book_keys if own_book_id(key) == book_id), None)) is None:
+    for price in shop.run(shop.database.read_all, keys.PRICE_PREFIX, timeout_s=READ_ALL_TIMEOUT_S):
+        entries.put(price)
+    if (key := next((key for key in entries.prices if own_book_id(key) == book_id), None)) is None:
         return None
     for prefix in (keys.STOCK_PREFIX, keys.DETAILS_PREFIX, _CURRENCY_PREFIX):
         if entry := read_entry(shop, prefix + key):

@@ -44,16 +44,15 @@ def correct_address(
         return record
     if record.is_sent:
         raise _refused(record, "it is already shipped. Mark it as not shipped first")
-    stale = _refused(record, _STALE)
     if record.delivery != before:
-        raise stale
+        raise _refused(record, _STALE)
     if country_code(address.country) != country_code(old.address.country):
         assert record.order is not None, "an order with an address has its content"
         _check_charges(shop, record.order, old.shipping_method, address.country)
     billing = old.billing_address or old.address
     new = replace(old, recipient=recipient, address=address, billing_address=None if billing == address else billing)
     after = customers.sealed(new, order_id)
-    return _corrected(shop, order_id, CorrectAddress(digest(before), after), operator, stale)
+    return _corrected(shop, record, CorrectAddress(digest(before), after), operator, "address")
 
 
 def correct_contact(shop: Shop, order_id: str, contact: str, *, operator: str) -> OrderRecord:
@@ -70,15 +69,14 @@ def correct_contact(shop: Shop, order_id: str, contact: str, *, operator: str) -
     if (old.customer.contact, record.customer_hash) == (contact, customer_hash):
         return record
     after = customers.sealed(replace(old, customer=replace(old.customer, contact=contact)), order_id)
-    change = CorrectContact(digest(record.delivery), after, customer_hash)
-    return _corrected(shop, order_id, change, operator, _refused(record, _STALE, "contact"))
+    return _corrected(shop, record, CorrectContact(digest(record.delivery), after, customer_hash), operator, "contact")
 
 
-def _corrected(shop: Shop, order_id: str, change: Change, operator: str, stale: RefusedError) -> OrderRecord:
+def _corrected(shop: Shop, record: OrderRecord, change: Change, operator: str, what: str) -> OrderRecord:
     try:
-        return shop.change(order_id, change, operator=operator)
+        return shop.change(record.order_id, change, operator=operator)
     except RefusedError as error:
-        raise stale if error.code == "failed_precondition" else error from None
+        raise _refused(record, _STALE, what) if error.code == "failed_precondition" else error from None
 
 
 def _validated(recipient: str, address: Address) -> tuple[str, Address]:

@@ -111,8 +111,7 @@ def sell_at_counter(
 ) -> OrderRecord:
     """Returns an order that is paid and collected. Unless the shop is live, its money counts as simulated."""
 
-    def build(order_id: str) -> tuple[QueuedOrder, bytes]:
-        settings = read_settings(shop)
+    def build(order_id: str, settings: ShopSettings) -> tuple[QueuedOrder, bytes]:
         items = _items(shop, copies, settings)
         amounts = charges_for(items, telephone.COLLECTION, IN_SHOP, settings)
         order = _order(order_id, items, amounts, PaymentMethod.ON_COLLECTION, settings)
@@ -146,8 +145,7 @@ def enter_telephone_order(
     """Returns an order with a due bill. A pause of online orders does not apply. Only a live shop emails about it."""
     customers = shop.require_customers()
 
-    def build(order_id: str) -> tuple[QueuedOrder, bytes]:
-        settings = read_settings(shop)
+    def build(order_id: str, settings: ShopSettings) -> tuple[QueuedOrder, bytes]:
         delivery, option, country = telephone.check(caller, settings)
         items = _items(shop, copies, settings)
         amounts = charges_for(items, option, country, settings)
@@ -211,7 +209,7 @@ def _place(
     shop: Shop,
     key: str,
     content: object,
-    build: Callable[[str], tuple[QueuedOrder, bytes]],
+    build: Callable[[str, ShopSettings], tuple[QueuedOrder, bytes]],
     shown: tuple[int | None, str],
     *,
     wait_s: float,
@@ -223,7 +221,7 @@ def _place(
         lookup = GetOrderRequest(order_id=order_id, wait_ms=wait_ms)
         record = shop.run_for_order(shop.queue.GetOrder, lookup, timeout=wait_s + TIMEOUT_S)
     except NotFoundError:
-        order, delivery = build(order_id)
+        order, delivery = build(order_id, read_settings(shop))
         if shown[0] not in (None, order.amount_cents) or shown[1] not in ("", order.currency):
             total = owner_money.amount(order.amount_cents, order.currency)
             raise RefusedError(f"the total has changed to {total}") from None

@@ -1,7 +1,6 @@
 """Converts images to the PNG files that the settings store, a logo and a notice, and writes such a file as text."""
 
 import base64
-import binascii
 import io
 import re
 from collections.abc import Callable
@@ -82,7 +81,7 @@ def from_data_url(text: str, kind: ImageKind = LOGO) -> bytes:
     """An image that was exported keeps its bytes, and any other is converted. Raises InvalidInputError."""
     try:
         data = base64.b64decode("".join(text.partition(",")[2].split()), validate=True)
-    except (binascii.Error, ValueError):
+    except ValueError:
         raise InvalidInputError("the embedded image is damaged: export the settings again, or name a file") from None
     converted = kind.encode(io.BytesIO(data))
     with Image.open(io.BytesIO(data)) as image:

@@ -230,13 +230,10 @@ def _option(table: Table, currency: str | None) -> DeliveryOption:
         table.refuse("countries", problem("collection_countries"))
     elif not option.collect and not table.has("countries"):
         table.refuse("countries", problem("no_countries"))
+    flat_from, free_from = option.flat_from_cents, option.free_from_cents
     if table.has("flat_from") != table.has("flat_price"):
         table.refuse("flat_price" if table.has("flat_from") else "flat_from", problem("flat_pair"))
-    elif (
-        option.flat_from_cents
-        and option.free_from_cents is not None
-        and option.free_from_cents <= option.flat_from_cents
-    ):
+    elif flat_from and free_from is not None and free_from <= flat_from:
         table.refuse("flat_from", problem("flat_never"))
     return option
 

@@ -2,6 +2,7 @@
 
 import zlib
 from collections.abc import Iterator, Mapping
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -104,14 +105,12 @@ def leaves(table: Mapping[str, object], prefix: str = "") -> Iterator[tuple[str,
 
 def _described(option: DeliveryOption, currency: str) -> str:
     place = "in the shop" if option.collect else f"to {' '.join(option.countries) or 'everywhere else'}"
-    parts = [f"{option.name} {place}", owner_money.amount(option.price_cents, currency)]
+    amount = partial(owner_money.amount, currency=currency)
+    parts = [f"{option.name} {place}", amount(option.price_cents)]
     if option.each_further_book_cents:
-        parts.append(f"{owner_money.amount(option.each_further_book_cents, currency)} for each further book")
+        parts.append(f"{amount(option.each_further_book_cents)} for each further book")
     if option.flat_from_cents is not None:
-        price, total = (
-            owner_money.amount(each, currency) for each in (option.flat_price_cents, option.flat_from_cents)
-        )
-        parts.append(f"{price} from {total}")
+        parts.append(f"{amount(option.flat_price_cents)} from {amount(option.flat_from_cents)}")
     if option.free_from_cents is not None:
-        parts.append(f"free from {owner_money.amount(option.free_from_cents, currency)}")
+        parts.append(f"free from {amount(option.free_from_cents)}")
     return ", ".join(filter(None, [*parts, option.time]))
