@@ -67,15 +67,14 @@ def back_up(
         with Shop(queue_nodes=source.addresses[ORDER_QUEUE]) as own:
             return back_up(source, path, recipients, is_dated=is_dated, shop=own)
     partial = path.with_name(f"{path.name}.partial")
-    with contextlib.ExitStack() as stack:
-        # A backup of a shop that has lost data, or with the wrong key, would replace the good ones.
-        key = fingerprint((source.data_directory / ORDER_ID_KEY).read_text())
-        shop.require_intact(key, fresh=True, timeout_s=_LEADER_TIMEOUT_S)
-        # This call waits for a leader by itself, so it is not repeated.
-        status = health.check_archive(shop)
-        if is_dated or (status.missing and path.is_file()):
-            path = _dated(path, datetime.now(UTC))
-        file = stack.enter_context(archive.replacing(path, partial))
+    # A backup of a shop that has lost data, or with the wrong key, would replace the good ones.
+    key = fingerprint((source.data_directory / ORDER_ID_KEY).read_text())
+    shop.require_intact(key, fresh=True, timeout_s=_LEADER_TIMEOUT_S)
+    # This call waits for a leader by itself, so it is not repeated.
+    status = health.check_archive(shop)
+    if is_dated or (status.missing and path.is_file()):
+        path = _dated(path, datetime.now(UTC))
+    with archive.replacing(path, partial) as file:
         for attempt in range(1, ATTEMPTS + 1):
             is_loss_new = False
             try:
@@ -91,11 +90,10 @@ def back_up(
             file.seek(0)
             file.truncate()
             time.sleep(RETRY_AFTER_S)
-        stack.close()
-        try:
-            report.record_backup(shop, status.recorded_up_to, path.absolute())
-        except ShopError as error:
-            return Backup(path, status.missing, str(error))
+    try:
+        report.record_backup(shop, status.recorded_up_to, path.absolute())
+    except ShopError as error:
+        return Backup(path, status.missing, str(error))
     return Backup(path, status.missing)
 
 

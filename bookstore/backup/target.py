@@ -5,7 +5,6 @@ the marker refuses to start, and the next restore may delete what a killed one h
 """
 
 import contextlib
-import shutil
 import signal
 import subprocess
 import time
@@ -17,6 +16,7 @@ from typing import Final
 import psycopg
 
 from bookstore.launcher import postgres, state
+from bookstore.launcher.lifecycle import delete_paths
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.launcher.postgres_programs import PostgresError
 from bookstore.launcher.system import POSTGRES, free_ports
@@ -66,7 +66,7 @@ class Target:
                 for node in nodes:
                     node.mkdir(exist_ok=True)
                     write_durably(node / UNFINISHED_RESTORE, "")
-                _delete(path for path in _contents(volumes) if path.name != UNFINISHED_RESTORE)
+                delete_paths(path for path in _contents(volumes) if path.name != UNFINISHED_RESTORE)
                 if self.database_url:
                     yield self.database_url
                 else:
@@ -77,8 +77,8 @@ class Target:
                 sync_directory(self.directory)
             except BaseException:
                 # The markers go last, in case this process is killed meanwhile.
-                _delete(path for path in _contents(volumes) if path.name != UNFINISHED_RESTORE)
-                _delete(_contents(nodes) if self.database_url else self._written_locally(volumes))
+                delete_paths(path for path in _contents(volumes) if path.name != UNFINISHED_RESTORE)
+                delete_paths(_contents(nodes) if self.database_url else self._written_locally(volumes))
                 raise
             for node in nodes:
                 (node / UNFINISHED_RESTORE).unlink()
@@ -107,14 +107,6 @@ class Target:
 def _contents(folders: Iterable[Path]) -> list[Path]:
     ignored = ("lost+found", state.LOCK_FILE)
     return [path for folder in folders if folder.exists() for path in folder.iterdir() if path.name not in ignored]
-
-
-def _delete(paths: Iterable[Path]) -> None:
-    for path in paths:
-        if path.is_dir() and not path.is_symlink():
-            shutil.rmtree(path)
-        else:
-            path.unlink()
 
 
 @contextlib.contextmanager

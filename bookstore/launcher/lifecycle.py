@@ -6,7 +6,7 @@ import shlex
 import shutil
 import signal
 import tempfile
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Literal, NamedTuple
 
@@ -79,13 +79,17 @@ def delete_data(data_directory: Path) -> bool:
     if not lock.exists():
         return False
     # Delete the lock file last, so that an interrupted deletion can be repeated.
-    for path in data_directory.iterdir():
-        if path.is_dir() and not path.is_symlink():
-            shutil.rmtree(path)
-        elif path != lock:
-            path.unlink()
+    delete_paths(path for path in data_directory.iterdir() if path != lock)
     shutil.rmtree(data_directory)
     return True
+
+
+def delete_paths(paths: Iterable[Path]) -> None:
+    for path in paths:
+        if path.is_dir() and not path.is_symlink():
+            shutil.rmtree(path)
+        else:
+            path.unlink()
 
 
 def _fixed_setting(data_directory: Path, name: str, *, wanted: str, default: str) -> str:

@@ -35,9 +35,7 @@ def prepare(data_directory: Path, port: int) -> ProcessSpec:
         _initialise(files, data_directory)
     _set_password(files, secret(data_directory, POSTGRES))
     command = (
-        *_not_as_root(),
-        str(programs() / "postgres"),
-        "-D", str(files),
+        *_program("postgres", files),
         "-p", str(port),
         "-c", f"listen_addresses={HOST}",
         # Disable the Unix socket, because its file would prevent another user from starting a bookstore.
@@ -55,9 +53,7 @@ def _initialise(files: Path, data_directory: Path) -> None:
     partial = files.with_suffix(".partial")
     subprocess.run(["rm", "-rf", str(partial)], check=True)
     command = [
-        *_not_as_root(),
-        str(programs() / "initdb"),
-        "-D", str(partial),
+        *_program("initdb", partial),
         "-U", USER,
         "-E", "UTF8",
         "--no-locale",
@@ -79,11 +75,9 @@ def _set_password(files: Path, password: str) -> None:
     known = files / _PASSWORD_HASH
     if known.exists() and known.read_text() == _hash(password):
         return
-    command = [*_not_as_root(), str(programs() / "postgres"), "--single", "-D", str(files), "-c", "exit_on_error=on"]
+    command = [*_program("postgres", files, "--single"), "-c", "exit_on_error=on", DATABASE]
     statement = SQL("ALTER ROLE {} PASSWORD {}").format(Identifier(USER), password.strip()).as_string().encode()
-    outcome = subprocess.run(
-        [*command, DATABASE], input=statement, env=_environment(), capture_output=True, check=False
-    )
+    outcome = subprocess.run(command, input=statement, env=_environment(), capture_output=True, check=False)
     if not outcome.returncode:
         write_durably(known, _hash(password))
 
@@ -125,9 +119,10 @@ def _environment() -> dict[str, str]:
     return {"PATH": os.environ.get("PATH", os.defpath), "LC_ALL": "C"}
 
 
-def _not_as_root() -> tuple[str, ...]:
-    """Returns a command prefix that runs PostgreSQL as a non-root user. Raises PostgresError."""
+def _program(name: str, files: Path, *mode: str) -> tuple[str, ...]:
+    """Returns the start of a command that runs on `files` as a non-root user. Raises PostgresError."""
     try:
-        return portability.not_as_root()
+        prefix = portability.not_as_root()
     except PermissionError:
         raise PostgresError("PostgreSQL does not run as root: start the bookstore without sudo") from None
+    return (*prefix, str(programs() / name), *mode, "-D", str(files))
