@@ -69,12 +69,11 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
                 health.accept_loss(shop, arguments.accept_lost_orders)
                 print("No lost order is reported any more. Make a backup now.")
                 return
-        except ShopError as error:
-            _give_up(f"The loss could not be accepted: {error_text(error)}")
-        shop.run(warnings.print_advice, data_directory)
-        try:
+            shop.run(warnings.print_advice, data_directory)
             report = audit(shop)
         except ShopError as error:
+            if arguments.accept_loss or arguments.accept_lost_orders:
+                _give_up(f"The loss could not be accepted: {error_text(error)}")
             _give_up(f"The audit could not be completed: {error_text(error)}")
     for line in (*report.mismatches, *report.notes):
         print(line)

@@ -16,16 +16,15 @@ import re
 import signal
 import sys
 import threading
-from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from bookstore.backup import create, keys, report, restore
 from bookstore.backup.schedule import MODES, REMOVED_MAX, Job, Schedule
 from bookstore.backup.target import Target
 from bookstore.cli import hints
-from bookstore.cli.nodes import Commands, add_described, addressed_nodes, error_text, is_remote
+from bookstore.cli.nodes import Commands, add_described, addressed_nodes, error_text, exit_on, is_remote
 from bookstore.launcher import backups, postgres
 from bookstore.launcher.state import read_state
 from bookstore.launcher.system import POSTGRES
@@ -34,6 +33,8 @@ from bookstore.shop.errors import InvalidInputError, ShopError, UnavailableError
 from utils.cluster.topology import CLUSTER_NODES, CLUSTER_NODES_MAX, NODE_PREFIXES, PARTICIPANTS
 from utils.config import ConfigError, from_environment, variable
 from utils.identity.permissions import ORDER_QUEUE
+
+_ERRORS: Final = (ShopError, ConfigError, OSError)
 
 
 @dataclass(frozen=True)
@@ -85,19 +86,6 @@ def _count(text: str) -> int:
     return int(text)
 
 
-@contextlib.contextmanager
-def _exit_on_error(outcome: str) -> Iterator[None]:
-    try:
-        yield
-    except ShopError as error:
-        sys.exit(f"{outcome}: {error_text(error)}")
-    except ConfigError as error:
-        sys.exit(f"{outcome}: {error}")
-    except OSError as error:
-        cause = f"{error.filename}: {error.strerror}" if error.filename else error.strerror or error
-        sys.exit(f"{outcome}: {cause}")
-
-
 def _make_key(_: Path, arguments: argparse.Namespace) -> None:
     print(f"Encrypt backups with: --encrypt-to {keys.create_key(arguments.file)}")
     print(f"Keep {arguments.file} away from the shop's machine. Without it, nobody can restore those backups.")
@@ -106,50 +94,39 @@ def _make_key(_: Path, arguments: argparse.Namespace) -> None:
 def _back_up(data_directory: Path, arguments: argparse.Namespace) -> None:
     # Both signals unwind the stack, which removes the partial file.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    if not arguments.file.name:
-        sys.exit(f"No backup was written: {arguments.file} is not a file in an existing directory")
-    if arguments.every is None and arguments.when:
-        sys.exit("No backup was written: --when needs --every")
-    if arguments.every is None:
-        _back_up_once(data_directory, arguments)
-        return
-    # With --when, nobody watches the command, so its mistakes are reported on the Today page.
-    if not arguments.when:
-        with _exit_on_error("No backup was written"):
+    path, is_once = arguments.file.absolute(), arguments.every is None
+    # --when is for the shop's schedule, and --keep alone for the owner's. Nobody watches those commands, so their
+    # mistakes are reported on the Today page. A typing error does not belong there.
+    is_watched = not (arguments.keep if is_once else arguments.when)
+    with exit_on(*_ERRORS, prefix="No backup was written: "):
+        if is_once and arguments.when:
+            raise InvalidInputError("--when needs --every")
+        if is_watched:
             _recipients(data_directory, arguments)
-        _require_folder(arguments.file)
+        if not arguments.file.name or (is_watched and not path.parent.is_dir()):
+            raise InvalidInputError(f"{arguments.file} is not a file in an existing directory")
+        if is_once:
+            _back_up_once(path, arguments, _source(data_directory, arguments), is_watched=is_watched)
+            return
     with contextlib.suppress(KeyboardInterrupt):
         if not arguments.every:
             print("Scheduled backups are off.", flush=True)
             # A container that exits is restarted.
             threading.Event().wait()
-        path = arguments.file.absolute()
         find_source = functools.partial(_source_of_schedule, data_directory, arguments)
         job = Job(path, bool(arguments.keep), find_source, functools.partial(_write, path, arguments))
         Schedule(job, arguments.every, arguments.when or "always").run()
 
 
-def _back_up_once(data_directory: Path, arguments: argparse.Namespace) -> None:
-    # --keep is for the owner's own schedule, whose failures belong on the Today page too. A typing error does not.
-    is_scheduled = bool(arguments.keep)
-    with _exit_on_error("No backup was written"):
-        if not is_scheduled:
-            _recipients(data_directory, arguments)
-            _require_folder(arguments.file)
-        path, source = arguments.file.absolute(), _source(data_directory, arguments)
-        with Shop(queue_nodes=source.addresses[ORDER_QUEUE]) as shop:
-            try:
-                _write(path, arguments, source, shop, may_remove_old=True)
-            except (ShopError, OSError) as error:
-                if is_scheduled:
-                    with contextlib.suppress(ShopError):
-                        report.set_problem(shop, report.problem_of(error, path))
-                raise
-
-
-def _require_folder(file: Path) -> None:
-    if not file.parent.is_dir():
-        sys.exit(f"No backup was written: {file} is not a file in an existing directory")
+def _back_up_once(path: Path, arguments: argparse.Namespace, source: create.Source, *, is_watched: bool) -> None:
+    with Shop(queue_nodes=source.addresses[ORDER_QUEUE]) as shop:
+        try:
+            _write(path, arguments, source, shop, may_remove_old=True)
+        except (ShopError, OSError) as error:
+            if not is_watched:
+                with contextlib.suppress(ShopError):
+                    report.set_problem(shop, report.problem_of(error, path))
+            raise
 
 
 def _recipients(data_directory: Path, arguments: argparse.Namespace) -> list[Any]:
@@ -207,14 +184,12 @@ def _write(path: Path, arguments: argparse.Namespace, source: create.Source, sho
         )
     elif arguments.keep and may_remove_old:
         try:
-            with _exit_on_error("An old backup was not removed"):
-                for old in create.remove_old(
-                    path, arguments.keep, backup.path, REMOVED_MAX if arguments.every else None
-                ):
-                    print(f"Removed {arguments.file.with_name(old.name)}.", flush=True)
-        except SystemExit as failure:
+            for old in create.remove_old(path, arguments.keep, backup.path, REMOVED_MAX if arguments.every else None):
+                print(f"Removed {arguments.file.with_name(old.name)}.", flush=True)
+        except OSError as error:
+            failure = f"An old backup was not removed: {error_text(error)}"
             if not arguments.every:
-                raise
+                sys.exit(failure)
             # The backup was written, and early retries would fill the disk.
             print(failure, file=sys.stderr, flush=True)
     return backup.path
@@ -222,7 +197,7 @@ def _write(path: Path, arguments: argparse.Namespace, source: create.Source, sho
 
 def _restore(data_directory: Path, arguments: argparse.Namespace) -> None:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    with _exit_on_error("Nothing was restored"):
+    with exit_on(*_ERRORS, prefix="Nothing was restored: "):
         identities = keys.read_identities(arguments.identity) if arguments.identity else []
         if arguments.check:
             manifest = restore.verify(arguments.file, identities)

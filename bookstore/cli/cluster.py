@@ -105,7 +105,9 @@ async def act(
             print(f"{arguments.node} is a learner; it becomes a voter once it runs and has caught up.")
             await _until_voter(cluster, arguments.node, arguments.wait)
         case "remove":
-            cluster.check_member(arguments.node)
+            members = [member.node_id for member in cluster.state.newest.members]
+            if arguments.node not in members:
+                sys.exit(f"{arguments.node} is not a member: the members are {', '.join(members)}")
             await cluster.call_leader("RemoveNode", raft_pb2.RemoveNodeRequest(node_id=arguments.node))
             print(f"{arguments.node} is removed: its process can be stopped, and its disk deleted.")
         case "replace":
@@ -121,9 +123,10 @@ async def act(
             await cluster.call_leader("TransferLeadership", target)
             print(f"{await cluster.next_leader()} leads now.")
         case "snapshot":
-            if arguments.node:
-                cluster.check_reachable(arguments.node)
-            for node_id in [arguments.node] if arguments.node else list(cluster.nodes):
+            nodes = list(cluster.state.nodes)
+            if arguments.node and arguments.node not in nodes:
+                sys.exit(f"{arguments.node} is unreachable, unlike {', '.join(nodes)}: give its address with --nodes")
+            for node_id in [arguments.node] if arguments.node else nodes:
                 response = await cluster.call(node_id, "TakeSnapshot", raft_pb2.TakeSnapshotRequest())
                 print(f"{node_id}: a snapshot of the entries up to {response.last_included_index} is on its disk")
 
@@ -143,16 +146,13 @@ class _Cluster:
     async def refresh(self) -> None:
         """Fetches the state of every node. Exits if none responds."""
         self.state = await clusters.describe(self.state.name, self.addresses, timeout_s=_STATUS_TIMEOUT_S)
-        if not self.nodes:
+        if not self.state.nodes:
             sys.exit(f"no node answers at {', '.join(self.addresses)}")
 
     @property
-    def nodes(self) -> dict[str, clusters.Description]:
-        return self.state.nodes
-
-    @property
-    def newest(self) -> clusters.Description:
-        return self.state.newest
+    def status(self) -> raft_pb2.GetRaftStatusResponse:
+        """The term and the leader, according to the most up-to-date node."""
+        return self.state.newest.status
 
     def with_advice(self, message: str) -> str:
         return "\n".join((message, *clusters.advice(self.state, self._command)))
@@ -160,30 +160,20 @@ class _Cluster:
     @property
     def leader_address(self) -> str:
         """The address at which other nodes reach the leader."""
-        status = self.newest.status
-        return status.leader_address or next(iter(self.newest.members)).address
-
-    def check_member(self, node_id: str) -> None:
-        members = [member.node_id for member in self.newest.members]
-        if node_id not in members:
-            sys.exit(f"{node_id} is not a member: the members are {', '.join(members)}")
-
-    def check_reachable(self, node_id: str) -> None:
-        if node_id not in self.nodes:
-            sys.exit(f"{node_id} is unreachable, unlike {', '.join(self.nodes)}: give its address with --nodes")
+        return self.status.leader_address or self.state.newest.members[0].address
 
     async def call_leader(self, method: str, request: Any) -> Any:
         """Sends the request to the leader, and retries across leader changes. Exits on timeout."""
         deadline = time.monotonic() + TIMEOUT_S
         while time.monotonic() < deadline:
-            leader_id = self.newest.status.leader_id
-            if leader_id in self.nodes:
+            leader_id = self.status.leader_id
+            if leader_id in self.state.nodes:
                 # Retrying is safe because the admin requests are idempotent.
                 with contextlib.suppress(Unavailable, DeadlineExceeded):
                     return await self.call(leader_id, method, request)
             await asyncio.sleep(_POLL_INTERVAL_S)
             await self.refresh()
-        sys.exit(self._why_no_leader(self.newest.status.leader_id))
+        sys.exit(self._why_no_leader(self.status.leader_id))
 
     async def until(self, condition: Callable[[], object], wait_s: float, meanwhile: _Step | None = None) -> bool:
         """Polls the nodes, and returns whether the condition was met in time."""
@@ -201,10 +191,10 @@ class _Cluster:
 
     async def next_leader(self) -> str:
         """Waits for a leader in a later term and returns its id. Exits on timeout."""
-        term = self.newest.status.term
-        if not await self.until(lambda: self.newest.status.leader_id and self.newest.status.term > term, TIMEOUT_S):
+        term = self.status.term
+        if not await self.until(lambda: self.status.leader_id and self.status.term > term, TIMEOUT_S):
             sys.exit(self._why_no_leader(""))
-        return self.newest.status.leader_id
+        return self.status.leader_id
 
     async def call(self, node_id: str, method: str, request: Any) -> Any:
         async with contextlib.aclosing(Channel(self.state.addresses[node_id])) as channel:
@@ -212,22 +202,18 @@ class _Cluster:
             return await getattr(stub, method)(request, timeout=TIMEOUT_S)
 
     def _why_no_leader(self, leader_id: str) -> str:
-        if not leader_id or leader_id in self.nodes:
+        if not leader_id or leader_id in self.state.nodes:
             majority = f"a majority of the voters ({', '.join(self.state.voters)})"
             return self.with_advice(f"no leader is available: {majority} must be running and connected")
         return f"the leader {leader_id} is unreachable at {self.leader_address}: give another address with --nodes"
 
 
 async def _act_without_raft(addresses: Sequence[str], arguments: argparse.Namespace, why: str) -> None:
+    """A cluster that uses Bully or etcd instead of Raft can show only each node's role and the current leader."""
     if arguments.cluster == "payment":
         sys.exit("payment runs as a single process here, not as a cluster")
     if arguments.action != "status":
         sys.exit(why)
-    await _show_leader(addresses)
-
-
-async def _show_leader(addresses: Sequence[str]) -> None:
-    """Prints each node's role and the current leader, for clusters that use Bully or etcd instead of Raft."""
     async with contextlib.AsyncExitStack() as stack:
         channels = [await stack.enter_async_context(contextlib.aclosing(Channel(address))) for address in addresses]
         statuses = await asyncio.gather(*(status_or_none(each, timeout_s=_STATUS_TIMEOUT_S) for each in channels))
@@ -268,7 +254,7 @@ async def _recover(
     too_late = f"{state.name} has not recovered after {arguments.wait:.0f} s."
     if not await cluster.until(lambda: cluster.state.has_leader, arguments.wait):
         sys.exit(cluster.with_advice(too_late))
-    print(f"{cluster.newest.status.leader_id} leads now.")
+    print(f"{cluster.status.leader_id} leads now.")
     if witnesses:
         await cluster_loss.accept(witnesses, state.name, command, arguments.wait)
     else:
@@ -287,22 +273,22 @@ def _is_confirmed() -> bool:
 async def _replace(cluster: _Cluster, arguments: argparse.Namespace) -> None:
     node = arguments.node
     # Once the node is removed, no member lists its address.
-    cluster.addresses += [member.address for member in cluster.newest.members if member.node_id == node]
+    cluster.addresses += [member.address for member in cluster.state.newest.members if member.node_id == node]
 
     def repairs_itself() -> bool:
         """The shop's own nodes all do. Others may need RAFT_JOIN, with which an empty node knows no members."""
-        found = cluster.nodes.get(node)
+        found = cluster.state.nodes.get(node)
         return bool(found and found.members and (found.status.doubt or found.status.disk_fault or not arguments.nodes))
 
     async def add_if_it_runs() -> None:
-        if repairs_itself() and all(member.node_id != node for member in cluster.newest.members):
+        if repairs_itself() and all(member.node_id != node for member in cluster.state.newest.members):
             request = raft_pb2.AddNodeRequest(node_id=node, address=clusters.own_address(cluster.state, node))
             # The node may have joined by itself meanwhile.
             with contextlib.suppress(FailedPrecondition):
                 await cluster.call_leader("AddNode", request)
 
     # A voter cannot recover while another one is down, but a learner can.
-    if not repairs_itself() or (cluster.nodes[node].status.doubt and cluster.state.down):
+    if not repairs_itself() or (cluster.state.nodes[node].status.doubt and cluster.state.down):
         await cluster.call_leader("RemoveNode", raft_pb2.RemoveNodeRequest(node_id=node))
         start = f"start it with an empty data directory and RAFT_JOIN={cluster.leader_address}"
         print(f"{node} is removed. Waiting for its replacement: {start if arguments.nodes else 'start it'}")
@@ -313,7 +299,8 @@ async def _until_voter(cluster: _Cluster, node: str, wait_s: float, meanwhile: _
     """Waits until the node is a voter that is not recovering. Exits on timeout."""
 
     def is_voter() -> bool:
-        return node in cluster.state.voters and not (node in cluster.nodes and cluster.nodes[node].status.doubt)
+        state = cluster.state
+        return node in state.voters and not (node in state.nodes and state.nodes[node].status.doubt)
 
     if not await cluster.until(is_voter, wait_s, meanwhile):
         message = (
@@ -326,12 +313,12 @@ async def _until_voter(cluster: _Cluster, node: str, wait_s: float, meanwhile: _
 
 
 def _show(cluster: _Cluster) -> None:
-    newest = cluster.newest
+    newest = cluster.state.newest
     numbers = ("term", "commit", "applied", "match", "lag", "snapshot")
     table = table_of("node", "address", "role", *numbers, numbers=numbers)
     for member in newest.members:
         role, term, commit, applied, snapshot = "[red]does not answer[/]", "-", "-", "-", "-"
-        if description := cluster.nodes.get(member.node_id):
+        if description := cluster.state.nodes.get(member.node_id):
             status = description.status
             role = _role(status, is_voter=member.voter)
             term, commit, applied = str(status.term), str(status.commit_index), str(status.last_applied)
@@ -340,7 +327,7 @@ def _show(cluster: _Cluster) -> None:
         if member.HasField("match_index"):
             matched, lag = str(member.match_index), str(newest.status.last_log_index - member.match_index)
         table.add_row(member.node_id, member.address, role, term, commit, applied, matched, lag, snapshot)
-    for node_id in cluster.nodes.keys() - {member.node_id for member in newest.members}:
+    for node_id in cluster.state.nodes.keys() - {member.node_id for member in newest.members}:
         table.add_row(node_id, cluster.state.addresses[node_id], "[yellow]not a member[/]", *("-" for _ in numbers))
     print_table(table)
     leader = newest.status.leader_id

@@ -48,8 +48,3 @@ def command(data_directory: Path, *arguments: str) -> str:
     elif Path.cwd() == CHECKOUT and len(arguments) == 1 and arguments[0] in _MAKE:
         return f"{setting}make {arguments[0]}"
     return f"{setting}{PROGRAM} {shlex.join(arguments)}"
-
-
-def description(text: str | None) -> str:
-    """Adapts the example commands in a module's docstring for --help. `text` is None under `python -OO`."""
-    return (text or "").replace("    python -m bookstore", f"    {PROGRAM}")

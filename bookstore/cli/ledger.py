@@ -16,7 +16,7 @@ import sys
 from datetime import date
 from pathlib import Path
 
-from bookstore.cli.nodes import Commands, add_command, addressed_nodes, exit_on, parse_addresses, write_export
+from bookstore.cli.nodes import Commands, add_command, addressed_nodes, exit_on, write_export
 from bookstore.cli.orders_lists import add_days, chosen_days
 from bookstore.cli.table import print_table, table_of
 from bookstore.shop.connection import Shop
@@ -28,10 +28,7 @@ from utils.i18n.money_text import display_amount
 
 
 def add_parser(commands: Commands) -> None:
-    actions = add_command(commands, "ledger", __doc__, run)
-    commands.choices["ledger"].add_argument(
-        "--database-nodes", type=parse_addresses, metavar="HOST:PORT", help="the database's nodes, for the settings"
-    )
+    actions = add_command(commands, "ledger", __doc__, run, reads_settings=True)
     add_days(actions.add_parser("totals", help="add up the sales and the money received (default: this month)"))
     export = actions.add_parser("export", help="write the entries to a file (default: this month)")
     export.add_argument("file", type=Path, help="CSV, or an Excel workbook if its name ends in .xlsx")

@@ -85,10 +85,17 @@ class _Commands(argparse._SubParsersAction):  # type: ignore[type-arg]  # noqa: 
 
 
 class _Version(argparse.Action):
-    """Looks up the version only when it is asked for."""
-
     def __call__(self, parser: argparse.ArgumentParser, *_: Any, **__: Any) -> None:
-        print(f"bookstore {_version()}")
+        import importlib.metadata  # noqa: PLC0415 - slow, and only --version needs it
+        import tomllib  # noqa: PLC0415
+
+        try:
+            version = importlib.metadata.version("bookstore")
+        except importlib.metadata.PackageNotFoundError:
+            # In a git clone or a Docker image, the package is not installed, so read the version from pyproject.toml.
+            project = (Path(__file__).parents[2] / "pyproject.toml").read_text(encoding="utf-8")
+            version = tomllib.loads(project)["project"]["version"]
+        print(f"bookstore {version}")
         parser.exit()
 
 
@@ -107,15 +114,3 @@ def _parser() -> argparse.ArgumentParser:
     for name, (_, summary) in COMMANDS.items():
         commands.add_parser(name, help=summary)
     return parser
-
-
-def _version() -> str:
-    import importlib.metadata  # noqa: PLC0415 - slow, and only --version needs it
-    import tomllib  # noqa: PLC0415
-
-    try:
-        return importlib.metadata.version("bookstore")
-    except importlib.metadata.PackageNotFoundError:
-        # In a git clone or a Docker image, the package is not installed, so read the version from pyproject.toml.
-        project = (Path(__file__).parents[2] / "pyproject.toml").read_text(encoding="utf-8")
-        return str(tomllib.loads(project)["project"]["version"])

@@ -13,7 +13,7 @@ from typing import Final, TypeAlias
 from bookstore.cli import hints
 from bookstore.launcher.certificates import call_as
 from bookstore.launcher.state import read_state
-from bookstore.launcher.system import HOST, PAYMENT
+from bookstore.launcher.system import PAYMENT
 from bookstore.shop.errors import ShopError
 from bookstore.shop.owner_money import with_amounts
 from utils.config import ConfigError, from_environment, variable
@@ -42,20 +42,21 @@ def is_remote() -> bool:
 
 def add_described(commands: Commands, name: str, description: str | None) -> argparse.ArgumentParser:
     """Registers a command whose --help shows `description`, a module's docstring, with its layout intact."""
-    return commands.add_parser(
-        name,
-        description=hints.description(description),
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-    )
+    # A docstring is None under `python -OO`.
+    text = (description or "").replace("    python -m bookstore", f"    {hints.PROGRAM}")
+    return commands.add_parser(name, description=text, formatter_class=argparse.RawDescriptionHelpFormatter)
 
 
-def add_command(commands: Commands, name: str, description: str | None, run: Run) -> Commands:
+def add_command(commands: Commands, name: str, doc: str | None, run: Run, *, reads_settings: bool = False) -> Commands:
     """Registers a command, which calls `run(data_directory, arguments)`. Returns the subparsers for its actions."""
-    parser = add_described(commands, name, description)
+    parser = add_described(commands, name, doc)
     parser.add_argument(
         "--nodes", "--address", type=parse_addresses, metavar="HOST:PORT", help="the nodes to call, separated by commas"
     )
-    parser.set_defaults(run=run)
+    if reads_settings:
+        summary = "the database's nodes, for the settings"
+        parser.add_argument("--database-nodes", type=parse_addresses, metavar="HOST:PORT", help=summary)
+    parser.set_defaults(run=run, operator=None)
     return parser.add_subparsers(dest="action", required=True, metavar="action")
 
 
@@ -92,7 +93,7 @@ def addressed_nodes(data_directory: Path, arguments: argparse.Namespace, cluster
         if not system.processes:
             sys.exit("The bookstore is starting: try again in a moment.")
         call_as(system.tls_dir)
-    return [f"{HOST}:{system.process(node).port}" for node in system.nodes(cluster)]
+    return system.addresses(cluster)
 
 
 def _remote_addresses(cluster: str) -> list[str]:
@@ -103,11 +104,12 @@ def _remote_addresses(cluster: str) -> list[str]:
         raise ConfigError(f"with REMOTE_SHOP=on, {name} must have the addresses of {cluster}: {error}") from error
 
 
-def error_text(error: ShopError) -> str:
-    """Returns the error message, followed by a hint in parentheses.
-
-    The hint is the option that can fix the error. If there is no such option, the hint is the gRPC status.
-    """
+def error_text(error: Exception) -> str:
+    """A ShopError's message gets a hint in parentheses: the option that can fix it, or else the gRPC status."""
+    if isinstance(error, OSError) and error.strerror:
+        return f"{error.filename}: {error.strerror}" if error.filename else error.strerror
+    if not isinstance(error, ShopError):
+        return str(error)
     detail = f"--{error.argument.replace('_', '-')}" if error.argument else error.code
     # Only the queue writes plain amounts. Other messages may quote what the owner has typed.
     text = with_amounts(str(error)) if error.code else str(error)
@@ -120,7 +122,7 @@ def exit_on(*kinds: type[Exception], prefix: str = "") -> Iterator[None]:
     try:
         yield
     except kinds as error:
-        sys.exit(prefix + (error_text(error) if isinstance(error, ShopError) else str(error)))
+        sys.exit(prefix + error_text(error))
 
 
 def write_export(path: Path, content: bytes) -> None:

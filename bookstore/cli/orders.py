@@ -45,15 +45,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from bookstore.cli import orders_emails, orders_lists, orders_money, orders_shipping
-from bookstore.cli.nodes import (
-    Commands,
-    add_command,
-    addressed_nodes,
-    error_text,
-    is_remote,
-    operator_of,
-    parse_addresses,
-)
+from bookstore.cli.nodes import Commands, add_command, addressed_nodes, error_text, is_remote, operator_of
 from bookstore.cli.orders_output import read_settings_or_warn, show_delivery, show_note, show_order, show_withdrawals
 from bookstore.launcher.system import ORCHESTRATOR, PORTS
 from bookstore.shop.connection import Shop
@@ -88,10 +80,7 @@ class _Keys:
 
 
 def add_parser(commands: Commands) -> None:
-    actions = add_command(commands, "orders", __doc__, run)
-    commands.choices["orders"].add_argument(
-        "--database-nodes", type=parse_addresses, metavar="HOST:PORT", help="the database's nodes, for the settings"
-    )
+    actions = add_command(commands, "orders", __doc__, run, reads_settings=True)
     show = actions.add_parser("show", help="show an order, its entries, its address, its note and its history")
     show.add_argument("order_id", metavar="ORDER")
     orders_lists.add_parsers(actions)
@@ -163,6 +152,7 @@ def _resolve_numbers(shop: Shop, arguments: argparse.Namespace) -> None:
 
 
 def _act(shop: Shop, slips_folder: Path, arguments: argparse.Namespace) -> None:
+    operator = operator_of(arguments) or "owner"
     match arguments.action:
         case "show":
             record, time_zone = orders.get_order(shop, arguments.order_id), read_settings_or_warn(shop).time_zone
@@ -170,36 +160,32 @@ def _act(shop: Shop, slips_folder: Path, arguments: argparse.Namespace) -> None:
             show_withdrawals(record, shop.customers, time_zone)
             show_delivery(record, shop.customers)
             show_note(record, shop.customers)
-        case action if action in orders_lists.ACTIONS:
-            orders_lists.ACTIONS[action](shop, arguments)
+        case "list" | "export" | "totals":
+            arguments.report(shop, arguments, read_settings_or_warn(shop).time_zone)
         case "pack" if arguments.again:
             if_empty = f"Packing list {arguments.again} has no parcels: `orders show` names an order's list."
             _show_packing(packing.reprint(shop, slips_folder, arguments.again, read_settings_or_warn(shop)), if_empty)
         case "pack":
             show = functools.partial(_show_packing, if_empty="There is nothing to pack.")
             only, settings = arguments.order_id or None, read_settings_or_warn(shop)
-            packing.pack(shop, slips_folder, operator=_operator(arguments), only=only, deliver=show, settings=settings)
+            packing.pack(shop, slips_folder, operator=operator, only=only, deliver=show, settings=settings)
         case "slips":
             result = packing.save_slips(shop, slips_folder, arguments.order_id or None, read_settings_or_warn(shop))
             _show_packing(result, "There is nothing to pack.")
         case "unsend":
-            ids, name, operator = arguments.order_id, arguments.packing_list, _operator(arguments)
+            ids, name = arguments.order_id, arguments.packing_list
             if not packing.mark_not_shipped(shop, ids, packing_list=name, operator=operator, on_progress=_show_unsent):
                 print("No shipped order is on this packing list.")
         case "erase" if arguments.contact is None:
-            record = privacy.erase_order(shop, arguments.order_id, _operator(arguments))
+            record = privacy.erase_order(shop, arguments.order_id, operator)
             _show_erased(OrderOutcome(record.order_id, number=order_number(record.position)))
             packing.delete_slips(slips_folder)
         case "erase":
-            _erase_customer(shop, arguments.contact, slips_folder, _operator(arguments))
+            _erase_customer(shop, arguments.contact, slips_folder, operator)
         case "emails":
             orders_emails.show_emails(orders.get_order(shop, arguments.order_id))
         case _:
-            arguments.change(shop, arguments, _operator(arguments))
-
-
-def _operator(arguments: argparse.Namespace) -> str:
-    return operator_of(arguments) or "owner"
+            arguments.change(shop, arguments, operator)
 
 
 def _show_packing(result: packing.PackingResult, if_empty: str) -> None:

@@ -4,15 +4,12 @@ import argparse
 import sys
 from datetime import date
 from pathlib import Path
-from typing import Final, get_args
+from typing import get_args
 
 from msgspec.structs import replace
 
-from bookstore.cli.nodes import (
-    Commands,
-    write_export,
-)
-from bookstore.cli.orders_output import read_settings_or_warn, show_list
+from bookstore.cli.nodes import Commands, write_export
+from bookstore.cli.orders_output import show_list
 from bookstore.shop.connection import Shop
 from bookstore.shop.sales import exports, orders, reports
 from utils.domain.order_record import OrderRecord
@@ -27,6 +24,8 @@ def add_parsers(actions: Commands) -> None:
     _add_filters(export)
     export.add_argument("--simulated", action="store_true", help="only the orders whose payment is simulated")
     add_days(actions.add_parser("totals", help="add up payments and refunds by their dates (default: this month)"))
+    for name, report in (("list", _list), ("export", _export), ("totals", _totals)):
+        actions.choices[name].set_defaults(report=report)
 
 
 def _add_filters(parser: argparse.ArgumentParser) -> None:
@@ -49,8 +48,8 @@ def _add_filters(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--ready", action="store_true", help="only orders that are ready for collection")
     parser.add_argument("--day", type=_day, metavar="YYYY-MM-DD", help="the day on which the order was placed")
     add_days(parser)
-    parser.add_argument("--title", help="part of a book's title, as it was sold")
-    parser.add_argument("--id", help="the start of the order id")
+    parser.add_argument("--title", dest="title_part", metavar="TITLE", help="part of a book's title, as it was sold")
+    parser.add_argument("--id", dest="id_prefix", metavar="ID", help="the start of the order id")
     parser.add_argument("--customer", metavar="TEXT", help="an email address, a phone number, a name or a postcode")
 
 
@@ -75,20 +74,17 @@ def _day(text: str) -> date:
         raise argparse.ArgumentTypeError(f"{text!r} is not a date like 2026-12-24") from None
 
 
-def _list(shop: Shop, arguments: argparse.Namespace) -> None:
-    time_zone = read_settings_or_warn(shop).time_zone
+def _list(shop: Shop, arguments: argparse.Namespace, time_zone: str) -> None:
     show_list(_filtered(shop, arguments, time_zone, lab=arguments.lab), time_zone)
 
 
 def _filtered(shop: Shop, given: argparse.Namespace, time_zone: str, *, lab: bool | None) -> list[OrderRecord]:
-    wanted = orders.OrderFilter(given.state, given.sent, given.day, given.title, given.id, customer=given.customer)
-    wanted = replace(wanted, overdue=given.overdue, attention=given.attention, to_pack=given.to_pack, ready=given.ready)
-    wanted = replace(wanted, first_day=given.first_day, last_day=given.last_day, review=given.review, lab=lab)
-    return orders.list_orders(shop, replace(wanted, withdrawn=given.withdrawn), time_zone)
+    """The options of `_add_filters` are stored under the names of OrderFilter's fields."""
+    fields = {name: value for name, value in vars(given).items() if name in orders.OrderFilter.__struct_fields__}
+    return orders.list_orders(shop, replace(orders.OrderFilter(**fields), lab=lab), time_zone)
 
 
-def _export(shop: Shop, arguments: argparse.Namespace) -> None:
-    time_zone = read_settings_or_warn(shop).time_zone
+def _export(shop: Shop, arguments: argparse.Namespace, time_zone: str) -> None:
     # The lab's orders are fetched in any case, to report how many are left out.
     records = _filtered(shop, arguments, time_zone, lab=arguments.lab or None)
     if arguments.simulated or arguments.lab:
@@ -101,8 +97,7 @@ def _export(shop: Shop, arguments: argparse.Namespace) -> None:
         print(f"Test orders left out: {tests}")
 
 
-def _totals(shop: Shop, given: argparse.Namespace) -> None:
-    time_zone = read_settings_or_warn(shop).time_zone
+def _totals(shop: Shop, given: argparse.Namespace, time_zone: str) -> None:
     first_day, last_day = chosen_days(given, time_zone)
     totals = reports.sales_totals(shop, first_day, last_day, time_zone)
     print(f"{'Payments and refunds' if totals else 'No payments or refunds'} from {first_day} to {last_day}")
@@ -111,6 +106,3 @@ def _totals(shop: Shop, given: argparse.Namespace) -> None:
         amounts |= {"tax": sales.tax_cents, "tax refunded": sales.tax_refunded_cents}
         listed = ", ".join(f"{name} {display_amount(cents, sales.currency)}" for name, cents in amounts.items())
         print(f"  {sales.currency}: orders {sales.orders}, {listed}")
-
-
-ACTIONS: Final = {"list": _list, "export": _export, "totals": _totals}

@@ -160,8 +160,7 @@ def _standing(record: OrderRecord) -> str:
         return (
             f"{start}: {difference} is missing. When it arrives, run `orders payment {number} --amount {exact}`. "
             f"To do without it, run `orders settle {number} --write-off {exact}`."
-            + returned
-            * record.allows(Transition.RETURN_UNPAID)
+            f"{returned if record.allows(Transition.RETURN_UNPAID) else ''}"
         )
     if bill.difference_cents:
         return (

@@ -212,14 +212,8 @@ def _show_bill(record: OrderRecord, bill: Bill, time_zone: str) -> None:
     for refund in bill.refunds:
         _show_refund(record, bill, refund, time_zone)
     for notice in bill.notices:
-        state = (
-            "released"
-            if notice.released
-            else "holds the order"
-            if record.fulfilment is FulfilmentState.HELD
-            else "open"
-        )
-        say(f"  notice ({state}): {with_amounts(notice.text)}")
+        state = "holds the order" if record.fulfilment is FulfilmentState.HELD else "open"
+        say(f"  notice ({'released' if notice.released else state}): {with_amounts(notice.text)}")
 
 
 def _show_refund(record: OrderRecord, bill: Bill, refund: BillRefund, time_zone: str) -> None:

@@ -7,7 +7,7 @@ import functools
 import os
 import signal
 import sys
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 
 from rich.console import Console, RenderableType
@@ -96,8 +96,8 @@ async def _run(plan: Plan, postgres_spec: ProcessSpec, *, on_free_ports: bool) -
     live: asyncio.Queue[SystemState] = asyncio.Queue()
     changes: asyncio.Queue[SystemState] = asyncio.Queue()
     reporter = asyncio.create_task(_report(runner, lab, started_at, live.put_nowait, changes.put_nowait))
-    adviser = asyncio.create_task(_advise(runner, changes))
-    warner = asyncio.create_task(_warn(live))
+    advice = warnings.lasting_advice(plan.data_directory, changes, runner.wait_for_owner)
+    warners = [asyncio.create_task(_warn(lines)) for lines in (advice, warnings.news(live.get))]
     runner.start()
     serving = asyncio.create_task(lab.run_unless_live(runner.set_lab_link))
     try:
@@ -105,24 +105,17 @@ async def _run(plan: Plan, postgres_spec: ProcessSpec, *, on_free_ports: bool) -
         if reporter.done():
             reporter.result()
     finally:
-        reporter.cancel()
-        serving.cancel()
-        warner.cancel()
-        adviser.cancel()
-        await asyncio.wait((serving, warner, adviser))
+        for task in (reporter, serving, *warners):
+            task.cancel()
+        await asyncio.wait((serving, *warners))
         _say("Stopping...")
         await runner.stop()
         start, delete = (hints.command(plan.data_directory, name) for name in ("up", "reset"))
         _say(escape(f"Stopped. Orders and stock are kept: `{start}` resumes with them, `{delete}` deletes them."))
 
 
-async def _warn(live: asyncio.Queue[SystemState]) -> None:
-    async for line in warnings.news(await live.get()):
-        _say(f"[yellow]{escape(line)}")
-
-
-async def _advise(runner: Runner, changes: asyncio.Queue[SystemState]) -> None:
-    async for line in warnings.lasting_advice(runner.data_directory, changes, runner.wait_for_owner):
+async def _warn(lines: AsyncIterator[str]) -> None:
+    async for line in lines:
         _say(f"[yellow]{escape(line)}")
 
 

@@ -4,14 +4,14 @@ import argparse
 import asyncio
 import contextlib
 import functools
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from bookstore.cli import hints
 from bookstore.cli.nodes import addressed_nodes, is_remote
 from bookstore.launcher.state import SystemState
-from bookstore.launcher.system import HOST, PAYMENT
+from bookstore.launcher.system import PAYMENT
 from bookstore.shop.checks import providers
 from bookstore.shop.checks.advice import Advice, advise
 from bookstore.shop.checks.clusters import FormatCommand, plain_command
@@ -79,7 +79,7 @@ async def lasting_advice(
                 while not changes.empty():
                     system = changes.get_nowait()
                 pause_s = 0
-        nodes = {name: _addresses(system, service) for name, service in SERVICES.items()}
+        nodes = {name: system.addresses(service) for name, service in SERVICES.items()}
         found = [it for it in await advise(nodes, command_for(data_directory)) if system.ready or it.needs_owner]
         on_check(any(advice.needs_owner for advice in found))
         # A problem that has gone is reported again when it returns.
@@ -96,24 +96,19 @@ async def lasting_advice(
         previous = found
 
 
-def _addresses(system: SystemState, cluster: str) -> list[str]:
-    return [f"{HOST}:{system.process(node).port}" for node in system.nodes(cluster)]
-
-
 async def current_warnings(system: SystemState, *, fresh: bool) -> Warnings:
     """Only a `fresh` check may cost a request to Stripe."""
-    addresses = functools.partial(_addresses, system)
     running = (it.name for it in system.processes if it.name in _USERS_OF_AI)
-    found = [text for name in running for text in await providers.own_problems(name, addresses(name))]
+    found = [text for name in running for text in await providers.own_problems(name, system.addresses(name))]
     try:
-        async with contextlib.aclosing(DatabaseClient(addresses("db_node"))) as database:
+        async with contextlib.aclosing(DatabaseClient(system.addresses("db_node"))) as database:
             entries = await database.read_all(stored.PREFIX, timeout_s=_TIMEOUT_S)
         settings = stored.decode({entry.key: entry.value for entry in entries})
         if not settings.is_live:
             return Warnings(found)
         request = providers.card_request(settings.currency, fresh=fresh)
-        found += await providers.card_problems(addresses(PAYMENT), request) if settings.stripe else []
-        queue: Any = ClusterChannel(addresses("order_queue"))
+        found += await providers.card_problems(system.addresses(PAYMENT), request) if settings.stripe else []
+        queue: Any = ClusterChannel(system.addresses("order_queue"))
         async with contextlib.aclosing(queue):
             found += await providers.mail_problems(OutboxServiceStub(queue), is_live=True)
             archive: Any = ArchiveServiceStub(queue)
@@ -124,8 +119,9 @@ async def current_warnings(system: SystemState, *, fresh: bool) -> Warnings:
     return Warnings(found)
 
 
-async def news(system: SystemState) -> AsyncIterator[str]:
+async def news(until_live: Callable[[], Awaitable[SystemState]]) -> AsyncIterator[str]:
     """Yields each warning when it appears, and a line when the last one has gone."""
+    system = await until_live()
     shown: list[str] = []
     while True:
         found, is_complete = await current_warnings(system, fresh=False)

@@ -8,7 +8,7 @@ from typing import IO
 
 import msgspec
 
-from utils.cluster.topology import CLUSTER_NODES_MAX, nodes_of
+from utils.cluster.topology import CLUSTER_NODES_MAX, HOST, nodes_of
 
 STATE_FILE = "system.json"
 LOCK_FILE = "system.lock"
@@ -53,6 +53,9 @@ class SystemState(msgspec.Struct, frozen=True):
             return (cluster,)
         known = nodes_of(cluster, CLUSTER_NODES_MAX)
         return tuple(process.name for process in self.processes if process.name in known)
+
+    def addresses(self, cluster: str) -> list[str]:
+        return [f"{HOST}:{self.process(node).port}" for node in self.nodes(cluster)]
 
 
 def write_state(data_directory: Path, state: SystemState) -> None:

@@ -89,18 +89,16 @@ async def describe(
         async with contextlib.aclosing(Channel(address, credentials)) as channel:
             stub: Any = raft_pb2_grpc.RaftAdminServiceStub(channel)  # type: ignore[arg-type]
             try:
-                found: Description = await stub.DescribeCluster(raft_pb2.DescribeClusterRequest(), timeout=timeout_s)
-            except Unimplemented:
-                return Unimplemented(
-                    f"{address} is not a Raft node: it uses Bully elections or etcd (docs/operate/etcd.md)"
-                )
+                return await stub.DescribeCluster(raft_pb2.DescribeClusterRequest(), timeout=timeout_s)  # type: ignore[no-any-return]
             except ServiceError as error:
                 return error
-            return found
 
     async def add(these: Sequence[str]) -> None:
         for address, found in zip(these, await asyncio.gather(*map(ask, these)), strict=True):
-            if isinstance(found, Unimplemented | PermissionDenied):
+            if isinstance(found, Unimplemented):
+                cause = "it uses Bully elections or etcd (docs/operate/etcd.md)"
+                raise Unimplemented(f"{address} is not a Raft node: {cause}")
+            if isinstance(found, PermissionDenied):
                 raise found
             if isinstance(found, Description) and found.status.node_id not in state.nodes:
                 state.nodes[found.status.node_id], state.addresses[found.status.node_id] = found, address

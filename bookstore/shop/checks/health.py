@@ -72,7 +72,8 @@ def problems(shop: Shop, nodes: Nodes, settings: ShopSettings | None = None) -> 
     """
 
     async def ask_all() -> list[Problem]:
-        advised = asyncio.create_task(_advice(shop, nodes))
+        clusters = {name: split_addresses(",".join(getattr(nodes, field))) for field, name in _CLUSTERS.items()}
+        advised = asyncio.create_task(advise(clusters, credentials=shop.credentials))
         services = (_service_problems(shop, nodes, field, advised) for field in _SERVICES)
         stored = (_archive_problems(shop), _cover_problems(shop, nodes.suggestions))
         outside = (_card_problems(shop, nodes, settings), _mail_problems(shop, nodes, settings)) if settings else ()
@@ -171,11 +172,6 @@ async def _cover_problems(shop: Shop, entries: tuple[str, ...]) -> list[Problem]
     if health_pb2.HealthCheckResponse.NOT_SERVING not in statuses:
         return []
     return [Problem("records", "Some cover images are lost. Restore them from your last backup, or upload them again.")]
-
-
-async def _advice(shop: Shop, nodes: Nodes) -> list[Advice]:
-    addresses = {name: split_addresses(",".join(getattr(nodes, field))) for field, name in _CLUSTERS.items()}
-    return await advise(addresses, credentials=shop.credentials)
 
 
 async def _service_problems(shop: Shop, nodes: Nodes, field: str, advised: Awaitable[list[Advice]]) -> list[Problem]:

@@ -41,7 +41,7 @@ async def test_an_outage_of_postgresql_hides_no_other_warning(monkeypatch, mail_
     monkeypatch.setattr(warnings.stored, "decode", lambda _: mock.Mock(is_live=True, stripe=False, currency="EUR"))
     monkeypatch.setattr(warnings.providers, "mail_problems", mock.AsyncMock(return_value=mail_problems))
     monkeypatch.setattr(warnings, "ArchiveServiceStub", lambda _: archive)
-    system = mock.Mock(nodes=lambda cluster: [cluster], process=lambda _: mock.Mock(port=reserve_ports(1)[0]))
+    system = mock.Mock(addresses=lambda _: [f"127.0.0.1:{reserve_ports(1)[0]}"])
     system.processes = ()
     assert await warnings.current_warnings(system, fresh=False) == (mail_problems, False)
 
@@ -50,7 +50,7 @@ async def test_an_incomplete_check_neither_repeats_nor_resolves_a_warning(monkey
     checks = [(["Backup."], True), (["Mail."], False), ([], False), (["Mail.", "Backup."], True), ([], True)]
     monkeypatch.setattr(warnings, "current_warnings", mock.AsyncMock(side_effect=checks))
     monkeypatch.setattr(warnings, "INTERVAL_S", 0)
-    news = warnings.news(mock.Mock())
+    news = warnings.news(mock.AsyncMock())
     lines = [await anext(news) for _ in range(3)]
     assert lines == ["Warning: Backup.", "Warning: Mail.", "The problems above are resolved."]
     assert warnings.current_warnings.await_count == len(checks)
