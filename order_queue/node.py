@@ -23,7 +23,7 @@ from order_queue.records.totals import CountingMachine
 from order_queue.released import rpcs
 from order_queue.servicer import OrderQueueServicer
 from order_queue.shop_machine import ShopMachine
-from order_queue.wakeups import Wakeups, WakingMachine
+from order_queue.wakeups import Wakeups
 from order_queue.witnesses.cross_check import CrossCheck
 from order_queue.witnesses.marks_store import MarksStore
 from order_queue.witnesses.servicer import CrossCheckServicer
@@ -54,7 +54,7 @@ class QueueNode:
         self.claims = Claims()
         self.wakeups = Wakeups()
         claim(Path(config.data_dir), "engine", "QUEUE", config.engine, _ENGINE_CHANGE_ADVICE)
-        self.counting = CountingMachine(WakingMachine(self.machine, self.wakeups), lambda: self.consensus.status.ready)
+        self.counting = CountingMachine(self.machine, self.wakeups, lambda: self.consensus.status.ready)
         self.consensus: ConsensusNode = consensus_node(config.engine, config, self.counting)
         measures.watch(self.consensus, self.machine, self.counting)
         self._config = config
@@ -77,14 +77,12 @@ class QueueNode:
         bounds = Bounds(config.pending_max, config.unrecorded_max)
         shared = (self._node, self.machine, self.claims, self.wakeups, bounds)
         records: dict[str, Any] = {"archive": self._archive, "keeper": self._keeper}
-        self._fulfilment = rpcs.ReleasedFulfilmentServicer(*shared, **records)
+        self._eraser = Eraser(*shared, **records)
         self._outbox = OutboxServicer(*shared, **records)
-        bills = rpcs.ReleasedBillServicer(*shared, **records, read_interval_s=config.bill_read_interval_s)
-        orders = OrderQueueServicer(*shared, **records, check_bill=bills.check_soon)
-        refunds = rpcs.ReleasedRefundServicer(*shared, **records)
-        add_servicers(self._server, orders, bills, refunds, self._fulfilment, self._outbox)
-        for servicer in (ChangeServicer, HistoryServicer, rpcs.ReleasedCustomerServicer, ArchiveServicer):
-            add_servicers(self._server, servicer(*shared, **records))
+        shop = rpcs.ReleasedServicer(*shared, **records, read_interval_s=config.bill_read_interval_s)
+        orders = OrderQueueServicer(*shared, **records, check_bill=shop.check_soon)
+        others = (servicer(*shared, **records) for servicer in (ChangeServicer, HistoryServicer, ArchiveServicer))
+        add_servicers(self._server, orders, shop, self._outbox, *others)
         QueueBackupServicer(self._node, self.machine, self.wakeups).add_to(self._server)
         self._tasks: list[asyncio.Task[None]] = []
         self.failed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -99,8 +97,8 @@ class QueueNode:
         self._run_in_background(self._outbox.keep_expiring())
         if metrics.is_on():
             store = RecordStore(self._config.database_url) if self._config.database_url else None
-            self._run_in_background(self.counting.keep_complete(self.consensus, self.machine, store))
-        if self._archive is not None and self._keeper is not None:
+            self._run_in_background(self.counting.keep_complete(self.consensus, store))
+        if self._keeper is not None:
             self._run_in_background(self._keeper.run())
             self._run_in_background(
                 OrderRecorder(
@@ -116,9 +114,7 @@ class QueueNode:
                 ).run()
             )
             if self._config.personal_data_days:
-                after_days = self._config.personal_data_days
-                eraser = Eraser(self._node, self._archive, self._fulfilment, after_days=after_days)
-                self._run_in_background(eraser.run())
+                self._run_in_background(self._eraser.run(self._config.personal_data_days))
         else:
             log.warning("DATABASE_URL is not set: order records are not written to PostgreSQL")
 

@@ -26,13 +26,10 @@ PAUSE_S_MAX: Final = 5.0
 
 
 class QueueBackupServicer(BackupServicer):
-    def __init__(
-        self, node: Consensus, machine: ShopMachine, wakeups: Wakeups, *, pause_s_max: float = PAUSE_S_MAX
-    ) -> None:
+    def __init__(self, node: Consensus, machine: ShopMachine, wakeups: Wakeups) -> None:
         super().__init__(partial(capture_machine, node, machine))
         self._node = node
         self._wakeups = wakeups
-        self._pause_s_max = pause_s_max
         # The capture that the queue is paused for, and the end of its lease.
         self._pause: tuple[pb.CaptureStateResponse, asyncio.TimerHandle] | None = None
 
@@ -41,7 +38,7 @@ class QueueBackupServicer(BackupServicer):
         captured = await super().CaptureState(request, context)
         if self._pause is not None:
             self._pause[1].cancel()
-        self._pause = captured, asyncio.get_running_loop().call_later(self._pause_s_max, self._resume, "expired")
+        self._pause = captured, asyncio.get_running_loop().call_later(PAUSE_S_MAX, self._resume, "expired")
         self._wakeups.is_paused = True
         log.info("paused for a backup", index=captured.index)
         return captured

@@ -5,15 +5,13 @@ An order's age is measured by PostgreSQL's clock, from the time when the complet
 
 import asyncio
 import contextlib
-from dataclasses import dataclass
 from typing import Final
 
-from order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
+from order_queue.change_servicer import ChangingServicer
 from order_queue.node_servicer import RecordLost
-from order_queue.records.record_store import STORE_ERRORS, RecordStore
+from order_queue.records.record_store import STORE_ERRORS
 from utils.domain.changes.personal_data import Erase
 from utils.observe.logging import get_logger
-from utils.raft.consensus import Consensus
 from utils.rpc.errors import FailedPrecondition, ServiceError
 
 log = get_logger()
@@ -25,25 +23,20 @@ _INTERVAL_S: Final = 60.0
 _ORDERS_MAX: Final = 500
 
 
-@dataclass
-class Eraser:
-    node: Consensus
-    store: RecordStore
-    fulfilment: FulfilmentServicer
-    after_days: float
-
-    async def run(self) -> None:
+class Eraser(ChangingServicer):
+    async def run(self, after_days: float) -> None:
         while True:
-            if self.node.status.ready:
+            if self._node.status.ready:
                 try:
-                    await self.erase_old()
+                    await self.erase_old(after_days)
                 except (*STORE_ERRORS, ServiceError) as error:
                     log.info("could not erase old personal data, will retry", error=str(error))
             await asyncio.sleep(_INTERVAL_S)
 
-    async def erase_old(self) -> None:
-        for order_id in await self.store.erasable(self.after_days * _DAY_S, _ORDERS_MAX, self.fulfilment.test_below):
+    async def erase_old(self, after_days: float) -> None:
+        assert self._archive is not None
+        for order_id in await self._archive.erasable(after_days * _DAY_S, _ORDERS_MAX, self._machine.test_below):
             # The keeper reports a lost record. It must not hold up the erasure of other orders.
             # An order that has changed since it was written to PostgreSQL may need its data again.
             with contextlib.suppress(RecordLost, FailedPrecondition):
-                await self.fulfilment.change(order_id, Erase())
+                await self.change(order_id, Erase())

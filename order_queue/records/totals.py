@@ -14,7 +14,7 @@ from typing import Final
 from order_queue.commands import CommandResult, Completed, Registered
 from order_queue.records.record_store import STORE_ERRORS, RecordStore, is_cancelled
 from order_queue.shop_machine import ShopMachine
-from order_queue.wakeups import WakingMachine
+from order_queue.wakeups import Wakeups, WakingMachine
 from utils.domain.order_record import OrderRecord
 from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus
@@ -34,11 +34,11 @@ def outcome_of(record: OrderRecord) -> Outcome:
     return record.state.value, record.reasons[0].code if record.reasons else ""
 
 
-class CountingMachine:
-    """Wraps the queue's state machine, and counts the orders that its commands complete."""
+class CountingMachine(WakingMachine):
+    """Also counts the orders that the commands complete."""
 
-    def __init__(self, machine: WakingMachine, is_leading: Callable[[], bool]) -> None:
-        self._machine = machine
+    def __init__(self, machine: ShopMachine, wakeups: Wakeups, is_leading: Callable[[], bool]) -> None:
+        super().__init__(machine, wakeups)
         self._is_leading = is_leading
         self._counts: Counter[Outcome] = Counter()
         self._is_partial = False
@@ -47,7 +47,7 @@ class CountingMachine:
         self.first_at: float | None = None
 
     def apply(self, index: int, command: bytes) -> CommandResult:
-        result = self._machine.apply(index, command)
+        result = super().apply(index, command)
         match result:
             case Registered(record, is_new=True) if record.ended_index:
                 self._count((record,))
@@ -55,11 +55,8 @@ class CountingMachine:
                 self._count(records)
         return result
 
-    def snapshot(self) -> bytes:
-        return self._machine.snapshot()
-
     def restore(self, snapshot: bytes) -> None:
-        self._machine.restore(snapshot)
+        super().restore(snapshot)
         self._is_partial = True
         self._counts = Counter()
 
@@ -67,21 +64,21 @@ class CountingMachine:
         """Returns None while the orders in a snapshot are not counted. Any thread may call this method."""
         return None if self._is_partial else dict(self._counts)
 
-    async def keep_complete(self, node: Consensus, queue: ShopMachine, store: RecordStore | None) -> None:
+    async def keep_complete(self, node: Consensus, store: RecordStore | None) -> None:
         """Recounts whenever this node leads with partial totals. Runs until it is cancelled."""
         retry_s = _RETRY_S_FIRST
         while not is_cancelled():
             if not (self._is_partial and node.status.ready):
                 retry_s = _RETRY_S_FIRST
                 await node.changed()
-            elif not await self._recount(node.status.last_applied + queue.skipped, queue, store):
+            elif not await self._recount(node.status.last_applied + self._machine.skipped, store):
                 await asyncio.sleep(retry_s)
                 retry_s = min(retry_s * 2, _RETRY_S_MAX)
 
-    async def _recount(self, last_applied: int, queue: ShopMachine, store: RecordStore | None) -> bool:
-        if store is not None and queue.unrecorded_count > _UNRECORDED_MAX:
+    async def _recount(self, last_applied: int, store: RecordStore | None) -> bool:
+        if store is not None and self._machine.unrecorded_count > _UNRECORDED_MAX:
             return False
-        unrecorded = [record for record in queue.unarchived() if record.ended_index]
+        unrecorded = [record for record in self._machine.unarchived() if record.ended_index]
         # Commands that are applied during the query add to these counts.
         counts = self._counts = Counter(map(outcome_of, unrecorded))
         if store is not None:
@@ -99,5 +96,4 @@ class CountingMachine:
     def _count(self, records: Sequence[OrderRecord]) -> None:
         if not self._counts and not self._is_partial and self._is_leading():
             self.first_at = time.time()
-        for record in records:
-            self._counts[outcome_of(record)] += 1
+        self._counts.update(map(outcome_of, records))

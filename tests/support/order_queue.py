@@ -10,12 +10,7 @@ from order_queue.backup.archive_servicer import ArchiveServicer
 from order_queue.change_servicer import ChangeServicer
 from order_queue.claims import Claims
 from order_queue.records.record_store import RecordStore
-from order_queue.released.rpcs import (
-    ReleasedBillServicer,
-    ReleasedCustomerServicer,
-    ReleasedFulfilmentServicer,
-    ReleasedRefundServicer,
-)
+from order_queue.released.rpcs import ReleasedServicer
 from order_queue.servicer import OrderQueueServicer
 from order_queue.shop_machine import ShopMachine
 from order_queue.wakeups import Wakeups, WakingMachine
@@ -68,11 +63,8 @@ class MemoryQueue:
         self.servicer = OrderQueueServicer(*self.shared, archive=archive)
         self._other_servicers = (
             ChangeServicer(*self.shared, archive=archive),
-            ReleasedFulfilmentServicer(*self.shared, archive=archive),
-            ReleasedCustomerServicer(*self.shared, archive=archive),
-            ReleasedRefundServicer(*self.shared, archive=archive),
+            ReleasedServicer(*self.shared, archive=archive, read_interval_s=30),
             ArchiveServicer(*self.shared, archive=archive),
-            ReleasedBillServicer(*self.shared, archive=archive, read_interval_s=30),
         )
 
     async def call(self, method: str, request: Any, timeout_s: float = 30.0) -> Any:

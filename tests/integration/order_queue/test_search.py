@@ -22,7 +22,7 @@ from bookstore.shop.errors import InvalidInputError, UnavailableError
 from bookstore.shop.sales import accounts, exports, ledger_export, orders, reports
 from bookstore.shop.sales.orders import OrderFilter
 from order_queue import commands
-from order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
+from order_queue.fulfilment.listing_servicer import ListingServicer
 from order_queue.records import record_search, record_store
 from order_queue.records.archive_keeper import ArchiveKeeper
 from order_queue.records.archive_store import ArchiveStore
@@ -56,7 +56,7 @@ class History:
 
     def __init__(self, queue: LocalQueue, shop: Shop, store: RecordStore) -> None:
         self.queue, self.shop, self.store = queue, shop, store
-        self.servicer = FulfilmentServicer(*queue.harness.shared, archive=store)
+        self.servicer = ListingServicer(*queue.harness.shared, archive=store)
         self.page_sizes: list[int] = []
         shop.fulfilment = self
         harness = queue.harness
@@ -393,7 +393,7 @@ def test_the_queue_postgres_and_rows_of_an_earlier_version_give_the_same_ledger_
 def test_lost_records_refuse_a_report(history: History, postgres: PostgresServer) -> None:
     harness, store = history.queue.harness, ArchiveStore(postgres.dsn)
     keeper = ArchiveKeeper(harness.consensus, harness.machine, harness.wakeups, store)
-    history.servicer = FulfilmentServicer(*harness.shared, archive=history.store, keeper=keeper)
+    history.servicer = ListingServicer(*harness.shared, archive=history.store, keeper=keeper)
     history.record()
     harness.commit(words.evict(harness.consensus.status.last_applied))
     try:

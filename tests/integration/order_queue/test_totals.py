@@ -9,7 +9,7 @@ from order_queue.commands import Command, encode
 from order_queue.records import totals
 from order_queue.records.record_store import RecordStore
 from order_queue.records.totals import CountingMachine, Outcome
-from order_queue.wakeups import Wakeups, WakingMachine
+from order_queue.wakeups import Wakeups
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async
 from tests.unit.db_node.fake_consensus import FakeConsensus
@@ -21,7 +21,7 @@ async def test_each_order_counts_once_wherever_it_is_stored(
 ) -> None:
     monkeypatch.setattr(totals, "_RETRY_S_FIRST", 0.0)
     queue = words.machine()
-    counting = CountingMachine(WakingMachine(queue, Wakeups()), lambda: node.status.ready)
+    counting = CountingMachine(queue, Wakeups(), lambda: node.status.ready)
     node: FakeConsensus = FakeConsensus(counting)
 
     def commit(*commands: Command) -> None:
@@ -50,7 +50,7 @@ async def test_each_order_counts_once_wherever_it_is_stored(
     assert counting.totals() == before
 
     counting.restore(counting.snapshot())
-    task = asyncio.create_task(counting.keep_complete(node, queue, store))
+    task = asyncio.create_task(counting.keep_complete(node, store))
     try:
         found = await eventually_async(counting.totals, "the earlier orders are counted")
     finally:

@@ -5,7 +5,7 @@ from typing import Any
 
 from order_queue import commands
 from order_queue.mail.outbox_servicer import OutboxServicer
-from order_queue.released.rpcs import ReleasedBillServicer
+from order_queue.released.rpcs import ReleasedServicer
 from order_queue.servicer import OrderQueueServicer
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context, Harness
@@ -30,7 +30,7 @@ LONG = Context(10_000)
 class Queue(Harness):
     def __init__(self, *orders: QueuedOrder) -> None:
         super().__init__()
-        self.bills = ReleasedBillServicer(*self.shared, archive=self.archive, read_interval_s=30)
+        self.bills = ReleasedServicer(*self.shared, archive=self.archive, read_interval_s=30)
         self.servicer = OrderQueueServicer(*self.shared, archive=self.archive, check_bill=self.bills.check_soon)
         self.outbox = OutboxServicer(*self.shared, archive=self.archive)
         for order in orders:

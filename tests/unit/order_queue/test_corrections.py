@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from order_queue import commands
-from order_queue.released.rpcs import ReleasedFulfilmentServicer
+from order_queue.released.rpcs import ReleasedServicer
 from tests.unit.order_queue import words
 from tests.unit.order_queue.billing import ERASE, FIRST, OPENED, PAID, Queue
 from tests.unit.order_queue.harness import Context
@@ -32,7 +32,7 @@ REFUND = words.change(FIRST, RefundAll(REASON, restock=True), 1_900_000_000_000,
 class Owner(Queue):
     def __init__(self, order: QueuedOrder | None = None) -> None:
         super().__init__(order or replace(words.order(1), notify=True))
-        self.fulfilment = ReleasedFulfilmentServicer(*self.shared, archive=self.archive)
+        self.fulfilment = ReleasedServicer(*self.shared, archive=self.archive, read_interval_s=30)
 
     async def ship(self, link: str = "", packing_list: str = "monday") -> Any:
         request = pb.MarkSentRequest(order_id=FIRST, operator="ada", packing_list=packing_list, tracking_url=link)

@@ -11,7 +11,7 @@ from order_queue.commands import Bounds, Enqueue
 from order_queue.fulfilment import listing_servicer
 from order_queue.fulfilment.eraser import Eraser
 from order_queue.records.record_store import OrderFilter
-from order_queue.released.rpcs import ReleasedFulfilmentServicer
+from order_queue.released.rpcs import ReleasedServicer
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context, FakeArchive, Harness
 from utils.domain.order_record import OrderRecord
@@ -44,7 +44,7 @@ class Fulfilment(Harness):
 
     def __init__(self, *approved: int, bounds: Bounds = words.BOUNDS) -> None:
         super().__init__(bounds, Archive())
-        self.fulfilment = ReleasedFulfilmentServicer(*self.shared, archive=self.archive)
+        self.fulfilment = ReleasedServicer(*self.shared, archive=self.archive, read_interval_s=30)
         self.commit(*map(enqueue, approved), words.complete(*map(words.approved, approved)))
 
     async def list(self, **wanted: Any) -> list[int]:
@@ -231,12 +231,12 @@ async def test_only_an_evicted_order_needs_postgresql_to_be_found_by_its_positio
 async def test_the_eraser_erases_old_shipped_orders() -> None:
     queue = Fulfilment(1)
     queue.evict(1)
-    eraser = Eraser(queue.consensus, queue.archive, queue.fulfilment, after_days=30)
-    await eraser.erase_old()
+    eraser = Eraser(*queue.shared, archive=queue.archive)
+    await eraser.erase_old(after_days=30)
     assert queue.machine.is_evicted(words.order_id(1))
     await queue.send(1)
     queue.evict(1)
-    await eraser.erase_old()
+    await eraser.erase_old(after_days=30)
     assert queue.kept(1).erased_index
 
 

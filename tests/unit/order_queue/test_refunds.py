@@ -8,7 +8,7 @@ import structlog
 
 from order_queue.commands import Bounds, Changed, ChangeOrder, ChangeRefused, Full, InArchive, RefundCompleted, encode
 from order_queue.queue_machine import QueueMachine
-from order_queue.released.rpcs import ReleasedRefundServicer
+from order_queue.released.rpcs import ReleasedServicer
 from order_queue.shop_machine import ShopMachine
 from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words
@@ -119,7 +119,7 @@ def test_a_restored_machine_knows_its_refunds() -> None:
 class RefundHarness(Harness):
     def __init__(self, bounds: Bounds = words.BOUNDS) -> None:
         super().__init__(bounds)
-        self.refunds = ReleasedRefundServicer(*self.shared, archive=self.archive)
+        self.refunds = ReleasedServicer(*self.shared, archive=self.archive, read_interval_s=30)
 
     async def request(self, number: int, *, wait_ms: int = 0, **fields: Any) -> Any:
         fields = {"operator": "ada", "reason": "The parcel was lost.", "restock": True, **fields}
