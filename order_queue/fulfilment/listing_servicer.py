@@ -9,11 +9,12 @@ from collections import Counter
 from collections.abc import Awaitable, Callable
 from typing import Any, Final, TypeVar
 
+import msgspec
 from msgspec.structs import replace
 
 from order_queue import commands
 from order_queue.node_servicer import NodeServicer, now_ms
-from order_queue.records.record_store import CommittedSums, EntrySums, RecordStore
+from order_queue.records.record_search import sum_committed, sum_entries
 from utils.domain import spelling
 from utils.domain.copies import changing_copies, committed_copies
 from utils.domain.entries import EntrySum, merged
@@ -38,7 +39,6 @@ _BOOK_KEYS_MAX: Final = 1_000
 # The number of books on a page of sums. A key has at most 800 bytes, so a page has at most about 4 MB.
 _SUMMED_MAX: Final = 5_000
 _T = TypeVar("_T")
-_Sums = TypeVar("_Sums", CommittedSums, EntrySums)
 
 
 class ListingServicer(NodeServicer):
@@ -95,9 +95,9 @@ class ListingServicer(NodeServicer):
             raise InvalidArgument(f"a book key can have at most {TEXT_LENGTH_MAX} characters, and no NUL")
         unarchived = await self._unarchived(context)
         # One book more than a page shows whether another page follows.
-        read = await self._complete_sums(lambda store: store.committed(wanted, after, _SUMMED_MAX + 1, [*unarchived]))
-        archived = read or CommittedSums({}, {}, "")
-        committed, changing = Counter(archived.committed), Counter(archived.changing)
+        rows = await self._sums(lambda cursor: sum_committed(cursor, wanted, after, _SUMMED_MAX + 1, [*unarchived]))
+        committed = Counter[str]({row["book_key"]: row["committed"] for row in rows})
+        changing = Counter[str]({row["book_key"]: row["changing"] for row in rows})
         for record in unarchived.values():
             committed.update(committed_copies(record))
             changing.update(changing_copies(record))
@@ -124,25 +124,25 @@ class ListingServicer(NodeServicer):
             for entry in entries_of(record)
             if boundaries[0] <= entry.at_ms < boundaries[-1]
         ]
-        archived = await self._complete_sums(lambda store: store.entry_sums(boundaries, list(unarchived)))
-        return merged([*sums, *(archived.sums if archived else ())])
+        rows = await self._sums(lambda cursor: sum_entries(cursor, boundaries, [*unarchived]))
+        return merged([*sums, *msgspec.convert(rows, list[EntrySum])])
 
-    async def _complete_sums(self, read: Callable[[RecordStore], Awaitable[_Sums | None]]) -> _Sums | None:
-        """Returns PostgreSQL's sums, or None without PostgreSQL. Raises Unavailable if they might lack an order."""
+    async def _sums(self, query: Callable[[Any], Awaitable[list[Any]]]) -> list[Any]:
+        """Returns PostgreSQL's sums, or no rows without PostgreSQL. Raises Unavailable if they might lack an order."""
         if self._archive is None:
             if self._machine.completed_count > self._machine.unrecorded_count:
                 raise Unavailable("some orders are in PostgreSQL, but the queue's DATABASE_URL is not set")
-            return None
+            return []
         # The keeper first writes the orders in memory that a restarted or replaced PostgreSQL has lost.
         checked = await self._from_postgres(self._keeper.complete_incarnation()) if self._keeper else ""
         if checked is None:
             raise Unavailable("PostgreSQL has lost order records: restore them from a backup, or accept their loss")
-        sums = await self._from_postgres(read(self._archive))
-        if sums is None:
+        rows, incarnation = await self._from_postgres(self._archive.sums(query))
+        if not incarnation:
             raise Unavailable("the orders of an earlier version are still being prepared: try again in a few minutes")
-        if checked and sums.incarnation != checked:
+        if checked and incarnation != checked:
             raise Unavailable("PostgreSQL has just been restarted or replaced: try again later")
-        return sums
+        return rows
 
     async def _from_postgres(self, query: Awaitable[_T]) -> _T:
         message = "PostgreSQL cannot list the orders now: try again later"

@@ -168,12 +168,13 @@ async def find(cursor: _Cursor, wanted: OrderFilter, count: int, *, is_derived: 
     conditions += [lists[name] for name in wanted.all_lists if name in lists]
     if wanted.from_lab is not None:
         conditions.append(_IS_FROM_LAB if wanted.from_lab else f"NOT {_IS_FROM_LAB}")
-    values = msgspec.structs.asdict(wanted) | _period(wanted.placed_from_ms, wanted.placed_before_ms or TIME_MS_MAX)
+    end_ms = wanted.placed_before_ms or TIME_MS_MAX
+    values = msgspec.structs.asdict(wanted) | {"start": _time(wanted.placed_from_ms), "end": _time(end_ms)}
     values |= {"count": count, "nearby": _NEARBY, "trigrams": _trigram_query(wanted.title_part), "tags": _tags(wanted)}
     entries_end = min(wanted.entries_before_ms, TIME_MS_MAX)
     values |= {"entries_start": min(wanted.entries_from_ms, entries_end), "entries_end": entries_end}
     if wanted.placed_from_ms or wanted.placed_before_ms:
-        values |= await _positions(cursor, values["first_day"], values["last_day"] + timedelta(1))
+        values |= await _positions(cursor, values["start"].date(), _time(end_ms - 1).date() + timedelta(1))
         conditions.append("position BETWEEN %(lowest)s AND %(highest)s")
     alternatives: list[str] = ["customer_hash = %(customer_hash)s" if wanted.customer_hash else "true"]
     if wanted.customer_hash and wanted.or_with_address:
@@ -274,11 +275,6 @@ async def _first(cursor: _Cursor, where: str, order: str, unsorted: dict[str, st
 async def _rows(cursor: _Cursor, query: str, values: _Row) -> list[_Row]:
     # A prepared statement would get one plan for all values, but the best plan depends on how rare a value is.
     return await (await cursor.execute(query.encode(), values, prepare=False)).fetchall()
-
-
-def _period(start_ms: int, end_ms: int) -> _Row:
-    start, end = _time(start_ms), _time(end_ms)
-    return {"start": start, "end": end, "first_day": start.date(), "last_day": _time(end_ms - 1).date()}
 
 
 def _time(unix_ms: int) -> datetime:

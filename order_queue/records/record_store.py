@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from datetime import UTC, datetime
 from typing import Any, Final
 
@@ -16,7 +16,6 @@ from psycopg.types.json import Jsonb
 
 from order_queue.records import record_search as search
 from order_queue.records.record_schema import COMPONENT as COMPONENT, STEPS as STEPS  # noqa: PLC0414
-from utils.domain.entries import EntrySum
 from utils.domain.order import QueuedOrder
 from utils.domain.order_filter import OrderFilter as OrderFilter  # noqa: PLC0414
 from utils.domain.order_lists import TO_ERASE_AGAIN
@@ -29,7 +28,6 @@ from utils.storage.schema import migrate
 log = get_logger()
 
 STORE_ERRORS: Final = (psycopg.Error, OSError, TimeoutError)
-CONNECT_TIMEOUT_S: Final = postgres.CONNECT_TIMEOUT_S
 TIMEOUT_S: Final = 10.0
 # A leader that freezes in a transaction must not keep the next leader from writing the same rows.
 _SESSION: Final = f"-c idle_in_transaction_session_timeout={TIMEOUT_S:.0f}s"
@@ -42,12 +40,14 @@ _DERIVE_BATCH: Final = 200
 
 # These columns hold the record's properties of the same names, but only if the order has a bill.
 _DERIVED: Final = ("is_to_be_sent", "needs_personal_data")
+# Each of these columns holds the log index of the change from which some search columns were derived.
+_MARKERS: Final = ("derived_index", "copies_index", "ledger_index", "tags_index")
 
 # Only these columns change after an order is completed.
 _CHANGING: Final = (
     "refund", "story", "changed_index", "delivery", "customer_hash", "sent", "erased_index", "mails", "revised_index",
-    "terms", "bill", "bill_state", *_DERIVED, "review_reasons", *search.COLUMNS, "derived_index", "copies_index",
-    "ledger_index", "tags_index", "entries", "ready", "note", "withdrawals", "more_fields",
+    "terms", "bill", "bill_state", *_DERIVED, "review_reasons", *search.COLUMNS, *_MARKERS,
+    "entries", "ready", "note", "withdrawals", "more_fields",
 )  # fmt: skip
 # These fields of an order are stored in the columns of the same names.
 _ORDER_COLUMNS: Final = (
@@ -119,20 +119,6 @@ WHERE ended_index <= %s AND order_id <> ALL(%s) GROUP BY 1, 2
 INCARNATION: Final = "SELECT concat(pg_postmaster_start_time(), pg_relation_filenode('order_records')) AS incarnation"
 
 
-class CommittedSums(msgspec.Struct, frozen=True):
-    """Copies by book key. See utils/domain/copies.py."""
-
-    committed: dict[str, int]
-    changing: dict[str, int]
-    # Identifies the table that was read. See `ArchiveStore.incarnation`.
-    incarnation: str
-
-
-class EntrySums(msgspec.Struct, frozen=True):
-    sums: list[EntrySum]
-    incarnation: str
-
-
 class RecordStore:
     """Connects on first use, and reconnects after any failure. Calls are serialized on one connection.
 
@@ -175,20 +161,20 @@ class RecordStore:
             rows = await search.find(cursor, wanted, count, is_derived=is_derived)
         return [_record(row) for row in rows]
 
-    async def entry_sums(self, boundaries_ms: Sequence[int], excluding: Sequence[str]) -> EntrySums | None:
-        """Sums each period, without the orders in `excluding`. Returns None while some rows are not derived."""
-        rows, incarnation = await self._sum(lambda cursor: search.sum_entries(cursor, boundaries_ms, excluding))
-        return EntrySums(msgspec.convert(rows, list[EntrySum]), incarnation) if incarnation else None
-
-    async def committed(
-        self, book_keys: Collection[str], after: str, count: int, excluding: Sequence[str]
-    ) -> CommittedSums | None:
-        """Sums the first `count` books after the key `after`. Returns None while some rows are not derived."""
-        rows, incarnation = await self._sum(
-            lambda cursor: search.sum_committed(cursor, book_keys, after, count, excluding)
-        )
-        committed, changing = ({row["book_key"]: row[name] for row in rows} for name in ("committed", "changing"))
-        return CommittedSums(committed, changing, incarnation) if incarnation else None
+    async def sums(self, query: Callable[[Any], Awaitable[list[Any]]]) -> tuple[list[Any], str]:
+        """Returns the query's rows and the table's incarnation. Both are empty while some rows are not derived."""
+        if not await self._is_derived() and self._deriving is not None:
+            await asyncio.wait([self._deriving], timeout=TIMEOUT_S / 2)
+        async with self._cursor() as cursor, cursor.connection.transaction():
+            # A restore or an earlier version can write a row at any time, so the check and the sum share a snapshot.
+            # PostgreSQL overestimates the rows in a JSON column, and would spend more time compiling than summing.
+            await cursor.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
+            await cursor.execute("SET LOCAL jit = off")
+            if await (await cursor.execute(_UNDERIVED, (1,), prepare=False)).fetchall():
+                return [], ""
+            rows = await query(cursor)
+            (table,) = await (await cursor.execute(INCARNATION)).fetchall()
+        return rows, table["incarnation"]
 
     async def erasable(self, age_s: float, count: int, test_below: int = 0) -> list[str]:
         """Returns the ids of orders whose personal data is due for erasure.
@@ -217,21 +203,6 @@ class RecordStore:
             self._deriving.cancel()
             await asyncio.wait([self._deriving])
         await self._disconnect()
-
-    async def _sum(self, query: Callable[[Any], Awaitable[list[Any]]]) -> tuple[list[Any], str]:
-        """Returns the query's rows and the table's incarnation. Both are empty while some rows are not derived."""
-        if not await self._is_derived() and self._deriving is not None:
-            await asyncio.wait([self._deriving], timeout=TIMEOUT_S / 2)
-        async with self._cursor() as cursor, cursor.connection.transaction():
-            # A restore or an earlier version can write a row at any time, so the check and the sum share a snapshot.
-            # PostgreSQL overestimates the rows in a JSON column, and would spend more time compiling than summing.
-            await cursor.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
-            await cursor.execute("SET LOCAL jit = off")
-            if await (await cursor.execute(_UNDERIVED, (1,), prepare=False)).fetchall():
-                return [], ""
-            rows = await query(cursor)
-            (table,) = await (await cursor.execute(INCARNATION)).fetchall()
-        return rows, table["incarnation"]
 
     async def _is_derived(self) -> bool:
         """Returns whether all rows have current search columns. If not, the rest is derived in the background."""
@@ -302,40 +273,24 @@ def is_cancelled() -> bool:
 
 def _row(record: OrderRecord) -> dict[str, Any]:
     """Returns a value for every column. The result also has other keys, which the query ignores."""
-    row = dict.fromkeys(_COLUMNS) | asdict(record) | search.columns(record)
+    row: dict[str, Any] = dict.fromkeys(_COLUMNS) | asdict(record) | search.columns(record)
     if (order := record.order) is not None:
-        row |= asdict(order) | {
-            "items": _json(order.items),
-            "payment_method": order.instrument.method.value,
-            "payment_brand": order.instrument.brand,
-            "payment_last_four": order.instrument.last_four,
-            "suggested_books": _json(order.suggested_books),
-            "clock": _json(order.clock),
-            "accepted_at": datetime.fromtimestamp(order.accepted_at_ms / 1_000, UTC),
-            "terms": order.terms and _json(order.terms),
-            "review_reasons": _json(order.review_reasons) if order.review_reasons else None,
-            "adjustments": _json(order.adjustments) if order.adjustments else None,
-        }
-    if (bill := record.bill) is not None:
-        row |= {"bill": _json(bill), "bill_state": bill.state.value}
-        row |= {name: getattr(record, name) for name in _DERIVED}
-    more = {name: row[name] for name, default in _MORE_FIELDS.items() if row.get(name, default) != default}
+        row |= asdict(order) | {name: _json(getattr(order, name)) for name in ("items", "suggested_books", "clock")}
+        row |= {f"payment_{name}": str(value) for name, value in asdict(order.instrument).items()}
+        row["accepted_at"] = datetime.fromtimestamp(order.accepted_at_ms / 1_000, UTC)
+    if record.bill is not None:
+        row |= {"bill_state": record.bill.state.value} | {name: getattr(record, name) for name in _DERIVED}
+    row["more_fields"] = {name: row[name] for name, usual in _MORE_FIELDS.items() if row.get(name, usual) != usual}
+    for name in ("terms", "review_reasons", "adjustments", "bill", "mails", "entries", "withdrawals", "more_fields"):
+        row[name] = _json(row[name]) if row[name] else None
     return row | {
-        "more_fields": _json(more) if more else None,
-        "tags_index": record.changed_index,
+        **dict.fromkeys(("changed_index", *_MARKERS), record.changed_index),
         "state": record.state.value,
         "reasons": _json(record.reasons),
         "story": list(record.story),
-        "mails": _json(record.mails) if record.mails else None,
         "refund": None if record.refund is None else Jsonb(asdict(record.refund)),
-        "changed_index": record.changed_index,
-        "derived_index": record.changed_index,
-        "copies_index": record.changed_index,
-        "ledger_index": record.changed_index,
-        "entries": _json(record.entries) if record.entries else None,
         "ready": record.ready and Jsonb(asdict(record.ready)),
         "note": record.note or None,
-        "withdrawals": _json(record.withdrawals) if record.withdrawals else None,
         "sent": Jsonb(asdict(record.sent)) if record.sent is not None and record.is_sent else None,
     }
 
