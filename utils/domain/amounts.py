@@ -2,7 +2,7 @@
 
 import math
 from fractions import Fraction
-from typing import Self, TypedDict
+from typing import Any, Self
 
 import msgspec
 
@@ -25,14 +25,6 @@ class AmountLine(msgspec.Struct, frozen=True):
     # What the customer reads.
     label: str
     cents: int
-
-
-class _OrderFields(TypedDict):
-    shipping_cents: int
-    amount_cents: int
-    tax_cents: int
-    tax_percent: str
-    adjustments: tuple[AmountLine, ...]
 
 
 class Amounts(msgspec.Struct, frozen=True):
@@ -75,15 +67,11 @@ class Amounts(msgspec.Struct, frozen=True):
         if self.tax_cents > self.total_cents:
             raise ValueError("tax_cents must not exceed amount_cents")
 
-    def order_fields(self) -> _OrderFields:
+    def order_fields(self) -> dict[str, Any]:
         """Returns the constructor arguments of a class with `HasAmounts`."""
-        return {
-            "shipping_cents": self.shipping_cents,
-            "amount_cents": self.total_cents,
-            "tax_cents": self.tax_cents,
-            "tax_percent": self.tax_percent,
-            "adjustments": self.adjustments,
-        }
+        fields = msgspec.structs.asdict(self)
+        fields["amount_cents"] = fields.pop("total_cents")
+        return fields
 
 
 class HasAmounts:

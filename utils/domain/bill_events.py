@@ -16,6 +16,7 @@ from utils.domain.bill import DASHBOARD, OWED, REVIEW, Bill, BillRefund, Closing
 from utils.domain.disputes import Disputed as Disputed  # noqa: PLC0414 - one of this module's events
 from utils.domain.money import format_cents
 from utils.domain.order import PaymentMethod, QueuedOrder, Tender
+from utils.domain.order_states import ChangeRefusedError
 from utils.domain.personal import erased
 
 # These limits bound the size of an order's record.
@@ -28,7 +29,7 @@ _PROGRESS: Final = list(RefundState)
 _REVIEW_NOTICE: Final = Notice(REVIEW, "This order has a high risk of fraud. Review it before you ship it.")
 
 
-class BillRefusedError(Exception):
+class BillRefusedError(ChangeRefusedError):
     """The bill's state does not allow the event. The message is for the owner."""
 
 

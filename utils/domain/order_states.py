@@ -13,6 +13,10 @@ from utils.domain.disputes import DisputeStatus
 from utils.domain.mail import MailState
 
 
+class ChangeRefusedError(Exception):
+    """The order's state does not allow the change. The message tells the owner why, as in "it is already shipped"."""
+
+
 class PaymentState(enum.StrEnum):
     # Two-phase commit has not decided yet.
     PENDING = "pending"

@@ -8,11 +8,8 @@ from msgspec.structs import replace
 
 from utils.domain.ledger import Posting
 from utils.domain.order_record import OrderRecord, TimelineItem
+from utils.domain.order_states import ChangeRefusedError as ChangeRefusedError  # noqa: PLC0414
 from utils.domain.personal import personal_fields
-
-
-class ChangeRefusedError(Exception):
-    """The order's state does not allow the change. The message tells the owner why, as in "it is already shipped"."""
 
 
 class Role(enum.Enum):

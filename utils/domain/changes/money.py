@@ -8,7 +8,7 @@ from utils.clocks.history import ORDER_QUEUE, EventHistory, append_event, last_c
 from utils.clocks.vector_clock import VectorClock
 from utils.domain import bill_events, bookings
 from utils.domain.bill import REVIEW, Bill
-from utils.domain.bill_events import BillEvent, BillRefusedError
+from utils.domain.bill_events import BillEvent
 from utils.domain.changes.change import Cause, Change, ChangeRefusedError, Role, item_of, require_text
 from utils.domain.ledger import Posting, entries_of
 from utils.domain.log_versions import LAST_FORMAT
@@ -150,10 +150,7 @@ class Book(Change, frozen=True, tag="book"):
 
     def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
         order, before = _billed(record)
-        try:
-            bill = bookings.apply(order, before, entries_of(record), self.booking, cause.at_ms)
-        except BillRefusedError as error:
-            raise ChangeRefusedError(str(error)) from None
+        bill = bookings.apply(order, before, entries_of(record), self.booking, cause.at_ms)
         if bill != before and not isinstance(self.booking, bookings.Settlement):
             _require_room(record)
         return replace(record, bill=bill)
@@ -179,10 +176,7 @@ class Book(Change, frozen=True, tag="book"):
 def with_event(record: OrderRecord, event: BillEvent, cause: Cause) -> OrderRecord:
     """Applies an event to the order's bill, with its consequences for the rest. Raises ChangeRefusedError."""
     order, before = _billed(record)
-    try:
-        bill = bill_events.apply(order, before, event, cause.at_ms, cause.format)
-    except BillRefusedError as error:
-        raise ChangeRefusedError(str(error)) from None
+    bill = bill_events.apply(order, before, event, cause.at_ms, cause.format)
     if bill == before:
         return record
     if bill.closing and record.fulfilment in WITH_CUSTOMER:
@@ -195,8 +189,7 @@ def with_event(record: OrderRecord, event: BillEvent, cause: Cause) -> OrderReco
         bill = bill_events.apply(order, bill, _UNPACK, cause.at_ms, cause.format)
     if bill.is_paid and record.has_withdrawal_notice:
         # The payment has won the race. The order is not cancelled after all, and the withdrawal itself holds it.
-        keys = tuple(notice.key for notice in bill.notices if notice.is_about_withdrawal)
-        bill = bill_events.apply(order, bill, bill_events.Release(keys), cause.at_ms, cause.format)
+        bill = bill.with_released(*(notice.key for notice in bill.notices if notice.is_about_withdrawal))
     after = replace(record, bill=bill)
     # A cancellation or a whole refund ends the fraud review. A withdrawn order can still be paid, so it stays held.
     is_cancelled = bill.closing is not None and not bill.can_be_revived
