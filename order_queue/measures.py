@@ -35,8 +35,8 @@ def watch(node: Consensus, machine: ShopMachine, counting: CountingMachine) -> N
     metrics.record("bookstore.orders.ended", 0, {"state": OrderState.APPROVED.value, "reason": ""})
     metrics.watch("bookstore.orders.pending", lambda: machine.queue.pending_count)
     metrics.watch("bookstore.orders.unrecorded", lambda: machine.unrecorded_count)
-    metrics.watch("bookstore.orders.unpaid", lambda: machine.work.unpaid_count)
-    metrics.watch("bookstore.orders.unmailed", lambda: machine.work.orders_with_mail)
+    metrics.watch("bookstore.orders.unpaid", lambda: len(machine.work.unpaid))
+    metrics.watch("bookstore.orders.unmailed", lambda: len(machine.work.next_mails))
 
 
 def measure(record: OrderRecord) -> None:

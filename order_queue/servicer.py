@@ -42,10 +42,8 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         validation.order_source(order, is_owner=is_owner)
         fingerprint = validation.fingerprint(request.fingerprint)
         history = packed_history_from_proto(request.story)
-        delivery, limits = (
-            validation.delivery(request.delivery),
-            None if is_owner else validation.unpaid_limits(request),
-        )
+        delivery = validation.delivery(request.delivery)
+        limits = None if is_owner else validation.unpaid_limits(request)
         command = commands.Enqueue(order, fingerprint, self._bounds, history, delivery, limits)
         deadline = poll_deadline(request.wait_ms, context)
         record = await self._register(order.order_id, command, context)
@@ -189,26 +187,25 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         # If the queue is full, refuse a new order before it reaches the log. Only the leader makes this check, because
         # a follower's count of orders may be stale.
         full = self._machine.full(self._bounds) if self._node.status.ready else None
-        if full is None or self._machine.record(order_id) is not None or self._machine.is_evicted(order_id):
-            poll = self._claims.latest_poll
-            result = await self._propose(command, context)
-            # A majority stored this entry after the poll had arrived, which is all that a read barrier would prove.
-            self._claims.confirm(poll)
-            if isinstance(result, commands.Registered):
-                record = result.record
-                if result.is_new:
+        if full is not None and self._machine.record(order_id) is None and not self._machine.is_evicted(order_id):
+            raise queue_full(full)
+        poll = self._claims.latest_poll
+        result: commands.Registration = await self._propose(command, context)
+        # A majority stored this entry after the poll had arrived, which is all that a read barrier would prove.
+        self._claims.confirm(poll)
+        match result:
+            case commands.Registered(record, is_new):
+                if is_new:
                     log.info("order registered", order_id=order_id, state=record.state, position=record.position)
                     measure(record)
-                if result.is_new or record.state is OrderState.PENDING:
+                if is_new or record.state is OrderState.PENDING:
                     _record_for_lab(record)
                 return record
-            if isinstance(result, commands.InArchive):
+            case commands.InArchive():
                 return await self._read_archived(order_id)
-            if isinstance(result, commands.TooManyUnpaid):
-                raise ResourceExhausted(f"too many copies are unpaid ({result.limit})", unpaid=result.limit)
-            assert isinstance(result, commands.Full)
-            full = result
-        raise queue_full(full)
+            case commands.TooManyUnpaid(limit):
+                raise ResourceExhausted(f"too many copies are unpaid ({limit})", unpaid=limit)
+        raise queue_full(result)
 
     def _poll_response(self, records: Sequence[OrderRecord]) -> pb.DequeueResponse:
         """Builds the response to a poll. Its `ended_below` field says that all orders at lower positions are completed.

@@ -105,12 +105,6 @@ def delivery(value: bytes) -> bytes:
     return value
 
 
-def customer_hash(value: str) -> str:
-    is_valid = _CUSTOMER_HASH.fullmatch(value) is not None
-    _require(is_valid, "customer_hash must be 32 lower-case hexadecimal digits, or empty")
-    return value
-
-
 def risk_score(value: int) -> int:
     _require(value <= _RISK_SCORE_MAX, f"risk_score must be from 0 to {_RISK_SCORE_MAX}")
     return value
@@ -136,7 +130,8 @@ def queued_order(message: order_queue_pb2.QueuedOrder) -> QueuedOrder:
         _text("clock's node id", node_id, _NAME_LENGTH_MAX)
         _require(events <= _BIGINT_MAX, "clock's entry is too large")
     _require(message.accepted_at_ms <= _TIME_MS_MAX, "accepted_at_ms must be before the year 10000")
-    customer_hash(message.customer_hash)
+    is_hash = _CUSTOMER_HASH.fullmatch(message.customer_hash) is not None
+    _require(is_hash, "customer_hash must be 32 lower-case hexadecimal digits, or empty")
     order = convert.queued_order_from_proto(message)
     _require(re.fullmatch("[A-Z]{3}", order.currency) is not None, "currency must be an ISO 4217 code")
     try:

@@ -20,65 +20,49 @@ class OpenWork:
     def __init__(self) -> None:
         self.steps: dict[str, Step] = {}
         # For each order, the numbers of the messages that can be sent now.
-        self._mails: dict[str, tuple[int, ...]] = {}
-        self._unpaid: dict[str, QueuedOrder] = {}
+        self.next_mails: dict[str, tuple[int, ...]] = {}
+        self.unpaid: dict[str, QueuedOrder] = {}
         # An unverified withdrawal does not count, because a stranger could then keep every order in memory.
         self._withdrawn: set[str] = set()
 
     def __contains__(self, order_id: str) -> bool:
-        return any(order_id in index for index in (self.steps, self._mails, self._unpaid, self._withdrawn))
+        return any(order_id in index for index in (self.steps, self.next_mails, self.unpaid, self._withdrawn))
 
     def track(self, record: OrderRecord) -> None:
         """Brings the indexes up to date with a new or changed record."""
-        order, bill = record.order, record.bill
+        order_id, order, bill = record.order_id, record.order, record.bill
+        self.discard(order_id)
         if record.is_withdrawn:
-            self._withdrawn.add(record.order_id)
-        else:
-            self._withdrawn.discard(record.order_id)
+            self._withdrawn.add(order_id)
         if order is None or (order.terms is None and not record.mails):
             return
-        order_id = record.order_id
-        self.steps.pop(order_id, None)
-        self._mails.pop(order_id, None)
-        self._unpaid.pop(order_id, None)
         if bill is not None and (step := next_step(bill)) is not None:
             self.steps[order_id] = step
         if numbers := _next_mails(record):
-            self._mails[order_id] = numbers
+            self.next_mails[order_id] = numbers
         if record.state is OrderState.PENDING or (bill is not None and bill.holds_unpaid_copies):
-            self._unpaid[order_id] = order
+            self.unpaid[order_id] = order
 
     def discard(self, order_id: str) -> None:
         self._withdrawn.discard(order_id)
-        for index in (self.steps, self._mails, self._unpaid):
+        for index in (self.steps, self.next_mails, self.unpaid):
             index.pop(order_id, None)
 
     def mails(self) -> Iterator[tuple[str, int]]:
         """Yields the order id and number of the oldest messages that can be sent now."""
-        oldest = itertools.islice(self._mails.items(), _MAILS_SCANNED_MAX)
+        oldest = itertools.islice(self.next_mails.items(), _MAILS_SCANNED_MAX)
         return ((order_id, number) for order_id, numbers in oldest for number in numbers)
 
     def is_next_mail(self, mail: tuple[str, int]) -> bool:
         """Whether the message with this order id and number can be sent now."""
         order_id, number = mail
-        return number in self._mails.get(order_id, ())
-
-    def ids_with_mail(self) -> list[str]:
-        return list(self._mails)
-
-    @property
-    def orders_with_mail(self) -> int:
-        return len(self._mails)
-
-    @property
-    def unpaid_count(self) -> int:
-        return len(self._unpaid)
+        return number in self.next_mails.get(order_id, ())
 
     def exceeded(self, order: QueuedOrder, limits: UnpaidLimits) -> str | None:
         """Returns the name of the limit that this new order would exceed, or None."""
         assert order.terms is not None
         contact = client = total = order.quantity
-        for other in self._unpaid.values():
+        for other in self.unpaid.values():
             assert other.terms is not None
             copies = other.quantity
             total += copies

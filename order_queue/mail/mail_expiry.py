@@ -29,10 +29,10 @@ class MailExpiry:
         PostgreSQL's times survive a restart, but date a change only if a later order exists. This node's clock covers
         the rest.
         """
-        old_index = await self._old_index() if self._machine.work.orders_with_mail else 0
+        old_index = await self._old_index() if self._machine.work.next_mails else 0
         now, seen_at = loop_time(), {}
         found: list[Job] = []
-        for order_id in self._machine.work.ids_with_mail():
+        for order_id in self._machine.work.next_mails:
             record = self._machine.record(order_id)
             assert record is not None, "an order with waiting email is not evicted"
             index = record.changed_index

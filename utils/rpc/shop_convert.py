@@ -18,13 +18,12 @@ from utils.rpc.mirror import builtins_of, converted, fields_of, flat_from_proto,
 
 _STATES_TO_PROTO = {state: order_queue_pb2.OrderRecord.State.Value(f"STATE_{state.name}") for state in OrderState}
 _STATES_FROM_PROTO = {number: state for state, number in _STATES_TO_PROTO.items()}
-# The fields of OrderRecord that are converted by hand below, or never leave the queue.
-_CORE = (
-    "order_id state position fingerprint risk_score order reasons confirmation_code ended_index story refund delivery"
-    " erased_index orders_ahead revised_index is_test note"
-)
+# The fields of OrderRecord that the message has unchanged.
+_SAME = ("order_id", "position", "fingerprint", "confirmation_code", "risk_score")
+# Those that are converted by hand below, or never leave the queue.
+_CORE = "state order reasons ended_index story refund delivery erased_index orders_ahead revised_index is_test note"
 # The defaults of all other fields. What the protobuf message lacks of these travels in its `more_fields`.
-_PARTS = {field.name: field.default for field in fields(OrderRecord) if field.name not in _CORE.split()}
+_PARTS = {field.name: field.default for field in fields(OrderRecord) if field.name not in (*_SAME, *_CORE.split())}
 _PART_TYPES = {field.name: field.type for field in fields(OrderRecord)}
 
 
@@ -38,20 +37,16 @@ def order_record_to_proto(record: OrderRecord, *, with_delivery: bool = False) -
         parts["withdrawals"] = [replace(one, statement=b"") for one in record.withdrawals]
     known, more = split(msgspec.to_builtins(parts, builtin_types=(bytes,)), order_queue_pb2.OrderRecord.DESCRIPTOR)
     return order_queue_pb2.OrderRecord(
-        order_id=record.order_id,
         state=_STATES_TO_PROTO[record.state],
-        position=record.position,
-        fingerprint=record.fingerprint,
         order=None if record.order is None else queued_order_to_proto(record.order),
         reasons=[reason_to_proto(reason) for reason in record.reasons],
-        confirmation_code=record.confirmation_code,
-        risk_score=record.risk_score,
         refund=None if refund is None else flat_to_proto(refund, order_queue_pb2.Refund),
         erased=record.erased_index > 0,
         delivery=record.delivery if with_delivery else b"",
         is_test=record.is_test or is_lab_order(record.order),
         note=record.note if with_delivery else b"",
         more_fields=msgspec.msgpack.encode(more) if more else b"",
+        **{name: getattr(record, name) for name in _SAME},
         **known,
     )
 
@@ -61,19 +56,15 @@ def order_record_from_proto(message: order_queue_pb2.OrderRecord) -> OrderRecord
     if message.state not in _STATES_FROM_PROTO:
         raise InvalidArgument(f"the order state {message.state} is not known")
     return OrderRecord(
-        order_id=message.order_id,
         state=_STATES_FROM_PROTO[message.state],
-        position=message.position,
-        fingerprint=message.fingerprint,
         order=queued_order_from_proto(message.order) if message.HasField("order") else None,
         reasons=tuple(reason_from_proto(reason) for reason in message.reasons),
-        confirmation_code=message.confirmation_code,
-        risk_score=message.risk_score,
         refund=flat_from_proto(message.refund, Refund) if message.HasField("refund") else None,
         delivery=message.delivery,
         erased_index=int(message.erased),
         is_test=message.is_test,
         note=message.note,
+        **{name: getattr(message, name) for name in _SAME},
         **_parts_from_proto(message),
     )
 

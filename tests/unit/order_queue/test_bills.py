@@ -173,7 +173,7 @@ async def test_open_work_survives_a_snapshot() -> None:
     restored = ShopMachine()
     restored.restore(queue.machine.snapshot())
     assert vars(restored.work) == vars(queue.machine.work)
-    assert (restored.work.unpaid_count, restored.is_live) == (3, True)
+    assert (len(restored.work.unpaid), restored.is_live) == (3, True)
 
 
 async def test_simulated_orders_become_test_orders_for_good() -> None:
