@@ -28,12 +28,12 @@ from orchestrator.mail.smtp_url import is_off
 from orchestrator.order_links import OrderLinks
 from orchestrator.routes import Routes
 from orchestrator.shop_checkout import ShopCheckout
-from orchestrator.storefront.basket import BasketPage
-from orchestrator.storefront.brand import Brand
+from orchestrator.storefront.basket import basket_page
+from orchestrator.storefront.brand import brand_files
 from orchestrator.storefront.covers import Covers
 from orchestrator.storefront.customer_area import customer_area
-from orchestrator.storefront.info import Info
-from orchestrator.storefront.pages import Pages
+from orchestrator.storefront.info import info_pages
+from orchestrator.storefront.pages import catalogue_pages
 from orchestrator.storefront.site import Site
 from orchestrator.verification import Verification
 from orchestrator.web.origins import Origins
@@ -124,10 +124,10 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
     visitors = Visitors((config.web_server, config.bind_host), config.trusted_proxies)
     blueprints = (
         covers.blueprint(),
-        Pages(site, catalogue, discovery).blueprint(),
-        BasketPage(site).blueprint(),
-        Brand(site).blueprint(),
-        Info(site).blueprint(),
+        catalogue_pages(site, catalogue, discovery),
+        basket_page(site),
+        brand_files(site),
+        info_pages(site),
         *customer_area(
             site,
             queue,

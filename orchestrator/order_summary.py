@@ -5,7 +5,7 @@ The order's id is enough to read it, so it has no personal data. A fraud review 
 
 import time
 from collections.abc import Iterator
-from datetime import UTC
+from datetime import UTC, tzinfo
 from zoneinfo import ZoneInfo
 
 import msgspec
@@ -69,6 +69,10 @@ def refunding_cents(bill: Bill) -> int:
     return sum(it.amount_cents for it in bill.refunds if it.state in (RefundState.REQUESTED, RefundState.PENDING))
 
 
+def zone_of(shop: ShopSettings) -> tzinfo:
+    return ZoneInfo(shop.time_zone) if shop.time_zone else UTC
+
+
 class _Words:
     def __init__(self, record: OrderRecord, shop: ShopSettings, is_collection: bool) -> None:
         self._record, self._shop, self._is_collection = record, shop, is_collection
@@ -77,7 +81,6 @@ class _Words:
         self._bill = record.bill or Bill()
         self._method = record.order.instrument.method if record.order else None
         self._number = order_number(record.position)
-        self._zone = ZoneInfo(shop.time_zone) if shop.time_zone else UTC
 
     def state(self) -> tuple[str, ...]:
         """Returns the heading, followed by sentences that may be empty."""
@@ -190,7 +193,7 @@ class _Words:
         if self._method is PaymentMethod.STRIPE:
             if not bill.collecting:
                 return _("Your books are reserved. We are opening the payment page.")
-            deadline = display_time(bill.due_at_ms, self._zone, self._shop.locale)
+            deadline = display_time(bill.due_at_ms, zone_of(self._shop), self._shop.locale)
             return _("Your books are reserved. Please pay %(amount)s by %(date)s.", amount=amount, date=deadline)
         values = {"amount": amount, "date": self._date(bill.due_at_ms), "number": self._number}
         is_late = bill.due_at_ms < time.time() * 1_000
@@ -254,4 +257,4 @@ class _Words:
         return display_amount(cents, self._record.currency, self._shop.locale)
 
     def _date(self, at_ms: int) -> str:
-        return display_date(at_ms, self._zone, self._shop.locale)
+        return display_date(at_ms, zone_of(self._shop), self._shop.locale)

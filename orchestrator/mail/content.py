@@ -7,24 +7,23 @@ import functools
 import re
 import textwrap
 from collections.abc import Mapping
-from datetime import UTC
 from typing import Any
-from zoneinfo import ZoneInfo
 
 import jinja2
 from markupsafe import Markup
 
 from orchestrator.mail.moment import Moment, items_at, moment_of
 from orchestrator.order_links import OrderLinks
+from orchestrator.order_summary import zone_of
+from orchestrator.templating import templates_of
 from utils.domain.bill_terms import payee_of
-from utils.domain.delivery import Delivery, is_tracking_url
+from utils.domain.delivery import Delivery
 from utils.domain.ledger import entries_of
 from utils.domain.mail import MailState
 from utils.domain.money import format_cents
 from utils.domain.order import Confidential
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
-from utils.domain.order_states import TEMPLATE_STATES
 from utils.domain.outbox import (
     is_true as is_true,  # noqa: PLC0414 - it was released under this module's name
     refund_of,
@@ -33,13 +32,10 @@ from utils.domain.outbox import (
 from utils.domain.settings import ShopSettings
 from utils.domain.withdrawal import Statement
 from utils.i18n import translation
-from utils.i18n.addresses import address_lines
-from utils.i18n.delivery_names import delivery_label
-from utils.i18n.display import display_date, display_rate, display_time, display_title, english_locale
+from utils.i18n.display import display_date, display_time, english_locale
 from utils.i18n.money_text import display_amount, rewrite_amounts
 from utils.invoices.document import title_of
 from utils.invoices.logo import Logo
-from utils.links import as_html, as_text
 
 
 class Content(Confidential, frozen=True):
@@ -107,14 +103,13 @@ def render_acknowledgement(
 
 
 def _rendered(template: str, values: Mapping[str, object], settings: ShopSettings) -> Content:
-    zone = ZoneInfo(settings.time_zone) if settings.time_zone else UTC
     locale = english_locale(settings.locale) if values["is_for_owner"] else settings.locale
     values = {
         **values,
         "shop": settings,
         "logo": Logo.of(settings, f"cid:{logo_id(settings)}"),
-        "date": lambda at_ms: display_date(at_ms, zone, locale),
-        "date_time": lambda at_ms: display_time(at_ms, zone, locale),
+        "date": lambda at_ms: display_date(at_ms, zone_of(settings), locale),
+        "date_time": lambda at_ms: display_time(at_ms, zone_of(settings), locale),
     }
     text: Any
     text, html = (_environment(form).get_template(f"{template}.jinja").make_module(values) for form in ("text", "html"))
@@ -141,30 +136,8 @@ def _one_line(text: str) -> str:
 
 @functools.cache
 def _environment(form: str) -> jinja2.Environment:
-    environment = jinja2.Environment(
-        loader=jinja2.PackageLoader("orchestrator.mail"),
-        autoescape=form == "html",  # noqa: S701 - the other form is plain text
-        undefined=jinja2.StrictUndefined,
-        trim_blocks=True,
-        lstrip_blocks=True,
-    )
-    translation.install(environment)
+    environment = templates_of("orchestrator.mail", autoescape=form == "html")
     wrap = functools.partial(textwrap.fill, width=76, break_long_words=False, break_on_hyphens=False)
-    environment.filters |= {
-        "one_line": _one_line,
-        "wrap": wrap,
-        "with_links": as_html,
-        "plain": as_text,
-        "rate": display_rate,
-        "display_title": display_title,
-        "delivery_label": delivery_label,
-    }
-    environment.tests["tracking_url"] = is_tracking_url
-    environment.globals |= {
-        **TEMPLATE_STATES,
-        "address_lines": address_lines,
-        "items_at": items_at,
-        "language": translation.current_language,
-    }
-    environment.globals["ui"] = environment.get_template(f"{form}.jinja").module
+    environment.filters |= {"one_line": _one_line, "wrap": wrap}
+    environment.globals |= {"items_at": items_at, "ui": environment.get_template(f"{form}.jinja").module}
     return environment

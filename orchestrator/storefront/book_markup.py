@@ -10,7 +10,7 @@ from typing import Any, Final
 from orchestrator.model.authors import authors_of
 from orchestrator.model.facets import language_code, languages_of
 from utils.catalogue.attributes import ATTRIBUTES, TEXT_FIELDS
-from utils.domain.money import CURRENCY_CODE, format_cents
+from utils.domain.money import format_cents
 from utils.domain.settings import ShopSettings
 from utils.domain.works import is_one_off
 from utils.i18n.editions import edition_text, english_term, term_text
@@ -40,7 +40,7 @@ _LABELS: Final = {
 }
 
 
-def product(book: Entry, origin: str, currency: str = CURRENCY_CODE) -> dict[str, Any]:
+def product(book: Entry, origin: str, currency: str) -> dict[str, Any]:
     """Returns the book's JSON-LD. Unknown attributes are left out."""
     url = f"{origin}/book/{book['bookId']}"
     offer = {
@@ -89,10 +89,6 @@ def _known(values: Mapping[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in values.items() if value}
 
 
-def _money(cents: int, shop: ShopSettings) -> str:
-    return display_amount(cents, shop.currency, shop.locale)
-
-
 def _year(year: int) -> str:
     return _("%(year)s BC", year=-year) if year < 0 else str(year or "")
 
@@ -132,7 +128,8 @@ def _attributes(book: Entry) -> list[tuple[str, str]]:
 
 def _summary(book: Entry, shop: ShopSettings) -> str:
     """Returns the text of a link preview. The text starts with the price, because few previews read price metadata."""
-    parts = (_money(book["priceCents"], shop), book["author"], _edition(book), book["description"])
+    price = display_amount(book["priceCents"], shop.currency, shop.locale)
+    parts = (price, book["author"], _edition(book), book["description"])
     text = " ".join(" · ".join(filter(None, parts)).split())
     return text if len(text) <= SUMMARY_LENGTH_MAX else text[: SUMMARY_LENGTH_MAX - 1].rstrip() + "…"
 

@@ -14,40 +14,37 @@ _ICON_SIZE: Final = (96, 96)
 _FOR_A_WEEK: Final = "public, max-age=604800, immutable"
 
 
-class Brand:
-    def __init__(self, site: Site) -> None:
-        self._site = site
+def brand_files(site: Site) -> Blueprint:
+    routes = site.blueprint("brand")
 
-    def blueprint(self) -> Blueprint:
-        routes = self._site.blueprint("brand")
-        routes.get("/brand/logo.png")(self.get_logo)
-        routes.get("/brand/icon.png")(self.get_icon)
-        routes.get("/brand/theme.css")(self.get_theme)
-        routes.get("/brand/notice.png")(self.get_notice)
-        return routes
+    @routes.get("/brand/logo.png")
+    def get_logo() -> Response:
+        return versioned(site.shop.logo or abort(404), "image/png")
 
-    def get_logo(self) -> Response:
-        return self._versioned(self._site.shop.logo or abort(404), "image/png")
-
-    def get_icon(self) -> Response:
-        with Image.open(io.BytesIO(self._site.shop.logo or abort(404)), formats=["PNG"]) as logo:
+    @routes.get("/brand/icon.png")
+    def get_icon() -> Response:
+        with Image.open(io.BytesIO(site.shop.logo or abort(404)), formats=["PNG"]) as logo:
             # An icon must be square, and a dark logo needs a background in a dark tab bar.
             opaque = Image.alpha_composite(Image.new("RGBA", logo.size, "white"), logo.convert("RGBA"))
         icon = io.BytesIO()
         ImageOps.pad(opaque.convert("RGB"), _ICON_SIZE, color="white").save(icon, "PNG")
-        return self._versioned(icon.getvalue(), "image/png")
+        return versioned(icon.getvalue(), "image/png")
 
-    def get_theme(self) -> Response:
+    @routes.get("/brand/theme.css")
+    def get_theme() -> Response:
         # A page from before the colour was removed may still request this, and would reload itself after a 404.
-        accent = self._site.shop.accent
-        return self._versioned(theme.stylesheet(accent).encode() if accent else b"", "text/css")
+        accent = site.shop.accent
+        return versioned(theme.stylesheet(accent).encode() if accent else b"", "text/css")
 
-    def get_notice(self) -> Response:
-        notice = self._site.shop.notice
-        return self._versioned(notice.image or abort(404), "image/png", notice.image_version)
+    @routes.get("/brand/notice.png")
+    def get_notice() -> Response:
+        notice = site.shop.notice
+        return versioned(notice.image or abort(404), "image/png", notice.image_version)
 
-    def _versioned(self, content: bytes, media_type: str, version: str = "") -> Response:
+    def versioned(content: bytes, media_type: str, version: str = "") -> Response:
         # Another orchestrator may have rendered the page from newer settings. Never cache old content under its URL.
-        is_current = request.args.get("v") == (version or self._site.shop.brand_version)
+        is_current = request.args.get("v") == (version or site.shop.brand_version)
         headers = {"Cache-Control": _FOR_A_WEEK if is_current else "no-cache"}
         return Response(content, headers=headers, mimetype=media_type)
+
+    return routes

@@ -14,7 +14,7 @@ from orchestrator.status.anonymous_requests import Acknowledge, AnonymousRequest
 from orchestrator.status.cancellation import CancellingLookup
 from orchestrator.status.customer_requests import CustomerRequests
 from orchestrator.status.order_lookup import CheckoutLimits
-from orchestrator.storefront.invoices import Invoices
+from orchestrator.storefront.invoices import invoice_pages
 from orchestrator.storefront.order_forms import OrderForms
 from orchestrator.storefront.order_pages import OrderPages
 from orchestrator.storefront.site import Site
@@ -49,4 +49,4 @@ def customer_area(
     pages = OrderPages(site, lookup, requests, links)
     anonymous = AnonymousRequests(requests, sleep, acknowledge)
     forms = OrderForms(site, pages, requests, anonymous, visitor=visitor, sends_email=sends_email)
-    return pages.blueprint(), forms.blueprint(), Invoices(site, queue, links, sealer).blueprint()
+    return pages.blueprint(), forms.blueprint(), invoice_pages(site, queue, links, sealer)

@@ -16,20 +16,17 @@ class TextNotFound(Problem, status=404, code="not_found"):
     """The shop has not written this text."""
 
 
-class Info:
-    def __init__(self, site: Site) -> None:
-        self._site = site
+def info_pages(site: Site) -> Blueprint:
+    routes = site.blueprint("info")
 
-    def blueprint(self) -> Blueprint:
-        routes = self._site.blueprint("info")
-        routes.get("/info/", defaults={"path": ""})(self.get_text)
-        routes.get("/info/<path:path>")(self.get_text)
-        return routes
-
-    def get_text(self, path: str) -> Response:
+    @routes.get("/info/")
+    @routes.get("/info/<path:path>")
+    def get_text(path: str = "") -> Response:
         if path.removesuffix("/") == "delivery":
-            return self._site.page("info.html", name="delivery", text="")
+            return site.page("info.html", name="delivery", text="")
         name = _NAMES_BY_PATH.get(path.removesuffix("/"))
-        if not (text := name and getattr(self._site.shop.texts, name)):
+        if not (text := name and getattr(site.shop.texts, name)):
             raise TextNotFound(_("The shop has no page at this address."))
-        return self._site.page("info.html", name=name, text=text)
+        return site.page("info.html", name=name, text=text)
+
+    return routes

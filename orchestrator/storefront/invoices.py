@@ -8,13 +8,12 @@ from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.order_links import OrderLinks
 from orchestrator.status.order_lookup import CALL_TIMEOUT_S
-from orchestrator.storefront.private import private_blueprint
 from orchestrator.storefront.site import Site
 from utils.api.web_page import security_headers
 from utils.domain.delivery import Delivery
 from utils.i18n.translation import _
 from utils.invoices import rendering
-from utils.invoices.document import Document, NoDocumentError, document_of
+from utils.invoices.document import NoDocumentError, document_of
 from utils.invoices.logo import Logo
 from utils.observe.logging import get_logger
 from utils.rpc.errors import NotFound, ServiceError
@@ -25,42 +24,36 @@ log = get_logger()
 _STYLESHEET: Final = "/invoices/style.css"
 
 
-class Invoices:
-    def __init__(self, site: Site, queue: BlockingOrderQueue, links: OrderLinks, sealer: Sealer) -> None:
-        self._site, self._queue, self._links, self._sealer = site, queue, links, sealer
+def invoice_pages(site: Site, queue: BlockingOrderQueue, links: OrderLinks, sealer: Sealer) -> Blueprint:
+    routes = site.private_blueprint("invoices")
+    routes.get(_STYLESHEET, endpoint="stylesheet")(lambda: Response(rendering.stylesheet(), mimetype="text/css"))
 
-    def blueprint(self) -> Blueprint:
-        routes = private_blueprint(self._site, "invoices")
-        routes.get("/invoices/<order_id>/<secret>/<int:number>")(self.get_document)
-        # A link that was cut short gets the same page as a wrong one.
-        routes.get("/invoices/<path:order_id>", endpoint="incomplete")(self.get_document)
-        routes.get(_STYLESHEET, endpoint="stylesheet")(lambda: Response(rendering.stylesheet(), mimetype="text/css"))
-        return routes
-
-    def get_document(self, order_id: str, secret: str = "", number: int = 0) -> Response:
-        if not self._links.is_valid(order_id, secret):
-            return self._not_found()
+    # A link that was cut short gets the same page as a wrong one.
+    @routes.get("/invoices/<path:order_id>")
+    @routes.get("/invoices/<order_id>/<secret>/<int:number>")
+    def get_document(order_id: str, secret: str = "", number: int = 0) -> Response:
+        if not links.is_valid(order_id, secret):
+            return not_found()
         try:
-            document = self._document(order_id, number)
+            record = queue.get_order(order_id, wait_s=0, timeout_s=CALL_TIMEOUT_S, with_delivery=True)
+            delivery = Delivery.decoded(sealer.open(record.delivery, order_id)) if record.delivery else None
+            document = document_of(record, number, delivery)
         except (NotFound, NoDocumentError):
-            return self._not_found()
+            return not_found()
         except ServiceError as error:
             raise ComponentUnavailable("The queue did not return the order.") from error
         except CannotOpenError:
             log.exception("no key in DELIVERY_KEY or ORDER_ID_KEY decrypts an invoice's address", order_id=order_id)
             # The page for outages would reload itself, which cannot help.
             heading, text = _("We cannot open this document"), _("Please contact the shop.")
-            return self._site.page("order_problem.html", 503, heading=heading, text=text)
-        shop = self._site.shop
+            return site.page("order_problem.html", 503, heading=heading, text=text)
+        shop = site.shop
         logo = Logo.of(shop, f"/brand/logo.png?v={shop.brand_version}")
         html = rendering.render_page(document.title, [document], _STYLESHEET, logo=logo, language=document.language)
         return Response(html, headers=dict(security_headers("'self'")), mimetype="text/html")
 
-    def _document(self, order_id: str, number: int) -> Document:
-        record = self._queue.get_order(order_id, wait_s=0, timeout_s=CALL_TIMEOUT_S, with_delivery=True)
-        delivery = Delivery.decoded(self._sealer.open(record.delivery, order_id)) if record.delivery else None
-        return document_of(record, number, delivery)
-
-    def _not_found(self) -> Response:
+    def not_found() -> Response:
         text = _("There is no document at this address. Please check that you have the whole link from our email.")
-        return self._site.page("order_problem.html", 404, heading=_("We cannot find this document"), text=text)
+        return site.page("order_problem.html", 404, heading=_("We cannot find this document"), text=text)
+
+    return routes

@@ -6,6 +6,7 @@ confirmation, and the acknowledgement. The steps carry the statement in their fo
 
 import time
 from collections.abc import Callable
+from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
@@ -30,46 +31,42 @@ _STATUSES: Final = {"": 200, "too_many": 409, "limited": 429, "unavailable": 503
 _BOTH: Final = ("GET", "POST")
 
 
+@dataclass
 class OrderForms:
-    """`visitor` returns the key by which the current request is rate-limited."""
+    site: Site
+    pages: OrderPages
+    requests: CustomerRequests
+    anonymous: AnonymousRequests
+    # Returns the key by which the current request is rate-limited.
+    visitor: Callable[[], str]
+    sends_email: bool
 
-    def __init__(
-        self,
-        site: Site,
-        pages: OrderPages,
-        requests: CustomerRequests,
-        anonymous: AnonymousRequests,
-        *,
-        visitor: Callable[[], str],
-        sends_email: bool,
-    ) -> None:
-        self._site, self._pages, self._requests, self._anonymous = site, pages, requests, anonymous
-        self._visitor, self._sends_email = visitor, sends_email
+    def __post_init__(self) -> None:
         # The limits are separate, so that searching for an order never stops a customer from withdrawing.
         self._lookups, self._withdrawals = RateLimit(BURST, INTERVAL_S), RateLimit(BURST, INTERVAL_S)
 
     def blueprint(self) -> Blueprint:
-        routes = self._pages.blueprint_for("order_forms")
+        routes = self.pages.blueprint_for("order_forms")
         routes.route("/order", methods=_BOTH)(self.find_order)
         routes.route("/withdraw", methods=_BOTH)(self.withdraw)
         routes.route("/order/<order_id>/<secret>/withdraw", methods=_BOTH)(self.withdraw_with_link)
         # Nothing is below these paths, but the web server forwards them, and a customer must not get a JSON error.
-        routes.route("/withdraw/<path:order_id>", methods=_BOTH)(self._pages.not_found)
+        routes.route("/withdraw/<path:order_id>", methods=_BOTH)(self.pages.not_found)
         return routes
 
     def find_order(self) -> Response:
         form = TypedForm.read(request.form)
         # A link never starts with the request's host, which anybody can choose.
-        sends_link = self._sends_email and bool(self._site.shop.url)
+        sends_link = self.sends_email and bool(self.site.shop.url)
         page = partial(self._page, "order_find.html", form, sends_link=sends_link)
         if request.method != "POST" or not sends_link:
             return page()
         if errors := form.lookup_errors():
             return page(errors=errors)
-        if not self._lookups.allows(self._visitor()):
+        if not self._lookups.allows(self.visitor()):
             return page(problem="limited")
         try:
-            self._anonymous.send_link(form.number, form.email)
+            self.anonymous.send_link(form.number, form.email)
         except ComponentUnavailable:
             return page(problem="unavailable")
         return self._page("order_link_sent.html", form)
@@ -78,12 +75,12 @@ class OrderForms:
         form = TypedForm.read(request.form)
         if earlier_step := self._before_confirmation(form, None):
             return earlier_step
-        if not self._withdrawals.allows(self._visitor()):
+        if not self._withdrawals.allows(self.visitor()):
             return self._review(form, None, "limited")
         # The time that the queue has recorded for a repeat would reveal that the order exists.
         at_ms = time.time_ns() // 1_000_000
         try:
-            self._anonymous.withdraw(form.number, form.statement, form.phone, at_ms)
+            self.anonymous.withdraw(form.number, form.statement, form.phone, at_ms)
         except ComponentUnavailable:
             return self._review(form, None, "unavailable")
         return self._page("withdraw_result.html", form, own=None, at_ms=at_ms)
@@ -91,7 +88,7 @@ class OrderForms:
     def withdraw_with_link(self, order_id: str, secret: str) -> Response:
         form = TypedForm.read(request.form)
         try:
-            own = self._pages.open(order_id, secret)
+            own = self.pages.open(order_id, secret)
         except ComponentUnavailable:
             if request.method != "POST":
                 raise
@@ -107,7 +104,7 @@ class OrderForms:
         is_other = bool(own_email) and own_email != (mailbox(form.email) or "").lower()
         statement = replace(form.statement, is_other_address=is_other)
         try:
-            record, withdrawal = self._requests.withdraw(order_id, statement, is_verified=True)
+            record, withdrawal = self.requests.withdraw(order_id, statement, is_verified=True)
         except ComponentUnavailable:
             return self._review(form, own, "unavailable")
         if withdrawal is None:
@@ -136,13 +133,13 @@ class OrderForms:
         problem: str = "",
         **values: object,
     ) -> Response:
-        response = self._site.page(
+        response = self.site.page(
             template,
             400 if errors else _STATUSES[problem],
             form=form,
             errors=errors or {},
             problem=problem,
-            sends_email=self._sends_email,
+            sends_email=self.sends_email,
             lengths_max={"name": NAME_LENGTH_MAX, "comment": COMMENT_LENGTH_MAX},
             **values,
         )

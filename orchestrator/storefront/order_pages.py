@@ -1,8 +1,6 @@
 """An order's own page, and the customer's cancellation. The link's secret is the only proof of identity."""
 
 from dataclasses import dataclass
-from datetime import UTC, tzinfo
-from zoneinfo import ZoneInfo
 
 from flask import Blueprint, Response, g
 
@@ -12,19 +10,12 @@ from orchestrator.order_links import OrderLinks
 from orchestrator.order_summary import after_withdrawal, is_for_collection, refunding_cents, summary_of
 from orchestrator.status.cancellation import CancellingLookup
 from orchestrator.status.customer_requests import CustomerRequests
-from orchestrator.storefront.private import private_blueprint
 from orchestrator.storefront.site import Site
-from utils.domain.delivery import Delivery, is_tracking_url
+from utils.domain.delivery import Delivery
 from utils.domain.entries import EntryKind, standing
 from utils.domain.ledger import entries_of
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState
-from utils.domain.order_states import TEMPLATE_STATES
-from utils.domain.settings import ShopSettings
-from utils.i18n.addresses import address_lines
-from utils.i18n.delivery_names import delivery_label
-from utils.i18n.display import display_date, display_rate, display_time, display_title
-from utils.i18n.money_text import display_amount
 from utils.i18n.translation import _
 from utils.invoices.document import title_of
 
@@ -46,21 +37,7 @@ class OrderPages:
 
     def __init__(self, site: Site, lookup: CancellingLookup, requests: CustomerRequests, links: OrderLinks) -> None:
         self._site, self._lookup, self._requests, self._links = site, lookup, requests, links
-        site.templates.globals |= {
-            **TEMPLATE_STATES,
-            "address_lines": address_lines,
-            "after_withdrawal": after_withdrawal,
-            "refunding_cents": refunding_cents,
-        }
-        site.templates.filters |= {
-            "amount": display_amount,
-            "delivery_label": delivery_label,
-            "ordered_title": display_title,
-            "rate": display_rate,
-            "date": lambda at_ms, shop: display_date(at_ms, _zone(shop), shop.locale),
-            "date_time": lambda at_ms, shop: display_time(at_ms, _zone(shop), shop.locale),
-        }
-        site.templates.tests["tracking_url"] = is_tracking_url
+        site.templates.globals |= {"after_withdrawal": after_withdrawal, "refunding_cents": refunding_cents}
 
     def blueprint(self) -> Blueprint:
         routes = self.blueprint_for("orders")
@@ -73,7 +50,7 @@ class OrderPages:
 
     def blueprint_for(self, name: str) -> Blueprint:
         """Returns a blueprint whose views can use `open`."""
-        routes = private_blueprint(self._site, name)
+        routes = self._site.private_blueprint(name)
         routes.register_error_handler(OrderNotFound, lambda _error: self.not_found())
         return routes
 
@@ -143,7 +120,3 @@ class OrderPages:
 
 def see_other(path: str) -> Response:
     return Response(status=303, headers={"Location": path})
-
-
-def _zone(shop: ShopSettings) -> tzinfo:
-    return ZoneInfo(shop.time_zone) if shop.time_zone else UTC

@@ -18,53 +18,44 @@ SITEMAP_PART: Final = 5_000
 _FOR_AN_HOUR: Final = "public, max-age=3600"
 
 
-class Pages:
-    def __init__(self, site: Site, catalogue: CatalogueCache, discovery: Discovery) -> None:
-        self._site = site
-        self._catalogue = catalogue
-        self._lists = BookLists(catalogue, SimilarBooks(discovery))
-        site.templates.filters |= {**book_markup.FILTERS, **list_markup.FILTERS}
+def catalogue_pages(site: Site, catalogue: CatalogueCache, discovery: Discovery) -> Blueprint:
+    routes = site.blueprint("pages")
+    lists = BookLists(catalogue, SimilarBooks(discovery))
+    site.templates.filters |= {**book_markup.FILTERS, **list_markup.FILTERS}
 
-    def blueprint(self) -> Blueprint:
-        routes = self._site.blueprint("pages")
-        # The orchestrator's own "/" belongs to the REST API, so the web server forwards "/" here.
-        routes.get("/home")(self.get_home)
-        # Match every path under /book/, so that a mangled URL also gets the page that says the book was not found.
-        routes.get("/book/", defaults={"book_id": ""})(self.get_book)
-        routes.get("/book/<path:book_id>")(self.get_book)
-        routes.get("/sitemap.xml")(self.get_sitemap)
-        routes.get("/sitemap-<int(min=1, max=9999):part>.xml")(self.get_sitemap_part)
-        routes.get("/robots.txt")(self.get_robots)
-        return routes
+    # The orchestrator's own "/" belongs to the REST API, so the web server forwards "/" here.
+    @routes.get("/home")
+    def get_home() -> Response:
+        shown = lists.at(ListAddress.parse(request.args, site.shop.currency))
+        featured = catalogue.in_stock(site.shop.featured) if shown.address.is_home else []
+        return site.page("home.html", shown=shown, featured=featured, search_text=shown.address.query.text)
 
-    def get_home(self) -> Response:
-        shop = self._site.shop
-        shown = self._lists.at(ListAddress.parse(request.args, shop.currency))
-        return self._site.page(
-            "home.html",
-            shown=shown,
-            featured=self._catalogue.in_stock(shop.featured) if shown.address.is_home else [],
-            search_text=shown.address.query.text,
-        )
+    # Match every path under /book/, so that a mangled URL also gets the page that says the book was not found.
+    @routes.get("/book/")
+    @routes.get("/book/<path:book_id>")
+    def get_book(book_id: str = "") -> Response:
+        book = catalogue.book(book_id.removesuffix("/"))
+        product = book_markup.product(book, site.origin(), site.shop.currency)
+        return site.page("book.html", book=book, product=product, similar=lists.similar_to(book))
 
-    def get_book(self, book_id: str) -> Response:
-        book = self._catalogue.book(book_id.removesuffix("/"))
-        product = book_markup.product(book, self._site.origin(), self._site.shop.currency)
-        return self._site.page("book.html", book=book, product=product, similar=self._lists.similar_to(book))
+    @routes.get("/sitemap.xml")
+    def get_sitemap() -> Response:
+        _, total = catalogue.book_ids(0, 1)
+        return for_crawlers("sitemap_index.xml", "application/xml", parts=max(1, -(-total // SITEMAP_PART)))
 
-    def get_sitemap(self) -> Response:
-        _, total = self._catalogue.book_ids(0, 1)
-        return self._for_crawlers("sitemap_index.xml", "application/xml", parts=max(1, -(-total // SITEMAP_PART)))
-
-    def get_sitemap_part(self, part: int) -> Response:
-        book_ids, _ = self._catalogue.book_ids((part - 1) * SITEMAP_PART, SITEMAP_PART)
+    @routes.get("/sitemap-<int(min=1, max=9999):part>.xml")
+    def get_sitemap_part(part: int) -> Response:
+        book_ids, _ = catalogue.book_ids((part - 1) * SITEMAP_PART, SITEMAP_PART)
         if part > 1 and not book_ids:
             raise BookNotFound("The sitemap has no such part.")
-        return self._for_crawlers("sitemap_part.xml", "application/xml", part=part, book_ids=book_ids)
+        return for_crawlers("sitemap_part.xml", "application/xml", part=part, book_ids=book_ids)
 
-    def get_robots(self) -> Response:
-        return self._for_crawlers("robots.txt", "text/plain")
+    @routes.get("/robots.txt")
+    def get_robots() -> Response:
+        return for_crawlers("robots.txt", "text/plain")
 
-    def _for_crawlers(self, template: str, media_type: str, **values: object) -> Response:
-        body = self._site.templates.get_template(template).render(values, origin=self._site.origin())
+    def for_crawlers(template: str, media_type: str, **values: object) -> Response:
+        body = site.templates.get_template(template).render(values, origin=site.origin())
         return Response(body, headers={"Cache-Control": _FOR_AN_HOUR}, mimetype=media_type)
+
+    return routes

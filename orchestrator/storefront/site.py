@@ -3,21 +3,21 @@
 import re
 from collections.abc import Callable
 from contextlib import ExitStack
-from pathlib import Path
-from typing import Final
+from decimal import Decimal
 
 from flask import Blueprint, Response, g, request
-from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from orchestrator.model.problems import ComponentUnavailable, Problem, RequestInvalid
-from orchestrator.storefront import delivery_terms
-from utils import links
+from orchestrator.order_summary import zone_of
+from orchestrator.templating import templates_of
 from utils.api.web_page import HOST, security_headers
+from utils.domain.charges import options_serving
 from utils.domain.settings import ShopSettings
 from utils.i18n import translation
+from utils.i18n.countries import translated_country_name
+from utils.i18n.display import display_date, display_time
 from utils.i18n.money_text import display_amount
-
-_TEMPLATES: Final = Path(__file__).with_name("templates")
+from utils.settings.country import home_country
 
 
 class Site:
@@ -30,23 +30,22 @@ class Site:
         self._settings = settings
         self._shop_url = shop_url.rstrip("/")
         # A group of pages adds its own filters and globals here when it is created.
-        self.templates = Environment(
-            loader=FileSystemLoader(_TEMPLATES),
-            autoescape=True,
-            undefined=StrictUndefined,
-            trim_blocks=True,
-            lstrip_blocks=True,
-            keep_trailing_newline=True,
-            auto_reload=False,
+        self.templates = templates_of(
+            "orchestrator.storefront", autoescape=True, keep_trailing_newline=True, auto_reload=False
         )
-        translation.install(self.templates)
-        self.templates.filters["money"] = lambda cents, shop: display_amount(cents, shop.currency, shop.locale)
-        self.templates.filters |= {"paragraphs": _paragraphs, "with_links": links.as_html, "plain": links.as_text}
+        self.templates.filters |= {
+            "amount": display_amount,
+            "money": lambda cents, shop: display_amount(cents, shop.currency, shop.locale),
+            "date": lambda at_ms, shop: display_date(at_ms, zone_of(shop), shop.locale),
+            "date_time": lambda at_ms, shop: display_time(at_ms, zone_of(shop), shop.locale),
+            "paragraphs": re.compile(r"\n\s*\n").split,
+        }
         self.templates.globals |= {
-            **delivery_terms.GLOBALS,
-            "language": translation.current_language,
+            "country_name": translated_country_name,
+            "home_country": home_country,
+            "includes_tax": _includes_tax,
+            "options_serving": options_serving,
             "script_messages": translation.script_messages,
-            "site": self,
         }
 
     def blueprint(self, name: str) -> Blueprint:
@@ -55,6 +54,15 @@ class Site:
         routes.before_request(self._begin)
         routes.teardown_request(_end)
         routes.register_error_handler(Problem, self.problem_page)
+        return routes
+
+    def private_blueprint(self, name: str) -> Blueprint:
+        """Returns a blueprint for a customer's own pages, which are neither cached nor indexed.
+
+        Give each route with a secret the argument `order_id`, because such a route is traced without its arguments.
+        """
+        routes = self.blueprint(name)
+        routes.after_request(_keep_private)
         return routes
 
     @property
@@ -100,8 +108,14 @@ class Site:
         g.language.enter_context(translation.use_locale(self.shop.locale))
 
 
-def _paragraphs(text: str) -> list[str]:
-    return re.split(r"\n\s*\n", text)
+def _includes_tax(shop: ShopSettings) -> bool:
+    """Pages do not know the customer's country, so they describe a sale at home."""
+    return Decimal(shop.tax.percent_for(home_country(shop) or "")) > 0
+
+
+def _keep_private(response: Response) -> Response:
+    response.headers.update({"Cache-Control": "no-store", "X-Robots-Tag": "noindex"})
+    return response
 
 
 def _end(_error: BaseException | None) -> None:

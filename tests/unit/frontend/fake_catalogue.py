@@ -14,7 +14,7 @@ from orchestrator.catalogue.discovery import Discovery
 from orchestrator.clients.suggestions import FoundBooks, RecommendedBooks
 from orchestrator.model.catalogue import Catalogue
 from orchestrator.model.problems import ComponentUnavailable
-from orchestrator.storefront.pages import Pages
+from orchestrator.storefront.pages import catalogue_pages
 from orchestrator.storefront.site import Site
 from utils.catalogue import CatalogueBook, load_catalogue
 from utils.db_client.client import DatabaseEntry
@@ -53,7 +53,7 @@ class FakeCatalogue:
         """Returns a client of the lists and the book pages. The home page is at /home."""
         app = Flask(__name__)
         site = Site(lambda: self.settings, shop_url)
-        app.register_blueprint(Pages(site, self.cache, self.discovery).blueprint())
+        app.register_blueprint(catalogue_pages(site, self.cache, self.discovery))
         return app.test_client()
 
 

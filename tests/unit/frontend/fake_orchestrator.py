@@ -19,11 +19,11 @@ from orchestrator.model.problems import ComponentUnavailable, Problem
 from orchestrator.model.schemas import parse_quote
 from orchestrator.order_links import OrderLinks
 from orchestrator.responses import books_response, json_response, problem_response, shop_response
-from orchestrator.storefront.basket import BasketPage
-from orchestrator.storefront.brand import Brand
+from orchestrator.storefront.basket import basket_page
+from orchestrator.storefront.brand import brand_files
 from orchestrator.storefront.covers import Covers
-from orchestrator.storefront.info import Info
-from orchestrator.storefront.pages import Pages
+from orchestrator.storefront.info import info_pages
+from orchestrator.storefront.pages import catalogue_pages
 from orchestrator.storefront.site import Site
 from tests.unit.frontend.fake_catalogue import FakeCatalogue
 from utils.domain.charges import charges_for, items_cents
@@ -109,8 +109,13 @@ class FakeOrchestrator(FakeCatalogue):
         pages.register_blueprint(Covers(_no_image, self.cache.book).blueprint())
         pages.post("/v2/checkout/check")(self.check)
         site = Site(lambda: self.settings)
-        for group in (Pages(site, self.cache, self.discovery), BasketPage(site), Brand(site), Info(site)):
-            pages.register_blueprint(group.blueprint())
+        for group in (
+            catalogue_pages(site, self.cache, self.discovery),
+            basket_page(site),
+            brand_files(site),
+            info_pages(site),
+        ):
+            pages.register_blueprint(group)
 
         class Handler(_Handler):
             orchestrator = fake

@@ -7,7 +7,7 @@ from typing import Any
 from werkzeug.test import TestResponse
 
 from orchestrator.order_links import OrderLinks
-from orchestrator.storefront.brand import Brand
+from orchestrator.storefront.brand import brand_files
 from orchestrator.storefront.customer_area import customer_area
 from orchestrator.storefront.site import Site
 from orchestrator.web.visitors import Visitors
@@ -52,7 +52,7 @@ class Customer:
             sleep=self.sleeps.append,
             acknowledge=self._acknowledge,
         )
-        for blueprint in (*area, Brand(site).blueprint()):
+        for blueprint in (*area, brand_files(site)):
             self.shop.app.register_blueprint(blueprint)
         self.order_id = ""
 

@@ -8,10 +8,10 @@ from flask import Flask
 from flask.testing import FlaskClient
 from msgspec.structs import replace
 
-from orchestrator.storefront.basket import BasketPage
-from orchestrator.storefront.brand import Brand
-from orchestrator.storefront.info import Info
-from orchestrator.storefront.pages import Pages
+from orchestrator.storefront.basket import basket_page
+from orchestrator.storefront.brand import brand_files
+from orchestrator.storefront.info import info_pages
+from orchestrator.storefront.pages import catalogue_pages
 from orchestrator.storefront.site import Site
 from tests.support.logos import logo
 from tests.unit.frontend.fake_catalogue import FakeCatalogue
@@ -42,8 +42,13 @@ def words(markup: str) -> str:
 
 def client(settings: ShopSettings) -> FlaskClient:
     app, site, books = Flask(__name__), Site(lambda: settings), FakeCatalogue(BOOKS, settings=settings)
-    for group in (Pages(site, books.cache, books.discovery), BasketPage(site), Info(site), Brand(site)):
-        app.register_blueprint(group.blueprint())
+    for group in (
+        catalogue_pages(site, books.cache, books.discovery),
+        basket_page(site),
+        info_pages(site),
+        brand_files(site),
+    ):
+        app.register_blueprint(group)
     return app.test_client()
 
 

@@ -13,8 +13,8 @@ from flask.testing import FlaskClient
 from PIL import Image, ImageColor
 
 from orchestrator.storefront import theme
-from orchestrator.storefront.brand import Brand
-from orchestrator.storefront.info import Info
+from orchestrator.storefront.brand import brand_files
+from orchestrator.storefront.info import info_pages
 from orchestrator.storefront.site import Site
 from tests.support.logos import logo
 from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
@@ -29,8 +29,8 @@ TEXTS = Texts(*Texts.__struct_fields__)
 
 def client(**fields: Any) -> FlaskClient:
     app, site = Flask(__name__), Site(lambda: ShopSettings(**{"texts": TEXTS, "stripe": Stripe()} | fields))
-    app.register_blueprint(Brand(site).blueprint())
-    app.register_blueprint(Info(site).blueprint())
+    app.register_blueprint(brand_files(site))
+    app.register_blueprint(info_pages(site))
     return app.test_client()
 
 

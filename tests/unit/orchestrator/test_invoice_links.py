@@ -6,7 +6,7 @@ from unittest import mock
 from structlog.testing import capture_logs
 
 from orchestrator.order_links import OrderLinks
-from orchestrator.storefront.invoices import Invoices
+from orchestrator.storefront.invoices import invoice_pages
 from orchestrator.storefront.site import Site
 from tests.unit.orchestrator.fakes import SEALER, body, fail_first
 from tests.unit.orchestrator.shop import LiveShop
@@ -20,7 +20,7 @@ LINKS = OrderLinks("a secret of some length")
 
 def paid_order(sealer: Sealer = SEALER) -> tuple[LiveShop, str]:
     shop = LiveShop()
-    shop.app.register_blueprint(Invoices(Site(), shop.queue, LINKS, sealer).blueprint())
+    shop.app.register_blueprint(invoice_pages(Site(), shop.queue, LINKS, sealer))
     order = shop.order("prepayment").get_json()
     shop.queue.change_bill(order["orderId"], Received(order["amountCents"]))
     shop.queue.calls.clear()

@@ -1,0 +1,30 @@
+"""What the templates of the storefront and of the email have in common."""
+
+from typing import Any
+
+import jinja2
+
+from utils import links
+from utils.domain.delivery import is_tracking_url
+from utils.domain.order_states import TEMPLATE_STATES
+from utils.i18n import translation
+from utils.i18n.addresses import address_lines
+from utils.i18n.delivery_names import delivery_label
+from utils.i18n.display import display_rate, display_title
+
+
+def templates_of(package: str, *, autoescape: bool, **options: Any) -> jinja2.Environment:
+    templates = jinja2.Environment(
+        loader=jinja2.PackageLoader(package),
+        autoescape=autoescape,  # noqa: S701 - an email also has a plain-text part
+        undefined=jinja2.StrictUndefined,
+        trim_blocks=True,
+        lstrip_blocks=True,
+        **options,
+    )
+    translation.install(templates)
+    templates.filters |= {"with_links": links.as_html, "plain": links.as_text}
+    templates.filters |= {"rate": display_rate, "display_title": display_title, "delivery_label": delivery_label}
+    templates.tests["tracking_url"] = is_tracking_url
+    templates.globals |= {**TEMPLATE_STATES, "address_lines": address_lines, "language": translation.current_language}
+    return templates
