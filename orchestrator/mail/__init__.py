@@ -25,7 +25,7 @@ _Loops = list[Coroutine[Any, Any, None]]
 class MailTasks:
     """Runs loops on the runtime's event loop until it is closed."""
 
-    def __init__(self, runtime: BlockingRuntime, loops: Callable[[], _Loops], mailer: "Mailer | None" = None) -> None:
+    def __init__(self, runtime: BlockingRuntime, loops: _Loops, mailer: "Mailer | None" = None) -> None:
         self._runtime, self._mailer = runtime, mailer
         self._tasks: set[asyncio.Task[None]] = set()
         runtime.run(self._start(loops))
@@ -33,16 +33,14 @@ class MailTasks:
     def acknowledge(self, number: str, statement: Statement, at_ms: int, is_for_owner: bool = False) -> None:
         """Starts `Mailer.acknowledge`, if the shop sends email."""
         if mailer := self._mailer:
-            self._runtime.run(
-                self._start(lambda: [mailer.acknowledge(number, statement, at_ms, is_for_owner=is_for_owner)])
-            )
+            self._runtime.run(self._start([mailer.acknowledge(number, statement, at_ms, is_for_owner=is_for_owner)]))
 
     def close(self) -> None:
         """Does not wait for the mail server. The queue hands an interrupted message out again."""
         self._runtime.run(self._stop())
 
-    async def _start(self, loops: Callable[[], _Loops]) -> None:
-        for task in map(asyncio.create_task, loops()):
+    async def _start(self, loops: _Loops) -> None:
+        for task in map(asyncio.create_task, loops):
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
 
@@ -71,17 +69,16 @@ def start_mailer(
     outbox = Outbox(OutboxServiceStub(runtime.open(ClusterChannel, queue_addresses)), account)  # type: ignore[arg-type]
 
     if not smtp_url:
-        return MailTasks(runtime, lambda: [no_server.keep_reporting(outbox, settings, no_server.NO_SERVER)])
+        return MailTasks(runtime, [no_server.keep_reporting(outbox, settings, no_server.NO_SERVER)])
     if is_off(smtp_url):
-        return MailTasks(
-            runtime, lambda: [no_server.keep_reporting(outbox, settings, ""), no_server.keep_skipping(outbox)]
-        )
+        return MailTasks(runtime, [no_server.keep_reporting(outbox, settings, ""), no_server.keep_skipping(outbox)])
     from orchestrator.mail.mailer import Mailer  # noqa: PLC0415 - a shop without email does not load its libraries
+    from orchestrator.mail.message import Composer  # noqa: PLC0415
 
     async def create() -> Mailer:
         # It reads the event loop's clock.
-        links = OrderLinks(key) if key else None
-        return Mailer(outbox, parse_smtp_url(smtp_url), sealer, settings, back_office_url, links=links)
+        composer = Composer(parse_smtp_url(smtp_url), sealer, back_office_url, OrderLinks(key) if key else None)
+        return Mailer(outbox, composer, settings)
 
     mailer = runtime.run(create())
-    return MailTasks(runtime, mailer.loops, mailer)
+    return MailTasks(runtime, mailer.loops(), mailer)

@@ -50,10 +50,10 @@ def render(
     number: int,
     delivery: Delivery | None,
     settings: ShopSettings,
-    back_office_url: str = "",
+    back_office_url: str,
     *,
-    links: OrderLinks | None = None,
-    statement: Statement | None = None,
+    links: OrderLinks | None,
+    statement: Statement | None,
 ) -> Content:
     """A customer's message is in the shop's language, and the owner's is English. `statement` is the withdrawal's."""
     order, mail = record.order, record.mails[number]

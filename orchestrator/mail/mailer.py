@@ -7,13 +7,11 @@ from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any, Final
 
-from orchestrator.mail.message import Message, SkippedError, compose, compose_acknowledgement, sender_of
+from orchestrator.mail.message import Composer, Message, SkippedError
 from orchestrator.mail.monitor import PAUSE_S_FIRST, PAUSE_S_MAX, Monitor
 from orchestrator.mail.outbox import Outbox
 from orchestrator.mail.replies import Blame
 from orchestrator.mail.smtp import LoginPausedError, RecipientRefusedError, SendError, ServerUnusableError, SmtpClient
-from orchestrator.mail.smtp_url import SmtpServer
-from orchestrator.order_links import OrderLinks
 from utils.domain.mail import MailState
 from utils.domain.settings import ShopSettings
 from utils.domain.withdrawal import Statement
@@ -21,7 +19,7 @@ from utils.observe.logging import get_logger
 from utils.pb import outbox_pb2 as pb
 from utils.rpc.errors import ServiceError
 from utils.rpc.shop_convert import order_record_from_proto
-from utils.storage.sealing import CannotOpenError, Sealer
+from utils.storage.sealing import CannotOpenError
 
 log = get_logger()
 
@@ -35,20 +33,10 @@ RETRY_S: Final = 60.0
 class Mailer:
     """Rendering happens in a thread, because the event loop also carries orders."""
 
-    def __init__(
-        self,
-        outbox: Outbox,
-        server: SmtpServer,
-        sealer: Sealer,
-        settings: Callable[[], ShopSettings | None],
-        back_office_url: str = "",
-        *,
-        links: OrderLinks | None = None,
-    ) -> None:
-        self._outbox, self._server, self._sealer, self._settings = outbox, server, sealer, settings
-        self._back_office_url, self._links = back_office_url, links
-        self._smtp, self._connections = SmtpClient(server), asyncio.Semaphore(SENDERS)
-        self._monitor = Monitor(outbox, self._smtp, lambda: sender_of(it, server) if (it := settings()) else None)
+    def __init__(self, outbox: Outbox, composer: Composer, settings: Callable[[], ShopSettings | None]) -> None:
+        self._outbox, self._composer, self._settings = outbox, composer, settings
+        self._smtp, self._connections = SmtpClient(composer.server), asyncio.Semaphore(SENDERS)
+        self._monitor = Monitor(outbox, self._smtp, lambda: composer.sender(it) if (it := settings()) else None)
 
     def loops(self) -> list[Coroutine[Any, Any, None]]:
         """Returns the loops, which must all run until they are cancelled."""
@@ -58,7 +46,7 @@ class Mailer:
     async def acknowledge(self, number: str, statement: Statement, at_ms: int, *, is_for_owner: bool = False) -> None:
         """Sends a message that is in no outbox, and retries for an hour. It is lost if the process stops meanwhile."""
         about = log.bind(kind="acknowledgement")
-        build = partial(compose_acknowledgement, number, statement, at_ms, server=self._server)
+        build = partial(self._composer.acknowledgement, number, statement, at_ms)
         build = partial(build, token=secrets.token_hex(), is_for_owner=is_for_owner)
         try:
             async with asyncio.timeout(ACKNOWLEDGE_WITHIN_S):
@@ -84,16 +72,7 @@ class Mailer:
 
     async def _attempt(self, mail: pb.WaitingMail) -> tuple[MailState, pb.MailRefusal | None]:
         def build(settings: ShopSettings) -> Message:
-            record = order_record_from_proto(mail.record)
-            return compose(
-                record,
-                mail.number,
-                settings,
-                self._server,
-                self._sealer,
-                back_office_url=self._back_office_url,
-                links=self._links,
-            )
+            return self._composer.compose(order_record_from_proto(mail.record), mail.number, settings)
 
         about = log.bind(order_id=mail.record.order_id, mail=mail.number, kind=mail.record.mails[mail.number].kind)
         return await self._send(build, about)

@@ -6,6 +6,7 @@ The only header that a customer can influence is the address, which `mailbox` ha
 import email.policy
 import hashlib
 import re
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from email.header import Header
 from email.message import EmailMessage
@@ -30,6 +31,8 @@ from utils.storage.sealing import Sealer
 _LAST_RESORT_SENDER: Final = "bookstore@localhost"
 # Headers are encoded here and written as they are. The standard library would decode any text that looks encoded.
 _POLICY: Final = email.policy.SMTPUTF8.clone(cte_type="7bit", refold_source="none")
+# The recipient and the address for replies.
+_Parties = tuple[str, str | None]
 
 
 class Message(Confidential, frozen=True):
@@ -47,86 +50,74 @@ def message_id(order_id: str, number: int) -> str:
     return f"<{hashlib.sha256(f'mail {order_id} {number}'.encode()).hexdigest()[:32]}@bookstore.invalid>"
 
 
-def sender_of(settings: ShopSettings, server: SmtpServer) -> str:
-    return server.sender or mailbox(settings.email) or mailbox(server.username) or _LAST_RESORT_SENDER
+@dataclass(frozen=True)
+class Composer:
+    server: SmtpServer
+    sealer: Sealer
+    back_office_url: str = ""
+    links: OrderLinks | None = None
+
+    def sender(self, settings: ShopSettings) -> str:
+        return self.server.sender or mailbox(settings.email) or mailbox(self.server.username) or _LAST_RESORT_SENDER
+
+    def compose(self, record: OrderRecord, number: int, settings: ShopSettings) -> Message:
+        """Builds the message `record.mails[number]`. Raises SkippedError or CannotOpenError."""
+        mail = record.mails[number]
+        if not is_current(record, number):
+            raise SkippedError("the order has changed since")
+        delivery, statement = _personal_data(record, mail, self.sealer)
+        own = delivery and not (statement and statement.is_other_address) and mailbox(delivery.customer.contact)
+        customer = own or (statement and mailbox(statement.email)) or None
+        parties = _parties(customer, settings, is_for_owner=mail.kind.is_for_owner)
+        if (withdrawal := withdrawal_of(record, mail)) and statement and not (own or mail.kind.is_for_owner):
+            content = render_acknowledgement(order_number(record.position), statement, withdrawal.at_ms, settings)
+        else:
+            content = render(
+                record, number, delivery, settings, self.back_office_url, links=self.links, statement=statement
+            )
+        return self._message(content, message_id(record.order_id, number), parties, settings)
+
+    def acknowledgement(
+        self, number: str, statement: Statement, at_ms: int, settings: ShopSettings, *, token: str, is_for_owner: bool
+    ) -> Message:
+        """Builds a message about a withdrawal that is in no order's outbox. Raises SkippedError.
+
+        The Message-ID follows from `token`, which must be random, and the same for every attempt.
+        """
+        parties = _parties(mailbox(statement.email), settings, is_for_owner=is_for_owner)
+        content = render_acknowledgement(number, statement, at_ms, settings, is_for_owner=is_for_owner)
+        return self._message(content, message_id(token, 0), parties, settings)
+
+    def _message(self, content: Content, identifier: str, parties: _Parties, settings: ShopSettings) -> Message:
+        recipient, reply_to = parties
+        sender = self.sender(settings)
+        headers = {
+            "From": f"{_phrase(settings.name)} <{sender}>",
+            "To": recipient,
+            "Subject": content.subject if content.subject.isascii() else _encoded("Subject", content.subject),
+            "Date": format_datetime(datetime.now(UTC)),
+            "Message-ID": identifier,
+            # These ask for no out-of-office reply (RFC 3834, and Exchange).
+            "Auto-Submitted": "auto-generated",
+            "X-Auto-Response-Suppress": "OOF, AutoReply",
+        }
+        # A non-ASCII address here would make the whole message depend on SMTPUTF8.
+        if reply_to and reply_to != sender and reply_to.isascii():
+            headers["Reply-To"] = reply_to
+        message = EmailMessage(_POLICY)
+        for name, value in headers.items():
+            message.set_raw(name, value)
+        _set_body(message, content, settings)
+        return Message(sender, recipient, message.as_bytes())
 
 
-def compose(
-    record: OrderRecord,
-    number: int,
-    settings: ShopSettings,
-    server: SmtpServer,
-    sealer: Sealer,
-    *,
-    back_office_url: str = "",
-    links: OrderLinks | None = None,
-) -> Message:
-    """Builds the message `record.mails[number]`. Raises SkippedError or CannotOpenError."""
-    mail = record.mails[number]
-    if not is_current(record, number):
-        raise SkippedError("the order has changed since")
-    delivery, statement = _personal_data(record, mail, sealer)
-    own = delivery and not (statement and statement.is_other_address) and mailbox(delivery.customer.contact)
-    customer = own or (statement and mailbox(statement.email)) or None
-    parties = _parties(customer, settings, is_for_owner=mail.kind.is_for_owner)
-    if (withdrawal := withdrawal_of(record, mail)) and statement and not (own or mail.kind.is_for_owner):
-        content = render_acknowledgement(order_number(record.position), statement, withdrawal.at_ms, settings)
-    else:
-        content = render(record, number, delivery, settings, back_office_url, links=links, statement=statement)
-    return _message(content, message_id(record.order_id, number), parties, settings, server)
-
-
-def compose_acknowledgement(
-    number: str,
-    statement: Statement,
-    at_ms: int,
-    settings: ShopSettings,
-    *,
-    server: SmtpServer,
-    token: str,
-    is_for_owner: bool = False,
-) -> Message:
-    """Builds a message about a withdrawal that is in no order's outbox. Raises SkippedError.
-
-    The Message-ID follows from `token`, which must be random, and the same for every attempt.
-    """
-    parties = _parties(mailbox(statement.email), settings, is_for_owner=is_for_owner)
-    content = render_acknowledgement(number, statement, at_ms, settings, is_for_owner=is_for_owner)
-    return _message(content, message_id(token, 0), parties, settings, server)
-
-
-def _parties(customer: str | None, settings: ShopSettings, *, is_for_owner: bool) -> tuple[str, str | None]:
-    """Returns the recipient and the address for replies. Raises SkippedError."""
+def _parties(customer: str | None, settings: ShopSettings, *, is_for_owner: bool) -> _Parties:
+    """Raises SkippedError."""
     owner = mailbox(settings.email)
     recipient, reply_to = (owner, customer) if is_for_owner else (customer, owner)
     if not recipient:
         raise SkippedError("the settings have no email" if is_for_owner else "the contact is no email address")
     return recipient, reply_to
-
-
-def _message(
-    content: Content, identifier: str, parties: tuple[str, str | None], settings: ShopSettings, server: SmtpServer
-) -> Message:
-    recipient, reply_to = parties
-    sender = sender_of(settings, server)
-    headers = {
-        "From": f"{_phrase(settings.name)} <{sender}>",
-        "To": recipient,
-        "Subject": content.subject if content.subject.isascii() else _encoded("Subject", content.subject),
-        "Date": format_datetime(datetime.now(UTC)),
-        "Message-ID": identifier,
-        # These ask for no out-of-office reply (RFC 3834, and Exchange).
-        "Auto-Submitted": "auto-generated",
-        "X-Auto-Response-Suppress": "OOF, AutoReply",
-    }
-    # A non-ASCII address here would make the whole message depend on SMTPUTF8.
-    if reply_to and reply_to != sender and reply_to.isascii():
-        headers["Reply-To"] = reply_to
-    message = EmailMessage(_POLICY)
-    for name, value in headers.items():
-        message.set_raw(name, value)
-    _set_body(message, content, settings)
-    return Message(sender, recipient, message.as_bytes())
 
 
 def _personal_data(record: OrderRecord, mail: Mail, sealer: Sealer) -> tuple[Delivery | None, Statement | None]:

@@ -3,14 +3,15 @@
 No result, error or duration may reveal whether the order exists, or whether the contact is its own.
 """
 
+import re
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Final
 
 from orchestrator.model.problems import ComponentUnavailable, OrderNotFound
-from orchestrator.status.acknowledgements import AcknowledgementLimit
 from orchestrator.status.customer_requests import CustomerRequests
+from orchestrator.web.rate_limit import RateLimit
 from utils.domain.mailbox import mailbox
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
@@ -27,6 +28,22 @@ Acknowledge = Callable[[str, Statement, int, bool], None]
 # A request takes a multiple of this time, which is far longer than a write to the queue's log.
 STEP_S: Final = 0.5
 _UNUSED_NUMBER: Final = order_number(10**16)
+# Each is a burst, and the seconds until one more message is allowed.
+PER_MAILBOX: Final = (3, 8 * 3600)
+# This protects the reputation of the shop's mail account from a sender who has many addresses.
+IN_TOTAL: Final = (20, 600)
+
+
+class AcknowledgementLimit:
+    """Limits the acknowledgements that match no order. Anybody can have one sent to any address. Thread-safe."""
+
+    def __init__(self, clock: Callable[[], float]) -> None:
+        self._per_mailbox, self._in_total = RateLimit(*PER_MAILBOX, clock=clock), RateLimit(*IN_TOTAL, clock=clock)
+
+    def allows(self, email: str) -> bool:
+        # Many providers ignore case, dots and a suffix after a plus sign.
+        name, _, domain = (mailbox(email) or "").lower().partition("@")
+        return self._per_mailbox.allows(re.sub(r"\+.*|\.", "", name) + "@" + domain) and self._in_total.allows("")
 
 
 class AnonymousRequests:

@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from orchestrator.mail.message import compose
+from orchestrator.mail.message import Composer
 from orchestrator.mail.smtp_url import parse_smtp_url
 from orchestrator.order_links import OrderLinks
 from tests.support.mail_server import ReceivedMail
@@ -91,7 +91,5 @@ def mail_at(
     smtp_url: str = "smtp://localhost",
     back_office_url: str = "",
 ) -> ReceivedMail:
-    message = compose(
-        record, number, shop, parse_smtp_url(smtp_url), SEALER, back_office_url=back_office_url, links=LINKS
-    )
+    message = Composer(parse_smtp_url(smtp_url), SEALER, back_office_url, LINKS).compose(record, number, shop)
     return ReceivedMail(message.sender, (message.recipient,), message.content)

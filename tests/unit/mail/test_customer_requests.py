@@ -3,15 +3,17 @@
 import pytest
 from msgspec.structs import replace
 
-from orchestrator.mail.message import SkippedError, compose_acknowledgement
+from orchestrator.mail.message import Composer, SkippedError
 from orchestrator.mail.smtp_url import parse_smtp_url
 from tests.support.mail_server import ReceivedMail
-from tests.unit.mail.examples import DELIVERY, LINKS, SHOP
+from tests.unit.mail.examples import DELIVERY, LINKS, SEALER, SHOP
 from tests.unit.mail.histories import COLLECTION, ID, IN_FULL, STATEMENT, Order, expect
 from utils.domain.bill_events import Opened
 from utils.domain.mail import MailKind
 from utils.domain.order import Customer
 from utils.domain.withdrawal import Statement
+
+COMPOSER = Composer(parse_smtp_url("smtp://localhost"), SEALER)
 
 BY_PHONE = replace(DELIVERY, customer=Customer("Ann Reader", "+44 20 7946 0000"))
 LINK = f"https://moor.example{LINKS.page_path(ID)}"
@@ -85,10 +87,8 @@ def test_a_typed_address_gets_no_link_no_books_and_no_stored_name(is_erased: boo
 
 
 def test_the_owner_reads_an_unrecorded_withdrawal_in_english() -> None:
-    german, server = replace(SHOP, locale="de-DE"), parse_smtp_url("smtp://localhost")
-    message = compose_acknowledgement(
-        "000-013", STATEMENT, Order().now_ms, german, server=server, token="x", is_for_owner=True
-    )
+    german = replace(SHOP, locale="de-DE")
+    message = COMPOSER.acknowledgement("000-013", STATEMENT, Order().now_ms, german, token="x", is_for_owner=True)
     mail = ReceivedMail(message.sender, (message.recipient,), message.content)
     assert (mail.recipients, mail.message["Reply-To"]) == ((SHOP.email,), STATEMENT.email)
     expect(mail, "Order 000-013 has too many withdrawals", "1 July 2026", STATEMENT.comment, never=("Juli",))
@@ -97,9 +97,7 @@ def test_the_owner_reads_an_unrecorded_withdrawal_in_english() -> None:
 def test_a_chosen_address_gets_the_same_message_as_a_stranger_who_names_no_order() -> None:
     order = Order().then(IN_FULL, "shipped", replace(STATEMENT, is_other_address=True))
     chosen = order.mail(MailKind.WITHDRAWAL)
-    message = compose_acknowledgement(
-        "000-013", STATEMENT, order.now_ms, SHOP, server=parse_smtp_url("smtp://localhost"), token="x"
-    )
+    message = COMPOSER.acknowledgement("000-013", STATEMENT, order.now_ms, SHOP, token="x", is_for_owner=False)
     stranger = ReceivedMail(message.sender, (message.recipient,), message.content)
     seen = [
         (it.recipients, it.subject, it.text, it.html, it.message.keys(), len(it.message_id))

@@ -10,8 +10,7 @@ from msgspec.structs import replace
 from structlog.testing import capture_logs
 from werkzeug.test import TestResponse
 
-from orchestrator.status.acknowledgements import AcknowledgementLimit
-from orchestrator.status.anonymous_requests import STEP_S
+from orchestrator.status.anonymous_requests import STEP_S, AcknowledgementLimit
 from orchestrator.storefront.order_forms import BURST
 from orchestrator.storefront.typed_form import TypedForm
 from order_queue.fulfilment.customer_servicer import CustomerServicer

@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 from orchestrator.mail import mailer, no_server
-from orchestrator.mail.message import Message
+from orchestrator.mail.message import Composer, Message
 from orchestrator.mail.outbox import Outbox
 from orchestrator.mail.smtp_url import parse_smtp_url
 from order_queue import commands
@@ -123,7 +123,7 @@ def server(monkeypatch: pytest.MonkeyPatch) -> Server:
         return function(*arguments)
 
     server = Server()
-    monkeypatch.setattr(mailer, "compose", composed)
+    monkeypatch.setattr(Composer, "compose", staticmethod(composed))
     monkeypatch.setattr(aiosmtplib, "SMTP", lambda **_: server)
     # Virtual time does not wait for threads.
     monkeypatch.setattr(asyncio, "to_thread", inline)
@@ -143,7 +143,7 @@ async def running(*loops: Coroutine[Any, Any, None]) -> AsyncIterator[None]:
 
 def orchestrators(queue: Queue, count: int = 1, password: str = "right") -> list[Coroutine[Any, Any, None]]:
     url = parse_smtp_url(f"smtp://shop:{password}@mail.example")
-    mailers = (mailer.Mailer(Outbox(queue, password), url, SEALER, lambda: SHOP) for _ in range(count))
+    mailers = (mailer.Mailer(Outbox(queue, password), Composer(url, SEALER), lambda: SHOP) for _ in range(count))
     return [loop for it in mailers for loop in it.loops()]
 
 
@@ -297,7 +297,7 @@ async def test_a_shop_that_was_stopped_for_months_sends_no_old_mail(server: Serv
 async def test_an_acknowledgement_outside_the_outbox_is_retried_for_an_hour(
     server: Server, outage_s: int, expected: list[str]
 ) -> None:
-    sender = mailer.Mailer(Outbox(Queue(), ""), parse_smtp_url("smtp://mail.example"), SEALER, lambda: SHOP)
+    sender = mailer.Mailer(Outbox(Queue(), ""), Composer(parse_smtp_url("smtp://mail.example"), SEALER), lambda: SHOP)
     server.refusals["eve@example.org"] = (450, "Greylisted")
     async with running(*sender.loops(), sender.acknowledge("001-041", Statement("Eve", "", "eve@example.org"), 0)):
         await asyncio.sleep(outage_s)
