@@ -53,8 +53,7 @@ class BookFinder:
 
     def has_namesake(self, entry: Entry) -> bool:
         """Returns whether the shop sells another book with the same title."""
-        loaded = self._follower.loaded
-        others = loaded.catalogue.with_title(entry.title, 2) if loaded else []
+        others = catalogue.with_title(entry.title, 2) if (catalogue := self.cached()) else []
         return any(other.key != entry.key and not other.removed for other in others)
 
     def stock(self, name: str) -> Stock:
@@ -64,8 +63,7 @@ class BookFinder:
         """
         if not name or spelling.line_problem(name, TITLE_LENGTH_MAX):
             raise BookNotFound("This is not a valid title.")
-        loaded = self._follower.loaded
-        matches = _with_id_or_title(loaded.catalogue, name) if loaded else []
+        matches = _with_id_or_title(cached, name) if (cached := self.cached()) else []
         if len(matches) > 1 and all(match.key != name for match in matches):
             # Raise BookAmbiguous now. Otherwise the code below would treat `name` as a database key, and could return
             # the stock of a book that once had this title but has been renamed.
@@ -84,11 +82,10 @@ class BookFinder:
 
     def keys(self, book_ids: Sequence[str], titles: Sequence[str]) -> list[str]:
         """Returns each book's database key, using only the cache. An unknown id or title is returned unchanged."""
-        if (loaded := self._follower.loaded) is None:
+        if (catalogue := self.cached()) is None:
             if book_ids:
                 raise ComponentUnavailable("The catalogue is still loading. Please try again.")
             return list(titles)
-        catalogue = loaded.catalogue
         found = [(book_id, catalogue.with_id(book_id)) for book_id in book_ids]
         items = [RequestedItem(title, 1) for title in titles]
         found += [(item.name, _exact(catalogue, item) or _loose(catalogue, item)) for item in items]

@@ -9,7 +9,7 @@ import msgspec
 from orchestrator.catalogue import book_finder
 from orchestrator.catalogue.catalogue_follower import CatalogueFollower, Loaded
 from orchestrator.catalogue.part import LIMIT_MAX, Part
-from orchestrator.model.book_query import BookQuery, Counts, Sort
+from orchestrator.model.book_query import BookQuery, Results, Sort
 from orchestrator.model.catalogue import Entry
 from orchestrator.model.problems import BookNotFound, ComponentUnavailable
 from orchestrator.model.readiness import Component
@@ -19,15 +19,8 @@ from utils.domain.settings import ShopSettings
 _LOADING: Final = "prices and stock have not been loaded yet"
 _UNREADABLE: Final = "the shop's settings cannot be read"
 
-
-class Listing(msgspec.Struct, frozen=True):
-    """Works like `Results`, but each book is an entry of GET /books."""
-
-    books: list[dict[str, Any]]
-    total: int
-    corrected: str
-    counts: Counts
-    others: list[dict[str, Any]]
+# Each book is an entry of GET /books.
+Listing = Results[dict[str, Any]]
 
 
 class CatalogueCache:
@@ -106,10 +99,7 @@ class CatalogueCache:
 
     def search(self, query: BookQuery, part: range, candidates: Sequence[str] = ()) -> Listing:
         """Returns a `part` of a list of the storefront. See `Catalogue.search`."""
-        found = self._loaded().catalogue.search(query, part, candidates=candidates, with_counts=True)
-        assert found.counts is not None
-        books, others = ([_listed(entry) for entry in entries] for entries in (found.entries, found.others))
-        return Listing(books, found.total, found.corrected, found.counts, others)
+        return self._loaded().catalogue.search(query, part, candidates=candidates, with_counts=True).map(_listed)
 
     def in_stock(self, book_ids: Sequence[str]) -> list[dict[str, Any]]:
         """Returns those of the books that can be bought now."""
@@ -120,7 +110,7 @@ class CatalogueCache:
     def book_ids(self, offset: int, limit: int) -> tuple[list[str], int]:
         """Returns the ids in a range of the books that the storefront's lists have, and the number of those books."""
         found = self._loaded().catalogue.search(BookQuery(sort=Sort.TITLE), range(offset, offset + limit))
-        return [entry.book_id for entry in found.entries], found.total
+        return [entry.book_id for entry in found.books], found.total
 
     def _loaded(self) -> Loaded:
         if (loaded := self._follower.loaded) is None:

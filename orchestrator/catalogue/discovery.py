@@ -48,7 +48,7 @@ class Discovery:
         if (catalogue := self._finder.cached()) is None:
             return self.by_meaning(query, limit)
         with self._slot():
-            books = [entry.book().book for entry in catalogue.search(BookQuery(text=query), range(limit)).entries]
+            books = [entry.book().book for entry in catalogue.search(BookQuery(text=query), range(limit)).books]
         try:
             similar = self.by_meaning(query, limit) if len(books) < limit else _NO_OTHERS
         except ComponentUnavailable:

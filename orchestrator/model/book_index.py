@@ -4,17 +4,16 @@ import threading
 from array import array
 from bisect import bisect_left, insort
 from collections import OrderedDict, deque
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
 import numpy as np
 from numpy.typing import NDArray
 
-from orchestrator.model.book_query import BookQuery, Choice, Counts, Sort
+from orchestrator.model.book_query import BookQuery, Choice, Counts, Results, Sort
 from orchestrator.model.facets import Facet, key_of, values_of
-from orchestrator.model.postings import Mask, Postings, grown, mask_of
+from orchestrator.model.postings import Mask, Postings, grown
 from orchestrator.model.word_index import WordIndex
 from orchestrator.model.words import folded
 from utils.catalogue import CatalogueBook, placeholders
@@ -37,18 +36,6 @@ class Offer(msgspec.Struct, frozen=True, gc=False):
     in_stock: bool
 
 
-class Rows(msgspec.Struct, frozen=True):
-    """A range of the matching rows."""
-
-    rows: list[int]
-    total: int
-    corrected: str
-    # None unless counts were requested.
-    counts: Counts | None
-    # The candidates that pass the filters but do not match the text, in their given order.
-    others: list[int]
-
-
 class BookIndex:
     """Thread-safe, for one writer. A write never waits for a query: the next holder of the lock applies it."""
 
@@ -56,7 +43,7 @@ class BookIndex:
         """The sample books occupy the first rows."""
         self._lock = threading.Lock()
         self._backlog: deque[tuple[int, CatalogueBook | Offer | None]] = deque()
-        self._kept: OrderedDict[object, Rows] = OrderedDict()
+        self._kept: OrderedDict[object, Results[int]] = OrderedDict()
         self._words = WordIndex()
         self._facets = {facet: _FacetIndex(facet) for facet in Facet}
         self._sample_rows = np.array(_arranged(samples), np.int32)
@@ -77,10 +64,11 @@ class BookIndex:
 
     def search(
         self, query: BookQuery, part: range, *, exact: list[int], candidates: list[int], with_counts: bool
-    ) -> Rows:
+    ) -> Results[int]:
         """Returns a `part` of the results. The `exact` rows match the text whatever their words, and come first."""
         key = query, part, tuple(exact), tuple(candidates)
-        with self._current():
+        with self._lock:
+            self._catch_up()
             if not with_counts:
                 return self._scan(query, part, exact, candidates, with_counts=False)
             # Most visitors ask for the same few lists. A sale changes the index only if it takes a book's last copy.
@@ -90,15 +78,9 @@ class BookIndex:
                 self._kept.popitem(last=False)
             return rows
 
-    @contextmanager
-    def _current(self) -> Iterator[None]:
-        with self._lock:
-            self._catch_up()
-            yield
-
     def _scan(
         self, query: BookQuery, part: range, exact: list[int], candidates: list[int], *, with_counts: bool
-    ) -> Rows:
+    ) -> Results[int]:
         shown = self._is_listed & (self._in_stock | ~self._is_one_off)
         scores, corrected = np.zeros(len(shown), np.uint8), ""
         if query.text:
@@ -107,27 +89,29 @@ class BookIndex:
         filters = self._filters(query)
         allowed = _passing(shown, filters)
         found = matches & allowed
-        return Rows(
+        return Results(
             self._sorted(found, query.sort, scores, part),
             int(np.count_nonzero(found)),
             corrected,
-            self._counts(query, matches, filters) if with_counts else None,
+            self._counts(query, matches, filters) if with_counts else Counts({}, 0, {}),
             [row for row in candidates if row < len(shown) and allowed[row] and not matches[row]],
         )
 
     def _scores(self, text: str, exact: list[int], shown: Mask) -> tuple[NDArray[np.uint8], str]:
         exact = [row for row in exact if row < len(shown) and shown[row]]
-        matches = self._words.match(text, shown)
-        # What looked like a typo is a book's code, or its title in another spelling.
-        scores = np.zeros_like(matches.scores) if exact and matches.corrected else matches.scores
+        scores, corrected = self._words.match(text, shown)
+        if exact and corrected:
+            # What looked like a typo is a book's code, or its title in another spelling.
+            scores, corrected = np.zeros_like(scores), ""
         scores[exact] = _EXACT_SCORE
-        return scores, "" if exact else matches.corrected
+        return scores, corrected
 
     def _filters(self, query: BookQuery) -> dict[str, Mask]:
         filters: dict[str, Mask] = {}
         for facet, index in self._facets.items():
             if values := _chosen(query, facet):
-                filters[facet] = mask_of(index.rows_with(values), len(self._prices))
+                filters[facet] = np.zeros_like(self._is_listed)
+                filters[facet][index.rows_with(values)] = True
         if query.min_cents is not None:
             filters["price"] = self._prices >= query.min_cents
         if query.max_cents is not None:

@@ -1,11 +1,15 @@
 """What a customer asks of the catalogue, and what the index responds."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from enum import StrEnum
+from typing import Generic, TypeVar
 
 import msgspec
 
 from orchestrator.model.facets import Facet
+
+_Book = TypeVar("_Book")
+_Other = TypeVar("_Other")
 
 
 class Sort(StrEnum):
@@ -45,3 +49,20 @@ class Counts(msgspec.Struct, frozen=True):
     in_stock: int
     # Round price limits in cents, in ascending order, each with the number of books that cost at most that much.
     up_to: Mapping[int, int]
+
+
+class Results(msgspec.Struct, Generic[_Book], frozen=True):
+    """A range of the books that match a query."""
+
+    books: list[_Book]
+    total: int
+    # The text that was searched for instead of a misspelt one, or "".
+    corrected: str
+    # Empty unless counts were requested.
+    counts: Counts
+    # The candidates that pass the filters but do not match the text, in their given order.
+    others: list[_Book]
+
+    def map(self, convert: Callable[[_Book], _Other]) -> "Results[_Other]":
+        books, others = list(map(convert, self.books)), list(map(convert, self.others))
+        return Results(books, self.total, self.corrected, self.counts, others)

@@ -13,7 +13,7 @@ from sortedcontainers import SortedList
 from stdnum import isbn
 
 from orchestrator.model.book_index import BookIndex, Offer
-from orchestrator.model.book_query import BookQuery, Counts
+from orchestrator.model.book_query import BookQuery, Results
 from orchestrator.model.name_index import NameIndex
 from utils.catalogue import CatalogueBook
 from utils.catalogue.details import BookDetails, book_of, decode, own_book_id
@@ -66,18 +66,6 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
         if self.details:
             return _decoded(self.key, self.details, self.sample)
         return self.sample or book_of(self.key, BookDetails())
-
-
-class Results(msgspec.Struct, frozen=True):
-    """A range of the books that match a query."""
-
-    entries: list[Entry]
-    total: int
-    # The text that was searched for instead of a misspelt one, or "".
-    corrected: str
-    counts: Counts | None
-    # The candidates that pass the filters but do not match the text.
-    others: list[Entry]
 
 
 class Catalogue:
@@ -150,21 +138,21 @@ class Catalogue:
 
         Books in stock come first, and are sorted by price.
         """
-        found = self._find(_EDITIONS_COMPARED, *_edition_names(entry.book()))
+        book = entry.book()
+        found = self._find(_EDITIONS_COMPARED, *names_of_work(book.title, book.author, book.isbn))
         others = {other.key: other for other in found if other.is_shown and other.key != entry.key}
         return sorted(others.values(), key=lambda other: (not other.stock, other.price_cents, other.key))[:EDITIONS_MAX]
 
     def search(
         self, query: BookQuery, part: range, *, candidates: Sequence[str] = (), with_counts: bool = False
-    ) -> Results:
+    ) -> Results[Entry]:
         """Returns a `part` of the results. `candidates` are the ids of books that may be offered after them."""
         with self._lock:
             exact = [row for name in _exact_names(query.text) for row in self._names.rows(name, _EXACT_MAX)]
             rows = [row for book_id in candidates for row in self._names.rows(f"id {book_id}", 1)]
         found = self._index.search(query, part, exact=exact, candidates=rows, with_counts=with_counts)
         with self._lock:
-            entries, others = ([self._entries[row] for row in rows] for rows in (found.rows, found.others))
-        return Results(entries, found.total, found.corrected, found.counts, others)
+            return found.map(lambda row: self._entries[row])
 
     def count(self) -> int:
         """Returns the number of listed books."""
@@ -248,7 +236,8 @@ def _names(entry: Entry) -> set[str]:
     titles = [f"title {book.title}", *(f"spelling {loose}" for loose in spellings)]
     if entry.removed:
         return {f"id {book.book_id}", *(f"removed {title}" for title in titles)}
-    return {f"id {book.book_id}", *titles, *_edition_names(book), *([_sku_name(book.sku)] if book.sku else [])}
+    editions = names_of_work(book.title, book.author, book.isbn)
+    return {f"id {book.book_id}", *titles, *editions, *([_sku_name(book.sku)] if book.sku else [])}
 
 
 def _exact_names(text: str) -> list[str]:
@@ -267,7 +256,3 @@ def _sku_name(sku: str) -> str:
 
 def _offer(entry: Entry) -> Offer | None:
     return Offer(entry.price_cents or 0, entry.stock > 0) if entry.is_listed else None
-
-
-def _edition_names(book: CatalogueBook) -> list[str]:
-    return names_of_work(book.title, book.author, book.isbn)

@@ -72,9 +72,3 @@ def grown(values: _Array, length: int) -> _Array:
     longer = np.zeros(max(_CAPACITY_MIN, length * 3 // 2), values.dtype)
     longer[: len(values)] = values
     return longer  # type: ignore[return-value]
-
-
-def mask_of(rows: NDArray[np.int32] | list[int], length: int) -> Mask:
-    mask = np.zeros(length, np.bool_)
-    mask[rows] = True
-    return mask

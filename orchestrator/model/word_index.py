@@ -5,7 +5,6 @@ from collections import defaultdict
 from collections.abc import Iterable
 from typing import Final
 
-import msgspec
 import numpy as np
 from numpy.typing import NDArray
 from rapidfuzz import process
@@ -32,13 +31,6 @@ _STOP_WORDS: Final = frozenset(
 Scores = NDArray[np.uint8]
 
 
-class Matches(msgspec.Struct, frozen=True):
-    # The score of each row. It is 0 if the row does not match.
-    scores: Scores
-    # The query as it was understood, if it had a typo.
-    corrected: str = ""
-
-
 class WordIndex:
     """Not thread-safe."""
 
@@ -52,8 +44,11 @@ class WordIndex:
         for field, text in zip(self._fields, texts, strict=True):
             field.put(row, [self._term(word) for word in indexed_words(text)], replaces=replaces)
 
-    def match(self, query: str, shown: Mask) -> Matches:
-        """Searches the `shown` rows. If one of them has each word of the query, no word is taken for a typo."""
+    def match(self, query: str, shown: Mask) -> tuple[Scores, str]:
+        """Returns each row's score, which is 0 for no match, and the corrected query if it had a typo.
+
+        Only the `shown` rows are searched. If one of them has each word of the query, no word is taken for a typo.
+        """
         words = {spellings[0]: self._scores(spellings, shown) for spellings in query_words(query)[:WORDS_MAX]}
         required = list(words)
         if not _having(words.values(), shown).any():
@@ -69,8 +64,8 @@ class WordIndex:
         total = sum(words.values(), np.zeros(len(shown), np.uint8))
         scores = total * _having((words[word] for word in required), shown)
         if not corrections:
-            return Matches(scores)
-        return Matches(scores, re.sub(r"\w+", lambda word: corrections.get(word[0], word[0]), folded(query)))
+            return scores, ""
+        return scores, re.sub(r"\w+", lambda word: corrections.get(word[0], word[0]), folded(query))
 
     def _corrections(self, suspects: list[str], rows: Mask, *, is_alone: bool) -> dict[str, str]:
         """Returns the nearest word for each suspect, such that one of the rows has them all. Otherwise returns {}."""

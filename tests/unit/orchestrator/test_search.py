@@ -217,9 +217,9 @@ def test_a_stock_change_does_not_wait_for_a_running_query() -> None:
     book = load_catalogue()[0]
     index = BookIndex([book])
     index.put(0, book)
-    with index._current():
+    with index._lock:
         index.put(0, Offer(100, in_stock=True))
-    assert index.search(BookQuery(), range(1), exact=[], candidates=[], with_counts=False).rows == [0]
+    assert index.search(BookQuery(), range(1), exact=[], candidates=[], with_counts=False).books == [0]
 
 
 @pytest.mark.parametrize(
