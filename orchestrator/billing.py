@@ -7,6 +7,7 @@ method as unavailable. The other methods do not call the payment service here.
 import math
 import threading
 import time
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
@@ -14,7 +15,7 @@ import msgspec
 from orchestrator.clients.provider import ProviderClient
 from orchestrator.identity import Client, Identities
 from orchestrator.model.problems import ComponentUnavailable, RequestInvalid, TooManyUnpaid
-from orchestrator.web.origins import Origins
+from orchestrator.web.origins import storefront_origin
 from utils.domain.bill_terms import terms_for
 from utils.domain.order import PaymentMethod, QueuedOrder, Reason, UnpaidLimits
 from utils.domain.settings import ShopSettings
@@ -31,7 +32,7 @@ _AVAILABILITY_TIMEOUT_S: Final = 0.5
 
 
 class Billing:
-    def __init__(self, identities: Identities, provider: ProviderClient, origins: Origins) -> None:
+    def __init__(self, identities: Identities, provider: ProviderClient, origins: Sequence[str]) -> None:
         self._identities = identities
         self._provider = provider
         self._origins = origins
@@ -59,7 +60,7 @@ class Billing:
         method = order.instrument.method
         if method.is_hosted and order.amount_cents:
             self._check_provider(order, settings, min(timeout_s, _CHECK_TIMEOUT_S))
-        storefront = self._origins.storefront(client.origin, client.host, settings.url)
+        storefront = storefront_origin(client.origin, client.host, settings.url, self._origins)
         terms = terms_for(order, settings, country, storefront)
         terms = msgspec.structs.replace(terms, client_hash=self._identities.client_hash(client.address))
         return msgspec.structs.replace(order, terms=terms)
@@ -68,8 +69,7 @@ class Billing:
         try:
             self._provider.check(order.instrument.method, order.currency, order.amount_cents, timeout_s=timeout_s)
         except FailedPrecondition as error:
-            reason = Reason("amount_not_accepted", error.message, "/paymentMethod")
-            raise RequestInvalid(error.message, reasons=(reason,)) from error
+            raise RequestInvalid.about("/paymentMethod", "amount_not_accepted", error.message) from error
         except ServiceError as error:
             log.warning("the payment provider cannot be used", order_id=order.order_id, error=error.message)
             self._takes_cards = False

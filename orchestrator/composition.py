@@ -36,7 +36,6 @@ from orchestrator.storefront.info import info_pages
 from orchestrator.storefront.pages import catalogue_pages
 from orchestrator.storefront.site import Site
 from orchestrator.verification import Verification
-from orchestrator.web.origins import Origins
 from orchestrator.web.visitors import Visitors
 from utils.catalogue import sample_books
 from utils.clocks.history import DATABASE, ORDER_EXECUTOR, ORDER_QUEUE
@@ -74,7 +73,7 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
     verification = Verification(verification_client, node_id=config.node_id, timeout_s=config.verification_timeout_s)
     stack.callback(verification.close)
     identities, sealer = Identities(config.order_id_key), Sealer([*config.delivery_key.split(), config.order_id_key])
-    billing = Billing(identities, ProviderClient(runtime, config.payment_service), Origins(config.cors_origins))
+    billing = Billing(identities, ProviderClient(runtime, config.payment_service), config.cors_origins)
     queue = BlockingOrderQueue(runtime, config.order_queue, groups)
     witnesses = stack.enter_context(closing(CrossCheckClient(runtime, config.order_queue, config.order_id_key)))
     checkout = ShopCheckout(

@@ -16,7 +16,7 @@ from utils.i18n.translation import ENGLISH, N_, _, language_of, use_locale
 _QUOTED_TITLE: Final = re.compile("“(.+)”")
 # The database has one code for too few copies and for none. Only its message tells them apart.
 _SOLD_OUT: Final = re.compile("“(.+)” is sold out[.]")
-_FRAUD: Final = N_("We cannot accept this order, because we suspect fraud. Please contact the shop.")
+SUSPECTED_FRAUD: Final = N_("We cannot accept this order, because we suspect fraud. Please contact the shop.")
 _UNAVAILABLE: Final = N_("The shop is temporarily unavailable. Please try again in a moment.")
 
 _REASONS: Final = {
@@ -81,7 +81,7 @@ _PROBLEMS: Final[dict[type[problems.Problem], str]] = {
 def advice(reason: Reason) -> str:
     """Returns what the customer should know or do, in the current language. Every code gets a message."""
     if reason.code.startswith("fraud_"):
-        return _(_FRAUD)
+        return _(SUSPECTED_FRAUD)
     if reason.code == "field_invalid":
         return _field_advice(reason.field)
     if reason.code == "out_of_stock" and (title := _SOLD_OUT.fullmatch(reason.message)):

@@ -1,10 +1,10 @@
 """Turns the items of a request into the priced items of an order."""
 
 from collections.abc import Callable, Sequence
-from typing import Protocol
 
 import msgspec
 
+from orchestrator.catalogue.book_finder import BookFinder
 from orchestrator.model.catalogue import Entry
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.model.schemas import field_invalid
@@ -13,14 +13,6 @@ from utils.catalogue.order_items import priced_item
 from utils.domain.lab_orders import is_lab_key
 from utils.domain.order import QUANTITY_MAX, TITLE_LENGTH_MAX, OrderItem, PricedItem
 from utils.domain.settings import ShopSettings
-
-
-class Books(Protocol):
-    """See BookFinder for the documentation of these methods."""
-
-    def find(self, items: Sequence[RequestedItem]) -> Sequence[Entry | None]: ...
-
-    def has_namesake(self, entry: Entry) -> bool: ...
 
 
 class PricedItems(msgspec.Struct, frozen=True):
@@ -33,7 +25,7 @@ class PricedItems(msgspec.Struct, frozen=True):
     is_lab_book: bool = False
 
 
-def price_items(items: Sequence[RequestedItem], books: Books) -> PricedItems:
+def price_items(items: Sequence[RequestedItem], books: BookFinder) -> PricedItems:
     """Prices the items, and merges items that refer to the same book.
 
     Raises RequestInvalid, BookAmbiguous, ComponentUnavailable.
@@ -71,6 +63,6 @@ def check_currency(currency: str, settings: Callable[[], ShopSettings]) -> None:
         raise ComponentUnavailable("The shop's prices are changing; nothing was ordered. Please try again.")
 
 
-def _priced(entry: Entry, quantity: int, books: Books) -> PricedItem:
+def _priced(entry: Entry, quantity: int, books: BookFinder) -> PricedItem:
     assert entry.price_cents is not None, "a book that is for sale has no price"
     return priced_item(entry.key, entry.book(), quantity, entry.price_cents, lambda: books.has_namesake(entry))

@@ -3,24 +3,23 @@
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from orchestrator.catalogue.book_finder import BookFinder
 from orchestrator.model.problems import RequestInvalid
 from orchestrator.model.schemas import parse_quote
-from orchestrator.pricing import Books, check_currency, price_items
+from orchestrator.pricing import check_currency, price_items
 from orchestrator.responses import amounts_response
 from utils.domain.charges import charges_for, items_cents
-from utils.domain.order import Reason
 from utils.domain.settings import ShopSettings
 
 
-def quote(body: Mapping[str, Any], books: Books, current_settings: Callable[[], ShopSettings]) -> dict[str, Any]:
+def quote(body: Mapping[str, Any], books: BookFinder, current_settings: Callable[[], ShopSettings]) -> dict[str, Any]:
     """Returns the response body of POST /quote. Raises RequestInvalid, BookAmbiguous, ComponentUnavailable."""
     settings = current_settings()
     request = parse_quote(body, settings)
     priced = price_items(request.items, books)
     check_currency(settings.currency, current_settings)
     if priced.unknown_titles:
-        message = "The basket has a book that we do not sell."
-        raise RequestInvalid(message, reasons=(Reason("book_unknown", message, "/items"),))
+        raise RequestInvalid.about("/items", "book_unknown", "The basket has a book that we do not sell.")
     options = []
     for option in request.options:
         amounts = charges_for(priced.items, option, request.country, settings)

@@ -7,7 +7,7 @@ from typing import Any, Final
 import msgspec
 from flask import Response
 
-from orchestrator.customer_messages import pause_notice, problem_message, translated_reasons
+from orchestrator.customer_messages import SUSPECTED_FRAUD, pause_notice, problem_message, translated_reasons
 from orchestrator.model.problems import BookAmbiguous, Problem, TotalRaised
 from utils.domain.amounts import Amounts
 from utils.domain.bill import Bill, BillState
@@ -27,9 +27,7 @@ STATUSES: Final = {
     OrderState.REJECTED: "Order Rejected",
 }
 # A live shop does not say which fraud rule has applied, because that would show a fraudster what to change.
-_FRAUD: Final = Reason(
-    "fraud_suspected", "We cannot accept this order, because we suspect fraud. Please contact the shop."
-)
+_FRAUD: Final = Reason("fraud_suspected", SUSPECTED_FRAUD)
 
 
 def json_response(value: object, *, status: int = 200, headers: dict[str, str] | None = None) -> Response:
@@ -50,11 +48,6 @@ def shows_internals(settings: ShopSettings | None, record: OrderRecord | None = 
     return settings is not None and not settings.is_live and not is_real
 
 
-def reasons_response(record: OrderRecord, settings: ShopSettings | None) -> tuple[Reason, ...]:
-    """Returns why an order was rejected, in the shop's language."""
-    return translated_reasons(public_reasons(record, settings), settings)
-
-
 def public_reasons(record: OrderRecord, settings: ShopSettings | None) -> tuple[Reason, ...]:
     if shows_internals(settings, record):
         return record.reasons
@@ -65,13 +58,12 @@ def order_response(record: OrderRecord, settings: ShopSettings | None = DEMONSTR
     """Returns a body that conforms to the OpenAPI schema `Order`, and also to `EndedOrder` for a completed order."""
     internals = shows_internals(settings, record)
     order = record.order
+    suggested = order.suggested_books if order and record.state is OrderState.APPROVED else ()
     body: dict[str, Any] = {
         "orderId": record.order_id,
         "status": STATUSES[record.state],
-        "suggestedBooks": (
-            books_response(order.suggested_books) if order and record.state is OrderState.APPROVED else []
-        ),
-        "reasons": reasons_response(record, settings),
+        "suggestedBooks": [book_response(book) for book in suggested],
+        "reasons": translated_reasons(public_reasons(record, settings), settings),
     }
     if internals:
         body["riskScore"] = record.risk_score
@@ -201,8 +193,8 @@ def _time(unix_ms: int) -> str:
     return datetime.fromtimestamp(unix_ms / 1_000, UTC).isoformat()
 
 
-def books_response(books: Sequence[Book]) -> list[dict[str, str]]:
-    return [{"bookId": book.book_id, "title": book.title, "author": book.author} for book in books]
+def book_response(book: Book) -> dict[str, str]:
+    return {"bookId": book.book_id, "title": book.title, "author": book.author}
 
 
 def problem_response(problem: Problem, settings: ShopSettings | None = None) -> Response:
@@ -221,14 +213,7 @@ def problem_response(problem: Problem, settings: ShopSettings | None = None) -> 
         body["totalCents"] = problem.total_cents
     if isinstance(problem, BookAmbiguous):
         body["candidates"] = [
-            {
-                "bookId": book.book_id,
-                "title": book.title,
-                "author": book.author,
-                "isbn": book.isbn,
-                "format": book.format,
-                "condition": book.condition,
-            }
+            book_response(book.book) | {"isbn": book.isbn, "format": book.format, "condition": book.condition}
             for book in problem.candidates
         ]
     return json_response(body, status=problem.status, headers=headers)

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from flask import Blueprint, Response, g, request
+from msgspec.structs import asdict
 
 from orchestrator import responses
 from orchestrator.billing import Billing
@@ -24,7 +25,7 @@ from orchestrator.model.readiness import Component
 from orchestrator.order_links import OrderLinks
 from orchestrator.order_summary import summary_of
 from orchestrator.quotes import quote
-from orchestrator.responses import json_response
+from orchestrator.responses import book_response, json_response
 from orchestrator.shop_checkout import ShopCheckout
 from orchestrator.status.history import clock_response, shiviz_response, trace_response
 from orchestrator.web.json_body import decode_object
@@ -188,16 +189,14 @@ class Routes:
 
     def search_books(self) -> Response:
         found = self.discovery.search(request.args.getlist("q"), request.args.getlist("limit"))
-        return json_response({"books": responses.books_response(found.books), "ranking": found.ranking})
+        return json_response({"books": list(map(book_response, found.books)), "ranking": found.ranking})
 
     def recommend_books(self) -> Response:
         recommended = self.discovery.recommend(*(request.args.getlist(name) for name in ("id", "title", "limit")))
-        return json_response({"books": responses.books_response(recommended.books), "source": recommended.source})
+        return json_response({"books": list(map(book_response, recommended.books)), "source": recommended.source})
 
     def get_stock(self, book: str) -> Response:
-        stock = self.finder.stock(book)
-        body = {"book": book, "stock": stock.stock, "version": stock.version, "reserved": stock.reserved}
-        return json_response(body)
+        return json_response({"book": book, **asdict(self.finder.stock(book))})
 
     def get_health(self) -> Response:
         return json_response({"status": "ok"})

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from orchestrator.billing import Billing, too_many_unpaid
+from orchestrator.catalogue.book_finder import BookFinder
 from orchestrator.checkout import CheckoutFlow, Ticket, Verifier
 from orchestrator.clients.groups import OrderGroups
 from orchestrator.clients.order_queue import BlockingOrderQueue
@@ -13,7 +14,7 @@ from orchestrator.identity import Client, Identities
 from orchestrator.model import problems
 from orchestrator.model.schemas import parse_checkout
 from orchestrator.model.stages import CheckoutRequest, PricedCheckout
-from orchestrator.pricing import Books, check_currency, price_items
+from orchestrator.pricing import check_currency, price_items
 from orchestrator.status.cancellation import CancellingLookup
 from orchestrator.status.order_lookup import CheckoutLimits, Sleep
 from utils.domain.charges import charges_for
@@ -30,7 +31,7 @@ class ShopCheckout(CheckoutFlow, CancellingLookup):
         self,
         *,
         identities: Identities,
-        books: Books,
+        books: BookFinder,
         verifier: Verifier,
         queue: BlockingOrderQueue,
         sealer: Sealer,
@@ -88,7 +89,7 @@ class _ShopSale:
     request: CheckoutRequest
     settings: ShopSettings
     current_settings: Callable[[], ShopSettings]
-    books: Books
+    books: BookFinder
     billing: Billing | None
     identities: Identities
     notify: bool

@@ -5,9 +5,9 @@ from typing import Any, Final
 
 from utils.cluster.topology import split_addresses
 from utils.domain.order import PaymentMethod
-from utils.pb import billing_pb2, billing_pb2_grpc
+from utils.pb import billing_pb2_grpc
+from utils.pb.billing_pb2 import CheckProviderRequest
 from utils.rpc.blocking import BlockingRuntime
-from utils.rpc.channel import Channel
 from utils.rpc.convert import payment_method_to_proto
 from utils.rpc.errors import DeadlineExceeded, ServiceError
 from utils.rpc.replicas import ReplicaChannel
@@ -20,14 +20,11 @@ class ProviderClient:
     def __init__(self, runtime: BlockingRuntime, address: str) -> None:
         self._runtime = runtime
         self._channel = runtime.open(ReplicaChannel, split_addresses(address), leaves_on_error=True)
-        self._stub: Any = billing_pb2_grpc.ProviderServiceStub(self._channel)  # type: ignore[arg-type]
 
     def check(self, method: PaymentMethod, currency: str, amount_cents: int, *, timeout_s: float) -> None:
         """Raises FailedPrecondition if the provider does not take the amount, or another ServiceError."""
-        request = billing_pb2.CheckProviderRequest(
-            method=payment_method_to_proto(method), currency=currency, amount_cents=amount_cents
-        )
-        self._runtime.run(self._stub.CheckProvider(request, timeout=timeout_s))
+        if error := self._runtime.run(_check(self._channel, method, currency, amount_cents, timeout_s)):
+            raise error
 
     def takes_cards(self, currency: str, *, timeout_s: float) -> bool | None:
         """Asks every node whether Stripe works. Returns None if the result depends on a node that is slow."""
@@ -38,7 +35,7 @@ class ProviderClient:
             nodes = await self._channel.replicas(timeout_s=timeout_s)
         except ServiceError:
             return False
-        errors = await asyncio.gather(*(_stripe_error(node, currency, timeout_s) for node in nodes))
+        errors = await asyncio.gather(*(_check(node, PaymentMethod.STRIPE, currency, 0, timeout_s) for node in nodes))
         if any(error and error.metadata.get("cause") == _PAGE_REFUSED for error in errors):
             return False
         if None in errors:
@@ -46,9 +43,9 @@ class ProviderClient:
         return None if any(isinstance(error, DeadlineExceeded) for error in errors) else False
 
 
-async def _stripe_error(node: Channel, currency: str, timeout_s: float) -> ServiceError | None:
-    stub: Any = billing_pb2_grpc.ProviderServiceStub(node)  # type: ignore[arg-type]
-    request = billing_pb2.CheckProviderRequest(method=payment_method_to_proto(PaymentMethod.STRIPE), currency=currency)
+async def _check(node: Any, method: PaymentMethod, currency: str, cents: int, timeout_s: float) -> ServiceError | None:
+    stub: Any = billing_pb2_grpc.ProviderServiceStub(node)
+    request = CheckProviderRequest(method=payment_method_to_proto(method), currency=currency, amount_cents=cents)
     try:
         await stub.CheckProvider(request, timeout=timeout_s)
     except ServiceError as error:

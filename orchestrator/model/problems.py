@@ -4,7 +4,7 @@ A 5xx status never means that an order was rejected.
 """
 
 from collections.abc import Sequence
-from typing import ClassVar
+from typing import ClassVar, Self
 
 from utils.catalogue import CatalogueBook
 from utils.domain.order import Reason
@@ -28,6 +28,11 @@ class Problem(Exception):
         self.message = message
         self.reasons = reasons
         self.order_id = order_id
+
+    @classmethod
+    def about(cls, field: str, code: str, message: str) -> Self:
+        """Returns a problem whose only reason is the field at this JSON pointer."""
+        return cls(message, reasons=(Reason(code, message, field),))
 
 
 class BodyInvalid(Problem, status=400, code="body_invalid"):

@@ -26,7 +26,6 @@ from utils.domain.order import (
     Customer,
     PaymentCard,
     PaymentMethod,
-    Reason,
 )
 from utils.domain.settings import DEMONSTRATION, DeliveryOption, ShopSettings
 from utils.i18n.countries import country_code
@@ -122,8 +121,7 @@ class _Object:
 
 def field_invalid(path: str, what: str, kind: type[RequestInvalid] = RequestInvalid) -> RequestInvalid:
     """Builds the error for the field at a JSON pointer. The message never quotes the value, which may be card data."""
-    message = f"{path[1:].replace('/', '.')} {what}"
-    return kind(message, reasons=(Reason("field_invalid", message, path),))
+    return kind.about(path, "field_invalid", f"{path[1:].replace('/', '.')} {what}")
 
 
 def parse_checkout(body: Mapping[str, Any], settings: ShopSettings = DEMONSTRATION) -> CheckoutRequest:
@@ -273,7 +271,7 @@ def _option(
             wanted = collections
         else:
             message = "You can pay on collection only if you collect the books in the shop."
-            checkout.errors.append(_not_offered("collection_required", message, "/paymentMethod"))
+            checkout.errors.append(NotOffered.about("/paymentMethod", "collection_required", message))
     if serving := options_serving(wanted, country):
         return serving[0]
     checkout.errors.append(_not_served(settings, country, country_field))
@@ -283,16 +281,12 @@ def _option(
 def _not_served(settings: ShopSettings, country: str | None, field: str) -> NotOffered:
     if country is None:
         message = "The country is missing, or we do not recognise it. Please give its name or its two-letter code."
-        return _not_offered("country_unknown", message, field)
+        return NotOffered.about(field, "country_unknown", message)
     others = ", ".join(option.name for option in options_serving(settings.delivery, country) if not option.collect)
     message = (
         f"For this country, delivery should be one of: {others}." if others else "We do not deliver to this country."
     )
-    return _not_offered("country_not_served", message, field)
-
-
-def _not_offered(code: str, message: str, field: str) -> NotOffered:
-    return NotOffered(message, reasons=(Reason(code, message, field),))
+    return NotOffered.about(field, "country_not_served", message)
 
 
 def _items(items: _Object) -> tuple[RequestedItem, ...]:

@@ -26,7 +26,6 @@ _TEXTS: Final = {
 def trace_response(history: OrderHistory) -> dict[str, Any]:
     record = history.record
     body: dict[str, Any] = {
-        "orderId": record.order_id,
         "status": STATUSES[record.state],
         "reasons": record.reasons,
         "queue": {
@@ -39,7 +38,7 @@ def trace_response(history: OrderHistory) -> dict[str, Any]:
         "deliveries": {name: end for name in history.participants if (end := history.delivered(name))},
         "pending": _pending(history),
         "unrecorded": _unrecorded(history),
-        **_events(history),
+        **clock_response(history),
     }
     if record.confirmation_code:
         body["confirmationCode"] = record.confirmation_code
@@ -48,15 +47,11 @@ def trace_response(history: OrderHistory) -> dict[str, Any]:
     return body
 
 
-def clock_response(history: OrderHistory) -> dict[str, Any]:
-    return {"orderId": history.record.order_id, **_events(history)}
-
-
 def shiviz_response(history: OrderHistory) -> str:
     return shiviz_log(history.events, _text)
 
 
-def _events(history: OrderHistory) -> dict[str, Any]:
+def clock_response(history: OrderHistory) -> dict[str, Any]:
     # After renumbering, the n-th event of a host has the count n, which leads back to the clock that was stored.
     stored: dict[str, dict[int, VectorClock]] = {}
     for event in history.events:
@@ -64,6 +59,7 @@ def _events(history: OrderHistory) -> dict[str, Any]:
     clocks = {host: [by_count[count] for count in sorted(by_count)] for host, by_count in stored.items()}
     events = in_causal_order(history.events)
     return {
+        "orderId": history.record.order_id,
         "events": [_event(event, clocks[event.host][event.clock[event.host] - 1]) for event in events],
         "missing": [{"part": part, "why": why} for part, why in history.missing.items()],
     }

@@ -25,6 +25,7 @@ log = get_logger()
 
 
 BODY_BYTES_MAX: Final = 256 * 1024
+_TOO_LARGE: Final = f"The body should have at most {BODY_BYTES_MAX} bytes."
 # How much of a refused request's body is read and discarded, so that the client can read the error response.
 DISCARDED_BYTES_MAX: Final = 16 * 1024 * 1024
 # Few orders exceed 16 KB. At most 64 larger bodies are read concurrently, which bounds memory use in a flood.
@@ -209,7 +210,7 @@ class Edge:
             return b""
         declared = headers.get(b"content-length", b"")
         if declared.isdigit() and int(declared) > BODY_BYTES_MAX:
-            raise _too_large()
+            raise BodyTooLarge(_TOO_LARGE)
         try:
             async with asyncio.timeout(self._body_timeout_s):
                 return await self._read(receive)
@@ -227,7 +228,7 @@ class Edge:
                     raise BodyInvalid("The body is truncated, or its HTTP framing is invalid.")
                 body += message["body"]
                 if len(body) > BODY_BYTES_MAX:
-                    raise _too_large()
+                    raise BodyTooLarge(_TOO_LARGE)
                 if not message["more_body"]:
                     return bytes(body)
                 if len(body) > _LARGE_BODY_BYTES and not is_large:
@@ -247,7 +248,3 @@ async def _disconnect(receive: Receive) -> None:
 
 async def _run_app(app: WSGIApplication, variables: WSGIEnvironment) -> WsgiResponse:
     return run_app(app, variables)
-
-
-def _too_large() -> BodyTooLarge:
-    return BodyTooLarge(f"The body should have at most {BODY_BYTES_MAX} bytes.")

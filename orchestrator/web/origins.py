@@ -27,23 +27,20 @@ _LOOPBACK: Final = frozenset({"localhost", "127.0.0.1", "::1"})
 _LOCAL_SUFFIXES: Final = (".local", ".home.arpa", ".internal", ".lan")
 
 
-class Origins:
-    """Chooses the storefront to which a payment provider sends the customer back."""
+def storefront_origin(origin: str, host: str, shop_url: str, origins: Sequence[str]) -> str:
+    """Chooses the storefront to which a payment provider sends the customer back.
 
-    def __init__(self, configured: Sequence[str]) -> None:
-        self._configured = [origin.lower() for origin in configured]
-
-    def storefront(self, origin: str, host: str, shop_url: str) -> str:
-        """Returns the request's `origin` if a page there may call this service, and otherwise the shop's address."""
-        origin, configured = origin.lower(), self._configured
-        is_allowed = (
-            origin in (*configured, shop_url.lower())
-            or _ANY in configured
-            or configured_origin(origin, host, configured) is not None
-        )
-        if is_allowed and _is_origin(origin):
-            return origin
-        return shop_url or next(filter(_is_origin, (*configured, f"http://{host}")), "http://localhost")
+    That is the request's `origin` if a page there may call this service, and otherwise the shop's address.
+    """
+    origin, configured = origin.lower(), [each.lower() for each in origins]
+    is_allowed = (
+        origin in (*configured, shop_url.lower())
+        or _ANY in configured
+        or configured_origin(origin, host, configured) is not None
+    )
+    if is_allowed and _is_origin(origin):
+        return origin
+    return shop_url or next(filter(_is_origin, (*configured, f"http://{host}")), "http://localhost")
 
 
 def check_origin(name: str, url: str) -> None:

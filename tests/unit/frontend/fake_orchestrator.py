@@ -18,7 +18,7 @@ from orchestrator.checkout_check import check_checkout
 from orchestrator.model.problems import ComponentUnavailable, Problem
 from orchestrator.model.schemas import parse_quote
 from orchestrator.order_links import OrderLinks
-from orchestrator.responses import books_response, json_response, problem_response, shop_response
+from orchestrator.responses import book_response, json_response, problem_response, shop_response
 from orchestrator.storefront.basket import basket_page
 from orchestrator.storefront.brand import brand_files
 from orchestrator.storefront.covers import Covers
@@ -161,7 +161,7 @@ class FakeOrchestrator(FakeCatalogue):
             books = self.discovery.recommend(query["id"], [], query["limit"]).books
         except ComponentUnavailable as problem:
             return 503, refusal("unavailable", problem.message)
-        return 200, {"books": books_response(books), "source": "vectors"}
+        return 200, {"books": list(map(book_response, books)), "source": "vectors"}
 
     def outcome(self, key: str) -> tuple[int, dict[str, Any]]:
         if self.outcome_unavailable:

@@ -20,7 +20,6 @@ from orchestrator.order_links import OrderLinks
 from orchestrator.routes import Routes
 from orchestrator.shop_checkout import ShopCheckout
 from orchestrator.verification import Verdict
-from orchestrator.web.origins import Origins
 from tests.unit.orchestrator.api import check_response
 from tests.unit.orchestrator.fakes import (
     PASSED,
@@ -93,7 +92,7 @@ class Shop:
             sealer=SEALER,
             limits=CheckoutLimits(**limits),
             settings=self.catalogue.settings,
-            billing=(billing := Billing(identities, self.provider, Origins([PAGE]))),
+            billing=(billing := Billing(identities, self.provider, [PAGE])),
             sends_email=sends_email,
             awaits_mail_server=awaits_mail_server,
         )
