@@ -123,12 +123,12 @@ paths:
         the shop does not offer.
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
-      requestBody:
+      requestBody: &checkout
         $ref: "#/components/requestBodies/Checkout"
       responses:
         "200":
           description: The order has completed, and is approved or rejected.
-          content:
+          content: &endedOrder
             application/json:
               schema: {$ref: "#/components/schemas/EndedOrder"}
         "400": {$ref: "#/components/responses/BadRequest"}
@@ -161,14 +161,13 @@ paths:
           description: "`respond-async` (RFC 7240) requests 202 instead of 200."
           schema: {type: string}
           example: respond-async
-      requestBody:
-        $ref: "#/components/requestBodies/Checkout"
+      requestBody: *checkout
       responses:
         "200":
           description: The order is accepted, and will be approved or rejected later.
           headers:
             Location: {$ref: "#/components/headers/Location"}
-          content:
+          content: &acceptedOrder
             application/json:
               schema: {$ref: "#/components/schemas/AcceptedOrder"}
         "202":
@@ -177,9 +176,7 @@ paths:
             Location: {$ref: "#/components/headers/Location"}
             Preference-Applied:
               schema: {type: string}
-          content:
-            application/json:
-              schema: {$ref: "#/components/schemas/AcceptedOrder"}
+          content: *acceptedOrder
         "400":
           description: |
             `order_rejected`: verification rejected the order for the given `reasons`. The other codes are those of
@@ -204,8 +201,7 @@ paths:
         payment method and the terms. It orders and stores nothing. It does not check cards, prices, stock or fraud, so
         leave out `creditCard` and `bankAccount`. Unlike a checkout, it does not replace an address whose fields are
         empty with the other one: leave out an address that does not apply.
-      requestBody:
-        $ref: "#/components/requestBodies/Checkout"
+      requestBody: *checkout
       responses:
         "200":
           description: One reason for each field with a mistake, in a customer's words. There may be none.
@@ -215,7 +211,7 @@ paths:
                 type: object
                 required: [reasons]
                 properties:
-                  reasons:
+                  reasons: &reasons
                     type: array
                     items: {$ref: "#/components/schemas/Reason"}
         "400":
@@ -248,7 +244,7 @@ paths:
       responses:
         "200":
           description: The order's current state.
-          content:
+          content: &order
             application/json:
               schema: {$ref: "#/components/schemas/Order"}
         "400":
@@ -275,9 +271,7 @@ paths:
       responses:
         "200":
           description: The order's current state.
-          content:
-            application/json:
-              schema: {$ref: "#/components/schemas/Order"}
+          content: *order
         "404": {$ref: "#/components/responses/NotFound"}
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "500": {$ref: "#/components/responses/Internal"}
@@ -289,16 +283,14 @@ paths:
       description: |
         Makes the payment page expire, returns the copies to the stock, and waits for the outcome. If the payment came
         first, the order stands. The request is safe to repeat.
-      parameters:
+      parameters: &orderId
         - $ref: "#/components/parameters/OrderId"
       responses:
         "200":
           description: |
             The order's current state. `bill.state` is `lapsed` if the order is cancelled, and `closing` if Stripe has
             not confirmed that yet. A paid or rejected order is returned unchanged.
-          content:
-            application/json:
-              schema: {$ref: "#/components/schemas/EndedOrder"}
+          content: *endedOrder
         "404": {$ref: "#/components/responses/NotFound"}
         "409":
           description: "`not_cancellable`: the order has another payment method, so only the shop can cancel it."
@@ -315,8 +307,7 @@ paths:
         queue, each two-phase commit attempt with the participants' votes, the decision, and which participants have
         applied it. `pending` lists the remaining steps, `missing` the services that did not respond, and `unrecorded`
         the events that happened but that no service has a record of. A live shop responds with 404 `not_public`.
-      parameters:
-        - $ref: "#/components/parameters/OrderId"
+      parameters: *orderId
       responses:
         "200":
           description: The event history so far.
@@ -632,7 +623,7 @@ paths:
       responses:
         "200":
           description: Everything is ready.
-          content:
+          content: &readiness
             application/json:
               schema: {$ref: "#/components/schemas/Readiness"}
         "429": {$ref: "#/components/responses/TooManyRequests"}
@@ -650,9 +641,7 @@ paths:
       responses:
         "200":
           description: An order can be accepted.
-          content:
-            application/json:
-              schema: {$ref: "#/components/schemas/Readiness"}
+          content: *readiness
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/NotReady"}
@@ -1272,9 +1261,7 @@ components:
           properties:
             code: {type: string}
             message: {type: string}
-            reasons:
-              type: array
-              items: {$ref: "#/components/schemas/Reason"}
+            reasons: *reasons
         totalCents: {type: integer, description: "The price of the order. Only `total_raised` has it."}
         candidates:
           description: The matching books that are still sold. Only `book_ambiguous` has them.
@@ -1341,9 +1328,7 @@ components:
           required: [status, reasons, queue, attempts, decision, deliveries, pending, unrecorded]
           properties:
             status: {enum: [PENDING, Order Approved, Order Rejected]}
-            reasons:
-              type: array
-              items: {$ref: "#/components/schemas/Reason"}
+            reasons: *reasons
             confirmationCode: {type: string}
             refund: {$ref: "#/components/schemas/Refund"}
             queue:
