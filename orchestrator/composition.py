@@ -30,7 +30,7 @@ from orchestrator.routes import Routes
 from orchestrator.shop_checkout import ShopCheckout
 from orchestrator.storefront.basket import basket_page
 from orchestrator.storefront.brand import brand_files
-from orchestrator.storefront.covers import Covers
+from orchestrator.storefront.covers import cover_images
 from orchestrator.storefront.customer_area import customer_area
 from orchestrator.storefront.info import info_pages
 from orchestrator.storefront.pages import catalogue_pages
@@ -117,12 +117,11 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         billing=billing,
         links=OrderLinks(config.order_id_key),
     )
-    covers = Covers(suggestions.image, catalogue.book)
     site = Site(catalogue.listed_settings, config.shop_url)
     # If both servers listen on one address of this machine, the web server also connects from that address.
     visitors = Visitors((config.web_server, config.bind_host), config.trusted_proxies)
     blueprints = (
-        covers.blueprint(),
+        cover_images(suggestions.image, catalogue.book),
         catalogue_pages(site, catalogue, discovery),
         basket_page(site),
         brand_files(site),

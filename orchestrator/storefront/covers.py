@@ -18,47 +18,38 @@ _IMMUTABLE: Final = "public, max-age=31536000, immutable"
 _FOR_AN_HOUR: Final = "public, max-age=3600"
 
 
-class Covers:
-    """Thread-safe Flask views for cover images.
+def cover_images(image_of: Callable[[str], bytes], book_of: Callable[[str], Mapping[str, Any]]) -> Blueprint:
+    """`image_of` takes a digest, and can raise ServiceError. `book_of` takes an id, and can raise a Problem."""
+    routes = Blueprint("covers", __name__)
+    # The lock protects the shared fonts, and limits drawing to one CPU core.
+    drawing = threading.Lock()
 
-    `image` looks up an image by digest, and can raise ServiceError. `book` looks up a book's REST entry by id, and can
-    raise a Problem.
-    """
-
-    def __init__(self, image: Callable[[str], bytes], book: Callable[[str], Mapping[str, Any]]) -> None:
-        self._image = image
-        self._book = book
-        # The lock protects the shared fonts, and limits drawing to one CPU core.
-        self._drawing = threading.Lock()
-
-    def blueprint(self) -> Blueprint:
-        routes = Blueprint("covers", __name__)
-        routes.get("/covers/<digest>.webp")(self.get_cover)
-        routes.get("/covers/generated/<book_id>.svg")(self.get_generated_svg)
-        routes.get("/covers/generated/<book_id>.png")(self.get_generated_png)
-        return routes
-
-    def get_cover(self, digest: str) -> Response:
+    @routes.get("/covers/<digest>.webp")
+    def get_cover(digest: str) -> Response:
         if not DIGEST.fullmatch(digest):
             raise CoverNotFound("This is not the address of a cover.")
         try:
-            return _image_response(self._image(digest), "image/webp", _IMMUTABLE)
+            return _image_response(image_of(digest), "image/webp", _IMMUTABLE)
         except NotFound:
             raise CoverNotFound("No cover has this address.") from None
         except ServiceError as error:
             log.warning("a cover cannot be read", error=error.message)
             raise ComponentUnavailable("Covers are temporarily unavailable.") from error
 
-    def get_generated_svg(self, book_id: str) -> Response:
-        return _image_response(as_svg(design(self._book(book_id))).encode(), "image/svg+xml", _FOR_AN_HOUR)
+    @routes.get("/covers/generated/<book_id>.svg")
+    def get_generated_svg(book_id: str) -> Response:
+        return _image_response(as_svg(design(book_of(book_id))).encode(), "image/svg+xml", _FOR_AN_HOUR)
 
-    def get_generated_png(self, book_id: str) -> Response:
-        book = self._book(book_id)
+    @routes.get("/covers/generated/<book_id>.png")
+    def get_generated_png(book_id: str) -> Response:
+        book = book_of(book_id)
         # Import Pillow lazily. It takes 4 MB, and is needed only when a link preview requests a generated cover.
         from orchestrator.storefront.cover_png import as_png  # noqa: PLC0415
 
-        with self._drawing:
+        with drawing:
             return _image_response(as_png(design(book)), "image/png", _FOR_AN_HOUR)
+
+    return routes
 
 
 def _image_response(image: bytes, media_type: str, cache_control: str) -> Response:

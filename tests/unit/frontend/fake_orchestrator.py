@@ -21,7 +21,7 @@ from orchestrator.order_links import OrderLinks
 from orchestrator.responses import book_response, json_response, problem_response, shop_response
 from orchestrator.storefront.basket import basket_page
 from orchestrator.storefront.brand import brand_files
-from orchestrator.storefront.covers import Covers
+from orchestrator.storefront.covers import cover_images
 from orchestrator.storefront.info import info_pages
 from orchestrator.storefront.pages import catalogue_pages
 from orchestrator.storefront.site import Site
@@ -106,7 +106,7 @@ class FakeOrchestrator(FakeCatalogue):
         pages = Flask(__name__)
         pages.register_error_handler(Problem, problem_response)
         pages.register_error_handler(404, lambda _: (refusal("not_found", "There is nothing here."), 404))
-        pages.register_blueprint(Covers(_no_image, self.cache.book).blueprint())
+        pages.register_blueprint(cover_images(_no_image, self.cache.book))
         pages.post("/v2/checkout/check")(self.check)
         site = Site(lambda: self.settings)
         for group in (

@@ -13,7 +13,7 @@ from orchestrator.app import create_app
 from orchestrator.model.problems import BookNotFound
 from orchestrator.routes import Routes
 from orchestrator.storefront.cover_png import as_png
-from orchestrator.storefront.covers import Covers
+from orchestrator.storefront.covers import cover_images
 from orchestrator.storefront.generated_cover import as_svg, design
 from tests.unit.orchestrator.api import check_response
 from utils.rpc.errors import DeadlineExceeded, NotFound, PermissionDenied, Unavailable
@@ -30,7 +30,7 @@ def book(book_id: str) -> dict[str, Any]:
 
 
 def app_with(image: Callable[[str], bytes]) -> Flask:
-    blueprint = Covers(image, book).blueprint()
+    blueprint = cover_images(image, book)
     return create_app(Routes(None, None, None, None, None, finder=None), blueprint, cors_origins=())
 
 

@@ -11,7 +11,7 @@ from orchestrator.catalogue import discovery
 from orchestrator.model.problems import Problem, RequestInvalid
 from orchestrator.model.schemas import parse_checkout
 from orchestrator.routes import WAIT_S_MAX, Routes
-from orchestrator.storefront.covers import Covers
+from orchestrator.storefront.covers import cover_images
 from orchestrator.web.edge import BODY_BYTES_MAX
 from orchestrator.web.json_body import decode_object
 from tests.unit.orchestrator.api import API, FILE, METHODS, operations, resolve, schema
@@ -23,7 +23,7 @@ CHECKOUT = API["components"]["schemas"]["CheckoutRequest"]
 
 
 def test_the_application_has_the_described_operations_and_no_others() -> None:
-    covers = Covers(None, None).blueprint()
+    covers = cover_images(None, None)
     app = create_app(Routes(None, None, None, None, None, finder=None), covers, cors_origins=())
     served = {
         (method.lower(), re.sub(r"<(?:\w+:)?(\w+)>", lambda name: f"{{{_camel(name[1])}}}", str(rule)))
