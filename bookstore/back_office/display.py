@@ -11,7 +11,7 @@ from flask import Flask, g, request, url_for
 
 from bookstore.back_office import forms
 from bookstore.back_office.context import config, display_settings
-from bookstore.back_office.stock_display import levels_of
+from bookstore.back_office.stock_display import claims_on, levels_of
 from bookstore.shop import owner_money
 from bookstore.shop.books.browsing import is_one_off
 from bookstore.shop.sales.accounts import kind_label, method_label
@@ -46,8 +46,9 @@ def install(app: Flask) -> None:
     app.jinja_env.trim_blocks = app.jinja_env.lstrip_blocks = True
     for function in (money, plain_amount, day, moment, count, order_number, owner_money.with_amounts):
         app.add_template_filter(function)
-    for helper in (forms.open_form, forms.close_form, forms.typed, forms.is_ticked, forms.field_error, levels_of):
+    for helper in (forms.open_form, forms.close_form, forms.typed, forms.is_ticked, forms.field_error):
         app.add_template_global(helper)
+    app.jinja_env.globals.update(levels_of=levels_of, claims_on=claims_on)
     app.jinja_env.tests.update(one_off=is_one_off, tracking_url=is_tracking_url)
     app.jinja_env.globals.update(
         TEMPLATE_STATES, menu=_menu, settings=display_settings, shop_url=shop_url, url_with=url_with

@@ -1,6 +1,7 @@
 """Accounts: the totals of any range of days, and its entries or orders as a file."""
 
 import io
+import re
 from datetime import date, timedelta
 from typing import Final
 
@@ -15,12 +16,6 @@ from bookstore.shop.sales import accounts, exports, ledger_export, orders, repor
 blueprint = Blueprint("accounts", __name__, url_prefix="/accounts")
 
 _MEDIA_TYPES: Final = {"csv": "text/csv", "xlsx": "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"}
-# What each value of the parameter `download` sends, and in which format.
-_DOWNLOADS: Final = {
-    f"{prefix}{kind}": (what, kind)
-    for prefix, what in (("", "orders"), ("ledger-", "ledger"), ("simulated-", "simulated"))
-    for kind in _MEDIA_TYPES
-}
 
 
 @blueprint.get("/")
@@ -34,8 +29,8 @@ def index() -> Response | str:
         first, last = days = parse_day(typed["first_day"], "first"), parse_day(typed["last_day"], "last")
         # The wrong time zone would put entries into the wrong period, so the last known settings are not good enough.
         time_zone = settings().time_zone
-        if download := _DOWNLOADS.get(request.args.get("download", "")):
-            return _file(*download, first, last)
+        if download := re.fullmatch(r"(?:(ledger|simulated)-)?(csv|xlsx)", request.args.get("download", "")):
+            return _file(download[1] or "orders", download[2], first, last)
         statements = accounts.statements(accounts.entry_sums(shop(), first, last, time_zone))
     except ShopError as error:
         forms.show_error(error)

@@ -8,6 +8,7 @@ from typing import Any, Final
 import msgspec
 from flask import Blueprint, abort, flash, g, redirect, render_template, request, send_file, url_for
 from flask.typing import ResponseReturnValue
+from msgspec.structs import replace
 
 from bookstore.back_office import forms
 from bookstore.back_office.context import operator, record, settings, shop
@@ -119,9 +120,7 @@ def show(book_id: str, seen: _Seen | None = None) -> str:
         seen.baseline = stock.Baseline(found.level.on_hand, book.price_cents, book.price_version, found.checkpoint)
     elif seen.baseline and not seen.baseline.edits_of(book):
         # Only the price has changed, if anything. Its next change must not look like an edit of the stock.
-        seen.baseline = stock.Baseline(
-            seen.baseline.copies, book.price_cents, book.price_version, seen.baseline.checkpoint
-        )
+        seen.baseline = replace(seen.baseline, price_cents=book.price_cents, price_version=book.price_version)
     return render_template(
         "books/show.html",
         book=book,

@@ -13,7 +13,7 @@ from bookstore.back_office import forms
 from bookstore.back_office.context import display_settings, operator, record, shop
 from bookstore.back_office.display import count
 from bookstore.back_office.pages.books import book_url
-from bookstore.back_office.stock_display import claims_on, stock_text
+from bookstore.back_office.stock_display import stock_text
 from bookstore.back_office.till import current_till
 from bookstore.shop import storage
 from bookstore.shop.books import browsing, levels, stock, stocktake
@@ -23,7 +23,7 @@ from bookstore.shop.sales import accounts, counter, order_facts, owner_orders
 from bookstore.shop.shop_book import ShopBook
 from utils.domain import ledger
 from utils.domain.movements import MovementKind
-from utils.domain.order import QUANTITY_MAX, Tender
+from utils.domain.order import QUANTITY_MAX
 from utils.domain.order_record import OrderRecord
 
 blueprint = Blueprint("counter", __name__, url_prefix="/counter")
@@ -58,15 +58,6 @@ class _Scanned(TypedDict):
     mode: str
 
 
-class _Sale(NamedTuple):
-    buyer: str
-    paid_by: str
-    is_simulated: bool
-    objection: str
-    # How the money is paid back by default. It is None if Stripe refunds it.
-    tender: Tender | None
-
-
 @blueprint.get("/")
 def index() -> str:
     """With a `code` in the query, offers the books that it could stand for, and with an `added` id that book."""
@@ -94,27 +85,24 @@ def _shown_in(mode: str, code: str) -> dict[str, object]:
     if mode == "sell":
         till = current_till()
         paying = owner_orders.price_lines(shop(), till.payment.copies if till.payment else {})
-        return {
-            "till": till,
-            "lines": owner_orders.price_lines(shop(), till.basket),
-            "paying": paying,
-            "claims_on": claims_on,
-        }
+        return {"till": till, "lines": owner_orders.price_lines(shop(), till.basket), "paying": paying}
     if mode == "return":
         found = counter.find_sales(shop(), code) if code else []
-        return {"sales": [(_sale(record), record, lines) for record, lines in found]}
+        return {"sales": [(_Sale(record), record, lines) for record, lines in found]}
     return {"counts": stocktake.list_counts(shop())} if mode == "count" else {"recent": _recent()}
 
 
-def _sale(record: OrderRecord) -> _Sale:
-    delivery = shop().require_customers().delivery(record) if record.delivery else None
-    return _Sale(
-        delivery.customer.name if delivery else order_facts.origin(record),
-        accounts.method_label(ledger.paid_by(record)),
-        record.bill is not None and ledger.is_simulated(record),
-        counter.why_no_return(record),
-        None if counter.is_refunded_by_stripe(record) else ledger.refund_tender(record),
-    )
+class _Sale:
+    """An order as the form for a return shows it."""
+
+    def __init__(self, record: OrderRecord) -> None:
+        delivery = shop().require_customers().delivery(record)
+        self.buyer = delivery.customer.name if delivery else order_facts.origin(record)
+        self.paid_by = accounts.method_label(ledger.paid_by(record))
+        self.is_simulated = record.bill is not None and ledger.is_simulated(record)
+        self.objection = counter.why_no_return(record)
+        # How the money is paid back by default. It is None if Stripe refunds it.
+        self.tender = None if counter.is_refunded_by_stripe(record) else ledger.refund_tender(record)
 
 
 @blueprint.post("/")
@@ -132,7 +120,7 @@ def scan() -> ResponseReturnValue:
             flash(f"Counted {count(counted, 'copy', 'copies')} of “{book.title}” so far.")
             return redirect(url_for(".index", mode=mode), 303)
         difference, kind = copies if mode == "receive" else -copies, _MODES[mode].kind
-        book = stock.adjust_stock(shop(), book, difference, request_id=token, kind=kind, operator=operator()).book
+        book = adjust(book, difference, kind, token)
     except ShopError as error:
         if isinstance(error, UnavailableError) and forms.text("book"):
             # The scan form cannot hold a choice. The error page sends the same choice again, with the same token.
@@ -144,7 +132,7 @@ def scan() -> ResponseReturnValue:
     name = name if len(name) <= _NAME_LENGTH_MAX else name[: _NAME_LENGTH_MAX - 1] + "…"
     scanned = _Scanned(token=token, book_id=book.book_id, name=name, difference=difference, mode=mode)
     session["scans"] = [scanned, *_recent()][:_RECENT_MAX]
-    return _done(f"{_MODES[mode].past} {count(copies, 'copy', 'copies')} of", book, mode)
+    return report_adjustment(_MODES[mode].past, copies, book, mode)
 
 
 def _add_to_basket(book: ShopBook, copies: int) -> ResponseReturnValue:
@@ -169,10 +157,7 @@ def undo() -> ResponseReturnValue:
         return redirect(url_for(".index", mode=mode), 303)
     try:
         book = browsing.book_with_id(shop(), scanned["book_id"])
-        difference, kind = -scanned["difference"], MovementKind.CORRECTION
-        book = stock.adjust_stock(
-            shop(), book, difference, request_id=f"undo {token}", kind=kind, operator=operator()
-        ).book
+        book = adjust(book, -scanned["difference"], MovementKind.CORRECTION, f"undo {token}")
     except ShopError as error:
         forms.show_error(error)
         if isinstance(error, storage.TooFewCopiesError):
@@ -180,7 +165,7 @@ def undo() -> ResponseReturnValue:
         return index()
     session["scans"] = [each for each in _recent() if each["token"] != token]
     undone = _MODES[scanned["mode"]].kind
-    return _done(f"Undid the {undone} of {count(abs(difference), 'copy', 'copies')} of", book, mode)
+    return report_adjustment(f"Undid the {undone} of", abs(scanned["difference"]), book, mode)
 
 
 @blueprint.post("/counts")
@@ -244,6 +229,10 @@ def _recent() -> list[_Scanned]:
     return [each for each in session.get("scans", ()) if each.get("mode", "sell") != "sell"]
 
 
-def _done(action: str, book: ShopBook, mode: str) -> ResponseReturnValue:
-    message = f"{action} “{book.title}” at the counter. {stock_text(book)}"
+def adjust(book: ShopBook, difference: int, kind: MovementKind, request_id: str) -> ShopBook:
+    return stock.adjust_stock(shop(), book, difference, request_id=request_id, kind=kind, operator=operator()).book
+
+
+def report_adjustment(action: str, copies: int, book: ShopBook, mode: str | None = None) -> ResponseReturnValue:
+    message = f"{action} {count(copies, 'copy', 'copies')} of “{book.title}” at the counter. {stock_text(book)}"
     return forms.done(message, url_for(".index", mode=mode), link=book_url(book))

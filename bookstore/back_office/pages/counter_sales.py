@@ -11,11 +11,10 @@ from flask.typing import ResponseReturnValue
 from bookstore.back_office import forms
 from bookstore.back_office.context import office, operator, record, settings, shop
 from bookstore.back_office.display import count, money, moved
-from bookstore.back_office.pages.books import book_url
-from bookstore.back_office.pages.counter import blueprint, index
+from bookstore.back_office.pages.counter import adjust, blueprint, index, report_adjustment
 from bookstore.back_office.stock_display import stock_text
 from bookstore.back_office.till import LastSale, Payment, current_till
-from bookstore.shop.books import browsing, levels, stock
+from bookstore.shop.books import browsing, levels
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError
 from bookstore.shop.sales import bills, counter, owner_orders, reports
 from utils.domain import spelling
@@ -57,11 +56,8 @@ def count_in() -> ResponseReturnValue:
         changed = f"the stock or the basket had changed, so this button did nothing. “{book.title}”: {stock_text(book)}"
         forms.show_error(RefusedError(changed))
         return index()
-    book = stock.adjust_stock(
-        shop(), book, copies, request_id=forms.form_token(), kind=MovementKind.COUNT, operator=operator()
-    ).book
-    message = f"Counted in {count(copies, 'copy', 'copies')} of “{book.title}” at the counter. {stock_text(book)}"
-    return forms.done(message, url_for(".index"), link=book_url(book))
+    book = adjust(book, copies, MovementKind.COUNT, forms.form_token())
+    return report_adjustment("Counted in", copies, book)
 
 
 @blueprint.post("/payment")

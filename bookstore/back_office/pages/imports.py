@@ -139,8 +139,7 @@ def apply(job_id: str) -> ResponseReturnValue:
 
 
 def _current() -> ImportJob | None:
-    job: ImportJob | None = current_app.extensions.get("import_job")
-    return job
+    return current_app.extensions.get("import_job")
 
 
 def _job(job_id: str) -> ImportJob:

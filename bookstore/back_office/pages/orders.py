@@ -96,10 +96,6 @@ class Order:
         self.withdrawals, self.refund_by_ms = withdrawals.unsettled(record), withdrawals.refund_by_ms(record)
 
     @property
-    def method(self) -> str:
-        return paid_by(self.record)
-
-    @property
     def is_for_collection(self) -> bool:
         return parcels.is_for_collection(shop(), self.record)
 
@@ -128,16 +124,8 @@ class Order:
         return self.record.fulfilment in UNSENT and self.delivery is not None and not self.delivery.collect
 
     @property
-    def is_to_erase_again(self) -> bool:
-        return LISTS[TO_ERASE_AGAIN](self.record)
-
-    @property
     def address(self) -> list[str]:
         return address_lines(self.delivery) if self.delivery else []
-
-    @property
-    def owed_refund_ids(self) -> list[str]:
-        return [refund.refund_id for refund in (self.bill or Bill()).refunds if refund.state in OWED]
 
     @property
     def badges(self) -> list[tuple[str, str]]:
@@ -207,18 +195,9 @@ def index() -> str:
         forms.show_error(error)
         page = OrderPage([], 0, False)
     rows = [Order(record) for record in page.orders]
-    oldest_compared = order_number(page.compared_to) if page.is_partial else ""
+    counted = results(start_listing(*_COUNTED), _COUNT_WAIT_S)
     return render_template(
-        "orders/index.html",
-        views={
-            name: it for name, it in _VIEWS.items() if name != "lab" or name == view or not display_settings().is_live
-        },
-        counted=results(start_listing(*_COUNTED), _COUNT_WAIT_S),
-        view=view,
-        query=query,
-        page=page,
-        rows=rows,
-        oldest_compared=oldest_compared,
+        "orders/index.html", views=_VIEWS, counted=counted, view=view, query=query, page=page, rows=rows
     )
 
 
@@ -271,6 +250,9 @@ def show(order_id: str) -> str:
         billing_address=addresses.address_lines(delivery.customer.name, billing) if delivery and billing else [],
         entries=entries_of(record),
         title_of=title_of,
+        paid_by=paid_by,
+        is_to_erase_again=LISTS[TO_ERASE_AGAIN](record),
+        owed_refund_ids=[refund.refund_id for refund in (order.bill or Bill()).refunds if refund.state in OWED],
         refund_tender=refund_tender(record),
         sales=sale_of_record(record),
         note=shop().require_customers().note(record),
@@ -306,9 +288,7 @@ def print_slips() -> ResponseReturnValue:
             for order in map(Order, printout.records)
             if order.record.allows(Transition.MARK_READY) or new_link(order)
         ],
-        without_slip=[(order_number(record.position), cause) for record, cause in printout.without_slip],
         sandbox=[order_number(record.position) for record in printout.records if order_facts.sandbox_warning(record)],
-        has_more="more" in request.args,
     )
 
 

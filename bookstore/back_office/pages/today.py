@@ -5,7 +5,6 @@ The parts of the page are loaded concurrently. A part whose service is down or s
 
 import math
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
 from typing import Final
 
 from flask import Blueprint, render_template
@@ -31,10 +30,17 @@ _WAIT_S: Final = 8.0
 _THREADS: Final = 8
 
 
-@dataclass(frozen=True)
 class _Chart:
-    # The amounts at the horizontal lines, from the top down. They are evenly spaced, and include 0.
-    lines_cents: range
+    def __init__(self, sales: accounts.DailyTotals) -> None:
+        self.active_days = [day for day, total in sales.days.items() if total.orders or total.sales_cents]
+        amounts = [total.sales_cents for total in sales.days.values()]
+        largest = max(map(abs, amounts))
+        magnitude = 10 ** (len(str(largest)) - 1)
+        # The step is a round amount, and the longest bar needs at most two steps.
+        step = next(digit * magnitude for digit in range(1, 6) if 2 * digit * magnitude >= largest)
+        top, bottom = math.ceil(max(1, *amounts) / step), math.floor(min(0, *amounts) / step)
+        # The amounts at the horizontal lines, from the top down. They are evenly spaced, and include 0.
+        self.lines_cents = range(top * step, bottom * step - 1, -step)
 
     def y(self, amount_cents: int) -> float:
         """Returns the distance from the top, in percent."""
@@ -68,7 +74,7 @@ def index() -> str:
         today=today,
         shown=_SHOWN,
         alerts=_alerts(parts["withdrawn"], parts["attention"], parts["review"]),
-        chart=parts["sales"] and _chart(parts["sales"]),
+        chart=parts["sales"] and _Chart(parts["sales"]),
         summary=_summary,
         is_overdue=order_facts.is_overdue,
         refund_by_ms=withdrawals.refund_by_ms,
@@ -115,13 +121,3 @@ def _summary(record: OrderRecord) -> str:
     titles = f"{first.display_title} and {len(others)} more" if others else first.display_title
     delivery = shop().require_customers().delivery(record) if record.delivery else None
     return f"{delivery.customer.name} · {titles}" if delivery else titles
-
-
-def _chart(sales: accounts.DailyTotals) -> _Chart:
-    amounts = [total.sales_cents for total in sales.days.values()]
-    largest = max(map(abs, amounts))
-    magnitude = 10 ** (len(str(largest)) - 1)
-    # The step is a round amount, and the longest bar needs at most two steps.
-    step = next(digit * magnitude for digit in range(1, 6) if 2 * digit * magnitude >= largest)
-    top, bottom = math.ceil(max(1, *amounts) / step), math.floor(min(0, *amounts) / step)
-    return _Chart(range(top * step, bottom * step - 1, -step))
