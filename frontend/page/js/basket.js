@@ -16,7 +16,7 @@ const FIRST_VISIT = [
 ];
 
 // Dispatches "change", and "add" with the book as its detail.
-export class Basket extends EventTarget {
+class Basket extends EventTarget {
   constructor() {
     super();
     addEventListener("storage", ({ key }) => {
@@ -50,7 +50,7 @@ export class Basket extends EventTarget {
   // shop does not sell.
   removeUnsold(isSold) {
     if (read(STORAGE_KEY) === null && !this.lines.every(isSold)) {
-      this.#change((basket) => (basket.lines = basket.lines.filter(isSold)));
+      this.#change((contents) => (contents.lines = contents.lines.filter(isSold)));
     }
   }
 
@@ -66,7 +66,7 @@ export class Basket extends EventTarget {
 
   // A quantity of zero removes the book.
   set(book, quantity) {
-    this.#change((basket) => setQuantity(basket, book, quantity));
+    this.#change((contents) => setQuantity(contents, book, quantity));
   }
 
   add(book) {
@@ -76,12 +76,12 @@ export class Basket extends EventTarget {
 
   // Sets the id of the line that has this title and no id. If another line already has the id, the two are merged.
   identify(title, bookId) {
-    this.#change((basket) => {
-      const [line, twin] = [lineOf(basket, { title }), lineOf(basket, { bookId })];
+    this.#change((contents) => {
+      const [line, twin] = [lineOf(contents, { title }), lineOf(contents, { bookId })];
       if (line) {
-        basket.lines = basket.lines.filter((other) => other !== twin);
+        contents.lines = contents.lines.filter((other) => other !== twin);
         line.bookId = bookId;
-        setQuantity(basket, line, line.quantity + (twin?.quantity ?? 0));
+        setQuantity(contents, line, line.quantity + (twin?.quantity ?? 0));
       }
     });
   }
@@ -89,13 +89,13 @@ export class Basket extends EventTarget {
   // Removes an approved order's books, and keeps any books added later. The method is idempotent, so every tab may call
   // it.
   takeOut(orderId, items) {
-    this.#change((basket) => {
-      if (!basket.bought.includes(orderId)) {
-        basket.bought = [...basket.bought, orderId].slice(-BOUGHT_MAX);
+    this.#change((contents) => {
+      if (!contents.bought.includes(orderId)) {
+        contents.bought = [...contents.bought, orderId].slice(-BOUGHT_MAX);
         for (const item of items) {
-          const line = lineOfItem(basket, item);
+          const line = lineOfItem(contents, item);
           if (line) {
-            setQuantity(basket, line, line.quantity - item.quantity);
+            setQuantity(contents, line, line.quantity - item.quantity);
           }
         }
       }
@@ -107,10 +107,10 @@ export class Basket extends EventTarget {
   putBack(orderId, lines) {
     const isFirst = !stored().putBack.includes(orderId);
     if (isFirst) {
-      this.#change((basket) => {
-        basket.putBack = [...basket.putBack, orderId].slice(-BOUGHT_MAX);
+      this.#change((contents) => {
+        contents.putBack = [...contents.putBack, orderId].slice(-BOUGHT_MAX);
         for (const line of lines) {
-          setQuantity(basket, line, Math.max(line.quantity, lineOf(basket, line)?.quantity ?? 0));
+          setQuantity(contents, line, Math.max(line.quantity, lineOf(contents, line)?.quantity ?? 0));
         }
       });
     }
@@ -119,35 +119,37 @@ export class Basket extends EventTarget {
 
   // Reads the stored basket first, because another tab may have changed it.
   #change(change) {
-    const basket = stored();
-    change(basket);
-    write(STORAGE_KEY, basket);
+    const contents = stored();
+    change(contents);
+    write(STORAGE_KEY, contents);
     this.dispatchEvent(new Event("change"));
   }
 }
+
+export const basket = new Basket();
 
 // Returns a string that identifies a basket line. A book id never contains a colon.
 export function keyOf({ bookId, title }) {
   return bookId ?? `title:${title}`;
 }
 
-function lineOf(basket, book) {
-  return basket.lines.find((line) => keyOf(line) === keyOf(book));
+function lineOf(contents, book) {
+  return contents.lines.find((line) => keyOf(line) === keyOf(book));
 }
 
 // An item that was ordered by title still matches its basket line after the line has been given an id.
-function lineOfItem(basket, { bookId, name }) {
-  return basket.lines.find((line) => (bookId ? line.bookId === bookId : line.title === name));
+function lineOfItem(contents, { bookId, name }) {
+  return contents.lines.find((line) => (bookId ? line.bookId === bookId : line.title === name));
 }
 
-function setQuantity(basket, book, quantity) {
-  const line = lineOf(basket, book);
+function setQuantity(contents, book, quantity) {
+  const line = lineOf(contents, book);
   if (quantity <= 0) {
-    basket.lines = basket.lines.filter((other) => other !== line);
+    contents.lines = contents.lines.filter((other) => other !== line);
   } else if (line) {
     line.quantity = Math.min(quantity, QUANTITY_MAX);
   } else {
-    basket.lines.push({ bookId: book.bookId, title: book.title, quantity: Math.min(quantity, QUANTITY_MAX) });
+    contents.lines.push({ bookId: book.bookId, title: book.title, quantity: Math.min(quantity, QUANTITY_MAX) });
   }
 }
 

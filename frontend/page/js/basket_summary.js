@@ -1,5 +1,7 @@
 // Shows the basket outside the checkout: the masthead's link, the bar on a phone, and the confirmation after "Add".
 
+import { basket } from "./basket.js";
+import { books } from "./books.js";
 import { _ } from "./i18n.js";
 import { $, element, write } from "./messages.js";
 import { settings, settingsLoaded } from "./settings.js";
@@ -9,16 +11,16 @@ const ADDED_MS = 4_000;
 
 const bar = document.querySelector(".checkout-bar");
 
-export function showBasketSummary(basket, books) {
+export function showBasketSummary() {
   const checkout = $("checkout");
   let isCheckoutInView = false;
   const show = () => {
     write($("basket-count"), String(basket.copies));
     bar.hidden = !settings || !basket.copies || isCheckoutInView;
-    const cents = basket.copies ? booksCents(basket, books) : undefined;
+    const cents = settings && books.basketCents;
     // Next to a checkout, totals.js shows the total with delivery instead.
     if (!checkout) {
-      showInBar(basket, cents);
+      showInBar(cents);
     }
     for (const note of document.querySelectorAll("[data-free-from-cents]")) {
       write(note, cents === undefined ? "" : freeDeliveryText(note.dataset.freeFromCents - cents));
@@ -37,11 +39,11 @@ export function showBasketSummary(basket, books) {
       show();
     }).observe(checkout);
   } else {
-    confirmAdditions(basket);
+    confirmAdditions();
   }
 }
 
-export function showInBar(basket, cents) {
+export function showInBar(cents) {
   write($("bar-summary"), copies(basket.copies) + (cents === undefined ? "" : ` · ${money(cents)}`));
 }
 
@@ -49,14 +51,7 @@ export function freeDeliveryText(missingCents) {
   return missingCents > 0 ? _("Add %(amount)s more for free delivery.", { amount: money(missingCents) }) : _("Your basket qualifies for free delivery.");
 }
 
-// Returns the price of the books that are for sale, or undefined until the shop has responded.
-function booksCents(basket, books) {
-  const lines = basket.lines.map((line) => [books.ofLine(line), line.quantity]);
-  const isKnown = settings && lines.every(([book]) => book !== undefined);
-  return isKnown ? lines.reduce((sum, [book, quantity]) => sum + (book?.priceCents ?? 0) * quantity, 0) : undefined;
-}
-
-function confirmAdditions(basket) {
+function confirmAdditions() {
   let timer;
   basket.addEventListener("add", ({ detail: book }) => {
     // A new element makes a screen reader announce a second copy, too.

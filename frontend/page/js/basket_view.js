@@ -1,10 +1,11 @@
 // Shows the basket's lines.
 
-import { keyOf, QUANTITY_MAX } from "./basket.js";
+import { basket, keyOf, QUANTITY_MAX } from "./basket.js";
+import { books } from "./books.js";
 import { showCover } from "./covers.js";
-import { _, ngettext } from "./i18n.js";
-import { element, write } from "./messages.js";
-import { bookPath, edition, money, nameOf } from "./text.js";
+import { _ } from "./i18n.js";
+import { $, element, write } from "./messages.js";
+import { bookPath, edition, money, nameOf, stockText } from "./text.js";
 
 const LABELS = {
   ".quantity": (title) => _("Copies of %(title)s", { title }),
@@ -13,106 +14,89 @@ const LABELS = {
   ".remove": (title) => _("Remove %(title)s", { title }),
 };
 
-const list = document.getElementById("basket");
-const template = document.getElementById("line-template");
+const list = $("basket");
+let rowsMade = 0;
 
-export class BasketView {
-  #basket;
-  #books;
-  #rowsMade = 0;
-
-  constructor(basket, books) {
-    this.#basket = basket;
-    this.#books = books;
-    basket.addEventListener("change", () => this.show());
-    books.addEventListener("change", () => this.show());
+// Reuses the existing rows, so that a focused row keeps the focus.
+export function showBasket() {
+  const rows = new Map(Array.from(list.children, (row) => [row.dataset.key, row]));
+  basket.lines.forEach((line, position) => {
+    const row = rows.get(keyOf(line)) ?? newRow(line);
+    rows.delete(keyOf(line));
+    updateRow(row, line, position);
+    if (list.children[position] !== row) {
+      list.insertBefore(row, list.children[position] ?? null);
+    }
+  });
+  for (const row of rows.values()) {
+    const hadFocus = row.contains(document.activeElement);
+    row.remove();
+    if (hadFocus) {
+      (list.querySelector(".remove") ?? $("checkout")).focus();
+    }
   }
-
-  // Reuses the existing rows, so that a focused row keeps the focus.
-  show() {
-    const rows = new Map(Array.from(list.children, (row) => [row.dataset.key, row]));
-    this.#basket.lines.forEach((line, position) => {
-      const row = rows.get(keyOf(line)) ?? this.#row(line);
-      rows.delete(keyOf(line));
-      this.#fill(row, line, position);
-      if (list.children[position] !== row) {
-        list.insertBefore(row, list.children[position] ?? null);
-      }
-    });
-    for (const row of rows.values()) {
-      const hadFocus = row.contains(document.activeElement);
-      row.remove();
-      if (hadFocus) {
-        (list.querySelector(".remove") ?? document.getElementById("checkout")).focus();
-      }
-    }
-    document.getElementById("basket-empty").hidden = this.#basket.lines.length > 0;
-  }
-
-  #row(line) {
-    const row = template.content.firstElementChild.cloneNode(true);
-    row.dataset.key = keyOf(line);
-    const error = row.querySelector(".field-error");
-    const input = row.querySelector(".quantity");
-    input.id = `copies-${this.#rowsMade++}`;
-    error.id = `${input.id}-error`;
-    input.addEventListener("change", () => {
-      // If the field does not contain a number, the previous quantity is restored.
-      if (/^\s*\d+\s*$/.test(input.value)) {
-        this.#set(line, Number(input.value));
-      }
-      input.value = this.#basket.quantityOf(line);
-    });
-    const onClick = (selector, action) => row.querySelector(selector).addEventListener("click", action);
-    onClick(".less", () => this.#basket.set(line, Math.max(1, this.#basket.quantityOf(line) - 1)));
-    onClick(".more-copies", () => this.#basket.add(line));
-    onClick(".remove", () => this.#set(line, 0));
-    return row;
-  }
-
-  #set(line, quantity) {
-    if (!quantity) {
-      const text = _("“%(title)s” was removed from your basket.", { title: (this.#books.ofLine(line) ?? line).title });
-      // A new element makes a screen reader announce the same title again.
-      document.getElementById("removed").replaceChildren(element("span", "", text));
-    }
-    this.#basket.set(line, quantity);
-  }
-
-  #fill(row, line, position) {
-    const { quantity } = line;
-    const book = this.#books.ofLine(line);
-    const title = row.querySelector(".line-title");
-    write(title, (book ?? line).title);
-    if (book) {
-      title.href = bookPath(book.bookId);
-    } else {
-      title.removeAttribute("href");
-    }
-    const cover = row.querySelector(".small-cover");
-    if (cover && book) {
-      showCover(cover, book);
-    }
-    write(row.querySelector(".edition"), edition(book ?? line));
-    for (const [selector, label] of Object.entries(LABELS)) {
-      row.querySelector(selector).setAttribute("aria-label", label(nameOf(book ?? line)));
-    }
-    const input = row.querySelector(".quantity");
-    if (document.activeElement !== input) {
-      input.value = quantity;
-    }
-    row.querySelector(".less").disabled = quantity <= 1;
-    row.querySelector(".more-copies").disabled = quantity >= QUANTITY_MAX;
-    row.querySelector(".line-price").textContent = book ? money(book.priceCents * quantity) : "";
-    const problem = book ? book.stock < quantity && shortage(book.stock) : book === null && _("No longer available");
-    const note = row.querySelector(".line-note");
-    note.textContent = problem || (book ? _("%(price)s each", { price: money(book.priceCents) }) : "");
-    note.classList.toggle("warning", Boolean(problem));
-    // form_errors.js uses this JSON pointer to show a server error at the right field.
-    input.dataset.pointer = `/items/${position}`;
-  }
+  $("basket-empty").hidden = basket.lines.length > 0;
 }
 
-function shortage(stock) {
-  return stock === 0 ? _("Sold out") : ngettext("Only %(num)s left", "Only %(num)s left", stock);
+function newRow(line) {
+  const row = $("line-template").content.firstElementChild.cloneNode(true);
+  row.dataset.key = keyOf(line);
+  const error = row.querySelector(".field-error");
+  const input = row.querySelector(".quantity");
+  input.id = `copies-${rowsMade++}`;
+  error.id = `${input.id}-error`;
+  input.addEventListener("change", () => {
+    // If the field does not contain a number, the previous quantity is restored.
+    if (/^\s*\d+\s*$/.test(input.value)) {
+      setQuantity(line, Number(input.value));
+    }
+    input.value = basket.quantityOf(line);
+  });
+  const onClick = (selector, action) => row.querySelector(selector).addEventListener("click", action);
+  onClick(".less", () => basket.set(line, Math.max(1, basket.quantityOf(line) - 1)));
+  onClick(".more-copies", () => basket.add(line));
+  onClick(".remove", () => setQuantity(line, 0));
+  return row;
+}
+
+function setQuantity(line, quantity) {
+  if (!quantity) {
+    const text = _("“%(title)s” was removed from your basket.", { title: (books.ofLine(line) ?? line).title });
+    // A new element makes a screen reader announce the same title again.
+    $("removed").replaceChildren(element("span", "", text));
+  }
+  basket.set(line, quantity);
+}
+
+function updateRow(row, line, position) {
+  const { quantity } = line;
+  const book = books.ofLine(line);
+  const title = row.querySelector(".line-title");
+  write(title, (book ?? line).title);
+  if (book) {
+    title.href = bookPath(book.bookId);
+  } else {
+    title.removeAttribute("href");
+  }
+  const cover = row.querySelector(".small-cover");
+  if (cover && book) {
+    showCover(cover, book);
+  }
+  write(row.querySelector(".edition"), edition(book ?? line));
+  for (const [selector, label] of Object.entries(LABELS)) {
+    row.querySelector(selector).setAttribute("aria-label", label(nameOf(book ?? line)));
+  }
+  const input = row.querySelector(".quantity");
+  if (document.activeElement !== input) {
+    input.value = quantity;
+  }
+  row.querySelector(".less").disabled = quantity <= 1;
+  row.querySelector(".more-copies").disabled = quantity >= QUANTITY_MAX;
+  row.querySelector(".line-price").textContent = book ? money(book.priceCents * quantity) : "";
+  const problem = book ? book.stock < quantity && stockText(book.stock, { isShort: true }) : book === null && _("No longer available");
+  const note = row.querySelector(".line-note");
+  note.textContent = problem || (book ? _("%(price)s each", { price: money(book.priceCents) }) : "");
+  note.classList.toggle("warning", Boolean(problem));
+  // form_errors.js uses this JSON pointer to show a server error at the right field.
+  input.dataset.pointer = `/items/${position}`;
 }

@@ -1,7 +1,7 @@
 // Shows an order's bill and keeps it up to date. Only the server's response says that a bill is paid.
 
 import { _ } from "./i18n.js";
-import { button, element, link, orderPageLinks, summaryParts } from "./messages.js";
+import { button, element, fill, link, orderPageLink, summaryParts } from "./messages.js";
 import { pause, stateOf } from "./order.js";
 import { cancelOrder } from "./shop.js";
 
@@ -39,6 +39,8 @@ export class BillView {
 
   // Goes to the payment page as soon as there is one. Only a click may do this, or the back button would be a trap.
   goToPayment() {
+    // The focus also brings the bill into view.
+    this.#box.focus();
     this.#redirectUntil = performance.now() + REDIRECT_WITHIN_MS;
     this.#show();
   }
@@ -100,12 +102,12 @@ export class BillView {
       const hadFocus = this.#box.contains(document.activeElement);
       const note = this.#isCancelling ? _("Cancelling…") : this.#note;
       this.#box.dataset.bill = bill.state;
-      this.#box.replaceChildren(
+      fill(this.#box,
         ...summaryParts(this.#state),
-        ...(url ? [element("p", "hint", _("If you have just paid, this page confirms it in a moment."))] : []),
-        ...(note ? [element("p", "note", note)] : []),
+        url && element("p", "hint", _("If you have just paid, this page confirms it in a moment.")),
+        note && element("p", "note", note),
         element("div", "actions", ...(this.#isCancelling ? [] : this.#actions(bill, url))),
-        ...(this.#order.path ? [] : [element("p", "hint", link(_("Request the link to your order’s page"), "/order"))]),
+        !this.#order.path && element("p", "hint", link(_("Request the link to your order’s page"), "/order")),
       );
       if (hadFocus) {
         this.#box.focus();
@@ -118,13 +120,13 @@ export class BillView {
   }
 
   #actions(bill, url) {
-    const view = orderPageLinks(this.#order);
+    const view = orderPageLink(this.#order);
     if (bill.state === "due" && bill.method === "stripe" && !bill.paidCents) {
       const change = button(this.#order.key ? _("Change my order") : _("Cancel my order"), () => this.cancel());
-      return url ? [link(_("Pay now"), url, "pay-button"), change, ...view] : [change, ...view];
+      return [url && link(_("Pay now"), url, "pay-button"), change, view];
     }
     // The customer's own open bill stays on the page, because it may be the only way to the payment details.
-    return this.#order.key && ["due", "closing"].includes(bill.state) ? view : [...view, this.#dismiss];
+    return this.#order.key && ["due", "closing"].includes(bill.state) ? [view] : [view, this.#dismiss];
   }
 }
 

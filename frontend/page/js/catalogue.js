@@ -1,31 +1,28 @@
 // Shows another list without loading a new page, so that the search field and the checkout beside the list keep their
 // state. The server renders every list: see orchestrator/storefront/templates/home.html.
 
+import { books } from "./books.js";
+import { enableCards } from "./cards.js";
 import { _ } from "./i18n.js";
-import { write } from "./messages.js";
+import { $, write } from "./messages.js";
 import { completeSimilar, fetchPage } from "./similar.js";
 import { write as store } from "./storage.js";
 
 // This sessionStorage key holds the address of the tab's last list, so that a book's page can link back to it.
 export const LAST_LIST_KEY = "bookstore.list";
 
-const byId = (id, page = document) => page.getElementById(id);
-
 // Dispatches "leave" when the customer asks for a list in another way than by searching.
 export class Catalogue extends EventTarget {
-  #cards;
   #request = null;
   // Repeats the request for a list that could not be loaded.
   #retry = null;
-  #status = byId("catalogue-status").textContent;
-  #arePricesStale = false;
+  #status = $("catalogue-status").textContent;
   // The query string of the list that is shown or being loaded.
   #query = listQuery();
 
-  constructor(cards, books) {
+  constructor() {
     super();
-    this.#cards = cards;
-    const main = byId("catalogue");
+    const main = $("catalogue");
     main.addEventListener("click", (event) => {
       const link = event.target.closest("a");
       if (link?.pathname === "/" && !(event.ctrlKey || event.metaKey || event.shiftKey || event.altKey)) {
@@ -45,12 +42,8 @@ export class Catalogue extends EventTarget {
         this.#load({}, () => scrollTo(0, state?.scrollY ?? 0));
       }
     });
-    books.addEventListener("unavailable", () => {
-      this.#arePricesStale = true;
-      this.#showStatus();
-    });
+    books.addEventListener("unavailable", () => this.#showStatus());
     books.addEventListener("change", () => {
-      this.#arePricesStale = false;
       this.#showStatus();
       if (!this.#request) {
         this.#retry?.();
@@ -75,7 +68,7 @@ export class Catalogue extends EventTarget {
       if (!isSearch) {
         const control = [...document.querySelectorAll("[data-key]")].find(({ dataset }) => dataset.key === focusKey);
         // A control in the folded filters cannot take the focus.
-        byId("catalogue-heading").focus({ preventScroll: true });
+        $("catalogue-heading").focus({ preventScroll: true });
         control?.focus({ preventScroll: true });
       }
     });
@@ -85,7 +78,7 @@ export class Catalogue extends EventTarget {
   cancel() {
     this.#request?.abort();
     this.#request = this.#retry = null;
-    byId("results").removeAttribute("aria-busy");
+    $("results").removeAttribute("aria-busy");
   }
 
   // Loads the list of the page's current address.
@@ -98,7 +91,7 @@ export class Catalogue extends EventTarget {
     const request = (this.#request = new AbortController());
     this.#query = listQuery();
     this.#retry = hasFailed ? () => this.#load({ isSearch }, onShown) : null;
-    byId("results").setAttribute("aria-busy", "true");
+    $("results").setAttribute("aria-busy", "true");
     const page = await fetchPage(`/?${this.#query}`, request.signal).catch(() => null);
     if (request.signal.aborted) {
       return;
@@ -110,7 +103,7 @@ export class Catalogue extends EventTarget {
       return;
     }
     if (!isSearch) {
-      byId("search").value = byId("search", page).value;
+      $("search").value = page.getElementById("search").value;
     }
     this.#show(page);
     onShown();
@@ -118,45 +111,42 @@ export class Catalogue extends EventTarget {
 
   #show(page) {
     document.title = page.title;
-    write(byId("catalogue-heading"), byId("catalogue-heading", page).textContent);
+    write($("catalogue-heading"), page.getElementById("catalogue-heading").textContent);
     // The status element stays, because a screen reader announces only changes to an existing live region.
     this.#showStatus(page);
     const focused = document.activeElement;
     for (const part of page.querySelectorAll("#catalogue [data-part]")) {
-      byId(part.id).replaceWith(part);
+      $(part.id).replaceWith(part);
     }
     if (!focused.isConnected) {
-      byId("catalogue-heading").focus({ preventScroll: true });
+      $("catalogue-heading").focus({ preventScroll: true });
     }
-    this.#cards.adopt();
+    enableCards();
     this.#complete();
   }
 
   async #complete() {
     rememberList();
-    const page = await completeSimilar(byId("results").dataset.path, this.#cards);
-    if (page) {
-      this.#showStatus(page);
-    }
+    this.#showStatus(await completeSimilar($("results").dataset.path));
   }
 
   #showStatus(page) {
     if (page) {
-      this.#status = byId("catalogue-status", page).textContent;
+      this.#status = page.getElementById("catalogue-status").textContent;
     }
     let warning = "";
     if (this.#retry) {
       warning = _("The shop is temporarily unavailable. Retrying…");
-    } else if (this.#arePricesStale) {
+    } else if (books.isUnavailable) {
       warning = _("The shop is temporarily unavailable: prices and stock may be out of date.");
     }
-    write(byId("catalogue-status"), warning || this.#status);
-    byId("catalogue-status").classList.toggle("warning", Boolean(warning));
+    write($("catalogue-status"), warning || this.#status);
+    $("catalogue-status").classList.toggle("warning", Boolean(warning));
   }
 }
 
 function rememberList() {
-  store(LAST_LIST_KEY, new URL(byId("results").dataset.path, location).search, "sessionStorage");
+  store(LAST_LIST_KEY, new URL($("results").dataset.path, location).search, "sessionStorage");
 }
 
 // The parameter `order` belongs to the checkout.

@@ -1,10 +1,13 @@
 // Places orders. One click places at most one order, which never costs more than the displayed total.
 
+import { basket } from "./basket.js";
 import { describeDevice } from "./device.js";
-import { clearErrors, clearErrorsOnInput, showError } from "./form_errors.js";
+import * as earlierOrders from "./earlier_orders.js";
+import { clearErrors, showError } from "./form_errors.js";
 import { _ } from "./i18n.js";
-import { $, approvedParts, button, element, link, NOT_CHARGED, orderLine, rejectedLine, WAITING } from "./messages.js";
+import { $, approvedParts, button, element, fill, link, NOT_CHARGED, orderLine, rejectedLine, WAITING } from "./messages.js";
 import { follow, removeOrder, keepShown, keptOrders, shownOrder, stateOf, submit } from "./order.js";
+import { showSuggested } from "./recommendations.js";
 import { isDefaultShop, refreshSettings, settings } from "./settings.js";
 import { ShopError } from "./shop.js";
 import { money } from "./text.js";
@@ -16,28 +19,19 @@ const AT_REST_AFTER_MS = 2_000;
 const orderLabel = () => (settings.live ? _("Order with obligation to pay") : _("Place order"));
 
 export class Checkout {
-  #basket;
   #form;
   #totals;
-  #earlierOrders;
-  #onComplete;
   #inFlight = false;
 
-  // `onComplete(order, state)` is called when an order completes.
-  constructor(basket, form, totals, earlierOrders, onComplete) {
-    this.#basket = basket;
+  constructor(form, totals) {
     this.#form = form;
     this.#totals = totals;
-    this.#earlierOrders = earlierOrders;
-    this.#onComplete = onComplete;
     $("checkout-form").addEventListener("submit", (event) => {
       event.preventDefault();
       this.#press();
     });
-    clearErrorsOnInput();
     totals.addEventListener("change", () => this.#enableButton());
-    showBusy(false);
-    this.#enableButton();
+    this.#setBusy(false);
   }
 
   // Resumes polling the orders that were still pending when the page was closed or reloaded.
@@ -48,7 +42,7 @@ export class Checkout {
     const latest = shown ?? kept.filter(({ ended }) => !ended).at(-1);
     for (const order of kept) {
       if (order.key !== latest?.key) {
-        this.#earlierOrders.follow(order);
+        earlierOrders.show(order);
       }
     }
     if (latest) {
@@ -64,73 +58,71 @@ export class Checkout {
       return;
     }
     clearErrors();
-    if (!this.#basket.lines.length) {
+    if (!basket.lines.length) {
       showError({ message: _("Your basket is empty."), field: "/items" });
     } else if (!settings.live && !$("terms").checked) {
       showError({ message: _("Accept the terms and conditions to order."), field: "/termsAndConditionsAccepted" });
       $("terms").focus();
     } else {
-      await this.#order(agreedCents ?? this.#totals.totalCents, again, replaced);
+      await this.#whileBusy(() => this.#order(agreedCents ?? this.#totals.totalCents, again, replaced));
     }
   }
 
   async #order(shownTotalCents, again, replaced) {
-    await this.#whileBusy(async () => {
-      // Read the form before any await, because the customer agreed to the values that were shown at the click.
-      const body = this.#body(shownTotalCents);
-      const details = { lines: this.#basket.lines, method: body.paymentMethod };
-      if (!(await this.#check(body))) {
+    // Read the form before any await, because the customer agreed to the values that were shown at the click.
+    const body = this.#body(shownTotalCents);
+    const details = { lines: basket.lines, method: body.paymentMethod };
+    if (!(await this.#check(body))) {
+      return;
+    }
+    const pending = await this.#settleEarlier();
+    if (pending === "bought") {
+      return;
+    }
+    if (pending && settings.live) {
+      // The customer has ordered in another tab. Both tabs lead to the same bill.
+      await this.#follow(pending);
+      return;
+    }
+    if (pending && !again) {
+      const yes = button(_("Order them again"), () => this.#press({ again: true }));
+      showProblem(_("You have already ordered these books"), _("That order is still being processed."), [], pending.orderId && orderLine(pending.orderId), yes);
+      return;
+    }
+    if (replaced && !(await this.#cancel(replaced))) {
+      return;
+    }
+    const unpaid = unpaidOrders().find(({ items }) => items.some((item) => basket.contains(item)));
+    if (unpaid) {
+      const sentence = _("It has some of these books. Pay for that order first, or replace it with this one.");
+      showProblem(_("You already have an unpaid order"), sentence, [], null, this.#replaceButton(unpaid));
+      return;
+    }
+    // Another tab may have changed the basket in the meantime.
+    if (JSON.stringify(body.items) !== JSON.stringify(basket.items)) {
+      showProblem(_("Your basket has changed"), _("Nothing was ordered. Please review it and press “%(button)s” again.", { button: orderLabel() }));
+      return;
+    }
+    try {
+      const order = await submit(body, details);
+      earlierOrders.dismissLapsed();
+      await this.#follow(order);
+    } catch (error) {
+      // The shop may have refused the order because its settings have changed.
+      refreshSettings(true).catch(() => {});
+      if (error.code === "too_many_unpaid" && unpaidOrders().length) {
+        showProblem(...explain(error), null, this.#replaceButton(unpaidOrders().at(-1)));
         return;
       }
-      const pending = await this.#settleEarlier();
-      if (pending === "bought") {
-        return;
+      if (error.code !== "total_raised") {
+        throw error;
       }
-      if (pending && settings.live) {
-        // The customer has ordered in another tab. Both tabs lead to the same bill.
-        await this.#follow(pending);
-        return;
-      }
-      if (pending && !again) {
-        const yes = button(_("Order them again"), () => this.#press({ again: true }));
-        showProblem(_("You have already ordered these books"), _("That order is still being processed."), [], pending.orderId && orderLine(pending.orderId), yes);
-        return;
-      }
-      if (replaced && !(await this.#cancel(replaced))) {
-        return;
-      }
-      const unpaid = unpaidOrders().find(({ items }) => items.some((item) => this.#basket.contains(item)));
-      if (unpaid) {
-        const sentence = _("It has some of these books. Pay for that order first, or replace it with this one.");
-        showProblem(_("You already have an unpaid order"), sentence, [], null, this.#replaceButton(unpaid));
-        return;
-      }
-      // Another tab may have changed the basket in the meantime.
-      if (JSON.stringify(body.items) !== JSON.stringify(this.#basket.items)) {
-        showProblem(_("Your basket has changed"), _("Nothing was ordered. Please review it and press “%(button)s” again.", { button: orderLabel() }));
-        return;
-      }
-      try {
-        const order = await submit(body, details);
-        this.#earlierOrders.dismissLapsed();
-        await this.#follow(order);
-      } catch (error) {
-        // The shop may have refused the order because its settings have changed.
-        refreshSettings(true).catch(() => {});
-        if (error.code === "too_many_unpaid" && unpaidOrders().length) {
-          showProblem(...explain(error), null, this.#replaceButton(unpaidOrders().at(-1)));
-          return;
-        }
-        if (error.code !== "total_raised") {
-          throw error;
-        }
-        const total = money(error.totalCents);
-        const label = settings.live ? _("Order and pay %(total)s", { total }) : _("Order for %(total)s", { total });
-        const yes = button(label, () => this.#press({ again, agreedCents: error.totalCents }));
-        const sentence = _("Your total has changed from %(before)s to %(total)s. Nothing was ordered.", { before: money(shownTotalCents), total });
-        showProblem(_("The price has gone up"), sentence, [], null, yes);
-      }
-    });
+      const total = money(error.totalCents);
+      const label = settings.live ? _("Order and pay %(total)s", { total }) : _("Order for %(total)s", { total });
+      const yes = button(label, () => this.#press({ again, agreedCents: error.totalCents }));
+      const sentence = _("Your total has changed from %(before)s to %(total)s. Nothing was ordered.", { before: money(shownTotalCents), total });
+      showProblem(_("The price has gone up"), sentence, [], null, yes);
+    }
   }
 
   // Shows all mistakes together, and resolves with true if there are none. Call it before any await, so that it judges
@@ -161,10 +153,10 @@ export class Checkout {
     }
     const state = await stateOf(order);
     // The basket is the new order, so the old order's books must not return to it.
-    this.#basket.putBack(order.orderId, []);
-    const billState = state ? await this.#earlierOrders.showBill(order, state).cancel() : "lapsed";
+    basket.putBack(order.orderId, []);
+    const billState = state ? await earlierOrders.showBill(order, state).cancel() : "lapsed";
     if (billState === "lapsed") {
-      this.#earlierOrders.dismiss(order);
+      earlierOrders.dismiss(order);
     } else {
       const heading = billState === "paid" ? _("Your earlier order is already paid") : _("Your earlier order is not cancelled yet");
       showProblem(heading, _("Nothing new was ordered. Please check that order and your basket, and try again."));
@@ -183,8 +175,8 @@ export class Checkout {
         return "bought";
       }
       if (state?.status === "Order Rejected") {
-        this.#earlierOrders.showOutcome(order, state);
-      } else if (state && order.items.some((item) => this.#basket.contains(item))) {
+        earlierOrders.showOutcome(order, state);
+      } else if (state && order.items.some((item) => basket.contains(item))) {
         pending = order;
       }
     }
@@ -192,22 +184,30 @@ export class Checkout {
   }
 
   async #whileBusy(work) {
-    this.#inFlight = true;
     clearErrors();
     keepShown(null);
     $("progress").replaceChildren();
     $("problem").replaceChildren();
-    showBusy(true);
-    this.#enableButton();
+    this.#setBusy(true);
     try {
       await work();
     } catch (error) {
       $("progress").replaceChildren();
       showProblem(...explain(error));
     } finally {
-      this.#inFlight = false;
-      showBusy(false);
-      this.#enableButton();
+      this.#setBusy(false);
+    }
+  }
+
+  #setBusy(busy) {
+    this.#inFlight = busy;
+    this.#enableButton();
+    const button = $("submit-button");
+    button.classList.toggle("loading", busy);
+    $("submit-label").textContent = busy ? _("Placing your order…") : orderLabel();
+    button.querySelector(".spinner")?.remove();
+    if (busy) {
+      button.prepend(element("span", "spinner loading"));
     }
   }
 
@@ -225,7 +225,7 @@ export class Checkout {
       if (box.dataset.waiting !== waiting) {
         box.dataset.waiting = waiting;
         const heading = element("strong", "", order.orderId ? _("Order submitted!") : _("Your last order"));
-        box.replaceChildren(heading, ...(order.orderId ? [orderLine(order.orderId)] : []), element("p", "", WAITING[waiting]));
+        fill(box, heading, order.orderId && orderLine(order.orderId), element("p", "", WAITING[waiting]));
       }
     };
     const showBox = () => {
@@ -259,7 +259,7 @@ export class Checkout {
   #showOutcome(order, state, box, isPressed) {
     // The progress box is not on the page if the customer has started another order or has just opened the page.
     if (!box.isConnected) {
-      this.#earlierOrders.showOutcome(order, state);
+      earlierOrders.showOutcome(order, state);
       return;
     }
     if (!state) {
@@ -268,25 +268,23 @@ export class Checkout {
     if (state.bill) {
       keepShown(null);
       $("progress").replaceChildren();
-      const bill = this.#earlierOrders.showBill(order, state);
+      const bill = earlierOrders.showBill(order, state);
       if (isPressed) {
-        this.#earlierOrders.focus(order);
         bill.goToPayment();
       }
       return;
     }
     // Remove the order's books from the basket before deleting the stored order. Otherwise another tab could order the
     // same books again.
+    earlierOrders.applyOutcome(order, state);
+    removeOrder(order);
+    showSuggested(state.suggestedBooks);
     if (state.status === "Order Approved") {
-      box.replaceChildren(...approvedParts(order, state));
-      this.#onComplete(order, state);
-      removeOrder(order);
+      fill(box, ...approvedParts(order, state));
       if (isPressed) {
         keepInSight(box);
       }
     } else {
-      this.#onComplete(order, state);
-      removeOrder(order);
       keepShown(null);
       $("progress").replaceChildren();
       showProblem(_("Order Rejected"), NOT_CHARGED, state.reasons, rejectedLine(state));
@@ -296,7 +294,7 @@ export class Checkout {
   #body(shownTotalCents) {
     return {
       ...this.#form.fields,
-      items: this.#basket.items,
+      items: basket.items,
       shownTotalCents,
       shownCurrency: settings.currency,
       ...describeDevice(),
@@ -345,16 +343,6 @@ function explain(error) {
   throw error;
 }
 
-function showBusy(busy) {
-  const button = $("submit-button");
-  button.classList.toggle("loading", busy);
-  $("submit-label").textContent = busy ? _("Placing your order…") : orderLabel();
-  button.querySelector(".spinner")?.remove();
-  if (busy) {
-    button.prepend(element("span", "spinner loading"));
-  }
-}
-
 // Keeps the box in view while the basket above it shrinks and recommendations appear.
 function keepInSight(box) {
   const observer = new ResizeObserver(() => box.scrollIntoView({ block: "nearest" }));
@@ -363,19 +351,13 @@ function keepInSight(box) {
 }
 
 function showProblem(heading, sentence, reasons = [], order = null, action = null) {
-  const box = element("div", "alert error", element("strong", "", heading));
+  const marked = reasons.map((reason) => ({ message: reason.message, field: showError(reason) }));
+  // The list follows the form, whose order depends on the shop and on the destination.
+  const fields = [null, ...document.querySelectorAll("[aria-invalid]")];
+  marked.sort((one, other) => fields.indexOf(one.field) - fields.indexOf(other.field));
+  const list = marked.length > 0 && element("ul", "", ...marked.map(reasonItem));
+  const box = element("div", "alert error", element("strong", "", heading), order, list, element("p", "", sentence), action);
   box.dataset.cy = "alert-error";
-  if (order) {
-    box.append(order);
-  }
-  if (reasons.length) {
-    const marked = reasons.map((reason) => ({ message: reason.message, field: showError(reason) }));
-    // The list follows the form, whose order depends on the shop and on the destination.
-    const fields = [null, ...document.querySelectorAll("[aria-invalid]")];
-    marked.sort((one, other) => fields.indexOf(one.field) - fields.indexOf(other.field));
-    box.append(element("ul", "", ...marked.map(reasonItem)));
-  }
-  box.append(element("p", "", sentence), ...(action ? [action] : []));
   $("problem").replaceChildren(box);
   $("problem").focus();
 }

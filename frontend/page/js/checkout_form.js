@@ -7,7 +7,7 @@ import { summarise } from "./folds.js";
 import { _, ngettext, pgettext } from "./i18n.js";
 import { $, element } from "./messages.js";
 import { isDefaultShop, settings, withSettings } from "./settings.js";
-import { request } from "./shop.js";
+import { post } from "./shop.js";
 import { read, write } from "./storage.js";
 import { deliveryLabel } from "./text.js";
 
@@ -66,11 +66,6 @@ export class CheckoutForm extends EventTarget {
     return Boolean(destination().value.trim());
   }
 
-  // The JSON pointer of the destination's field.
-  get countryPointer() {
-    return destination().dataset.pointer;
-  }
-
   // Returns the form's part of a checkout request.
   get fields() {
     const paymentMethod = chosen("payment-method");
@@ -88,8 +83,7 @@ export class CheckoutForm extends EventTarget {
   // be asked, the checkout itself still finds the mistakes. Card and bank details are not sent.
   async check({ creditCard, bankAccount, ...body }) {
     try {
-      const options = { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) };
-      return (await request("/v2/checkout/check", { ...options, signal: AbortSignal.timeout(CHECK_TIMEOUT_MS) })).reasons;
+      return (await post("/v2/checkout/check", body, { signal: AbortSignal.timeout(CHECK_TIMEOUT_MS) })).reasons;
     } catch {
       return body.termsAndConditionsAccepted ? [] : [{ message: _("Accept the terms and conditions to order."), field: "/termsAndConditionsAccepted" }];
     }
@@ -118,11 +112,6 @@ export class CheckoutForm extends EventTarget {
       const times = new Set((quoted.some(isNamed) ? quoted : settings.delivery).filter(isNamed).map((option) => option.time));
       radio.parentElement.querySelector(".time").textContent = (times.size === 1 && [...times][0]) || "";
     }
-  }
-
-  // The next customer at this tab must not find the previous one's address.
-  forgetDraft() {
-    write(DRAFT_KEY, null, "sessionStorage");
   }
 
   #showOffers() {
@@ -183,6 +172,11 @@ export class CheckoutForm extends EventTarget {
     this.#preferred = this.shippingMethod;
     this.#update();
   }
+}
+
+// The next customer at this tab must not find the previous one's address.
+export function forgetDraft() {
+  write(DRAFT_KEY, null, "sessionStorage");
 }
 
 function isUnavailable(method) {

@@ -1,12 +1,10 @@
 // Shows the server's rejection reasons next to the form fields. A reason names its field by a JSON pointer (RFC 6901).
 
-const form = document.getElementById("checkout-form");
+import { $, element } from "./messages.js";
 
 export function clearErrors() {
-  for (const input of document.querySelectorAll("[aria-invalid]")) {
-    clear(input);
-  }
-  showText(document.getElementById("items-error"), "");
+  document.querySelectorAll("[aria-invalid]").forEach(clear);
+  showText($("items-error"), "");
 }
 
 // Shows a reason at its field. Returns the field, or null if the page has none.
@@ -15,21 +13,19 @@ export function showError({ message, field }) {
   if (input) {
     mark(input, message);
   } else if (field === "/items") {
-    showText(document.getElementById("items-error"), message);
+    showText($("items-error"), message);
   }
   return input;
 }
 
 // Clears a field's error as soon as the customer edits the field.
-export function clearErrorsOnInput() {
-  document.addEventListener("input", ({ target }) => {
-    // The error of a group of radio buttons is at its first button.
-    const input = target.closest?.(".choices")?.querySelector("input") ?? target;
-    if (input.hasAttribute?.("aria-invalid")) {
-      clear(input);
-    }
-  });
-}
+document.addEventListener("input", ({ target }) => {
+  // The error of a group of radio buttons is at its first button.
+  const input = target.closest?.(".choices")?.querySelector("input") ?? target;
+  if (input.hasAttribute?.("aria-invalid")) {
+    clear(input);
+  }
+});
 
 // A pointer that matches no input falls back to its parent, such as "/items/0/quantity" to "/items/0".
 function inputAt(pointer) {
@@ -57,22 +53,12 @@ function clear(input) {
 }
 
 function errorOf(input) {
-  const row = input.closest(".line");
-  if (row) {
-    return row.querySelector(".field-error");
-  }
   const id = `${input.id || input.name}-error`;
-  let error = document.getElementById(id);
-  if (!error) {
-    error = document.createElement("p");
-    error.className = "field-error";
-    error.id = id;
-    (input.closest(".field, .choices") ?? form).append(error);
-  }
-  return error;
+  const parent = input.closest(".field, .choices") ?? $("checkout-form");
+  return $(id) ?? parent.appendChild(Object.assign(element("p", "field-error"), { id }));
 }
 
-function showText(element, text) {
-  element.textContent = text;
-  element.hidden = !text;
+function showText(error, text) {
+  error.textContent = text;
+  error.hidden = !text;
 }

@@ -1,24 +1,30 @@
 // The entry point of every page. A page with a checkout also loads checkout_page.js.
 
-import { Basket } from "./basket.js";
+import { basket } from "./basket.js";
 import { showBasketSummary } from "./basket_summary.js";
-import { Books } from "./books.js";
-import { startBrowsing } from "./browse.js";
+import { startBookPage } from "./book_page.js";
+import { books } from "./books.js";
+import { startCards } from "./cards.js";
+import { Catalogue } from "./catalogue.js";
+import "./covers.js";
 import { $, element } from "./messages.js";
 import { forwardOrderLinks, showOrderNotice } from "./order_notice.js";
 import { showPause } from "./pause.js";
+import { searchWhileTyping } from "./search.js";
 import { settingsLoaded, withSettings } from "./settings.js";
 import { configurationHint } from "./shop.js";
 
-export const basket = new Basket();
-export const books = new Books(basket);
-
 if (!$("checkout")) {
   forwardOrderLinks();
-  showOrderNotice(basket);
+  showOrderNotice();
 }
-showBasketSummary(basket, books);
-startBrowsing(basket, books);
+showBasketSummary();
+startCards();
+if ($("catalogue")) {
+  searchWhileTyping(new Catalogue());
+} else if ($("book")) {
+  startBookPage();
+}
 
 const notice = Object.assign(element("p", "notice"), { role: "alert", hidden: true });
 $("content").before(notice);

@@ -16,12 +16,14 @@ const SLOT = "\0";
 
 export const $ = (id) => document.getElementById(id);
 
-// `children` may be strings or elements.
 export function element(name, className = "", ...children) {
-  const created = document.createElement(name);
-  created.className = className;
-  created.append(...children);
-  return created;
+  return fill(Object.assign(document.createElement(name), { className }), ...children);
+}
+
+// Replaces the contents of `parent` with these strings and elements. A falsy child is left out.
+export function fill(parent, ...children) {
+  parent.replaceChildren(...children.filter(Boolean));
+  return parent;
 }
 
 // `target` may be null, because not every page has every element. An unchanged text is not written, because a screen
@@ -62,8 +64,8 @@ function paragraphAround(text, node) {
 }
 
 // Only the browser that placed an order knows the path of its page.
-export function orderPageLinks({ path }) {
-  return path ? [link(_("View your order"), path, "quiet-button")] : [];
+export function orderPageLink({ path }) {
+  return path && link(_("View your order"), path, "quiet-button");
 }
 
 // Shows the shop's own words for an approved order. A server that is starting, or not upgraded yet, sends none.
@@ -74,7 +76,7 @@ export function summaryParts({ summary, orderId, orderNumber }) {
     element("strong", "", heading),
     orderLine(orderId, orderNumber),
     ...paragraphs.map((text) => element("p", "", text)),
-    ...(rows.length ? [element("dl", "facts", ...rows)] : []),
+    rows.length > 0 && element("dl", "facts", ...rows),
   ];
 }
 
@@ -84,15 +86,12 @@ export function approvedParts(order, state) {
     const sentence = `${_("It was placed before the shop opened, and will not be sent.")} ${NOT_CHARGED}`;
     return [element("strong", "", _("This order is not valid")), orderLine(state.orderId), element("p", "", sentence)];
   }
-  const parts = [element("strong", "", _("Order completed successfully!")), orderLine(state.orderId)];
-  if (state.orderNumber) {
-    parts.push(paragraphAround(_("Order number %(number)s", { number: SLOT }), element("code", "", state.orderNumber)));
-  }
-  if (state.confirmationCode) {
-    parts.push(paragraphAround(_("Confirmation code %(code)s", { code: SLOT }), element("code", "", state.confirmationCode)));
-  }
-  if (state.amountCents !== undefined) {
-    parts.push(element("p", "", _("%(amount)s paid. Thank you!", { amount: money(state.amountCents, state.currency, state.currencyDecimals) })));
-  }
-  return [...parts, ...orderPageLinks(order)];
+  return [
+    element("strong", "", _("Order completed successfully!")),
+    orderLine(state.orderId),
+    state.orderNumber && paragraphAround(_("Order number %(number)s", { number: SLOT }), element("code", "", state.orderNumber)),
+    state.confirmationCode && paragraphAround(_("Confirmation code %(code)s", { code: SLOT }), element("code", "", state.confirmationCode)),
+    state.amountCents !== undefined && element("p", "", _("%(amount)s paid. Thank you!", { amount: money(state.amountCents, state.currency, state.currencyDecimals) })),
+    orderPageLink(order),
+  ];
 }

@@ -1,5 +1,6 @@
 // Leads from a page without a checkout to this browser's open orders, which /basket shows.
 
+import { basket } from "./basket.js";
 import { _ } from "./i18n.js";
 import { $, element, link, write } from "./messages.js";
 import { follow, keptOrders, linkedOrderId } from "./order.js";
@@ -16,7 +17,7 @@ export function forwardOrderLinks() {
 }
 
 // The notice stores no outcome, so it stays until the customer has seen the outcome on /basket.
-export function showOrderNotice(basket) {
+export function showOrderNotice() {
   const text = element("span");
   const notice = element("section", "order-notice", text, " ", link(_("Go to your order"), "/basket"));
   Object.assign(notice, { id: "order-notice", ariaLabel: _("Your recent orders") });

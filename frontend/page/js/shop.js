@@ -37,7 +37,7 @@ export function getSettings() {
 
 // Resolves with the delivery options and their totals for `body.items` and `body.country`. It orders nothing.
 export function getQuote(body, signal) {
-  return request("/quote", { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body), signal });
+  return post("/quote", body, { signal });
 }
 
 // Resolves with the books that have these ids and are for sale, and with the currency of their prices.
@@ -70,11 +70,7 @@ export function recommendBooks(bookIds, limit, signal) {
 
 // Resolves with the accepted order's `orderId` and `orderPath`.
 export function placeOrder(body, key) {
-  return request("/v2/checkout", {
-    method: "POST",
-    headers: { "Content-Type": "application/json", "Idempotency-Key": key },
-    body: JSON.stringify(body),
-  });
+  return post("/v2/checkout", body, { headers: { "Idempotency-Key": key } });
 }
 
 // Resolves with the state of the order that was sent with this key. An order that has not arrived yet is withdrawn.
@@ -96,7 +92,11 @@ function idQuery(bookIds) {
   return new URLSearchParams(bookIds.slice(0, IDS_MAX).map((bookId) => ["id", bookId]));
 }
 
-export async function request(path, { signal, ...options } = {}) {
+export function post(path, body, { headers, signal }) {
+  return request(path, { method: "POST", headers: { "Content-Type": "application/json", ...headers }, body: JSON.stringify(body), signal });
+}
+
+async function request(path, { signal, ...options } = {}) {
   let response;
   let body;
   try {

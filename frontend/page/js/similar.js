@@ -1,10 +1,12 @@
 // Adds the similar books to a page that the server has sent without them, because the suggestions service was slow.
 
+import { enableCards } from "./cards.js";
+
 const PAUSES_MS = [500, 1_000, 2_000];
 const TIMEOUT_MS = 15_000;
 
 // Resolves with the page that has the similar books, or with null. It gives up if another list is shown meanwhile.
-export async function completeSimilar(path, cards) {
+export async function completeSimilar(path) {
   const section = document.querySelector("#similar[data-pending]");
   for (const pauseMs of section ? PAUSES_MS : []) {
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
@@ -12,7 +14,7 @@ export async function completeSimilar(path, cards) {
     const complete = page?.querySelector("#similar:not([data-pending])");
     if (complete && section.isConnected) {
       section.replaceWith(complete);
-      cards.adopt();
+      enableCards();
       return page;
     }
   }

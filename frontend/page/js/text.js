@@ -62,6 +62,15 @@ export function copies(count) {
   return ngettext("%(num)s book", "%(num)s books", count);
 }
 
+export function stockText(stock, { isShort }) {
+  if (stock <= 0) {
+    return _("Sold out");
+  }
+  return isShort
+    ? ngettext("Only %(num)s left", "Only %(num)s left", stock)
+    : ngettext("%(num)s in stock", "%(num)s in stock", stock);
+}
+
 // Returns the month two years from now as a card expiry date (MM/YY).
 export function expiryAhead(now) {
   const month = String(now.getMonth() + 1).padStart(2, "0");

@@ -1,6 +1,9 @@
 // Shows the delivery prices and the totals, which the server computes (POST /quote).
 
+import { destination } from "./addresses.js";
+import { basket } from "./basket.js";
 import { freeDeliveryText, showInBar } from "./basket_summary.js";
+import { books } from "./books.js";
 import { radios } from "./choices.js";
 import { summarise } from "./folds.js";
 import { _, pgettext } from "./i18n.js";
@@ -11,8 +14,6 @@ import { countryName, deliveryLabel, money, whereToCollect } from "./text.js";
 
 // Dispatches "change" when the displayed total may have changed.
 export class Totals extends EventTarget {
-  #basket;
-  #books;
   #form;
   // Everything that the requested quote depends on, as JSON.
   #inputs = "";
@@ -21,10 +22,8 @@ export class Totals extends EventTarget {
   #error = null;
   #adjustmentRows = [];
 
-  constructor(basket, books, form) {
+  constructor(form) {
     super();
-    this.#basket = basket;
-    this.#books = books;
     this.#form = form;
     for (const source of [basket, form]) {
       source.addEventListener("change", () => this.#refresh());
@@ -44,7 +43,7 @@ export class Totals extends EventTarget {
   // without settings takes an order even if its prices cannot be loaded, as the course's own page does.
   get isAwaited() {
     if (!this.#hasPrices) {
-      return !(isDefaultShop() && this.#books.isUnavailable);
+      return !(isDefaultShop() && books.isUnavailable);
     }
     return !this.#quote && (this.#error ? !this.#error.isFinal : Boolean(this.#request));
   }
@@ -54,17 +53,17 @@ export class Totals extends EventTarget {
     if (this.#quote) {
       // The form selects an option that serves the country, and lets the customer type one only if all are served.
       const unknown = _("We do not recognise this country. Please give its name or its two-letter code.");
-      return [{ message: this.#form.hasCountry ? unknown : _("Tell us the country to deliver to."), field: this.#form.countryPointer }];
+      return [{ message: this.#form.hasCountry ? unknown : _("Tell us the country to deliver to."), field: destination().dataset.pointer }];
     }
     if (this.#error?.isFinal) {
       return [{ message: this.#error.message, field: "" }];
     }
-    const gone = this.#basket.lines.findIndex((line) => this.#books.ofLine(line) === null);
+    const gone = basket.lines.findIndex((line) => books.ofLine(line) === null);
     return gone < 0 ? [] : [{ message: _("This book is no longer available."), field: `/items/${gone}` }];
   }
 
   get #hasPrices() {
-    return this.#basket.lines.every((line) => this.#books.ofLine(line) !== undefined);
+    return basket.lines.every((line) => books.ofLine(line) !== undefined);
   }
 
   get #option() {
@@ -72,18 +71,16 @@ export class Totals extends EventTarget {
   }
 
   #refresh({ retry = false } = {}) {
-    const lines = this.#basket.lines.map((line) => ({ book: this.#books.ofLine(line), quantity: line.quantity }));
-    const isKnown = lines.length > 0 && this.#hasPrices;
-    const sold = isKnown ? lines.filter(({ book }) => book) : [];
-    const itemsCents = sold.reduce((sum, { book, quantity }) => sum + book.priceCents * quantity, 0);
-    const body = { items: sold.map(({ book, quantity }) => ({ bookId: book.bookId, quantity })), country: this.#form.country };
-    const inputs = JSON.stringify([body, isKnown, itemsCents, isDefaultShop(), settings.delivery, settings.tax, settings.homeCountry]);
+    const itemsCents = books.basketCents;
+    const sold = this.#hasPrices ? basket.items.filter(({ bookId }) => books.get(bookId)) : [];
+    const body = { items: sold, country: this.#form.country };
+    const inputs = JSON.stringify([body, itemsCents, isDefaultShop(), settings.delivery, settings.tax, settings.homeCountry]);
     const isNew = inputs !== this.#inputs;
     if (isNew) {
       this.#inputs = inputs;
       this.#request?.abort();
       this.#request = this.#error = null;
-      this.#quote = isDefaultShop() ? flatQuote(isKnown ? itemsCents : undefined) : null;
+      this.#quote = isDefaultShop() ? flatQuote(itemsCents) : null;
     }
     if (!this.#quote && sold.length && (isNew || (retry && !this.#request))) {
       this.#load(body);
@@ -134,14 +131,14 @@ export class Totals extends EventTarget {
     // The general sentence holds the place of the amount, so that the order button does not jump when the total arrives.
     const awaitedTax = !this.#option && Number(settings.tax.percent) ? _("Prices include tax.") : "";
     const tax = taxCents ? _("Includes %(amount)s tax (%(percent)s%%).", { amount: money(taxCents), percent }) : awaitedTax;
-    const hasFailed = this.#hasPrices ? this.#error : this.#books.isUnavailable;
+    const hasFailed = this.#hasPrices ? this.#error : books.isUnavailable;
     write($("total-note"), hasFailed ? _("The total is not available at the moment.") : tax);
     write($("delivery-hint"), this.#hint());
     write($("basket-subtotal"), amount(this.#quote?.itemsCents));
     write($("basket-delivery"), fee(shippingCents));
     write($("basket-delivery-option"), [deliveryLabel(this.#form.shippingMethod), this.#option?.time].filter(Boolean).join(" · "));
     this.#showFreeDelivery();
-    showInBar(this.#basket, totalCents);
+    showInBar(totalCents);
     summarise();
     this.dispatchEvent(new Event("change"));
   }

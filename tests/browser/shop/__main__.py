@@ -32,8 +32,8 @@ MUTANTS: Final = {
     ),
     "a tab overwrites the basket with a stale copy": (
         "basket.js",
-        "    const basket = stored();\n    change(basket);",
-        "    const basket = (this.seen ??= stored());\n    change(basket);",
+        "    const contents = stored();\n    change(contents);",
+        "    const contents = (this.seen ??= stored());\n    change(contents);",
     ),
     "the displayed total is not sent": ("checkout.js", "      shownTotalCents,\n", ""),
 }
