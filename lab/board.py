@@ -42,21 +42,15 @@ class Board:
         self.timeline = Timeline(recording_file, self._announce)
         # Counts the open lab pages, so that the lab can stop polling the bookstore when there are none.
         self.pages = Audience()
-        self._parts: dict[str, tuple[int, Any]] = {}
-        self._version = 0
+        self._parts: dict[str, Any] = {}
         self._changed = asyncio.Event()
-
-    def __getitem__(self, name: str) -> Any:
-        return self._parts[name][1]
 
     def put(self, name: str, value: Any) -> None:
         """`value` is anything that msgspec can turn into JSON."""
         value = msgspec.to_builtins(value)
-        if name in self._parts and self._parts[name][1] == value:
-            return
-        self._version += 1
-        self._parts[name] = (self._version, value)
-        self._announce()
+        if name not in self._parts or self._parts[name] != value:
+            self._parts[name] = value
+            self._announce()
 
     def _announce(self) -> None:
         changed, self._changed = self._changed, asyncio.Event()
@@ -68,17 +62,16 @@ class Board:
         The part "recorded" is different: it lists the timeline's next events, which the reader appends to its own.
         """
         with self.pages:
-            seen = 0
+            seen: dict[str, Any] = {}
             recorded, number = self.timeline.present(), self.timeline.number
             while True:
-                changed = self._changed
-                news = {name: value for name, (version, value) in self._parts.items() if version > seen}
+                news = {name: part for name, part in self._parts.items() if name not in seen or seen[name] is not part}
                 if recorded:
                     news["recorded"] = recorded
                 if news:
-                    seen = self._version
+                    seen = dict(self._parts)
                     yield news
                 else:
-                    await changed.wait()
+                    await self._changed.wait()
                     await asyncio.sleep(GATHER_S)
                 recorded, number = self.timeline.since(number), self.timeline.number

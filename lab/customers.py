@@ -68,7 +68,6 @@ class Customers:
         self.sold: Counter[str] = Counter()
         # Maps each title to its initial stock.
         self.stocked: dict[str, int] = {}
-        self.is_streaming = False
         self.count = 0
         self.longest_gap_ms = 0
         # The prefix of all titles that this lab session creates.
@@ -95,16 +94,15 @@ class Customers:
 
     def stream(self) -> None:
         """Places orders continuously until `stop_stream` is called."""
-        if not self.is_streaming:
-            self.is_streaming = True
+        if self._stream is None:
             self._stream = asyncio.create_task(self._keep_ordering())
             self._on_change()
 
     def stop_stream(self) -> None:
         """Stops placing new orders. Orders in flight continue."""
-        self.is_streaming = False
         if self._stream is not None:
             self._stream.cancel()
+            self._stream = None
         self._on_change()
 
     async def close(self) -> None:
@@ -120,7 +118,7 @@ class Customers:
             "rejected": self._outcomes["rejected"],
             "waiting": len(self.open),
             "longestGapMs": self.longest_gap_ms,
-            "isStreaming": self.is_streaming,
+            "isStreaming": self._stream is not None,
             "latest": list(reversed(self._latest)),
         }
 

@@ -156,24 +156,18 @@ def _wrap_disk(trap: _Trap) -> None:
     from utils.raft.io.files import OsFile  # noqa: PLC0415
     from utils.two_phase_commit.io.journal import Journal  # noqa: PLC0415
 
-    def slow(sync: Callable[[OsFile], None]) -> Callable[[OsFile], None]:
-        def wait(file: OsFile) -> None:
-            sync(file)
-            trap.synced()
+    def slow_sync(file: OsFile, sync: Callable[[OsFile], None]) -> None:
+        sync(file)
+        trap.synced()
 
-        return wait
+    @contextlib.contextmanager
+    def slow_commit(journal: Journal, transaction: Callable[[Journal], Any]) -> Iterator[None]:
+        with transaction(journal):
+            yield
+        trap.synced()
 
-    def slow_commit(transaction: Callable[[Journal], Any]) -> Callable[[Journal], Any]:
-        @contextlib.contextmanager
-        def wait(journal: Journal) -> Iterator[None]:
-            with transaction(journal):
-                yield
-            trap.synced()
-
-        return wait
-
-    _wrap(OsFile, "sync", slow)
-    _wrap(OsFile, "sync_data", slow)
+    _wrap(OsFile, "sync", slow_sync)
+    _wrap(OsFile, "sync_data", slow_sync)
     _wrap(Journal, "transaction", slow_commit)
 
 
@@ -241,8 +235,9 @@ def _trap_call(
     setattr(owner, function, trapped)
 
 
-def _wrap(owner: Any, name: str, trapped: Callable[[Any], Any]) -> None:
-    setattr(owner, name, trapped(getattr(owner, name)))
+def _wrap(owner: Any, name: str, wrapper: Callable[[Any, Any], Any]) -> None:
+    method = getattr(owner, name)
+    setattr(owner, name, lambda self: wrapper(self, method))
 
 
 def _name(method: str) -> str:

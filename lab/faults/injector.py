@@ -54,7 +54,16 @@ class Faults:
         self._pids: dict[str, int | None] = {}
         self._hooks = KeptHooks()
         self._injections: Mapping[FaultKind, _Injection] = {
-            **_INJECTIONS,
+            FaultKind.KILL: _kill,
+            FaultKind.DOWN: _keep_down,
+            FaultKind.PAUSE: _pause,
+            FaultKind.PARTITION: _partition,
+            FaultKind.ONE_WAY_PARTITION: partial(_lose, share=1, both_ways=False),
+            FaultKind.SLOW: partial(_lose, share=LOST_PACKETS_WHEN_SLOW, both_ways=True),
+            FaultKind.DISK: _slow_disk,
+            FaultKind.DIE_AT: partial(_end_at, signal.SIGKILL),
+            FaultKind.PAUSE_AT: partial(_end_at, signal.SIGSTOP),
+            FaultKind.CAMPAIGN: momentary.campaign,
             FaultKind.TIMEOUT: partial(momentary.time_out, self._hooks),
             FaultKind.DROP: partial(momentary.drop, self._hooks),
         }
@@ -75,7 +84,7 @@ class Faults:
 
     def begin(self, fault: Fault) -> None:
         self.heal(fault.process)
-        task = asyncio.create_task(self._run_exclusively(fault))
+        task = asyncio.create_task(self._run(fault))
         self._tasks[task] = fault.process
         task.add_done_callback(self._tasks.pop)
 
@@ -91,23 +100,20 @@ class Faults:
         await asyncio.gather(*self._tasks, return_exceptions=True)
         await self._hooks.discard()
 
-    async def _run_exclusively(self, fault: Fault) -> None:
-        async with self._locks[fault.process]:
-            await self._run(fault)
-
     async def _run(self, fault: Fault) -> None:
         process = self.processes[fault.process]
         others = [other for other in self.processes.values() if other is not process]
-        run = self._runs[fault.process] = FaultRun(fault, self._timeline, self._on_change)
-        try:
-            if not await _inject(self._injections[fault.kind], process, others, run):
+        async with self._locks[fault.process]:
+            run = self._runs[fault.process] = FaultRun(fault, self._timeline, self._on_change)
+            try:
+                if not await _inject(self._injections[fault.kind], process, others, run):
+                    process.may_run.set()
+                    # Keep the reason on the page for as long as the fault would have lasted.
+                    await asyncio.sleep(fault.duration_s)
+            finally:
                 process.may_run.set()
-                # Keep the reason on the page for as long as the fault would have lasted.
-                await asyncio.sleep(fault.duration_s)
-        finally:
-            process.may_run.set()
-            del self._runs[fault.process]
-            self._on_change()
+                del self._runs[fault.process]
+                self._on_change()
 
 
 _Injection = Callable[[Process, list[Process], FaultRun], Coroutine[Any, Any, None]]
@@ -159,23 +165,20 @@ def _pid(process: Process) -> int:
     return process.pid
 
 
-def _lose(share: float, *, both_ways: bool) -> _Injection:
-    async def lose(process: Process, others: list[Process], run: FaultRun) -> None:
-        pids = [other.pid for other in others if other.pid is not None]
-        is_at_point = bool(run.fault.point)
-        with (
-            PacketLoss(_pid(process), pids if both_ways else (), share=share) as loss,
-            run.in_effect(is_noted=is_at_point),
-        ):
-            if is_at_point:
-                process.send_signal(signal.SIGCONT)
-            what = "packets" if share == 1 else f"{share:.0%} of the packets"
-            run.show(f"the kernel drops {what} on {loss.connections} sockets", for_s=run.fault.duration_s)
-            while True:
-                await asyncio.sleep(_SPREAD_INTERVAL_S)
-                loss.spread()
-
-    return lose
+async def _lose(process: Process, others: list[Process], run: FaultRun, *, share: float, both_ways: bool) -> None:
+    pids = [other.pid for other in others if other.pid is not None]
+    is_at_point = bool(run.fault.point)
+    with (
+        PacketLoss(_pid(process), pids if both_ways else (), share=share) as loss,
+        run.in_effect(is_noted=is_at_point),
+    ):
+        if is_at_point:
+            process.send_signal(signal.SIGCONT)
+        what = "packets" if share == 1 else f"{share:.0%} of the packets"
+        run.show(f"the kernel drops {what} on {loss.connections} sockets", for_s=run.fault.duration_s)
+        while True:
+            await asyncio.sleep(_SPREAD_INTERVAL_S)
+            loss.spread()
 
 
 async def _partition(process: Process, others: list[Process], run: FaultRun) -> None:
@@ -184,7 +187,7 @@ async def _partition(process: Process, others: list[Process], run: FaultRun) -> 
         if run.fault.point:
             folder = await stack.enter_async_context(restarted_with_hooks(process, others, run, must_lead=True))
             await _reach_point(process, folder, signal.SIGSTOP, run)
-        await _lose(1, both_ways=True)(process, others, run)
+        await _lose(process, others, run, share=1, both_ways=True)
 
 
 async def _slow_disk(process: Process, others: list[Process], run: FaultRun) -> None:
@@ -197,21 +200,17 @@ async def _slow_disk(process: Process, others: list[Process], run: FaultRun) -> 
             await asyncio.Event().wait()
 
 
-def _end_at(end: signal.Signals) -> _Injection:
+async def _end_at(end: signal.Signals, process: Process, others: list[Process], run: FaultRun) -> None:
     """`end` is the signal that the process sends itself at the crash point."""
-
-    async def end_at(process: Process, others: list[Process], run: FaultRun) -> None:
-        # Followers never reach the crash points.
-        async with restarted_with_hooks(process, others, run, must_lead=True) as folder:
-            pid = process.pid
-            process.may_run.clear()
-            await _reach_point(process, folder, end, run)
-            with run.in_effect(is_noted=True):
-                what = "died" if end is signal.SIGKILL else "is paused"
-                run.show(f"process {pid} {what} at the crash point", for_s=run.fault.duration_s)
-                await asyncio.Event().wait()
-
-    return end_at
+    # Followers never reach the crash points.
+    async with restarted_with_hooks(process, others, run, must_lead=True) as folder:
+        pid = process.pid
+        process.may_run.clear()
+        await _reach_point(process, folder, end, run)
+        with run.in_effect(is_noted=True):
+            what = "died" if end is signal.SIGKILL else "is paused"
+            run.show(f"process {pid} {what} at the crash point", for_s=run.fault.duration_s)
+            await asyncio.Event().wait()
 
 
 async def _reach_point(process: Process, folder: Path, end: signal.Signals, run: FaultRun) -> None:
@@ -237,17 +236,3 @@ def _has_halted(process: Process) -> bool:
         return process.pid is None or psutil.Process(process.pid).status() == psutil.STATUS_STOPPED
     except psutil.NoSuchProcess:
         return True
-
-
-_INJECTIONS: Final[Mapping[FaultKind, _Injection]] = {
-    FaultKind.KILL: _kill,
-    FaultKind.DOWN: _keep_down,
-    FaultKind.PAUSE: _pause,
-    FaultKind.PARTITION: _partition,
-    FaultKind.ONE_WAY_PARTITION: _lose(1, both_ways=False),
-    FaultKind.SLOW: _lose(LOST_PACKETS_WHEN_SLOW, both_ways=True),
-    FaultKind.DISK: _slow_disk,
-    FaultKind.DIE_AT: _end_at(signal.SIGKILL),
-    FaultKind.PAUSE_AT: _end_at(signal.SIGSTOP),
-    FaultKind.CAMPAIGN: momentary.campaign,
-}

@@ -31,17 +31,14 @@ export function faultRows(recorded) {
     const host = hostOf(node);
     if (!HOSTS.includes(host)) continue;
     const add = (mark, words) => rows[rows.push({ place: event.number, atMs: event.at_ms, host, node, mark, text: `${node} ${words}` }) - 1];
-    const begin = (fault, words) => {
-      const row = Object.assign(add(fault.mark, words), { isOutage: true, fault });
-      // A crash also ends a pause or a partition.
-      if (outages.has(node)) outages.get(node).end = row;
-      outages.set(node, row);
-    };
-    const end = (words) => {
-      const row = add("recovery", words);
+    const end = (words, mark = "recovery") => {
+      const row = add(mark, words);
       if (outages.has(node)) outages.get(node).end = row;
       outages.delete(node);
+      return row;
     };
+    // A crash also ends a pause or a partition.
+    const begin = (fault, words) => outages.set(node, Object.assign(end(words, fault.mark), { isOutage: true, fault }));
     const outage = outages.get(node);
     const isDown = outage?.fault === CRASH;
 

@@ -57,7 +57,6 @@ export async function post(path, body) {
 
 /** An empty text hides the previous problem. */
 export function showProblem(text) {
-  byId("problem").hidden = !text;
   byId("problem").textContent = text;
 }
 

@@ -39,7 +39,6 @@ export class Recording {
   #held = null;
   #listeners = [];
   #timer = null;
-  #finishPlaying = null;
 
   get newest() {
     return this.entries.at(-1);
@@ -117,13 +116,13 @@ export class Recording {
     this.showAt((this.entries[place] ?? this.shown)?.event.number);
   }
 
-  /** Plays from the shown event to this one within a few seconds, then pauses. Resolves early if it is interrupted. */
+  /** Plays from the shown event to this one within a few seconds, then pauses. */
   playTo(number) {
     const entries = this.entries.slice(this.place, this.placeOf(number) + 1);
-    if (entries.length < 2) return Promise.resolve(this.showAt(number));
+    if (entries.length < 2) return this.showAt(number);
     const cluster = clusterOf(entries.at(-1).event.node);
     const times = schedule(entries, this.slowness, (entry) => this.isFollowed(entry, cluster));
-    return this.#play(hurry(times, HURRIED_MS, UNHURRIED_MS), () => this.showAt(number));
+    this.#play(hurry(times, HURRIED_MS, UNHURRIED_MS), () => this.showAt(number));
   }
 
   /** Plays from the shown event to the end of the recording so far, then goes live. */
@@ -148,16 +147,12 @@ export class Recording {
       const share = (now - times.get(entry)) / (times.get(next) - times.get(entry));
       this.#show(entry, share * (next.frame.at_ms - entry.frame.at_ms));
     };
-    return new Promise((resolve) => {
-      this.#finishPlaying = resolve;
-      tick();
-    });
+    tick();
   }
 
   #enter(mode) {
     clearTimeout(this.#timer);
-    this.#finishPlaying?.();
-    this.#timer = this.#finishPlaying = this.times = null;
+    this.#timer = this.times = null;
     this.mode = this.entries.length ? mode : "live";
   }
 
