@@ -21,7 +21,7 @@ x-contained: &contained
 x-service: &service
   <<: *contained
   image: bookstore-services
-  build:
+  build: &build
     context: .
     dockerfile: docker/services.Dockerfile
     target: services
@@ -40,9 +40,11 @@ x-healthcheck: &healthcheck
   start_period: 180s
 
 # `?full` also waits for what the service can do without, such as PostgreSQL for suggestions.
-x-grpc-healthcheck: &grpc-healthcheck
-  <<: *healthcheck
-  test: ["CMD", "timeout", "--signal=KILL", "8", "docker/probe.sh", "8090", "/readyz?full"]
+x-grpc-service: &grpc-service
+  <<: *service
+  healthcheck:
+    <<: *healthcheck
+    test: ["CMD", "timeout", "--signal=KILL", "8", "docker/probe.sh", "8090", "/readyz?full"]
 
 x-addresses: &addresses
   ORDER_QUEUE: order_queue_1:50054,order_queue_2:50054,order_queue_3:50054
@@ -125,11 +127,10 @@ x-raft: &raft
   RAFT_JOIN: ${RAFT_JOIN:-}
 
 x-order-queue: &order-queue
-  <<: *service
+  <<: *grpc-service
   command: python -m order_queue
   mem_limit: 512m
   networks: [core, order_records]
-  healthcheck: *grpc-healthcheck
 
 x-order-queue-environment: &order-queue-environment
   <<: [*addresses, *raft]
@@ -139,11 +140,10 @@ x-order-queue-environment: &order-queue-environment
   RAFT_PEERS: order_queue_1=order_queue_1:50054,order_queue_2=order_queue_2:50054,order_queue_3=order_queue_3:50054
 
 x-order-executor: &order-executor
-  <<: *service
+  <<: *grpc-service
   command: python -m order_executor
   mem_limit: 512m
   networks: [core, payments]
-  healthcheck: *grpc-healthcheck
 
 x-order-executor-environment: &order-executor-environment
   <<: [*addresses, *raft]
@@ -154,12 +154,11 @@ x-order-executor-environment: &order-executor-environment
   RAFT_PEERS: ${EXECUTOR_PEERS:-order_executor_1=order_executor_1:50051,order_executor_2=order_executor_2:50051,order_executor_3=order_executor_3:50051}
 
 x-db-node: &db-node
-  <<: *service
+  <<: *grpc-service
   command: python -m db_node
   # While a node installs a snapshot of 200,000 books, it holds both the old and the new state.
   mem_limit: 1024m
   networks: [core, stock]
-  healthcheck: *grpc-healthcheck
 
 x-db-node-environment: &db-node-environment
   <<: [*addresses, *raft]
@@ -331,7 +330,7 @@ services:
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}68:50052"]
 
   payment-service:
-    <<: *service
+    <<: *grpc-service
     command: python -m payment
     environment:
       <<: *addresses
@@ -348,19 +347,17 @@ services:
       - payment-service_identity:/run/identity:ro
       - *recording
     networks: [payments, payment_provider]
-    healthcheck: *grpc-healthcheck
 
   transaction_verification:
-    <<: *service
+    <<: *grpc-service
     command: python -m transaction_verification
     environment: {<<: *addresses, NODE_ID: transaction_verification, PORT: 50052}
     volumes: [transaction_verification_identity:/run/identity:ro, *recording]
     networks: [verification]
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}52:50052"]
-    healthcheck: *grpc-healthcheck
 
   fraud_detection:
-    <<: *service
+    <<: *grpc-service
     command: python -m fraud_detection
     environment:
       <<: *addresses
@@ -373,14 +370,12 @@ services:
     volumes: [fraud_detection_secrets:/run/secrets:ro, fraud_detection_identity:/run/identity:ro, *recording]
     networks: [verification]
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}51:50051"]
-    healthcheck: *grpc-healthcheck
 
   suggestions:
-    <<: *service
+    <<: *grpc-service
     image: bookstore-suggestions
     build:
-      context: .
-      dockerfile: docker/services.Dockerfile
+      <<: *build
       target: suggestions
       args:
         EMBEDDER_MODEL: ${EMBEDDER_MODEL:-all-MiniLM-L6-v2}
@@ -404,7 +399,6 @@ services:
     volumes: [suggestions_secrets:/run/secrets:ro, suggestions_identity:/run/identity:ro, *recording]
     networks: [verification, book_vectors, stock]
     ports: ["127.0.0.1:${GRPC_PORT_PREFIX:-500}53:50053"]
-    healthcheck: *grpc-healthcheck
 
   orchestrator:
     <<: *service
@@ -492,15 +486,12 @@ services:
 
   # Fills the empty volumes from a backup: `docker compose run --rm restore FILE`.
   restore:
-    <<: *service
+    <<: *operator
     profiles: [tools]
     restart: "no"
     entrypoint: /app/docker/restore.sh
-    working_dir: /backups
-    user: root
     # Needed to read the archive, and to give the restored files to the services' user.
     cap_add: [CHOWN, DAC_OVERRIDE]
-    mem_limit: 1024m
     tmpfs: ["/tmp:size=32m", "/shop:size=1m"]
     environment:
       REMOTE_SHOP: "on"

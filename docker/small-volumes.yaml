@@ -17,7 +17,6 @@ services:
       - payment-service:/full/payment-service
 
 x-small: &small
-  driver: local
   driver_opts: {type: tmpfs, device: tmpfs, o: "size=128m,uid=10001"}
 
 volumes:

@@ -1,5 +1,5 @@
 # Alerts that need an operator. Each rule queries Prometheus (A) and compares the result with a threshold (B).
-# The first rule defines the YAML anchors that the others use.
+# The first two rules define the YAML anchors that the others use.
 # $labels is escaped as $$labels, or Grafana would expand it as an environment variable.
 # By default, Grafana alerts if a query has no data, which is normal for a shop without certificates.
 # docs/operate/observability.md explains the parts that the queries share.
@@ -44,7 +44,8 @@ groups:
                 abs(max by (job) (bookstore_cluster_voters and on (instance)
                 topk by (job) (1, bookstore_cluster_term and bookstore_cluster_leading == 1 and on (instance) (up == 1 or bookstore_report_expiry_seconds > time())))
                 - count by (job) (bookstore_cluster_term and on (instance) (up == 1 or bookstore_report_expiry_seconds > time()) unless bookstore_cluster_doubt == 1))
-          - <<: *comparison
+          - &above-zero
+            <<: *comparison
             model: {<<: *threshold, conditions: [{evaluator: {type: gt, params: [0]}}]}
       - uid: disk-fault
         title: A node has a disk fault
@@ -58,8 +59,7 @@ groups:
               <<: *instant
               expr: >-
                 max by (instance) (bookstore_cluster_disk_fault and on (instance) (up == 1 or bookstore_report_expiry_seconds > time()))
-          - <<: *comparison
-            model: {<<: *threshold, conditions: [{evaluator: {type: gt, params: [0]}}]}
+          - *above-zero
       - uid: queue-grows
         title: Orders pile up
         <<: *rule
@@ -135,8 +135,7 @@ groups:
               expr: >-
                 sum(max_over_time(bookstore_alarms_total[10m]) - last_over_time(bookstore_alarms_total[1h] offset 10m)
                 or max_over_time(bookstore_alarms_total[10m])) or vector(0)
-          - <<: *comparison
-            model: {<<: *threshold, conditions: [{evaluator: {type: gt, params: [0]}}]}
+          - *above-zero
       - uid: faults-of-ours
         title: Customers get errors
         <<: *rule
