@@ -57,7 +57,7 @@ class Rankings:
 
     async def search_by_words(self, query: str) -> Sequence[str]:
         """Returns the books that the storefront lists before its divider."""
-        return [entry.book_id for entry in self._catalogue.search(BookQuery(text=query), range(LIMIT)).entries]
+        return [entry.book_id for entry in self._catalogue.search(BookQuery(text=query), range(LIMIT)).books]
 
     async def search_by_full_text(self, query: str) -> Sequence[str]:
         return [book.book_id for book in await self._store.by_words(query, LIMIT, timeout_s=TIMEOUT_S)]
