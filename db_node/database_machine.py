@@ -187,10 +187,8 @@ class DatabaseMachine:
         return encode_state
 
     def restore(self, snapshot: bytes) -> None:
-        version = snapshot[:1]
-        parts = (
-            snapshot_parts.unpack(version, snapshot) if version in (_IN_PARTS, _WITH_HISTORIES) else iter([snapshot])
-        )
+        is_packed = snapshot[:1] in (_IN_PARTS, _WITH_HISTORIES)
+        parts = snapshot_parts.unpack(snapshot[:1], snapshot) if is_packed else iter([snapshot])
         state = SNAPSHOT.decode(next(parts))
         for part in parts:
             state.stored.update(_PART.decode(part))

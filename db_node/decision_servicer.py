@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from db_node.database_machine import DatabaseMachine, RaiseEpoch, RecordDecisions, encode
+from db_node.database_machine import Command, DatabaseMachine, RaiseEpoch, RecordDecisions, encode
 from utils.pb import decision_log_pb2 as pb, decision_log_pb2_grpc
 from utils.raft.consensus import Consensus
 from utils.raft.io.service_errors import raft_errors
@@ -28,9 +28,7 @@ class DecisionLogServicer(decision_log_pb2_grpc.DecisionLogServiceServicer):
     async def RaiseEpoch(self, request: pb.RaiseEpochRequest, context: Any) -> pb.RaiseEpochResponse:
         convert.check_holder(request)
         command = RaiseEpoch(request.expected_number, request.node_id, request.incarnation)
-        with raft_errors():
-            epoch: Epoch = await self._node.propose(encode(command), timeout_s=context.time_remaining())
-        return pb.RaiseEpochResponse(epoch=convert.epoch_to_proto(epoch))
+        return pb.RaiseEpochResponse(epoch=convert.epoch_to_proto(await self._propose(command, context)))
 
     async def RecordDecisions(self, request: pb.RecordDecisionsRequest, context: Any) -> pb.RecordDecisionsResponse:
         convert.check_holder(request.epoch)
@@ -38,21 +36,17 @@ class DecisionLogServicer(decision_log_pb2_grpc.DecisionLogServiceServicer):
             raise InvalidArgument(f"a call holds from 1 to {COMMANDS_MAX} commands, not {len(request.commands)}")
         epoch = convert.epoch_from_proto(request.epoch)
         commands = tuple(convert.command_from_proto(command) for command in request.commands)
-        with raft_errors():
-            recorded = await self._node.propose(
-                encode(RecordDecisions(epoch, commands)), timeout_s=context.time_remaining()
-            )
+        recorded = await self._propose(RecordDecisions(epoch, commands), context)
         if isinstance(recorded, Epoch):
             raise FailedPrecondition(
                 f"epoch {epoch.number} of {epoch.node_id} is over: {recorded.node_id} leads epoch {recorded.number}",
                 reason="epoch_over",
                 epoch=str(recorded.number),
             )
-        results = [
-            pb.RecordDecisionsResponse.Result(decision=convert.order_decision_to_proto(decision) if decision else None)
-            for decision in recorded
-        ]
-        return pb.RecordDecisionsResponse(results=results)
+        response = pb.RecordDecisionsResponse()
+        for decision in recorded:
+            response.results.add(decision=convert.order_decision_to_proto(decision) if decision else None)
+        return response
 
     async def ReadDecisions(self, request: pb.ReadDecisionsRequest, context: Any) -> pb.ReadDecisionsResponse:
         await self._confirm(context)
@@ -66,6 +60,10 @@ class DecisionLogServicer(decision_log_pb2_grpc.DecisionLogServiceServicer):
             response.finished_below = decisions.finished_below
             response.forgotten_count = decisions.evicted_count
         return response
+
+    async def _propose(self, command: Command, context: Any) -> Any:
+        with raft_errors():
+            return await self._node.propose(encode(command), timeout_s=context.time_remaining())
 
     async def _confirm(self, context: Any) -> None:
         with raft_errors():

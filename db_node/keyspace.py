@@ -94,6 +94,7 @@ class _Titled(msgspec.Struct):
 
 
 WriteResult = Written | StockLeft | Refusal
+_UNWRITTEN = Stored(0, 0)
 
 
 class Keyspace:
@@ -148,16 +149,13 @@ class Keyspace:
         return page, len(keys) > entries_max
 
     def write(self, key: str, value: Value, expected_version: int | None) -> Written | Refusal:
-        stored = self.stored.get(key)
-        refusal = _refuse_version(key, stored, expected_version) or self._refuse_value(key, value, stored)
-        return refusal or self._refuse_new(int(stored is None), RELEASED_KEYS_MAX) or self._write(key, value)
+        refusal = self._refuse_version(key, expected_version) or self._refuse_value(key, value)
+        return refusal or self._refuse_new([key], RELEASED_KEYS_MAX) or self._write(key, value)
 
     def write_all(self, values: Mapping[str, Value]) -> Written | Refusal:
         """Writes all values atomically. Returns the highest of the new versions."""
-        refusals = (self._refuse_value(key, value, self.stored.get(key)) for key, value in values.items())
-        refusal = next(filter(None, refusals), None) or self._refuse_new(
-            sum(key not in self.stored for key in values), RELEASED_KEYS_MAX
-        )
+        refusals = (self._refuse_value(key, value) for key, value in values.items())
+        refusal = next(filter(None, refusals), None) or self._refuse_new(values, RELEASED_KEYS_MAX)
         return refusal or Written(max(self._write(key, value).version for key, value in values.items()))
 
     def transact(
@@ -175,7 +173,7 @@ class Keyspace:
                 return msgspec.structs.replace(outcome, key=operation.key)
             if outcome is not None:
                 values[operation.key] = outcome
-        refusal = self._refuse_new(sum(key not in self.stored for key in values), KEYS_MAX)
+        refusal = self._refuse_new(values, KEYS_MAX)
         writes = (self._write(key, value, cause, since_position) for key, value in values.items())
         return refusal or Written(max((written.version for written in writes), default=0))
 
@@ -183,7 +181,7 @@ class Keyspace:
         """Returns the key's new value, or None if the operation only checks the version."""
         key, value = operation.key, operation.put
         stored = self.stored.get(key)
-        if refusal := _refuse_version(key, stored, operation.expected_version):
+        if refusal := self._refuse_version(key, operation.expected_version):
             return refusal
         if operation.add is not None:
             if stored is None:
@@ -198,7 +196,7 @@ class Keyspace:
             if value > COPIES_MAX:
                 return Refusal(RefusalReason.TOO_MANY_COPIES, f"{key} would be {value}, beyond {COPIES_MAX}")
             return value
-        return None if value is None else self._refuse_value(key, value, stored) or value
+        return None if value is None else self._refuse_value(key, value) or value
 
     def decrement(self, title: str, quantity: int) -> StockLeft | Refusal:
         key = stock_key(title)
@@ -273,32 +271,36 @@ class Keyspace:
         except msgspec.DecodeError:
             return key
 
-    def _refuse_value(self, key: str, value: Value, stored: Stored | None) -> Refusal | None:
+    def _refuse_version(self, key: str, expected: int | None) -> Refusal | None:
+        version = self.stored.get(key, _UNWRITTEN).version
+        if expected is not None and expected != version:
+            return Refusal(RefusalReason.VERSION_CONFLICT, f"{key} has version {version}, not {expected}")
+        return None
+
+    def _refuse_value(self, key: str, value: Value) -> Refusal | None:
         if key.startswith((STOCK_PREFIX, PRICE_PREFIX)) and (not isinstance(value, int) or value < 0):
             return Refusal(RefusalReason.WRONG_VALUE, f"{key} holds a whole number of at least 0")
-        if stored is not None and type(stored.value) is not type(value):
+        if key in self.stored and type(self.stored[key].value) is not type(value):
             return Refusal(RefusalReason.WRONG_VALUE, f"{key} holds a value of another type")
         reserved = self._reserved[key]
         if isinstance(value, int) and value < reserved:
             return Refusal(RefusalReason.TOO_FEW_COPIES, f"{reserved} copies of {key} are reserved, more than {value}")
         return None
 
-    def _refuse_new(self, keys: int, keys_max: int) -> Refusal | None:
-        if keys and len(self.stored) + keys > keys_max:
-            return Refusal(
-                RefusalReason.FULL, f"the database has {len(self.stored)} keys, and {keys_max} are the limit"
-            )
+    def _refuse_new(self, keys: Iterable[str], keys_max: int) -> Refusal | None:
+        old, new = len(self.stored), sum(key not in self.stored for key in keys)
+        if new and old + new > keys_max:
+            return Refusal(RefusalReason.FULL, f"the database has {old} keys, and {keys_max} are the limit")
         return None
 
     def _write(self, key: str, value: Value, cause: Cause | None = None, since_position: int = 0) -> Written:
         """Writes for a client. Once a stock has a history, a change without a cause is recorded too."""
-        stored = self.stored.get(key, Stored(0, 0))
-        if not (stored.history or (cause and key.startswith(STOCK_PREFIX))):
-            return self._put(key, value)
-        history = stored.history or stock_history.start(int(stored.value), since_position)
-        return self._put(
-            key, value, stock_history.with_movement(history, int(value) - int(stored.value), cause or Cause())
-        )
+        stored = self.stored.get(key, _UNWRITTEN)
+        history = stored.history
+        if history or (cause and key.startswith(STOCK_PREFIX)):
+            history = history or stock_history.start(int(stored.value), since_position)
+            history = stock_history.with_movement(history, int(value) - int(stored.value), cause or Cause())
+        return self._put(key, value, history)
 
     def _move_for_order(self, key: str, difference: int, position: int) -> None:
         stored = self.stored[key]
@@ -306,20 +308,12 @@ class Keyspace:
         self._put(key, int(stored.value) + difference, history)
 
     def _put(self, key: str, value: Value, history: bytes = b"") -> Written:
-        stored = self.stored.get(key)
-        if stored is None:
+        if key not in self.stored:
             self._keys.add(key)
         self._changed[key] = None
-        version = stored.version + 1 if stored else 1
+        version = self.stored.get(key, _UNWRITTEN).version + 1
         self.stored[key] = Stored(value, version, history)
         return Written(version)
-
-
-def _refuse_version(key: str, stored: Stored | None, expected: int | None) -> Refusal | None:
-    version = stored.version if stored else 0
-    if expected is not None and expected != version:
-        return Refusal(RefusalReason.VERSION_CONFLICT, f"{key} has version {version}, not {expected}")
-    return None
 
 
 def _by_key(quantities: Quantities) -> dict[str, int]:
