@@ -9,7 +9,7 @@ from order_executor.ports import Election
 from order_executor.retry_policy import OPERATION_TIMEOUT_S
 from utils.pb.fulfilment_pb2 import ListOrdersRequest
 from utils.pb.order_queue_pb2 import OrderRecord
-from utils.pb.two_phase_commit_pb2 import CommittedOrder, ListCommitsResponse
+from utils.pb.two_phase_commit_pb2 import ListCommitsResponse
 from utils.two_phase_commit.convert import attempt_to_proto
 from utils.two_phase_commit.decision_log import PublishFinished
 
@@ -29,7 +29,7 @@ async def list_commits(archive: Any, election: Election, after: int) -> ListComm
         if is_undecided or (record.HasField("refund") and not record.refund.refund_code):
             response.unsettled.append(record.position)
         if decision.commit if decision is not None else record.state == OrderRecord.STATE_APPROVED:
-            committed = CommittedOrder(
+            response.orders.add(
                 order_id=record.order_id,
                 position=record.position,
                 amount_cents=record.order.amount_cents,
@@ -38,5 +38,4 @@ async def list_commits(archive: Any, election: Election, after: int) -> ListComm
                 confirmation_code=record.confirmation_code,
                 refund_code=record.refund.refund_code,
             )
-            response.orders.append(committed)
     return response

@@ -84,15 +84,15 @@ class ExecutorNode:
         self._member.add_to(self._server)
         servicer = ExecutorServicer(self.election, self.executor, ArchiveServiceStub(queue))  # type: ignore[arg-type]
         witness = ExecutorWitness(self.election, config.election, participants[PAYMENT], tuple(participants))
-        add_servicers(self._server, servicer, witness)
-        BackupServicer(servicer.capture).add_to(self._server)
+        add_servicers(self._server, servicer, witness, BackupServicer(servicer.capture))
 
     async def run(self, stopping: asyncio.Event) -> None:
         """Runs until `stopping` is set. Raises LogDamagedError, and RuntimeError if the port is in use."""
         await self._server.start()
         await self._member.start()
         stop = asyncio.create_task(stopping.wait())
-        work = [stop, asyncio.create_task(self.executor.run()), asyncio.create_task(self._report_health())]
+        health = self._server.report_health(lambda: self.election.status.leader_id is not None, self.election.changed)
+        work = [stop, asyncio.create_task(self.executor.run()), asyncio.create_task(health)]
         try:
             done, _ = await asyncio.wait(work, return_when=asyncio.FIRST_COMPLETED)
             if done == {stop}:
@@ -107,11 +107,3 @@ class ExecutorNode:
             await asyncio.gather(*(channel.close() for channel in self._channels))
         for task in done:
             task.result()
-
-    async def _report_health(self) -> None:
-        """Reports the node as healthy while it knows who the leader is."""
-        while True:
-            leader_id = self.election.status.leader_id
-            await self._server.set_serving(leader_id is not None)
-            if self.election.status.leader_id == leader_id:
-                await self.election.changed()

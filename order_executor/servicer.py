@@ -7,7 +7,7 @@ from order_executor.commits import list_commits
 from order_executor.executor import Executor
 from order_executor.ports import Election
 from utils.cluster.backup_service import Capture
-from utils.pb import order_executor_pb2, story_pb2, two_phase_commit_pb2
+from utils.pb import order_executor_pb2, story_pb2, two_phase_commit_pb2 as pb
 from utils.pb.order_executor_pb2_grpc import OrderExecutorServiceServicer
 from utils.pb.story_pb2_grpc import StoryServiceServicer
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceServicer
@@ -28,9 +28,7 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
         self._election = election
         self._executor = executor
 
-    async def Resolve(
-        self, request: two_phase_commit_pb2.ResolveRequest, context: Any
-    ) -> two_phase_commit_pb2.ResolveResponse:
+    async def Resolve(self, request: pb.ResolveRequest, context: Any) -> pb.ResolveResponse:
         """Responds to a participant that voted but does not know the decision. Raises InvalidArgument or NotLeader."""
         if len(request.attempts) > ATTEMPTS_MAX:
             raise InvalidArgument(f"a request must have at most {ATTEMPTS_MAX} attempts")
@@ -39,11 +37,9 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
         record_received(request.participant, attempts)
         resolutions = [self._executor.resolve(attempt) for attempt in attempts]
         record_sent(request.participant, resolutions)
-        return two_phase_commit_pb2.ResolveResponse(resolutions=map(convert.resolution_to_proto, resolutions))
+        return pb.ResolveResponse(resolutions=map(convert.resolution_to_proto, resolutions))
 
-    async def ListCommits(
-        self, request: two_phase_commit_pb2.ListCommitsRequest, context: Any
-    ) -> two_phase_commit_pb2.ListCommitsResponse:
+    async def ListCommits(self, request: pb.ListCommitsRequest, context: Any) -> pb.ListCommitsResponse:
         self._check_leads()
         return await list_commits(self._archive, self._election, convert.position_from_proto(request.after))
 

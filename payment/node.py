@@ -25,8 +25,7 @@ async def serve_node(config: PaymentNodeConfig, server: RpcServer, stopping: asy
         participant = ReplicatedPayments(node, machine, config.gateway)
         is_behind = asyncio.Event()
         queries = PaymentServicer(participant, participant.payments, lambda: machine.is_rebuilding, is_behind.set)
-        add_servicers(server, queries)
-        BackupServicer(participant.capture).add_to(server)
+        add_servicers(server, queries, BackupServicer(participant.capture))
         replica = Replica(
             node, server, participant, name=PAYMENT, executors=config.order_executor, in_doubt_s=config.in_doubt_s
         )

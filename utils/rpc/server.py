@@ -106,6 +106,13 @@ class RpcServer:
         for name in [part] if part else ["", *self._services]:
             await self._health.set(name, status)
 
+    async def report_health(self, is_healthy: Callable[[], bool], changed: Callable[[], Awaitable[object]]) -> None:
+        """Keeps the health status current until it is cancelled. `changed` waits until `is_healthy` may differ."""
+        while True:
+            await self.set_serving(is_healthy())
+            if self._is_serving == is_healthy():
+                await changed()
+
     def stay_ready(self) -> None:
         """Keeps GET /readyz at 200 whatever the health status, for a service with fallbacks for its dependencies."""
         self._has_fallback = True

@@ -7,6 +7,7 @@ from utils.clocks.history import EventHistory
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import story_pb2, story_pb2_grpc, two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
+from utils.pb.servicers import add_servicers
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.convert import history_to_proto, order_id_from_proto, packed_history_from_proto
 from utils.rpc.errors import Internal, InvalidArgument
@@ -107,8 +108,7 @@ class ParticipantServicer(two_phase_commit_pb2_grpc.ParticipantServiceServicer, 
         self._leads = leads
 
     def add_to(self, server: RpcServer) -> None:
-        two_phase_commit_pb2_grpc.add_ParticipantServiceServicer_to_server(self, server)  # type: ignore[arg-type]
-        story_pb2_grpc.add_StoryServiceServicer_to_server(self, server)  # type: ignore[arg-type]
+        add_servicers(server, self)
 
     async def Prepare(self, request: pb.PrepareRequest, context: Any) -> pb.PrepareResponse:
         _check_size(len(request.transactions))

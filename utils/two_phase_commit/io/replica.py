@@ -93,7 +93,7 @@ class Replica:
         node.add_to(server)
         ParticipantServicer(participant, name, lambda: node.status.leader_id == node.status.node_id).add_to(server)
         self.executors = ClusterChannel(executors) if executors else None
-        self._parts = [self._report_health]
+        self._parts = [lambda: server.report_health(lambda: node.status.leader_id is not None, node.changed)]
         if self.executors is not None:
             self._parts.append(InDoubtInquiry(self.executors, participant, in_doubt_s=in_doubt_s, name=name).run)
 
@@ -116,11 +116,3 @@ class Replica:
             await self._server.stop()
             if self.executors is not None:
                 await self.executors.close()
-
-    async def _report_health(self) -> None:
-        """Reports the node as healthy for as long as it knows which node is the leader."""
-        while True:
-            leader_id = self._node.status.leader_id
-            await self._server.set_serving(leader_id is not None)
-            if self._node.status.leader_id == leader_id:
-                await self._node.changed()
