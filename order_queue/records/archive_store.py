@@ -7,24 +7,20 @@ import msgspec
 
 from order_queue.records.record_store import INCARNATION, RecordStore
 
-# The table is lost together with the orders, after which the shop acts as if it had no backup and had accepted no
-# loss. That is the safe side, so the table needs neither a replica nor a place in a backup.
-_LAST_BACKUP: Final = """
+_TABLES: Final = """
+-- The table is lost together with the orders, after which the shop acts as if it had no backup and had accepted no
+-- loss. That is the safe side, so the table needs neither a replica nor a place in a backup.
 CREATE TABLE IF NOT EXISTS last_backup (
     is_only_row    boolean PRIMARY KEY DEFAULT true CHECK (is_only_row),
     finished_at_ms bigint NOT NULL,
     up_to_index    bigint NOT NULL,
     unprotected    bigint NOT NULL,
     accepted_loss  bigint NOT NULL DEFAULT 0
-)
-"""
-# An earlier version may have created the table, and keeps working with these columns.
-_ADD_REPORT: Final = """
+);
+-- An earlier version may have created the table, and keeps working with these columns.
 ALTER TABLE last_backup
-ADD COLUMN IF NOT EXISTS location text NOT NULL DEFAULT '', ADD COLUMN IF NOT EXISTS problem text NOT NULL DEFAULT ''
-"""
-# The queue's nodes forget evicted changes when they restart, so those that were found to be lost are stored here.
-_LOST_CHANGES: Final = """
+ADD COLUMN IF NOT EXISTS location text NOT NULL DEFAULT '', ADD COLUMN IF NOT EXISTS problem text NOT NULL DEFAULT '';
+-- The queue's nodes forget evicted changes when they restart, so those that were found to be lost are stored here.
 CREATE TABLE IF NOT EXISTS lost_changes (
     order_id      text PRIMARY KEY,
     changed_index bigint NOT NULL,
@@ -100,10 +96,7 @@ class ArchiveStore(RecordStore):
 
     async def prepare_last_backup(self) -> None:
         """Creates the tables that the remaining methods need."""
-        async with self._cursor() as cursor:
-            await cursor.execute(_LAST_BACKUP)
-            await cursor.execute(_ADD_REPORT)
-            await cursor.execute(_LOST_CHANGES)
+        await self._query(_TABLES)
 
     async def lost_changes(self, known: Mapping[str, int]) -> list[LostChange]:
         """Returns the changes that stored orders lack, among `known` (log index by order id) and earlier findings."""

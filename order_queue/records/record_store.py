@@ -91,7 +91,7 @@ ORDER BY changed_index DESC LIMIT %s
 _DERIVE: Final = SQL("""
 UPDATE order_records SET {}, derived_index = changed_index, copies_index = changed_index, ledger_index = changed_index,
     tags_index = changed_index
-WHERE order_id = %(order_id)s AND changed_index = %(read)s
+WHERE order_id = %(order_id)s AND changed_index = %(changed_index)s
 """).format(SQL(", ").join(SQL("{} = {}").format(Identifier(name), Placeholder(name)) for name in search.COLUMNS))
 
 # Selects the orders whose personal data is due for erasure. An order qualifies `age_s` seconds after it was completed
@@ -225,9 +225,7 @@ class RecordStore:
         async with self._cursor() as cursor:
             rows = await (await cursor.execute(_UNDERIVED, (_DERIVE_BATCH,), prepare=False)).fetchall()
             if rows:
-                keys = [{"order_id": row["order_id"], "read": row["changed_index"]} for row in rows]
-                values = [key | search.columns(_record(row)) for key, row in zip(keys, rows, strict=True)]
-                await cursor.executemany(_DERIVE, values)
+                await cursor.executemany(_DERIVE, [row | search.columns(_record(row)) for row in rows])
         return len(rows) < _DERIVE_BATCH
 
     async def _disconnect(self) -> None:

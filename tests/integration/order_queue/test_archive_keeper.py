@@ -9,7 +9,6 @@ from structlog.testing import capture_logs
 
 from order_queue.backup.archive_servicer import ArchiveServicer
 from order_queue.commands import SetLive
-from order_queue.records import archive_store
 from order_queue.records.archive_keeper import ArchiveKeeper
 from order_queue.records.archive_store import ArchiveStore
 from order_queue.records.recorder import OrderRecorder
@@ -129,7 +128,15 @@ async def test_a_live_shop_keeps_what_no_backup_has_and_reports_what_it_could_no
 
 async def test_a_failed_backup_is_no_backup_and_the_next_leader_reports_it_until_one_succeeds(queue: Queue) -> None:
     # This is the table as earlier versions created it.
-    queue.sql(archive_store._LAST_BACKUP)
+    queue.sql("""
+        CREATE TABLE IF NOT EXISTS last_backup (
+            is_only_row    boolean PRIMARY KEY DEFAULT true CHECK (is_only_row),
+            finished_at_ms bigint NOT NULL,
+            up_to_index    bigint NOT NULL,
+            unprotected    bigint NOT NULL,
+            accepted_loss  bigint NOT NULL DEFAULT 0
+        )
+    """)
     await queue.fail_backup("The disk is full.")
     status = await queue.status()
     assert (status.last_backup_ms, status.backup_location, status.backup_problem) == (0, "", "The disk is full.")
