@@ -79,8 +79,7 @@ class Layout:
 
         Decode the response with `view`.
         """
-        key, end = self._log_key(after + 1), self._log_end
-        log = pb.RequestOp(request_range=pb.RangeRequest(key=key, range_end=end, limit=APPENDS_PER_READ))
+        log = _get(self._log_key(after + 1), self._log_end, APPENDS_PER_READ)
         reads = [_get(self._leader), _get(self._head), _get(self._snapshot), log]
         return pb.TxnRequest(success=reads if after else [*reads, _first_of_a_later_version()])
 
@@ -194,15 +193,14 @@ class Layout:
         return self._chunks + b"%016x/%08x" % (index, number)
 
 
-def _get(key: bytes) -> pb.RequestOp:
-    return pb.RequestOp(request_range=pb.RangeRequest(key=key))
+def _get(key: bytes, range_end: bytes = b"", limit: int = 0) -> pb.RequestOp:
+    return pb.RequestOp(request_range=pb.RangeRequest(key=key, range_end=range_end, limit=limit))
 
 
 def _first_of_a_later_version() -> pb.RequestOp:
     # This range, from "v10" to "v:", covers the keys of all later format versions, such as "v2/...". It excludes
     # "v1/...", because in ASCII "/" sorts before the digits, while ":" sorts after them.
-    key, end = b"%b%d0" % (_ROOT, VERSION), _ROOT + b":"
-    return pb.RequestOp(request_range=pb.RangeRequest(key=key, range_end=end, limit=1))
+    return _get(b"%b%d0" % (_ROOT, VERSION), _ROOT + b":", limit=1)
 
 
 def _put(key: bytes, value: bytes, lease_id: int = 0) -> pb.RequestOp:

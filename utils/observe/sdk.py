@@ -61,11 +61,8 @@ def start(config: TelemetryConfig, service: str, node_id: str) -> Callable[[], N
         spans = TracerProvider(resource=process, shutdown_on_exit=False)
         ending.callback(spans.shutdown)
         for exporter in config.traces:
-            spans.add_span_processor(
-                BatchSpanProcessor(
-                    ConsoleSpanExporter() if exporter == "console" else _otlp("trace_exporter.OTLPSpanExporter", config)
-                )
-            )
+            sink = ConsoleSpanExporter() if exporter == "console" else _otlp("trace_exporter.OTLPSpanExporter", config)
+            spans.add_span_processor(BatchSpanProcessor(sink))
         tracing.use(SdkTracer(spans))
     if readers:
         meters = MeterProvider(readers, resource=process, shutdown_on_exit=False)

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar
 from typing import Any, Final, Protocol, runtime_checkable
 
@@ -45,14 +45,10 @@ class SdkTracer:
             if (status := attributes.get("http.response.status_code", 0)) >= 500:
                 _fail(span, str(status))
 
-    @contextmanager
-    def call(self, method: str) -> Iterator[None]:
+    def call(self, method: str) -> AbstractContextManager[None]:
         name = method.lstrip("/")
-        spans = self._start(
-            name, trace.SpanKind.SERVER, {"rpc.system.name": "grpc", "rpc.method": name, _RPC_STATUS: "OK"}
-        )
-        with _recorded(spans, is_rpc_server=True):
-            yield
+        attributes = {"rpc.system.name": "grpc", "rpc.method": name, _RPC_STATUS: "OK"}
+        return _recorded(self._start(name, trace.SpanKind.SERVER, attributes), is_rpc_server=True)
 
     @contextmanager
     def span(self, name: str, *, is_client: bool) -> Iterator[None]:
