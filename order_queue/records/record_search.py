@@ -132,7 +132,6 @@ WHERE key COLLATE "C" > %(after)s AND {is_wanted} GROUP BY 1 ORDER BY 1 LIMIT %(
 
 
 def columns(record: OrderRecord) -> _Row:
-    """Returns the values of `COLUMNS`."""
     titles, sale = titles_of(record), sale_of_record(record)
     # The last two "trigrams" of a title are shorter, so that every part of a title is the start of some trigram.
     trigrams = {title[start : start + 3] for title in titles.split() for start in range(len(title))}

@@ -59,7 +59,6 @@ class Replica:
         return results
 
     async def applied(self, index: int) -> None:
-        """Returns once the command at `index` is applied."""
         while self.last_applied < index:
             self._progress.clear()
             await self._progress.wait()

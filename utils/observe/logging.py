@@ -107,7 +107,6 @@ def get_logger() -> Any:
 
 
 def flush_logs() -> None:
-    """Writes the lines that are waiting."""
     if _buffer is not None:
         _buffer.flush()
 

@@ -71,8 +71,7 @@ METRICS: Final = {
 class Meter(Protocol):
     """The interface that sdk.py implements with OpenTelemetry."""
 
-    def record(self, name: str, value: float, labels: Labels) -> None:
-        """Implements `metrics.record`."""
+    def record(self, name: str, value: float, labels: Labels) -> None: ...
 
     def watch(self, name: str, read: Callable[[], Iterable[Figure]]) -> None:
         """Registers `read`, which may be called from any thread each time the metric is collected."""

@@ -25,23 +25,19 @@ _NOTHING: Final = nullcontext()
 class Tracer(Protocol):
     """The interface that sdk_tracer.py implements with OpenTelemetry."""
 
-    def request(self, name: str, traceparent: str, attributes: dict[str, Any]) -> AbstractContextManager[None]:
-        """Implements `tracing.request`."""
+    def request(self, name: str, traceparent: str, attributes: dict[str, Any]) -> AbstractContextManager[None]: ...
 
     def call(self, method: str) -> AbstractContextManager[None]:
         """Implements `tracing.received`."""
 
-    def span(self, name: str, *, is_client: bool) -> AbstractContextManager[None]:
-        """Implements `tracing.span`."""
+    def span(self, name: str, *, is_client: bool) -> AbstractContextManager[None]: ...
 
     def consumed(self, name: str, attributes: Attributes) -> list[str]:
         """Records the spans of `tracing.consumed`, and returns their traceparents."""
 
-    def annotate(self, attributes: Attributes, trace_id: str | None) -> None:
-        """Implements `tracing.annotate`."""
+    def annotate(self, attributes: Attributes, trace_id: str | None) -> None: ...
 
-    def past(self, name: str, began_at_ms: int) -> None:
-        """Implements `tracing.past`."""
+    def past(self, name: str, began_at_ms: int) -> None: ...
 
 
 _tracer: Tracer | None = None

@@ -51,8 +51,6 @@ class Participant(Protocol):
 
 
 class LocalParticipant(Participant, Protocol):
-    """A participant in this process."""
-
     async def in_doubt(self) -> Sequence[Attempt]:
         """Returns the prepared attempts that are waiting for a decision.
 
