@@ -4,7 +4,7 @@ import functools
 import time
 import weakref
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Final
+from typing import Final, TypeVar
 
 import msgspec
 
@@ -38,6 +38,7 @@ _AUTHOR_LENGTH_MAX: Final = 200
 _BATCH_BOOKS: Final = 250
 # A transaction is limited to 1 MiB. A batch stays within that even if its last book takes it past this size.
 _BATCH_BYTES: Final = 750_000
+_T = TypeVar("_T")
 
 
 class ConflictError(RefusedError):
@@ -127,6 +128,12 @@ def read_entry(shop: Shop, key: str) -> DatabaseEntry | None:
         return shop.run(shop.database.read, key, timeout_s=TIMEOUT_S)
     except NotFoundError:
         return None
+
+
+def read_json(shop: Shop, key: str, kind: type[_T]) -> tuple[_T, int]:
+    """Returns the key's value and version. A missing key has an empty object and version 0."""
+    entry = read_entry(shop, key)
+    return msgspec.json.decode(str(entry.value) if entry else "{}", type=kind), entry.version if entry else 0
 
 
 # The settings that each connection read last, with their header.

@@ -30,7 +30,7 @@ class Checkpoint(msgspec.Struct, frozen=True, array_like=True):
 def take(shop: Shop, book: ShopBook, **limits: float) -> tuple[levels.Level, Checkpoint]:
     """Takes the limits of `levels.exact_levels`, and raises UnavailableError as it does."""
     timeout_s = limits.get("timeout_s", TIMEOUT_S)
-    movements = _movements(shop, book.key, timeout_s)
+    movements = stored_movements(shop, book.key, timeout_s)
     newest = next(levels.iter_orders_of(shop, book.key, page_size=1, timeout_s=timeout_s), None)
     level = levels.exact_levels(shop, [book], **limits)[book.key]
     held = levels.iter_orders_of(shop, book.key, has_committed_copies=True, timeout_s=timeout_s)
@@ -44,7 +44,7 @@ def departures(shop: Shop, key: str, since: Checkpoint, *, own_movements: int = 
     It leaves out the latest `own_movements`. It does not read the orders that had left before the checkpoint. A copy of
     theirs has come back if the copies on hand have fallen by less than the result.
     """
-    sold, digest = _summary(_movements(shop, key), own_movements)
+    sold, digest = _summary(stored_movements(shop, key), own_movements)
     if digest != since.digest or sold < since.sold:
         return None
     departed = sold - since.sold
@@ -59,9 +59,8 @@ def departures(shop: Shop, key: str, since: Checkpoint, *, own_movements: int = 
 def _orders(shop: Shop, key: str, since: Checkpoint) -> Iterable[OrderRecord]:
     """Returns the checkpoint's holders and all later orders."""
     found = {record.position: record for record in levels.iter_orders_of(shop, key, after=since.position)}
-    for record in levels.iter_orders_of(shop, key, has_committed_copies=True) if since.holders else ():
-        if record.position in since.holders:
-            found[record.position] = record
+    held = levels.iter_orders_of(shop, key, has_committed_copies=True) if since.holders else ()
+    found |= {record.position: record for record in held if record.position in since.holders}
     for position in since.holders.keys() - found.keys():
         for record in levels.iter_orders_of(shop, key, after=position - 1, before=position + 1):
             found[position] = record
@@ -73,7 +72,7 @@ def _gone(record: OrderRecord, key: str) -> int:
     return taken_copies(record)[key] - committed_copies(record)[key]
 
 
-def _movements(shop: Shop, key: str, timeout_s: float = TIMEOUT_S) -> Sequence[Movement]:
+def stored_movements(shop: Shop, key: str, timeout_s: float = TIMEOUT_S) -> Sequence[Movement]:
     (stock,) = shop.run(shop.database.read_stock_histories, key, timeout_s=timeout_s)
     return stock.history.movements if stock.history else ()
 

@@ -70,7 +70,8 @@ class _Plan(msgspec.Struct, frozen=True):
     identities_version: int
     settings_version: int
     is_own_export: bool
-    kinds: Mapping[str, MovementKind]
+    # Only the books whose stock changes have a kind.
+    kinds: Mapping[str, MovementKind | None]
     # The keys of the list's books, if it has counts of the copies on hand.
     counted_keys: frozenset[str]
 
@@ -139,8 +140,7 @@ def read_list(
 
 def read_memory(shop: Shop, key: str) -> Memory:
     """With the shop bound, this is the `recall` of `read_list`."""
-    entry = storage.read_entry(shop, _MEMORY_PREFIX + key)
-    return msgspec.json.decode(str(entry.value), type=Memory) if entry else Memory()
+    return storage.read_json(shop, _MEMORY_PREFIX + key, Memory)[0]
 
 
 def remember_choices(shop: Shop, rows: BookRows) -> str:
@@ -173,16 +173,15 @@ def preview_import(
     # interrupted import resumes at the right place even if the file has been reordered.
     listed = sorted(rows.rows, key=_delivered) if is_delivery else rows.rows
     key, total = _progress_key(map(_delivered if is_delivery else _cells, listed)), len(listed)
-    entry = storage.read_entry(shop, key)
-    stored = msgspec.json.decode(str(entry.value), type=_Progress) if entry else _Progress()
+    stored, version = storage.read_json(shop, key, _Progress)
     progress, warnings, is_repeat = _Progress(0, again, restore, counts=counts), [], False
-    if entry and stored.rows_done < total:
+    if version and stored.rows_done < total:
         counts = stored.counts or counts
         progress = _Progress(stored.rows_done, again or stored.again, restore or stored.restore, counts=counts)
         warnings.append(f"An interrupted import of this list resumes after {stored.rows_done:,} of {total:,} rows.")
         if stored.counts:
             warnings.append(f"Its quantities are still read as {stored.counts.phrase}.")
-    elif entry and total:
+    elif version and total:
         warnings.append(f"This list was already imported on {stored.written_at}.")
         is_repeat = not again
         if is_repeat and shop.has_queue:
@@ -231,7 +230,6 @@ def preview_import(
         # interrupted import, resume it, and change the stock.
         progress = msgspec.structs.replace(stored, rows_done=total)
         writes = [_without_count(change) for change in compared.changes]
-    version = entry.version if entry else 0
     plan = _Plan(
         writes,
         compared.positions,
@@ -242,7 +240,7 @@ def preview_import(
         inventory.identities_version,
         inventory.settings_version,
         is_own_export,
-        compared.kinds,
+        {change.after.key: compared.kinds.get(change.after.key) for change in writes if change.copies_added},
         frozenset(book.key for book in counted),
     )
     needs_again = is_repeat and _changes_stock(compared, restore=restore)
@@ -286,7 +284,7 @@ def apply_import(
         now = f"{dt.datetime.now(dt.UTC):%Y-%m-%d at %H:%M} UTC"
         progress = msgspec.structs.replace(plan.progress, rows_done=rows_done, written_at=now)
         advance = Operation(plan.progress_key, msgspec.json.encode(progress).decode(), None, version)
-        kind = next(filter(None, (_kind(plan, change) for change in changes)), MovementKind.DELIVERY)
+        kind = next(filter(None, (plan.kinds.get(change.after.key) for change in changes)), MovementKind.DELIVERY)
         writer.write(changes, advance, *others, kind=kind)
         version += 1
 
@@ -401,16 +399,12 @@ def _on_hand(compared: Comparison, levels: Mapping[str, Level]) -> dict[str, tup
     }
 
 
-def _kind(plan: _Plan, change: Change) -> MovementKind | None:
-    return plan.kinds.get(change.after.key) if change.copies_added else None
-
-
 def _runs(plan: _Plan) -> Iterator[list[Change]]:
     """Splits the writes where the kind of movement changes, because a transaction has only one kind."""
     run: list[Change] = []
     current = None
     for change in plan.writes:
-        kind = _kind(plan, change) or current
+        kind = plan.kinds.get(change.after.key) or current
         if current and kind is not current:
             yield run
             run = []

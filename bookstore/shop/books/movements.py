@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from bookstore.shop.books import levels
-from bookstore.shop.connection import TIMEOUT_S, Shop
+from bookstore.shop.books import checkpoints, levels
+from bookstore.shop.connection import Shop
 from bookstore.shop.shop_book import ShopBook
 from utils.domain.bill import Closing
 from utils.domain.copies import ordered_copies, taken_copies
@@ -26,8 +26,7 @@ class Line(NamedTuple):
 
 def list_movements(shop: Shop, book: ShopBook) -> list[Line]:
     """Returns the latest movements, newest first. One without a time follows the movement that came before it."""
-    (stock,) = shop.run(shop.database.read_stock_histories, book.key, timeout_s=TIMEOUT_S)
-    own = [Line(it.kind, it.difference, it.at_ms, it.author) for it in stock.history.movements] if stock.history else []
+    own = [Line(it.kind, it.difference, it.at_ms, it.author) for it in checkpoints.stored_movements(shop, book.key)]
     records = levels.orders_of(shop, book.key)
     timed = []
     for lines in (own, *(_of_order(record, book.key) for record in reversed(records))):

@@ -189,10 +189,9 @@ def marker(shop: Shop, book: ShopBook, signed: str, reference: str, request_id: 
     if not request_id:
         return "", []
     key = _REQUESTS_PREFIX + digest[:3]
-    entry = storage.read_entry(shop, key)
-    requests = msgspec.json.decode(str(entry.value), type=dict[str, str]) if entry else {}
+    requests, version = storage.read_json(shop, key, dict[str, str])
     newest = msgspec.json.encode(dict([*requests.items(), (digest, signed)][-_REQUESTS_PER_KEY:])).decode()
-    return requests.get(digest, ""), [Operation(key, newest, None, entry.version if entry else 0)]
+    return requests.get(digest, ""), [Operation(key, newest, None, version)]
 
 
 def _with_current_stock(shop: Shop, book: ShopBook) -> ShopBook:

@@ -48,7 +48,7 @@ class Saved(msgspec.Struct, frozen=True):
 
 def read_tally(shop: Shop) -> dict[str, Count]:
     """Returns the counts by book id. The last one is that of the latest scan."""
-    return _read(shop)[0]
+    return storage.read_json(shop, _KEY, dict[str, Count])[0]
 
 
 def list_counts(shop: Shop) -> list[tuple[ShopBook, Count]]:
@@ -62,7 +62,8 @@ def add_scan(shop: Shop, book: ShopBook, copies: int, *, request_id: str) -> Cou
     """Adds copies to the book's count, at most once for each `request_id`. 0 records that the book has none."""
 
     def add() -> Count:
-        (tally, version), (applied, once) = _read(shop), stock.marker(shop, book, f"{copies:+}", "", request_id)
+        tally, version = storage.read_json(shop, _KEY, dict[str, Count])
+        applied, once = stock.marker(shop, book, f"{copies:+}", "", request_id)
         count, now_s = tally.pop(book.book_id, None), int(time.time())
         if count is None or count.started_at_s < now_s - COUNT_AGE_MAX_S:
             count = Count(0, stock.count_baseline(shop, book), now_s)
@@ -86,7 +87,7 @@ def discard(shop: Shop, book_id: str, only: Count | None = None) -> None:
     """Removes a book's count from the tally, unless it differs from `only`."""
 
     def remove() -> None:
-        tally, version = _read(shop)
+        tally, version = storage.read_json(shop, _KEY, dict[str, Count])
         if (count := tally.pop(book_id, None)) is not None and only in (None, count):
             _write(shop, tally, version)
 
@@ -106,11 +107,6 @@ def save(shop: Shop, *, operator: str, counts: Mapping[str, Count] | None = None
             problem = "its stock was changed after you scanned it, so count it again"
         discard(shop, book_id, count)
         yield Saved(browsing.book_with_id(shop, book_id), count, problem)
-
-
-def _read(shop: Shop) -> tuple[dict[str, Count], int]:
-    entry = storage.read_entry(shop, _KEY)
-    return (msgspec.json.decode(str(entry.value), type=dict[str, Count]), entry.version) if entry else ({}, 0)
 
 
 def _write(shop: Shop, tally: Mapping[str, Count], version: int, *others: Operation) -> None:
