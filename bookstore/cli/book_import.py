@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from bookstore.cli import book_questions, book_stock
-from bookstore.cli.book_output import SHOWN_MAX, console, describe_change, print_first, progress_bar, warn
+from bookstore.cli.book_output import NOT_APPLIED, SHOWN_MAX, console, describe_change, print_first, progress_bar, warn
 from bookstore.cli.nodes import Commands, addressed_nodes, operator_of
 from bookstore.shop.book_lists.choices import Choices
 from bookstore.shop.book_lists.rows import BookRows, UnclearListError
@@ -68,8 +68,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
             shop, rows, again=arguments.again, restore=arguments.restore, counts=rows.choices.counts
         )
         _show_sources(rows)
-        _show_preview(preview, None if arguments.all else SHOWN_MAX, is_encoding_guessed=rows.is_encoding_guessed)
-        _warn_of_ignored(rows)
+        _show_preview(rows, preview, None if arguments.all else SHOWN_MAX)
         advice = [book_stock.ANSWERS] if preview.unclear and not preview.needs_again else []
         if preview.problems and not arguments.skip_problems:
             advice.insert(0, "Correct these rows, or skip them with --skip-problems.")
@@ -97,7 +96,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
             "Done. The storefront and keyword search show the changes within seconds. "
             "Semantic search indexes new books in the background: watch it with `books progress`."
             if is_applied
-            else "Nothing was changed yet: add --yes to apply these changes."
+            else NOT_APPLIED
         )
 
 
@@ -156,13 +155,6 @@ def _clear_rows(shop: Shop, arguments: argparse.Namespace, choices: Choices) -> 
         choices, has_asked = choices.updated(book_questions.ask(rows, with_counts=bool(unclear))), True
 
 
-def _warn_of_ignored(rows: BookRows) -> None:
-    if columns := rows.open_columns():
-        for column in columns:
-            warn(f"Warning: a column is ignored. {book_questions.describe_column(column)}")
-        warn(book_questions.COLUMN_ADVICE)
-
-
 def _show_sources(rows: BookRows) -> None:
     if rows.layout:
         console.print(f"Layout: {rows.layout}")
@@ -180,9 +172,9 @@ def _show_lines(heading: str, lines: Sequence[str], style: str) -> None:
         print_first(lines, None, "books")
 
 
-def _show_preview(preview: imports.ImportPreview, limit: int | None, *, is_encoding_guessed: bool) -> None:
+def _show_preview(rows: BookRows, preview: imports.ImportPreview, limit: int | None) -> None:
     notes = list(preview.notes)
-    if is_encoding_guessed:
+    if rows.is_encoding_guessed:
         # The warning about a guessed encoding is always the first note.
         notes[0] += " (--encoding)"
     print_first(notes, limit, "notes", indent="")
@@ -191,6 +183,10 @@ def _show_preview(preview: imports.ImportPreview, limit: int | None, *, is_encod
     for warning in preview.warnings:
         console.print(warning, style="yellow")
     _show_lines(_HELD, preview.unclear, "yellow")
-    if rows := len({problem.row for problem in preview.problems}):
-        console.print("1 row has a problem:" if rows == 1 else f"{rows:,} rows have a problem:", style="red")
+    if count := len({problem.row for problem in preview.problems}):
+        console.print("1 row has a problem:" if count == 1 else f"{count:,} rows have a problem:", style="red")
         print_first(preview.problems, limit, "problems")
+    if columns := rows.open_columns():
+        for column in columns:
+            warn(f"Warning: a column is ignored. {book_questions.describe_column(column)}")
+        warn(book_questions.COLUMN_ADVICE)

@@ -16,6 +16,7 @@ from utils.i18n.money_text import display_amount
 
 LISTED_MAX: Final = 200
 SHOWN_MAX: Final = 20
+NOT_APPLIED: Final = "Nothing was changed yet: add --yes to apply these changes."
 _LONG_FIELDS: Final = ("subjects", "description")
 _T = TypeVar("_T")
 

@@ -6,7 +6,7 @@ import warnings
 from collections import Counter
 from pathlib import Path
 
-from bookstore.cli.book_output import SHOWN_MAX, console, print_first, progress_bar
+from bookstore.cli.book_output import NOT_APPLIED, SHOWN_MAX, console, print_first, progress_bar
 from bookstore.cli.nodes import Commands, addressed_nodes, parse_address
 from bookstore.shop.books import covers
 from bookstore.shop.connection import Shop
@@ -41,9 +41,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     suggestions = _suggestions_node(data_directory, arguments) if stores_images else ""
     with Shop(database_nodes=database, suggestions_node=suggestions) as shop:
         if is_folder:
-            _set_from_folder(
-                shop, arguments.folder, applies=arguments.yes, shown_max=None if arguments.all else SHOWN_MAX
-            )
+            _set_from_folder(shop, arguments)
         elif arguments.clear:
             change = covers.clear_cover(shop, arguments.book)
             result = "has no cover to clear" if change.after == change.before else "has its generated cover again"
@@ -63,10 +61,11 @@ def _suggestions_node(data_directory: Path, arguments: argparse.Namespace) -> st
     return ",".join(addressed_nodes(data_directory, arguments, "suggestions"))
 
 
-def _set_from_folder(shop: Shop, folder: Path, *, applies: bool, shown_max: int | None) -> None:
-    process = covers.apply_folder if applies else covers.preview_folder
+def _set_from_folder(shop: Shop, arguments: argparse.Namespace) -> None:
+    shown_max = None if arguments.all else SHOWN_MAX
+    process = covers.apply_folder if arguments.yes else covers.preview_folder
     with progress_bar("Images") as show:
-        report = process(shop, folder, show)
+        report = process(shop, arguments.folder, show)
     print_first(report.changes, shown_max, "changes", _description)
     replaced = sum(bool(change.book.details.cover) for change in report.changes)
     console.print(
@@ -76,11 +75,7 @@ def _set_from_folder(shop: Shop, folder: Path, *, applies: bool, shown_max: int 
         console.print(f"Skipped {count:,} {kind} file{'s' * (count > 1)}:", style="red")
         print_first([problem for problem in report.problems if problem.kind == kind], shown_max, "problems")
     if report.changes:
-        console.print(
-            "Done. The storefront shows the covers within seconds."
-            if applies
-            else "Nothing was changed yet: add --yes to apply these changes."
-        )
+        console.print("Done. The storefront shows the covers within seconds." if arguments.yes else NOT_APPLIED)
     if report.problems:
         sys.exit(1)
 

@@ -55,7 +55,8 @@ def apply_choices(table: FileTable, row: int, headings: Sequence[str], choices: 
     taken = stated.union(*explicit.values())
     # A row states either the total stock or a delivery. If the user chose a column for one, do not detect the other.
     settled = {*chosen, *(QUANTITIES if explicit.keys() & QUANTITIES else ())}
-    place = _place(layout, headings, explicit, body, ask, is_settled="copies" in settled)
+    quantities = [column.name for role in QUANTITIES for column in explicit.get(role, ())]
+    place = _place(layout, headings, quantities if "copies" in settled else None, body, ask)
     known = layout_columns(layout, headings, place)
     columns = {
         role: free
@@ -73,7 +74,7 @@ def apply_choices(table: FileTable, row: int, headings: Sequence[str], choices: 
         # An export's On hand column has its own role only beside another total. On its own, it is the total.
         columns["on_hand" if columns.get("copies") else "copies"] = columns.pop("on_hand")
     if columns.get("price") and "currency" not in columns:
-        columns["currency"] = list({*_unnamed_currency(columns["price"][0], headings, body)} - stated)
+        columns["currency"] = list(_unnamed_currency(columns["price"][0], headings, body) - stated)
     if "first_name" in explicit and not columns.get("last_name"):
         # Beside the first names, the author's column holds the last names.
         columns["last_name"] = explicit.pop("author", []) or columns.pop("author", [])
@@ -118,23 +119,14 @@ def _chosen_columns(
     return columns
 
 
-def _place(
-    layout: Layout,
-    headings: Sequence[str],
-    explicit: Mapping[str, list[Column]],
-    body: Sequence[Row],
-    ask: Ask,
-    *,
-    is_settled: bool,
-) -> str:
-    """Returns the stock location to import, if the layout has separate columns for each location."""
+def _place(layout: Layout, headings: Sequence[str], names: list[str] | None, body: Sequence[Row], ask: Ask) -> str:
+    """Returns which of the layout's stock locations to import. `names` are the quantity columns, once chosen."""
     prefix = f"{layout.places} "
     stocks = [Column(*each) for each in enumerate(headings) if layout.places and each[1].casefold().startswith(prefix)]
     places = [column.name[len(prefix) :] for column in stocks]
     if len(places) < 2:
         return "".join(places)
-    names = [column.name for role in QUANTITIES for column in explicit.get(role, ())]
-    if not is_settled:
+    if names is None:
         stocks = [column for column in stocks if values_of(column, body)] or stocks
         ask(Question("copies", f"the file has stock for several locations ({', '.join(places)})", stocks))
         names = [stocks[0].name]
@@ -192,9 +184,8 @@ def _best(role: str, found: _Found, body: Sequence[Row]) -> list[Column]:
 def _with_identifier(header: Header, body: Sequence[Row], chosen: Mapping[str, str], ask: Ask) -> Header:
     """If no heading identifies the books, a column of ISBNs does, also beside a title that the user chose."""
     found = IDENTIFIERS.intersection(map(field_of, header.columns))
-    if (not found or (found <= chosen.keys() and "isbn" not in chosen)) and (
-        column := isbn_column(header.unused(), body)
-    ):
+    needs_isbns = not found or (found <= chosen.keys() and "isbn" not in chosen)
+    if needs_isbns and (column := isbn_column(header.unused(), body)):
         return replace(header, columns={**header.columns, "isbn": [column]})
     if found:
         return header
@@ -227,17 +218,14 @@ def _with_numbers(header: Header, body: Sequence[Row], choices: Choices, ask: As
     return header
 
 
-def _unnamed_currency(price: Column, headings: Sequence[str], body: Sequence[Row]) -> list[Column]:
-    """Looks for a foreign currency in the column after the price, under a vague heading such as "Unit".
-
-    Returns a list with that column, or an empty list.
-    """
+def _unnamed_currency(price: Column, headings: Sequence[str], body: Sequence[Row]) -> set[Column]:
+    """Returns the column after the price, if it has a foreign currency under a vague heading such as "Unit"."""
     index = price.index + 1
     if index < len(headings) and is_listed(headings[index] or "unit", "unit, einheit, unite"):
         column = Column(index, headings[index] or f"#{index + 1}")
         if any(foreign_currency(value) == value for value in values_of(column, body)):
-            return [column]
-    return []
+            return {column}
+    return set()
 
 
 def _foreign(column: Column) -> str:

@@ -75,7 +75,7 @@ class Comparison:
         for position, row in enumerate(sorted(rows, key=lambda row: row.for_sale is False), 1):
             try:
                 if position > rows_done:
-                    self._record(position, self._plan(row))
+                    self._plan(position, row)
                 elif book := self._index.find(row):
                     self._rows_by_key.setdefault(book.key, row.row)
             except MatchError as error:
@@ -89,32 +89,28 @@ class Comparison:
         """Returns the books of the accepted rows, as they will be after the import."""
         return [self._index.by_key[key] for key in self._rows_by_key]
 
-    def _plan(self, row: BookRow) -> Change | None:
+    def _plan(self, position: int, row: BookRow) -> None:
         before = self._index.find(row)
         earlier = self._rows_by_key.get(before.key) if before else None
         if row.for_sale is False:
             if before is None or earlier is not None:
                 self._left_out += 1
-                return None
+                return
             after = before.with_details(removed=True)
         elif earlier is not None:
             raise MatchError(f"is the same book as row {earlier}: add them up in one row, or give each its own SKU")
         else:
             after = self._updated(_without_needless_defaults(row, before), before) if before else self._new(row)
         self._rows_by_key[after.key] = row.row
-        return Change(before, after)
-
-    def _record(self, position: int, change: Change | None) -> None:
-        if change is None:
-            return
+        change = Change(before, after)
         if change.is_visible:
             self.changes.append(change)
-            self._index.put(change.after)
+            self._index.put(after)
         else:
             self.unchanged += 1
-        if change.after != change.before:
+        if after != before:
             self.writes.append(change)
-            self.positions[change.after.key] = position
+            self.positions[after.key] = position
 
     def _new(self, row: BookRow) -> ShopBook:
         total, counts = self._total(row)

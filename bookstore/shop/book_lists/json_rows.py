@@ -2,7 +2,6 @@
 
 import json
 import re
-from collections.abc import Iterator
 from decimal import Decimal
 from typing import Any, Final
 
@@ -18,7 +17,7 @@ _SURROGATE: Final = re.compile("[\ud800-\udfff]")
 def json_rows(text: str) -> list[Row]:
     """Returns one row for each object, below a header row of the keys. Raises InvalidInputError."""
     try:
-        books = _books(list(_values(text)))
+        books = _books(_values(text))
         names = list(dict.fromkeys(name for book in books for name in book))
         check_size(len(books), len(books) * len(names))
         # Replace each JSON object with its row in place, so that a large file is not held in memory twice.
@@ -29,13 +28,13 @@ def json_rows(text: str) -> list[Row]:
     return [[str(_cell(name)) for name in names], *books]
 
 
-def _values(text: str) -> Iterator[Any]:
-    position = count = 0
+def _values(text: str) -> list[Any]:
+    values, position = [], 0
     while (space := _SPACE.match(text, position)) and space.end() < len(text):
         value, position = _DECODER.raw_decode(text, space.end())
-        count += 1
-        check_size(count, 0)
-        yield value
+        values.append(value)
+        check_size(len(values), 0)
+    return values
 
 
 def _books(values: list[Any]) -> list[Any]:

@@ -28,8 +28,6 @@ def title_key(title: str) -> str:
 
 def is_same_work(title: str, other: str) -> bool:
     """Returns whether the titles are equal, except that one may lack an article or a subtitle."""
-    if title == other:
-        return True
     shorter, longer = sorted((title, other), key=lambda text: len(_without_article(text)))
     starts = (longer, *(longer[: mark.start()] for mark in _SUBTITLE.finditer(longer)))
     return _without_article(shorter) in map(_without_article, starts)

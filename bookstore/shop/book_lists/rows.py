@@ -165,16 +165,16 @@ def read_rows(
     header = apply_choices(table, row, headings, choices, questions.append)
     check_surroundings(table, header, tables.file_name, choices.columns.keys(), questions.append)
     notes = Notes()
-    body, problems = _body(table, header, notes)
+    body, misaligned = _body(table, header, notes)
     outline = describe(header, [cells for _, cells in body], unseen)
     if is_strict:
         if len(outline) > COLUMNS_MAX:
             raise InvalidInputError(f"the file has data in more than {COLUMNS_MAX} columns: delete the unused ones")
         questions = [each for each in questions if not each.is_guess]
-    rows, sources = _rows(header, body, choices, default_values, notes=notes, problems=problems)
+    rows, problems, sources = _rows(header, body, choices, default_values, notes)
     found = BookRows(
         sorted(rows, key=lambda book: book.row),
-        sorted(problems, key=lambda problem: problem.row),
+        sorted(misaligned + problems, key=lambda problem: problem.row),
         [*filter(None, [tables.warning]), *tables.notes, *_header_notes(header, outline), *notes.summary()],
         bool(tables.warning),
         sources,
@@ -193,23 +193,18 @@ def read_rows(
 
 
 def _rows(
-    header: Header,
-    body: Sequence[tuple[int, Row]],
-    choices: Choices,
-    default_values: Mapping[str, object],
-    *,
-    notes: Notes,
-    problems: list[RowProblem],
-) -> tuple[list[BookRow], dict[str, str]]:
-    """Returns the valid rows, and the source of each field. Adds to `notes` and `problems`."""
+    header: Header, body: Sequence[tuple[int, Row]], choices: Choices, defaults: Mapping[str, object], notes: Notes
+) -> tuple[list[BookRow], list[RowProblem], dict[str, str]]:
+    """Returns the valid rows, the problems of the others, and the source of each field. Adds to `notes`."""
     numeric = [column.index for role in ("price", "copies", "received") for column in header.columns.get(role, ())]
     mark = decimal_mark(row[index] for _, row in body for index in numeric if index < len(row))
     offers = OfferReader(header, mark, ignores_copies=choices.columns.get("copies") == "")
     variants = Variants(header, RecordMaker(header, notes), choices.columns.keys())
     items: dict[object, list[_Part]] = {}
+    problems: list[RowProblem] = []
     for record in variants.records(body):
         book = _book(record, header, offers)
-        book = _with_defaults(book, default_values) if default_values else book
+        book = _with_defaults(book, defaults) if defaults else book
         if not (record.problems or book.title or book.isbn or book.sku or book.book_id):
             record.problems.append(RowProblem(book.row, "", "has no title, ISBN or SKU: add one, or delete the row"))
         problems += record.problems
@@ -217,7 +212,7 @@ def _rows(
         part = _Part(book, record.text("place") or book.location, not record.problems)
         items.setdefault((record.text("key"), item), []).append(part)
     rows = [row for parts in items.values() for row in _added_up(parts, "received" in header.columns, notes, problems)]
-    return rows, _sources(header, variants.sources, choices.defaults)
+    return rows, problems, _sources(header, variants.sources, choices.defaults)
 
 
 def read_fields(fields: Mapping[str, object]) -> BookRow:

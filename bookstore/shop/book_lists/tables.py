@@ -35,11 +35,10 @@ def read_tables(file: IO[bytes] | Path, encoding: str | None = None) -> FileTabl
 
 def _read(file: IO[bytes], encoding: str | None) -> FileTables:
     head = file.read(_CHUNK_BYTES)
-    start = head.decode(unicode_encoding(head) or "utf-8", "replace").lstrip()
+    detected = unicode_encoding(head)
+    start = head.decode(detected or "utf-8", "replace").lstrip()
     if is_xml(start):
-        return read_onix(
-            _chunks(file, head, ONIX_BYTES_MAX), encoding or unicode_encoding(head) or declared_encoding(start)
-        )
+        return read_onix(_chunks(file, head, ONIX_BYTES_MAX), encoding or detected or declared_encoding(start))
     content = io.BytesIO()
     content.writelines(_chunks(file, head, BYTES_MAX))
     data = content.getvalue()

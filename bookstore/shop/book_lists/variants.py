@@ -46,9 +46,7 @@ class Variants:
             record = self._maker.make(number, row)
             found = products.get(record.text("parent"))
             product = self._maker.make(*found) if found and found[0] != number else None
-            if record.text("kind") == "parent":
-                continue
-            if product and not record.cells.keys() & _OF_AN_ITEM:
+            if record.text("kind") == "parent" or (product and not record.cells.keys() & _OF_AN_ITEM):
                 continue
             self._apply_options(record, product)
             self._apply_values(record, row, found[1] if found else ())
