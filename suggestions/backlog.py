@@ -17,14 +17,11 @@ class Backlog:
         self._postponed: dict[str, None] = {}
         self._taken = 0
         self._reported = 0
-        self._has_books = asyncio.Event()
+        self.has_books = asyncio.Event()
 
     def __len__(self) -> int:
         """The length includes the books in the batch that is being processed."""
         return len(self._waiting) + len(self._postponed) + self._taken
-
-    async def wait_for_books(self) -> None:
-        await self._has_books.wait()
 
     def add(self, keys: Iterable[str]) -> None:
         for key in keys:
@@ -63,6 +60,6 @@ class Backlog:
         count(BOOKS_WITHOUT_VECTOR, len(self) - self._reported)
         self._reported = len(self)
         if self._reported:
-            self._has_books.set()
+            self.has_books.set()
         else:
-            self._has_books.clear()
+            self.has_books.clear()

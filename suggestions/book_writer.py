@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 import msgspec
 
@@ -75,13 +75,6 @@ _COVERS: Final = "SELECT digest FROM covers WHERE digest = ANY(%(digests)s)"
 _MERGE_PENDING: Final = "SELECT gin_clean_pending_list('books_by_words'), gin_clean_pending_list('books_by_name')"
 
 
-class Difference(NamedTuple):
-    """`changed` has the books that differ from their stored rows. `without_vector` has the keys that need a vector."""
-
-    changed: list[CatalogueBook]
-    without_vector: list[str]
-
-
 class BookWriter(Postgres):
     """Has its own connections, so that no search waits for a write. Every method can raise StoreUnavailableError."""
 
@@ -102,18 +95,18 @@ class BookWriter(Postgres):
         # If the table books_epoch is empty, the empty string serves as the epoch.
         return str(rows[0][0]) if rows else ""
 
-    async def compare(self, books: Sequence[CatalogueBook]) -> Difference:
-        """Compares the books with their stored rows and vectors."""
+    async def compare(self, books: Sequence[CatalogueBook]) -> tuple[list[CatalogueBook], list[str]]:
+        """Returns the books that differ from their stored rows, and the keys of those that need a vector."""
         stored = await self._stored([book.book_id for book in books])
-        difference = Difference([], [])
+        changed, without_vector = [], []
         for book in books:
             row = row_of(book)
             stored_row, digest = stored.get(book.book_id, (None, None))
             if row != stored_row:
-                difference.changed.append(book)
+                changed.append(book)
             if digest != digest_of(text_of(row)):
-                difference.without_vector.append(book.key)
-        return difference
+                without_vector.append(book.key)
+        return changed, without_vector
 
     async def write_books(self, books: Sequence[CatalogueBook]) -> None:
         """Upserts the books in one statement. Stored vectors are preserved."""

@@ -150,10 +150,8 @@ class Recommender:
 
     async def _bought_by(self, customer_hash: str) -> frozenset[str]:
         """Returns the customer's past purchases, or an empty set if there is no hash or PostgreSQL is unavailable."""
-        if not customer_hash:
-            return frozenset()
         try:
-            return await self._bought.get(customer_hash)
+            return await self._bought.get(customer_hash) if customer_hash else frozenset()
         except StoreUnavailableError:
             return frozenset()
 

@@ -48,10 +48,10 @@ class Vectoriser:
     async def _wait_for_books(self) -> None:
         try:
             async with asyncio.timeout(WORKER_IDLE_S_MAX):
-                await self.backlog.wait_for_books()
+                await self.backlog.has_books.wait()
         except TimeoutError:
             await self.worker.close()
-            await self.backlog.wait_for_books()
+            await self.backlog.has_books.wait()
 
     async def _empty_backlog(self) -> None:
         loop = asyncio.get_running_loop()

@@ -72,7 +72,7 @@ class CatalogueCache:
         loaded = self._loaded()
         catalogue = loaded.catalogue
         if part.ids:
-            entries = [entry for book_id in part.ids for entry in catalogue.with_id(book_id)]
+            entries = catalogue.with_id(*part.ids)
         elif part.keys:
             entries = [entry for key in part.keys for entry in catalogue.with_key(key)]
         elif part.titles:
@@ -103,8 +103,7 @@ class CatalogueCache:
 
     def in_stock(self, book_ids: Sequence[str]) -> list[dict[str, Any]]:
         """Returns those of the books that can be bought now."""
-        catalogue = self._loaded().catalogue
-        entries = [entry for book_id in book_ids for entry in catalogue.with_id(book_id)]
+        entries = self._loaded().catalogue.with_id(*book_ids)
         return [_listed(entry) for entry in entries if entry.is_listed and entry.stock > 0]
 
     def book_ids(self, offset: int, limit: int) -> tuple[list[str], int]:

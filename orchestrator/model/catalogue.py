@@ -120,9 +120,9 @@ class Catalogue:
             entries = [self._entries[self._rows[key]]] if key in self._rows else []
         return [entry for entry in entries if entry.title or entry.price_cents is not None]
 
-    def with_id(self, book_id: str) -> list[Entry]:
-        """Returns the book with this id, if there is one. The book may have been removed."""
-        return self._find(1, f"id {book_id}")
+    def with_id(self, *book_ids: str) -> list[Entry]:
+        """Returns the book with each id, if there is one. A book may have been removed."""
+        return self._find(1, *(f"id {book_id}" for book_id in book_ids))
 
     def with_title(self, title: str, limit: int) -> list[Entry]:
         """Returns the books with exactly this title: up to `limit` current ones, then up to `limit` removed ones."""

@@ -67,7 +67,7 @@ async def test_the_vector_of_a_deleted_book_is_skipped(writer: BookWriter) -> No
 async def test_details_that_postgres_would_reject_do_not_block_other_books(writer: BookWriter) -> None:
     odd = book_of("Odd", BookDetails(title="ﷺ" * 200, author="A\0B", year=10**12, sku="\0", subjects=('"{\\', "\0")))
     await seed(writer, odd, A)
-    assert (await writer.compare([odd, A])).changed == []
+    assert (await writer.compare([odd, A]))[0] == []
 
 
 async def test_replicas_may_write_at_the_same_time(postgres: PostgresServer) -> None:
