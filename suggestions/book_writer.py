@@ -125,7 +125,6 @@ class BookWriter(Postgres):
         return dict(await self.fetch(_IDS, {"after": book_id, "limit": IDS_PER_PAGE}, WRITE_TIMEOUT_S))
 
     async def absent_covers(self, digests: set[str]) -> set[str]:
-        """Returns those of the digests whose image is not stored."""
         if not digests:
             return set()
         try:

@@ -11,8 +11,6 @@ _V = TypeVar("_V")
 
 
 class LruCache(Generic[_K, _V]):
-    """Holds at most `entries_max` values, and evicts the least recently used."""
-
     def __init__(self, entries_max: int) -> None:
         self._entries_max = entries_max
         # Each value is stored with its expiry time on the event loop's clock.

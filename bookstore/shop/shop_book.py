@@ -54,7 +54,6 @@ class ShopBook(msgspec.Struct, frozen=True, gc=False):
         return self.sample_id or own_book_id(self.key)
 
     def with_details(self, **fields: object) -> "ShopBook":
-        """Returns a copy in which these fields of BookDetails are replaced."""
         if fields.get("title") == self.key:
             fields["title"] = ""
         return replace(self, details=replace(self.details, **fields))

@@ -139,10 +139,7 @@ def _exact(catalogue: Catalogue, item: RequestedItem) -> list[Entry]:
 
 
 def _is_certain(item: RequestedItem, matches: Sequence[Entry]) -> bool:
-    """Returns whether the match can be trusted.
-
-    A match on a book's former title cannot be trusted, because a new book may now have that title.
-    """
+    """A match on a book's former title cannot be trusted, because a new book may now have that title."""
     return bool(matches) and (bool(item.book_id) or matches[0].title in {item.name, ""})
 
 

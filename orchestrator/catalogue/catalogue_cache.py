@@ -102,7 +102,6 @@ class CatalogueCache:
         return self._loaded().catalogue.search(query, part, candidates=candidates, with_counts=True).map(_listed)
 
     def in_stock(self, book_ids: Sequence[str]) -> list[dict[str, Any]]:
-        """Returns those of the books that can be bought now."""
         entries = self._loaded().catalogue.with_id(*book_ids)
         return [_listed(entry) for entry in entries if entry.is_listed and entry.stock > 0]
 

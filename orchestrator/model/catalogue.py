@@ -112,10 +112,7 @@ class Catalogue:
             return self._entries[: self._sample_count]
 
     def with_key(self, key: str) -> list[Entry]:
-        """Returns the entry with this key, if there is one.
-
-        The entry may be a book, or only a price without details.
-        """
+        """The entry may be a book, or only a price without details."""
         with self._lock:
             entries = [self._entries[self._rows[key]]] if key in self._rows else []
         return [entry for entry in entries if entry.title or entry.price_cents is not None]

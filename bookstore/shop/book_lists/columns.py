@@ -78,7 +78,6 @@ def selector(headings: Sequence[str], index: int) -> str:
 
 
 def layout_columns(layout: Layout, headings: Sequence[str], place: str = "") -> dict[str, list[Column]]:
-    """Maps each role to the columns that the layout assigns to that role."""
     columns: dict[str, list[Column]] = {}
     for role, names in layout.columns.items():
         for name in listed(layout.translated(names)):
@@ -90,7 +89,6 @@ def layout_columns(layout: Layout, headings: Sequence[str], place: str = "") -> 
 
 
 def values_of(column: Column, body: Sequence[Row]) -> set[str]:
-    """Returns the distinct texts in the column."""
     cells = {row[column.index] for row in body if column.index < len(row)}
     return {texts.plain(cell).strip() for cell in cells} - {""}
 

@@ -34,7 +34,6 @@ def is_same_work(title: str, other: str) -> bool:
 
 
 def is_typo(title: str, other: str) -> bool:
-    """Returns whether the titles differ by only a few letters."""
     numbering, other_numbering = (_NUMBERING.findall(spelling.without_accents(t).casefold()) for t in (title, other))
     first, second = title_key(title), title_key(other)
     length = max(len(first), len(second))

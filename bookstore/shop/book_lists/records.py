@@ -70,8 +70,6 @@ class Record:
 
 
 class RecordMaker:
-    """Converts rows to records, using a header and its layout."""
-
     def __init__(self, header: Header, notes: Notes, *, is_strict: bool = False) -> None:
         self._columns = [(role, column) for role, columns in header.columns.items() for column in columns]
         self._layout = layout = header.layout
