@@ -28,7 +28,7 @@ from bookstore.cli import cluster_loss, hints, warnings
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes
 from bookstore.cli.table import print_table, table_of
 from bookstore.shop.checks import clusters
-from utils.cluster.node_status import status_or_none
+from utils.cluster.node_status import ask_each, status_or_none
 from utils.pb import raft_pb2, raft_pb2_grpc, witness_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
@@ -214,9 +214,7 @@ async def _act_without_raft(addresses: Sequence[str], arguments: argparse.Namesp
         sys.exit("payment runs as a single process here, not as a cluster")
     if arguments.action != "status":
         sys.exit(why)
-    async with contextlib.AsyncExitStack() as stack:
-        channels = [await stack.enter_async_context(contextlib.aclosing(Channel(address))) for address in addresses]
-        statuses = await asyncio.gather(*(status_or_none(each, timeout_s=_STATUS_TIMEOUT_S) for each in channels))
+    statuses = await ask_each(addresses, functools.partial(status_or_none, timeout_s=_STATUS_TIMEOUT_S))
     table = table_of("node", "address", "role", numbers=())
     for address, status in zip(addresses, statuses, strict=True):
         if status is None:

@@ -31,12 +31,7 @@ ADVICE_PAUSE_S_MIN: Final = 2.0
 _ADVICE_PAUSE_S_MAX: Final = 60.0
 _USERS_OF_AI: Final = ("fraud_detection", "suggestions")
 # The service of each cluster. Payment is a cluster only on Kubernetes.
-SERVICES: Final = {
-    "order_queue": "order_queue",
-    "order_executor": "order_executor",
-    "db_node": "db_node",
-    "payment": PAYMENT,
-}
+SERVICES: Final = {name: name for name in ("order_queue", "order_executor", "db_node")} | {"payment": PAYMENT}
 
 
 class Warnings(NamedTuple):

@@ -1,13 +1,12 @@
 """Health checks of the processes: over gRPC, HTTP or PostgreSQL's protocol."""
 
 import asyncio
-from typing import Any
 
 import httpx
 import psycopg
-from grpc_health.v1 import health_pb2, health_pb2_grpc
 
 from bookstore.launcher.system import HOST, ORCHESTRATOR, ProcessSpec
+from utils.cluster.node_status import is_serving
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
 
@@ -26,7 +25,9 @@ class Prober:
         """Returns whether the process passes its health check within about PROBE_TIMEOUT_S. Never raises."""
         try:
             if spec.probe == "grpc":
-                return await self._is_serving(spec)
+                if spec.name not in self._channels:
+                    self._channels[spec.name] = Channel(f"{HOST}:{spec.port}")
+                return await is_serving(self._channels[spec.name], timeout_s=PROBE_TIMEOUT_S)
             if spec.probe == "http":
                 path = "/readyz" if spec.name == ORCHESTRATOR else "/healthz"
                 return (await self._http.get(f"http://{HOST}:{spec.port}{path}")).status_code == httpx.codes.OK
@@ -38,10 +39,3 @@ class Prober:
 
     async def close(self) -> None:
         await asyncio.gather(self._http.aclose(), *(channel.close() for channel in self._channels.values()))
-
-    async def _is_serving(self, spec: ProcessSpec) -> bool:
-        if spec.name not in self._channels:
-            self._channels[spec.name] = Channel(f"{HOST}:{spec.port}")
-        stub: Any = health_pb2_grpc.HealthStub(self._channels[spec.name])
-        response = await stub.Check(health_pb2.HealthCheckRequest(), timeout=PROBE_TIMEOUT_S)
-        return bool(response.status == health_pb2.HealthCheckResponse.SERVING)

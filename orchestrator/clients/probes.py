@@ -5,12 +5,10 @@ from collections.abc import Awaitable, Coroutine, Iterable, Iterator, Mapping, S
 from contextlib import contextmanager
 from typing import Any, Final, TypeVar
 
-from grpc_health.v1 import health_pb2, health_pb2_grpc
-
 from orchestrator.clients.verification import REQUIRED
 from orchestrator.model.readiness import Component, cluster_component
 from utils.clocks.history import ORDER_QUEUE
-from utils.cluster.node_status import NodeStatus, status_or_none
+from utils.cluster.node_status import NodeStatus, is_serving, status_or_none
 from utils.cluster.topology import split_addresses
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
@@ -99,10 +97,8 @@ async def _service(replicas: ReplicaChannel) -> Component:
 
 
 async def _replica(channel: Channel) -> Component:
-    stub: Any = health_pb2_grpc.HealthStub(channel)
     try:
-        response = await stub.Check(health_pb2.HealthCheckRequest(), timeout=_TIMEOUT_S)
+        ready = await is_serving(channel, timeout_s=_TIMEOUT_S)
     except ServiceError as error:
         return Component(ready=False, detail=f"does not respond ({error.code})")
-    ready = response.status == health_pb2.HealthCheckResponse.SERVING
     return Component(ready=ready, detail="serving" if ready else "is not ready yet")

@@ -1,12 +1,17 @@
-"""Queries a cluster node's role and leader, whichever engine it uses."""
+"""Queries a node's health, role and leader, whichever engine it uses."""
 
+import asyncio
+import contextlib
+from collections.abc import Callable, Iterable
 from typing import Any
 
 import msgspec
+from grpc_health.v1 import health_pb2, health_pb2_grpc
 
 from utils.pb import order_executor_pb2, order_executor_pb2_grpc, raft_pb2, raft_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError, Unimplemented
+from utils.rpc.transport import Credentials
 
 
 class NodeStatus(msgspec.Struct, frozen=True):
@@ -21,6 +26,28 @@ class NodeStatus(msgspec.Struct, frozen=True):
     storage_problem: str = ""
     # True while the node recovers its data, and so counts in no majority.
     is_in_doubt: bool = False
+
+
+async def ask_each(
+    addresses: Iterable[str], ask: Callable[[Any], Any], credentials: Credentials | None = None
+) -> list[Any]:
+    """Awaits `ask` with a new channel to each address, concurrently. Returns each result, or its ServiceError."""
+
+    async def ask_one(address: str) -> Any:
+        async with contextlib.aclosing(Channel(address, credentials)) as channel:
+            try:
+                return await ask(channel)
+            except ServiceError as error:
+                return error
+
+    return await asyncio.gather(*map(ask_one, addresses))
+
+
+async def is_serving(channel: Channel, part: str = "", *, timeout_s: float) -> bool:
+    """Raises ServiceError if the call fails, or if the process has not reported on `part`."""
+    stub: Any = health_pb2_grpc.HealthStub(channel)
+    response = await stub.Check(health_pb2.HealthCheckRequest(service=part), timeout=timeout_s)
+    return bool(response.status == health_pb2.HealthCheckResponse.SERVING)
 
 
 async def ask_status(channel: Channel, *, timeout_s: float) -> NodeStatus:

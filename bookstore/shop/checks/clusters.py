@@ -1,7 +1,5 @@
 """Reads the state of every node of a Raft cluster, and derives from it what the owner should do."""
 
-import asyncio
-import contextlib
 import shlex
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
@@ -10,9 +8,10 @@ from typing import Any
 
 from babel.lists import format_list
 
-from utils.pb import raft_pb2, raft_pb2_grpc
-from utils.rpc.channel import Channel
-from utils.rpc.errors import PermissionDenied, ServiceError, Unimplemented
+from utils.cluster.node_status import ask_each
+from utils.pb import raft_pb2
+from utils.pb.raft_pb2_grpc import RaftAdminServiceStub
+from utils.rpc.errors import PermissionDenied, Unimplemented
 from utils.rpc.transport import Credentials
 
 Description = raft_pb2.DescribeClusterResponse
@@ -85,16 +84,11 @@ async def describe(
     """Also asks the members that `addresses` leaves out. Raises PermissionDenied, or Unimplemented without Raft."""
     state = ClusterState(name, len(set(addresses)), {}, {})
 
-    async def ask(address: str) -> Description | ServiceError:
-        async with contextlib.aclosing(Channel(address, credentials)) as channel:
-            stub: Any = raft_pb2_grpc.RaftAdminServiceStub(channel)  # type: ignore[arg-type]
-            try:
-                return await stub.DescribeCluster(raft_pb2.DescribeClusterRequest(), timeout=timeout_s)  # type: ignore[no-any-return]
-            except ServiceError as error:
-                return error
+    def ask(node: Any) -> Any:
+        return RaftAdminServiceStub(node).DescribeCluster(raft_pb2.DescribeClusterRequest(), timeout=timeout_s)
 
     async def add(these: Sequence[str]) -> None:
-        for address, found in zip(these, await asyncio.gather(*map(ask, these)), strict=True):
+        for address, found in zip(these, await ask_each(these, ask, credentials), strict=True):
             if isinstance(found, Unimplemented):
                 cause = "it uses Bully elections or etcd (docs/operate/etcd.md)"
                 raise Unimplemented(f"{address} is not a Raft node: {cause}")

@@ -6,21 +6,20 @@ import time
 from collections.abc import Awaitable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any, Final, Literal
+from typing import Final, Literal
 
 import msgspec
-from grpc_health.v1 import health_pb2, health_pb2_grpc
 
 from bookstore.shop.checks import dates, providers
 from bookstore.shop.checks.advice import Advice, advise
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from utils.catalogue.covers import ALL_COVERS
+from utils.cluster.node_status import ask_each, is_serving
 from utils.cluster.topology import split_addresses
 from utils.config import variable
 from utils.domain.settings import ShopSettings
 from utils.pb.archive_pb2 import AcceptLossRequest, CheckArchiveRequest, CheckArchiveResponse, RecordBackupRequest
-from utils.rpc.channel import Channel
 from utils.rpc.errors import ServiceError
 from utils.rpc.replicas import DNS_PREFIX, resolve
 from utils.rpc.transport import own_credentials
@@ -168,8 +167,7 @@ async def _archive_problems(shop: Shop) -> list[Problem]:
 
 
 async def _cover_problems(shop: Shop, entries: tuple[str, ...]) -> list[Problem]:
-    statuses = await asyncio.gather(*(_status(shop, address, ALL_COVERS) for address in await _addresses(entries)))
-    if health_pb2.HealthCheckResponse.NOT_SERVING not in statuses:
+    if all((await _serving(shop, await _addresses(entries), ALL_COVERS)).values()):
         return []
     return [Problem("records", "Some cover images are lost. Restore them from your last backup, or upload them again.")]
 
@@ -178,12 +176,10 @@ async def _service_problems(shop: Shop, nodes: Nodes, field: str, advised: Await
     name, effect = _SERVICES[field]
     addresses = await _addresses(getattr(nodes, field))
     # A node of a cluster is healthy only while it knows a leader, so one healthy node means that the cluster works.
-    statuses = await asyncio.gather(*(_status(shop, address) for address in addresses))
-    healthy = [status == health_pb2.HealthCheckResponse.SERVING for status in statuses]
-    down = [address for address, is_healthy in zip(addresses, healthy, strict=True) if not is_healthy]
-    if not down:
+    serving = await _serving(shop, addresses)
+    if not (down := [address for address in addresses if not serving.get(address)]):
         return []
-    if not any(healthy):
+    if down == addresses:
         return [Problem("node", f"The {name} is down. {effect}")]
     if any(advice.cluster == _CLUSTERS.get(field) for advice in await advised):
         # The advice names these servers, and says why they do not count.
@@ -206,14 +202,8 @@ async def _replicas(entry: str) -> list[str]:
     return [entry]
 
 
-async def _status(shop: Shop, address: str, part: str = "") -> int | None:
-    """Returns None if the process does not respond, or has not reported on `part`."""
-    if address.startswith(DNS_PREFIX):
-        return None
-    async with contextlib.aclosing(Channel(address, shop.credentials)) as channel:
-        stub: Any = health_pb2_grpc.HealthStub(channel)
-        try:
-            response = await stub.Check(health_pb2.HealthCheckRequest(service=part), timeout=_PROBE_TIMEOUT_S)
-        except ServiceError:
-            return None
-    return int(response.status)
+async def _serving(shop: Shop, addresses: list[str], part: str = "") -> dict[str, bool]:
+    """Leaves out each process that does not respond, or has not reported on `part`."""
+    resolved = [address for address in addresses if not address.startswith(DNS_PREFIX)]
+    found = await ask_each(resolved, lambda node: is_serving(node, part, timeout_s=_PROBE_TIMEOUT_S), shop.credentials)
+    return {address: it for address, it in zip(resolved, found, strict=True) if not isinstance(it, ServiceError)}

@@ -3,11 +3,10 @@
 The functions are coroutines, so that `up` can call them on its own event loop.
 """
 
-import asyncio
-import contextlib
 from collections.abc import Sequence
 from typing import Final
 
+from utils.cluster.node_status import ask_each
 from utils.domain.order import PaymentMethod
 from utils.pb.billing_pb2 import CheckProviderRequest
 from utils.pb.billing_pb2_grpc import ProviderServiceStub
@@ -15,7 +14,6 @@ from utils.pb.introspection_pb2 import GetCountersRequest
 from utils.pb.introspection_pb2_grpc import IntrospectionServiceStub
 from utils.pb.outbox_pb2 import GetMailStatusRequest
 from utils.pb.outbox_pb2_grpc import OutboxServiceStub
-from utils.rpc.channel import Channel
 from utils.rpc.convert import payment_method_to_proto
 from utils.rpc.errors import DeadlineExceeded, ServiceError, Unimplemented, Unreachable
 from utils.rpc.transport import Credentials
@@ -35,21 +33,15 @@ async def card_problems(
     payment_nodes: Sequence[str], request: CheckProviderRequest, credentials: Credentials | None = None
 ) -> list[str]:
     """Asks every node, because each has its own key and connection. A node that is down is left to `health`."""
-
-    async def ask(address: str) -> str:
-        async with contextlib.aclosing(Channel(address, credentials)) as channel:
-            stub = ProviderServiceStub(channel)  # type: ignore[arg-type]
-            try:
-                await stub.CheckProvider(request, timeout=_TIMEOUT_S)
-            except Unreachable:
-                return ""
-            except DeadlineExceeded:
-                return "Stripe or the payment service is responding too slowly, so card orders may fail."
-            except ServiceError as error:
-                return f"Card payments are unavailable. {error.message}"
-        return ""
-
-    return list(dict.fromkeys(filter(None, await asyncio.gather(*map(ask, payment_nodes)))))
+    found = []
+    for response in await ask_each(
+        payment_nodes, lambda node: ProviderServiceStub(node).CheckProvider(request, timeout=_TIMEOUT_S), credentials
+    ):
+        if isinstance(response, DeadlineExceeded):
+            found.append("Stripe or the payment service is responding too slowly, so card orders may fail.")
+        elif isinstance(response, ServiceError) and not isinstance(response, Unreachable):
+            found.append(f"Card payments are unavailable. {response.message}")
+    return list(dict.fromkeys(found))
 
 
 async def mail_problems(outbox: OutboxServiceStub, *, is_live: bool) -> list[str]:
@@ -68,10 +60,8 @@ async def mail_problems(outbox: OutboxServiceStub, *, is_live: bool) -> list[str
 
 async def own_problems(service: str, nodes: Sequence[str]) -> list[str]:
     """Returns what a service reports about itself. A node that is down is left to `health`."""
-    found: list[str] = []
-    for address in nodes:
-        async with contextlib.aclosing(Channel(address)) as channel:
-            stub = IntrospectionServiceStub(channel)  # type: ignore[arg-type]
-            with contextlib.suppress(ServiceError):
-                found += (await stub.GetCounters(GetCountersRequest(), timeout=_OWN_TIMEOUT_S)).problems
+    responses = await ask_each(
+        nodes, lambda node: IntrospectionServiceStub(node).GetCounters(GetCountersRequest(), timeout=_OWN_TIMEOUT_S)
+    )
+    found = (text for it in responses if not isinstance(it, ServiceError) for text in it.problems)
     return [f"{service} {text}" for text in dict.fromkeys(found)]
