@@ -1,7 +1,6 @@
 """A blocking, thread-safe connection to a running shop."""
 
 import asyncio
-import contextlib
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Any, Final, NoReturn, ParamSpec, Protocol, Self, TypeVar
 
@@ -99,7 +98,6 @@ class Shop:
         self.credentials = credentials
         self.has_queue = bool(queue_nodes)
         self._runtime = BlockingRuntime()
-        self._clients = contextlib.AsyncExitStack()
 
         self.database: DatabaseClient = self._open(DatabaseClient, database_nodes) or _missing("database_nodes")
 
@@ -131,7 +129,7 @@ class Shop:
         self.close()
 
     def close(self) -> None:
-        self._runtime.run(self._disconnect())
+        self._runtime.run(self._cancel_calls())
         self._runtime.close()
 
     def run(self, call: Callable[_P, Awaitable[_T]], *arguments: _P.args, **options: _P.kwargs) -> _T:
@@ -179,15 +177,13 @@ class Shop:
 
     def require_intact(self, key: str, *, fresh: bool = False, timeout_s: float = TIMEOUT_S) -> None:
         """Raises ShopError if a store has lost data, or if `key` is not the fingerprint of the shop's ORDER_ID_KEY."""
-
-        async def ask() -> witness_pb2.Verdict:
-            with contextlib.suppress(*ABSTAINS):
-                request = witness_pb2.CrossCheckRequest(fresh=fresh, key=key)
-                verdict: witness_pb2.Verdict = await self.cross_check.CrossCheck(request, timeout=timeout_s)
-                return verdict
-            return witness_pb2.Verdict(is_open=True)
-
-        verdict = self.run(ask)
+        try:
+            request = witness_pb2.CrossCheckRequest(fresh=fresh, key=key)
+            verdict: witness_pb2.Verdict = self.run(self.cross_check.CrossCheck, request, timeout=timeout_s)
+        except errors.ShopError as error:
+            if isinstance(error.__cause__, ABSTAINS):
+                return
+            raise
         if problem := problem_of(verdict):
             # Without a finding, the queue only waits for a witness, so a retry can succeed.
             raise (errors.RefusedError if verdict.findings else errors.UnavailableError)(problem)
@@ -199,17 +195,11 @@ class Shop:
 
     def _open(self, kind: Callable[..., Any], addresses: Sequence[str]) -> Any:
         """Opens a channel or client on the event loop, until `close`. Returns None if there are no addresses."""
+        return self._runtime.open(kind, addresses, credentials=self.credentials) if addresses else None
 
-        async def on_loop() -> Any:
-            client = kind(addresses, credentials=self.credentials)
-            return await self._clients.enter_async_context(contextlib.aclosing(client))
-
-        return self._runtime.run(on_loop()) if addresses else None
-
-    async def _disconnect(self) -> None:
+    async def _cancel_calls(self) -> None:
         # Cancel any calls that are still in flight, as after Ctrl-C. Otherwise they would retry on closed channels.
         calls = asyncio.all_tasks() - {asyncio.current_task()}
         for task in calls:
             task.cancel()
         await asyncio.gather(*calls, return_exceptions=True)
-        await self._clients.aclose()

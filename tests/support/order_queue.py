@@ -74,8 +74,10 @@ class MemoryQueue:
     def unary_unary(self, path: str, **_: object) -> Callable[..., Awaitable[Any]]:
         return lambda request, timeout: self.call(path.rpartition("/")[2], request, timeout)
 
-    async def aclose(self) -> None:
+    async def close(self) -> None:
         pass
+
+    aclose = close
 
     def serve(self, server: RpcServer) -> None:
         """Adds OrderQueueService to a gRPC server."""

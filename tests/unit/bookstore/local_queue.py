@@ -72,7 +72,7 @@ class LocalQueue:
 
         return call
 
-    async def aclose(self) -> None:
+    async def close(self) -> None:
         pass
 
     def order(self, method: str = "prepayment", delivery: Delivery = ADA, page: str = "cs_1", **fields: Any) -> str:

@@ -49,6 +49,7 @@ from utils.domain.changes.money import FinishRefund
 from utils.domain.movements import Movement, MovementKind
 from utils.domain.order import PaymentMethod, PricedItem, QueuedOrder
 from utils.domain.order_record import OrderRecord
+from utils.rpc.blocking import BlockingRuntime
 from utils.two_phase_commit.messages import Attempt, Decision, VoteKind
 
 # The shop adds the first book. The second is from an earlier release, so it starts without a history.
@@ -160,16 +161,18 @@ class Queue(MemoryQueue):
         return response
 
 
-class InlineRuntime:
+class InlineRuntime(BlockingRuntime):
     """Stands in for BlockingRuntime. Switching threads for each call would take most of the test's time."""
 
     def __init__(self) -> None:
         self._loop: asyncio.AbstractEventLoop = uvloop.new_event_loop()
+        self._opened = contextlib.AsyncExitStack()
 
     def run(self, coroutine: Coroutine[Any, Any, _T]) -> _T:
         return self._loop.run_until_complete(coroutine)
 
     def close(self) -> None:
+        self.run(self._opened.aclose())
         self._loop.close()
 
 
