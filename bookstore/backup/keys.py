@@ -4,7 +4,6 @@ A backup needs only the public key, so the secret key can stay away from the sho
 """
 
 import contextlib
-import os
 import sys
 from pathlib import Path
 from typing import Any
@@ -12,16 +11,13 @@ from typing import Any
 import pyrage
 
 from bookstore.shop.errors import InvalidInputError
-from utils import portability
+from utils.storage.durable_files import create_file
 
 
 def create_key(path: Path) -> str:
     """Writes a new secret key as age-keygen does, and returns its public key. Raises OSError if the file exists."""
     identity = pyrage.x25519.Identity.generate()
-    with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as file:
-        file.write(f"# public key: {identity.to_public()}\n{identity}\n")
-        file.flush()
-        portability.sync(file.fileno())
+    create_file(path, [f"# public key: {identity.to_public()}\n{identity}\n".encode()])
     return str(identity.to_public())
 
 
@@ -38,9 +34,7 @@ def read_identities(path: Path) -> list[Any]:
     """Reads the secret keys in a key file. The path "-" means standard input. Raises InvalidInputError or OSError."""
     with contextlib.nullcontext(sys.stdin.buffer) if path == Path("-") else path.open("rb") as file:
         words = file.read(64 * 1024).decode(errors="replace").split()
-    try:
+    with contextlib.suppress(pyrage.IdentityError):
         if keys := [pyrage.x25519.Identity.from_str(word) for word in words if word.startswith("AGE-SECRET-KEY-")]:
             return keys
-    except pyrage.IdentityError:
-        pass
     raise InvalidInputError(f"{path} has no valid secret key", argument="identity")

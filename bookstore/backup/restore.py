@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import hashlib
-import os
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -22,7 +21,6 @@ from db_node.database_machine import DatabaseMachine
 from order_queue import commands, log_format
 from order_queue.shop_machine import SNAPSHOT, ShopMachine
 from order_queue.witnesses import marks_store
-from utils import portability
 from utils.cluster.topology import NODE_PREFIXES, PARTICIPANTS
 from utils.db_client.keys import OFFICE_TOKENS_PREFIX
 from utils.domain.bill_events import new_bill
@@ -36,7 +34,7 @@ from utils.raft.core.messages import LogBase, RaftSnapshot
 from utils.raft.core.ready import HardState
 from utils.raft.io.log_file import StorageFullError
 from utils.raft.io.storage import FileStorage
-from utils.storage.durable_files import sync_directory
+from utils.storage.durable_files import create_file, sync_directory
 from utils.storage.formats import FormatTooNewError
 from utils.two_phase_commit.decision_log import DecisionLog
 
@@ -132,10 +130,12 @@ async def _restore(
                         raise has_a_shop
                 elif name in manifest.tables:
                     await tables.load(postgres, name, manifest.tables[name], pieces)
-                elif name in manifest.journals:
-                    _write_file(target.directory / name / manifest.journals[name], pieces)
-                elif name in (*KEYS, BACK_OFFICE):
-                    _write_file(target.directory / name, pieces)
+                elif name in (*manifest.journals, *KEYS, BACK_OFFICE):
+                    # A journal's part has the name of its directory.
+                    file = target.directory / name / manifest.journals.get(name, "")
+                    file.parent.mkdir(exist_ok=True, mode=0o700)
+                    create_file(file, pieces, overwrite=True)
+                    sync_directory(file.parent)
         # A shop without orders may have used this PostgreSQL, and its marks would stop the restored one.
         await postgres.execute(SQL("DROP TABLE IF EXISTS {}").format(Identifier(marks_store.TABLE)))
         await tables.commit(postgres)
@@ -241,12 +241,3 @@ def _drop_waiting_mail(machine: ShopMachine, index: int, restored: Restored) -> 
             restored.dropped_mail.append(order_number(result.record.position))
     restored.dropped_mail = sorted(set(restored.dropped_mail))
     return index
-
-
-def _write_file(path: Path, pieces: Iterable[bytes]) -> None:
-    path.parent.mkdir(exist_ok=True, mode=0o700)
-    with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
-        file.writelines(pieces)
-        file.flush()
-        portability.sync(file.fileno())
-    sync_directory(path.parent)

@@ -191,7 +191,7 @@ def test_a_failed_restore_leaves_no_shop_and_a_killed_one_can_be_repeated(
         restore.restore(backed_up[0], volumes)
     assert files_in(volumes.directory).keys() == {*create.KEYS, "system.lock"}
     # A killed process deletes nothing.
-    with failing, mock.patch("bookstore.backup.target._delete"), pytest.raises(UnavailableError):
+    with failing, mock.patch("bookstore.backup.target.delete_paths"), pytest.raises(UnavailableError):
         restore.restore(backed_up[0], volumes)
     with pytest.raises(ConfigError, match="did not finish"):
         claim(volumes.directory / "db-node1", "engine", "STORE", "raft", "")

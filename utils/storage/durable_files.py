@@ -1,20 +1,26 @@
-"""Writes small files so that a crash or a power failure never leaves a partial file."""
+"""Writes files so that they survive a crash or a power failure."""
 
 import os
+from collections.abc import Iterable
 from pathlib import Path
 
 from utils import portability
+
+
+def create_file(path: Path, pieces: Iterable[bytes], *, mode: int = 0o600, overwrite: bool = False) -> None:
+    """Writes and syncs a file, but not atomically. Without `overwrite`, raises FileExistsError if it exists."""
+    flags = os.O_WRONLY | os.O_CREAT | (os.O_TRUNC if overwrite else os.O_EXCL)
+    with os.fdopen(os.open(path, flags, mode), "wb") as file:
+        file.writelines(pieces)
+        file.flush()
+        portability.sync(file.fileno())
 
 
 def write_file(path: Path, data: bytes, *, mode: int) -> None:
     """Replaces the file atomically, even if the power fails. The new file's permissions are at most `mode`."""
     partial = path.with_name(f"{path.name}.partial")
     partial.unlink(missing_ok=True)
-    descriptor = os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
-    with os.fdopen(descriptor, "wb") as file:
-        file.write(data)
-        file.flush()
-        portability.sync(descriptor)
+    create_file(partial, [data], mode=mode)
     partial.rename(path)
 
 
