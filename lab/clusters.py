@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import Collection
-from typing import Any, Final
+from typing import Final
 
 from lab.board import Board
 from lab.timeline import Timeline
@@ -60,16 +60,9 @@ async def watch_queue(board: Board, addresses: Collection[str]) -> None:
             except ServiceError:
                 board.put("queue", None)
             else:
-                board.put("queue", _queue(response))
+                orders = [
+                    {"id": order.order_id, "books": order.books, "position": order.position, "claimed": order.claimed}
+                    for order in response.orders
+                ]
+                board.put("queue", {"pending": response.pending, "ended": response.ended, "orders": orders})
             await asyncio.sleep(SAMPLE_INTERVAL_S)
-
-
-def _queue(response: order_queue_pb2.ListPendingOrdersResponse) -> dict[str, Any]:
-    return {
-        "pending": response.pending,
-        "ended": response.ended,
-        "orders": [
-            {"id": order.order_id, "books": order.books, "position": order.position, "claimed": order.claimed}
-            for order in response.orders
-        ],
-    }

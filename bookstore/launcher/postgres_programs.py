@@ -32,7 +32,10 @@ class PostgresError(Exception):
 def programs() -> Path:
     """Returns the folder with `postgres` and `initdb`. The first call fetches them. Raises PostgresError."""
     if chosen := os.environ.get(VARIABLE):
-        return _checked(Path(chosen))
+        for name in ("postgres", "initdb"):
+            if not os.access(Path(chosen, name), os.X_OK):
+                raise PostgresError(f"{VARIABLE} is {Path(chosen)}, and there is no program {name}")
+        return Path(chosen)
     complete = _HOME / "complete"
     if not complete.exists():
         try:
@@ -43,13 +46,6 @@ def programs() -> Path:
                 f"Try again, or name the folder of your own PostgreSQL 18 (with pgvector) in {VARIABLE}"
             ) from error
     return _HOME / "bin"
-
-
-def _checked(folder: Path) -> Path:
-    for name in ("postgres", "initdb"):
-        if not os.access(folder / name, os.X_OK):
-            raise PostgresError(f"{VARIABLE} is {folder}, and there is no program {name}")
-    return folder
 
 
 def _install(complete: Path) -> None:

@@ -230,8 +230,7 @@ async def _terminate(supervised: Supervised) -> None:
     # A paused process does not handle signals.
     process.send_signal(signal.SIGCONT)
     try:
-        async with asyncio.timeout(STOP_TIMEOUT_S):
-            await process.wait()
+        await asyncio.wait_for(process.wait(), STOP_TIMEOUT_S)
     except TimeoutError:
         process.kill()
         await process.wait()

@@ -154,18 +154,12 @@ def processes(
         cluster: tuple(node for node in nodes_of(cluster, CLUSTER_NODES_MAX) if node in ports)
         for cluster in NODE_PREFIXES
     }
-    specs = [
-        *(
-            _cluster_node(cluster, node, nodes, data_directory, ports)
-            for cluster, nodes in clusters.items()
-            for node in nodes
-        ),
-        *(
-            _service(module, name, ports, {"DATA_DIR": str(data_directory / name)})
-            for name, module in PARTICIPANTS.items()
-        ),
-        *(_service(name, name, ports, {}) for name in VERIFICATION_SERVICES),
-    ]
+    specs: list[ProcessSpec] = []
+    for cluster, nodes in clusters.items():
+        specs += [_cluster_node(cluster, node, nodes, data_directory, ports) for node in nodes]
+    for name, module in PARTICIPANTS.items():
+        specs.append(_service(module, name, ports, {"DATA_DIR": str(data_directory / name)}))
+    specs += [_service(name, name, ports, {}) for name in VERIFICATION_SERVICES]
     # The orchestrator and the frontend start last, because they call the other services.
     origins = {"CORS_ORIGINS": f"http://localhost:{ports[PAGE]},http://127.0.0.1:{ports[PAGE]}"}
     if BACK_OFFICE in ports:
@@ -182,9 +176,7 @@ def processes(
         "DB_NODES": _addresses(clusters["db_node"], ports),
         "PAYMENT_SERVICE": f"{HOST}:{ports[PAYMENT]}",
         "PARTICIPANTS": ",".join(f"{name}={HOST}:{ports[name]}" for name in PARTICIPANTS if name != PAYMENT),
-        "TRANSACTION_VERIFICATION": f"{HOST}:{ports['transaction_verification']}",
-        "FRAUD_DETECTION": f"{HOST}:{ports['fraud_detection']}",
-        "SUGGESTIONS": f"{HOST}:{ports['suggestions']}",
+        **{name.upper(): f"{HOST}:{ports[name]}" for name in VERIFICATION_SERVICES},
         "DATABASE_URL": database_url,
         "RECORDING_FILE": str(recording_file(data_directory)),
         "ORDER_ID_KEY": secret(data_directory, "order_id_key"),
@@ -200,17 +192,12 @@ def processes(
         "PYTHONUTF8": "1",
     }
     # A process also gets the user's environment, for settings such as GOOGLE_API_KEY and PAYMENT_SEED.
-    return [
-        replace(
-            spec,
-            shop_directory=data_directory,
-            environment=with_own(
-                inherited_by(spec.name, with_own(os.environ, shared)),
-                {**spec.environment, **own_settings.get(spec.name, {})},
-            ),
-        )
-        for spec in specs
-    ]
+    inherited = with_own(os.environ, shared)
+
+    def environment_of(spec: ProcessSpec) -> dict[str, str]:
+        return with_own(inherited_by(spec.name, inherited), {**spec.environment, **own_settings.get(spec.name, {})})
+
+    return [replace(spec, shop_directory=data_directory, environment=environment_of(spec)) for spec in specs]
 
 
 def _addresses(nodes: tuple[str, ...], ports: Mapping[str, int]) -> str:

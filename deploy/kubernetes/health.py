@@ -14,7 +14,9 @@ def check_deployment(deployment: Object, pods: list[Object]) -> None:
     counts = {deployment["status"].get(count, 0) for count in ("replicas", "updatedReplicas", "availableReplicas")}
     if counts != {deployment["spec"]["replicas"]}:
         check_pods([pod for pod in not_stopping(pods) if pod["status"]["phase"] != "Failed"])
-        raise NotReadyError(f"the rollout of {name_of(deployment)} is not complete{_refusal(deployment)}")
+        # A pod that a quota or a security policy refuses is never created, so only the Deployment has the cause.
+        causes = (it["message"] for it in deployment["status"].get("conditions", ()) if it["type"] == "ReplicaFailure")
+        raise NotReadyError(": ".join((f"the rollout of {name_of(deployment)} is not complete", *causes)))
 
 
 def check_pods_exist(stateful_set: Object, pods: list[Object]) -> None:
@@ -97,9 +99,3 @@ def not_stopping(pods: list[Object]) -> list[Object]:
 
 def _is_stopping(pod: Object) -> bool:
     return "deletionTimestamp" in pod["metadata"]
-
-
-def _refusal(deployment: Object) -> str:
-    """A pod that a quota or a security policy refuses is never created, so only the Deployment has the cause."""
-    conditions = deployment["status"].get("conditions", ())
-    return "".join(f": {condition['message']}" for condition in conditions if condition["type"] == "ReplicaFailure")

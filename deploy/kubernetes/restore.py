@@ -10,7 +10,6 @@ import hashlib
 import sys
 from collections.abc import Callable
 from pathlib import Path
-from subprocess import CalledProcessError
 from typing import Final
 
 from bookstore.backup import keys
@@ -163,7 +162,7 @@ def main() -> None:
         print(restore.run(arguments.file, arguments.identity, SecretFiles(arguments.directory)), end="")
     except ShopError as error:
         sys.exit(f"Nothing was restored: {error_text(error)}")
-    except (KubectlError, CalledProcessError, OSError) as error:
+    except (KubectlError, OSError) as error:
         sys.exit(f"The restore is not complete: {error}\nRemove the cause, and run the same command again.")
     except KeyboardInterrupt:
         sys.exit("The restore is not complete: run the same command again.")
