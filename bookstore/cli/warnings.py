@@ -45,7 +45,6 @@ def command_for(data_directory: Path) -> FormatCommand:
 
 
 async def print_advice(data_directory: Path) -> None:
-    """Prints the advice for the local or remote shop."""
     nodes = {}
     for name, service in SERVICES.items():
         # With REMOTE_SHOP=on, a command needs only the addresses of the services that it works with.

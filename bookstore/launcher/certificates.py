@@ -21,8 +21,6 @@ class Switch:
 
 
 class Certificates:
-    """Stores the certificates and their certificate authority in `directory`."""
-
     def __init__(self, directory: Path, specs: Sequence[ProcessSpec]) -> None:
         from utils.identity.authority import Authorities  # noqa: PLC0415 - slow, and only TLS needs it
 
@@ -45,7 +43,6 @@ class Certificates:
         distribute(self._authorities, members, self._directory)
 
     async def keep_renewing(self) -> None:
-        """Renews the certificates periodically until cancelled."""
         from utils.identity.authority import CHECK_INTERVAL  # noqa: PLC0415
 
         while True:

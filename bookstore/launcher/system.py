@@ -80,8 +80,6 @@ PORTS: Final = usual_ports()
 
 @dataclass(frozen=True)
 class ProcessSpec:
-    """How to run a process and check its health."""
-
     name: str
     command: tuple[str, ...]
     environment: Mapping[str, str]
@@ -122,7 +120,6 @@ def free_ports(names: Collection[str] = PORTS) -> dict[str, int]:
 
 
 def ports_in_use(ports: Mapping[str, int]) -> dict[str, int]:
-    """Returns the entries of `ports` on which a server is listening."""
     return {name: port for name, port in ports.items() if is_in_use(port)}
 
 

@@ -19,7 +19,6 @@ def workload_name(service: str, node_id: str) -> str:
 
 
 def host_names(service: str, node_id: str) -> tuple[str, ...]:
-    """Returns the host names at which others reach the process."""
     workload = workload_name(service, node_id)
     if number := _NODE.fullmatch(node_id):
         return (f"{workload}-{number[1]}.{workload}",)

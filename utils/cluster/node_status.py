@@ -65,7 +65,6 @@ async def ask_status(channel: Channel, *, timeout_s: float) -> NodeStatus:
 
 
 async def status_or_none(channel: Channel, *, timeout_s: float) -> NodeStatus | None:
-    """Returns None if the call fails."""
     try:
         return await ask_status(channel, timeout_s=timeout_s)
     except ServiceError:
