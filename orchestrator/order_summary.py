@@ -15,7 +15,6 @@ from utils.domain.bill import Bill, Closing, DisputeState, RefundState
 from utils.domain.bill_terms import payee_of
 from utils.domain.ledger import country_of
 from utils.domain.order import IN_SHOP, PaymentMethod
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_states import UNSENT, WITH_CUSTOMER, FulfilmentState, PaymentState
 from utils.domain.settings import ShopSettings
@@ -80,7 +79,7 @@ class _Words:
         # A simulated payment has no amounts to report.
         self._bill = record.bill or Bill()
         self._method = record.order.instrument.method if record.order else None
-        self._number = order_number(record.position)
+        self._number = record.number
 
     def state(self) -> tuple[str, ...]:
         """Returns the heading, followed by sentences that may be empty."""

@@ -14,7 +14,6 @@ from utils.domain.bill import Bill, BillState
 from utils.domain.bill_terms import payee_of
 from utils.domain.money import decimals
 from utils.domain.order import Book, PaymentMethod, QueuedOrder, Reason
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState, Refund
 from utils.domain.settings import DEMONSTRATION, ShopSettings
 from utils.observe import tracing
@@ -73,7 +72,7 @@ def order_response(record: OrderRecord, settings: ShopSettings | None = DEMONSTR
     if record.orders_ahead is not None:
         body["ordersAhead"] = record.orders_ahead
     if order is not None:
-        body["orderNumber"] = number = order_number(record.position)
+        body["orderNumber"] = number = record.number
         body["currency"] = order.currency
         body["currencyDecimals"] = decimals(order.currency)
         body["amountCents"] = order.amount_cents

@@ -11,7 +11,6 @@ from order_queue.node_servicer import NodeServicer, RecordLost, known, now_ms, p
 from order_queue.wakeups import completion_of
 from utils.domain.bill_steps import StepKind, next_step
 from utils.domain.changes.change import Cause, Change, ChangeRefusedError, Role, changed
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.identity.permissions import BACK_OFFICE, OPERATOR, ORCHESTRATOR
 from utils.observe.logging import get_logger
@@ -82,7 +81,7 @@ class ChangingServicer(NodeServicer):
             return record, False
         if archived.changed_index < self._machine.evicted_changes.indexes.get(order_id, 0):
             # A new change would hide the loss, and might repeat a refund or a shipment.
-            number = order_number(archived.position)
+            number = archived.number
             raise RecordLost(f"PostgreSQL has lost the latest change of order {number}: run the audit")
         return archived, True
 
@@ -121,4 +120,4 @@ def _awaits_executors(record: OrderRecord) -> bool:
 
 
 def _refusal(record: OrderRecord, cause: str) -> FailedPrecondition:
-    return FailedPrecondition(f"order {order_number(record.position)}: {cause}")
+    return FailedPrecondition(f"order {record.number}: {cause}")

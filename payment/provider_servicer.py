@@ -13,7 +13,6 @@ from payment.provider import SET_KEY, BilledOrder, Cause, ManualProvider, Provid
 from utils.domain.bill_events import Report
 from utils.domain.bill_steps import Step, StepKind
 from utils.domain.order import PaymentMethod
-from utils.domain.order_number import order_number
 from utils.observe.logging import get_logger
 from utils.pb import billing_pb2 as pb, billing_pb2_grpc
 from utils.rpc.convert import payment_method_from_proto
@@ -39,7 +38,7 @@ class ProviderServicer(billing_pb2_grpc.ProviderServiceServicer):
         record, step = order_record_from_proto(request.task.record), struct_from_proto(request.task.step, Step)
         if record.order is None or record.bill is None:
             raise InvalidArgument(f"order {record.order_id} has no bill")
-        billed = BilledOrder(record.order, order_number(record.position), record.bill)
+        billed = BilledOrder(record.order, record.number, record.bill)
         event = await _in_time(_perform(self._provider(record.order.instrument.method), billed, step))
         return pb.PerformStepResponse(event=None if event is None else event_to_proto(event))
 

@@ -27,7 +27,6 @@ from utils.domain.bill_events import new_bill
 from utils.domain.bill_steps import Step, StepKind, next_step
 from utils.domain.changes.outbox import FinishMail
 from utils.domain.mail import MailState
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.identity.permissions import DB_NODE, ORDER_QUEUE
 from utils.raft.core.messages import LogBase, RaftSnapshot
@@ -224,7 +223,7 @@ def _lapsing(record: OrderRecord, restored: Restored) -> OrderRecord:
     bill = new_bill(order) if record.state is OrderState.PENDING else record.bill
     if bill is None or next_step(bill) != Step(StepKind.OPEN):
         return record
-    restored.lapsed.append(order_number(record.position))
+    restored.lapsed.append(record.number)
     # The email about a lapsed order says that the customer was not charged, which may be wrong here.
     order = replace(order, terms=replace(order.terms, due_at_ms=order.accepted_at_ms), notify=False)
     return replace(record, order=order, bill=record.bill and replace(bill, due_at_ms=order.accepted_at_ms))
@@ -238,6 +237,6 @@ def _drop_waiting_mail(machine: ShopMachine, index: int, restored: Restored) -> 
             command = commands.ChangeOrder(order_id, FinishMail(number, MailState.SKIPPED))
             result = machine.apply(index, log_format.encode(command))
             assert isinstance(result, commands.Changed)
-            restored.dropped_mail.append(order_number(result.record.position))
+            restored.dropped_mail.append(result.record.number)
     restored.dropped_mail = sorted(set(restored.dropped_mail))
     return index

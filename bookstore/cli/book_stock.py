@@ -21,7 +21,6 @@ from bookstore.shop.checks.dates import in_utc
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, ShopError
 from bookstore.shop.shop_book import Change, ShopBook
-from utils.domain.order_number import order_number
 
 _MOVEMENTS_SHOWN: Final = 10
 ANSWERS: Final = (
@@ -60,7 +59,7 @@ def print_stock(shop: Shop, book: ShopBook) -> None:
     try:
         for holder in levels.holders(shop, book.key, book.missing) if level.committed else ():
             missing = f", {holder.missing:,} missing" if holder.missing else ""
-            number = order_number(holder.record.position)
+            number = holder.record.number
             console.print(f"{'held by':<12} order {number}: {copies(holder.copies)}{missing}")
         for line in movements.list_movements(shop, book)[:_MOVEMENTS_SHOWN]:
             console.print(f"{'movement':<12} {_describe_movement(line)}")
@@ -132,5 +131,5 @@ def _print_edit(change: Change) -> None:
 
 def _describe_movement(line: movements.Line) -> str:
     at = in_utc(line.at_ms) if line.at_ms else "time unknown"
-    order = f"order {order_number(line.order.position)}" if line.order else ""
+    order = f"order {line.order.number}" if line.order else ""
     return f"{at:<20}  {line.kind:<10} {line.difference:>+5}  {', '.join(filter(None, (line.author, order)))}".rstrip()

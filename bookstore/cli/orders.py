@@ -56,7 +56,6 @@ from bookstore.shop.sales import order_history, orders
 from bookstore.shop.sales.order_search import could_be_contact
 from bookstore.shop.sales.orders import OrderOutcome
 from utils.config import ConfigError, from_environment, variable
-from utils.domain.order_number import order_number
 
 _RESUME = " Repeat the command to resume."
 _REPEAT = " The change may have been made: it is safe to repeat the command."
@@ -178,7 +177,7 @@ def _act(shop: Shop, slips_folder: Path, arguments: argparse.Namespace) -> None:
                 print("No shipped order is on this packing list.")
         case "erase" if arguments.contact is None:
             record = privacy.erase_order(shop, arguments.order_id, operator)
-            _show_erased(OrderOutcome(record.order_id, number=order_number(record.position)))
+            _show_erased(OrderOutcome(record.order_id, number=record.number))
             packing.delete_slips(slips_folder)
         case "erase":
             _erase_customer(shop, arguments.contact, slips_folder, operator)

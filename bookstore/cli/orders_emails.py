@@ -10,7 +10,6 @@ from bookstore.shop.errors import ShopError
 from bookstore.shop.fulfilment import delivery
 from bookstore.shop.sales import emails, orders
 from bookstore.shop.settings import read_settings
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 
 
@@ -28,12 +27,12 @@ def show_emails(record: OrderRecord) -> None:
         copy = f", sent again as message {email.resent_as}" if email.resent_as else ""
         print(f"{email.number:3}. {email.name}: {email.state}{copy}")
     if not record.mails:
-        print(f"Order {order_number(record.position)} has no email.")
+        print(f"Order {record.number} has no email.")
 
 
 def _contact(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     record = delivery.correct_contact(shop, given.order_id, given.contact, operator=operator)
-    number, details = order_number(record.position), shop.require_customers().delivery(record)
+    number, details = record.number, shop.require_customers().delivery(record)
     assert details is not None
     say(f"The contact of order {number} is now {details.customer.contact}")
     if "@" in details.customer.contact and any(email.can_be_resent for email in emails.emails_of(record)):
@@ -52,4 +51,4 @@ def _resend(shop: Shop, given: argparse.Namespace, operator: str) -> None:
         print(
             f"Message {given.message} already has a copy, so nothing was added: message {copy.number} ({copy.state})."
         )
-        print(f"To send it once more, run `orders resend {order_number(before.position)} {copy.number}`.")
+        print(f"To send it once more, run `orders resend {before.number} {copy.number}`.")

@@ -19,7 +19,6 @@ from utils.domain.changes.money import KeepRest
 from utils.domain.ledger import entries_of
 from utils.domain.money import format_cents
 from utils.domain.order import PaymentMethod, Tender
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_states import FulfilmentState, Transition
 from utils.domain.order_status import Problem, has_problem
@@ -83,7 +82,7 @@ def _seconds(text: str) -> float:
 
 def _paid(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     before = orders.get_order(shop, given.order_id)
-    earlier_cents, number = bills.require_bill(before).received_cents, order_number(before.position)
+    earlier_cents, number = bills.require_bill(before).received_cents, before.number
     others = f"`orders payment {number} --amount AMOUNT` adds a payment, and {_how_to_reverse(number)}"
     try:
         record = bills.record_payment(shop, given.order_id, given.amount, operator=operator, wait_s=given.wait)
@@ -145,7 +144,7 @@ def _settle(shop: Shop, given: argparse.Namespace, operator: str) -> None:
 
 def _standing(record: OrderRecord) -> str:
     """Says where the order's money stands, and which commands come next."""
-    bill, number = bills.require_bill(record), order_number(record.position)
+    bill, number = bills.require_bill(record), record.number
     received, difference = money(record, bill.received_cents), money(record, abs(bill.difference_cents))
     if bill.closing:
         advice = "Nothing is owed to the customer."
@@ -238,7 +237,7 @@ def _report(record: OrderRecord, bill: Bill, requested: Sequence[BillRefund], wa
         if not bill.restocked:
             sys.exit(_not_complete("cancellation", wait_s))
         money_note = "" if bill.received_cents else " Nothing was paid, so nothing is refunded."
-        print(f"Order {order_number(record.position)} is cancelled, and its copies are back in stock.{money_note}")
+        print(f"Order {record.number} is cancelled, and its copies are back in stock.{money_note}")
     if RefundState.REQUESTED in states or any(refund.awaits_restock for refund in requested):
         sys.exit(_not_complete("refund", wait_s))
     if bill.is_disputed and not bill.owed_cents and states.intersection(OWED):
@@ -259,13 +258,13 @@ def _not_complete(what: str, wait_s: float) -> str:
 
 
 def _how_to_repay(record: OrderRecord, owed_cents: int) -> str:
-    command = f"orders refunded {order_number(record.position)}"
+    command = f"orders refunded {record.number}"
     return f"A refund of {money(record, owed_cents)} is owed: return the money yourself, then run `{command}`."
 
 
 def _refunded(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     record = orders.get_order(shop, given.order_id)
-    before, number = bills.require_bill(record), order_number(record.position)
+    before, number = bills.require_bill(record), record.number
     bill = before
     if before.unreturned_cents:
         owed = [refund.refund_id for refund in before.refunds if refund.state in OWED]
@@ -282,7 +281,7 @@ def _refunded(shop: Shop, given: argparse.Namespace, operator: str) -> None:
 
 def _release(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     record = orders.get_order(shop, given.order_id)
-    notices, number = bills.require_bill(record).open_notices, order_number(record.position)
+    notices, number = bills.require_bill(record).open_notices, record.number
     if not notices:
         print(f"No notice holds order {number}.")
         return

@@ -31,7 +31,6 @@ from utils.domain.entries import EntryKind
 from utils.domain.ledger import entries_of, paid_by
 from utils.domain.money import CURRENCY_CODE, format_cents
 from utils.domain.order import QueuedOrder
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.domain.order_states import FulfilmentState
 from utils.domain.order_status import status_of
@@ -107,7 +106,7 @@ def show_order(record: OrderRecord, time_zone: str = "") -> None:
     print(f"order {record.order_id}: {status_of(record)}{test}")
     if record.order is not None:
         _show_contents(record, record.order, time_zone)
-    print(f"  order number {order_number(record.position)}")
+    print(f"  order number {record.number}")
     for reason in record.reasons:
         say(f"  {reason.message} ({reason.code})")
     for reason in record.order.review_reasons if record.order else ():

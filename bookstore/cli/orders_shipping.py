@@ -13,7 +13,6 @@ from bookstore.shop.fulfilment import collection, delivery, packing
 from bookstore.shop.sales import notes, orders, withdrawals
 from bookstore.shop.sales.order_facts import due_cents, money
 from utils.domain.order import Address
-from utils.domain.order_number import order_number
 from utils.domain.order_states import FulfilmentState
 
 
@@ -44,7 +43,7 @@ def _ship(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     if tracking := record.tracking_url:
         tracking = f" {packing.tracking_label(tracking).capitalize()}: {tracking}"
     mark = "collected" if record.fulfilment is FulfilmentState.COLLECTED else "shipped"
-    say(f"Order {order_number(record.position)} is marked as {mark}.{tracking}")
+    say(f"Order {record.number} is marked as {mark}.{tracking}")
 
 
 def _ready(shop: Shop, given: argparse.Namespace, operator: str) -> None:
@@ -52,42 +51,41 @@ def _ready(shop: Shop, given: argparse.Namespace, operator: str) -> None:
         record = collection.mark_not_ready(shop, given.order_id, operator=operator)
     else:
         record = collection.mark_ready(shop, given.order_id, operator=operator, packing_list=packing.new_packing_list())
-    print(f"Order {order_number(record.position)} is marked as {'not ' * given.undo}ready for collection.")
+    print(f"Order {record.number} is marked as {'not ' * given.undo}ready for collection.")
 
 
 def _collected(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     if given.undo:
         record = collection.mark_not_collected(shop, given.order_id, operator=operator)
-        print(f"Order {order_number(record.position)} is marked as not collected. Its payments stay.")
+        print(f"Order {record.number} is marked as not collected. Its payments stay.")
         return
     before, tender, name = orders.get_order(shop, given.order_id), TENDERS.get(given.method), packing.new_packing_list()
     record = collection.mark_collected(shop, given.order_id, operator=operator, packing_list=name, tender=tender)
     taken_cents = due_cents(before) - due_cents(record)
     payment = f"A payment of {money(record, taken_cents)} is recorded." if taken_cents else "No payment was added."
-    print(f"Order {order_number(record.position)} is marked as collected. {payment}")
+    print(f"Order {record.number} is marked as collected. {payment}")
 
 
 def _note(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     before = orders.get_order(shop, given.order_id)
     record = notes.set_note(shop, given.order_id, given.text, version=notes.note_version(before), operator=operator)
-    print(f"The note of order {order_number(record.position)} is {'saved' if record.note else 'deleted'}.")
+    print(f"The note of order {record.number} is {'saved' if record.note else 'deleted'}.")
     if record.note != before.note and (earlier := shop.require_customers().note(before)):
         say(f"  the earlier note was: {earlier}")
 
 
 def _close_withdrawal(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     record = orders.get_order(shop, given.order_id)
-    number = order_number(record.position)
     if not withdrawals.unsettled(record):
-        print(f"Order {number} has no open withdrawal.")
+        print(f"Order {record.number} has no open withdrawal.")
         return
     withdrawals.close_withdrawals(shop, given.order_id, len(record.withdrawals), operator=operator)
     record = orders.get_order(shop, given.order_id)
     show_withdrawals(record, shop.customers, read_settings_or_warn(shop).time_zone)
     if withdrawals.unsettled(record):
-        sys.exit(f"Order {number} has a new withdrawal, which stays open.")
+        sys.exit(f"Order {record.number} has a new withdrawal, which stays open.")
     packing_note = " The order can be packed." if record.fulfilment is FulfilmentState.TO_PACK else ""
-    print(f"The withdrawal from order {number} is dealt with.{packing_note}")
+    print(f"The withdrawal from order {record.number} is dealt with.{packing_note}")
 
 
 def _address(shop: Shop, given: argparse.Namespace, operator: str) -> None:
@@ -97,10 +95,10 @@ def _address(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     record = orders.get_order(shop, given.order_id)
     if (old := shop.require_customers().delivery(record)) is None:
         show_delivery(record, shop.customers)
-        sys.exit(f"Order {order_number(record.position)} has no readable address. Nothing was changed.")
+        sys.exit(f"Order {record.number} has no readable address. Nothing was changed.")
     recipient, address = old.recipient if given.name is None else given.name, replace(old.address, **changes)
     record = delivery.correct_address(
         shop, given.order_id, recipient, address, before=record.delivery, operator=operator
     )
-    print(f"Order {order_number(record.position)} now goes to this address:")
+    print(f"Order {record.number} now goes to this address:")
     show_delivery(record, shop.customers)

@@ -22,7 +22,6 @@ from utils.domain.ledger import entries_of
 from utils.domain.mail import MailState
 from utils.domain.money import format_cents
 from utils.domain.order import Confidential
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.outbox import (
     is_true as is_true,  # noqa: PLC0414 - it was released under this module's name
@@ -61,7 +60,6 @@ def render(
     locale = settings.locale
     earlier = (it for it in record.mails[:number] if not it.kind.is_for_owner)
     original = next((it for it in record.mails[:number] if it.resent_as == number), None)
-    number_text = order_number(record.position)
     then = moment_of(record, mail)
     site = settings.url
     values: dict[str, object] = {
@@ -77,8 +75,8 @@ def render(
         "method": order.instrument.method,
         "refund": refund_of(record, mail),
         "delivery": delivery,
-        "number": number_text,
-        "office_link": back_office_url and f"{back_office_url.rstrip('/')}/office/orders/{number_text}",
+        "number": record.number,
+        "office_link": back_office_url and f"{back_office_url.rstrip('/')}/office/orders/{record.number}",
         "is_for_owner": mail.kind.is_for_owner,
         # The earlier messages may have gone to an address that the owner has corrected since.
         "has_terms": original is not None or not any(it.state is MailState.SENT for it in earlier),

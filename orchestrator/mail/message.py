@@ -20,7 +20,6 @@ from utils.domain.delivery import Delivery
 from utils.domain.mail import Mail, MailKind
 from utils.domain.mailbox import mailbox
 from utils.domain.order import Confidential
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.outbox import is_current, withdrawal_of
 from utils.domain.settings import ShopSettings
@@ -70,7 +69,7 @@ class Composer:
         customer = own or (statement and mailbox(statement.email)) or None
         parties = _parties(customer, settings, is_for_owner=mail.kind.is_for_owner)
         if (withdrawal := withdrawal_of(record, mail)) and statement and not (own or mail.kind.is_for_owner):
-            content = render_acknowledgement(order_number(record.position), statement, withdrawal.at_ms, settings)
+            content = render_acknowledgement(record.number, statement, withdrawal.at_ms, settings)
         else:
             content = render(
                 record, number, delivery, settings, self.back_office_url, links=self.links, statement=statement

@@ -97,7 +97,7 @@ class OrderForms:
             return see_other(own.path)
         if request.method != "POST" and own.delivery:
             form = TypedForm(name=own.delivery.customer.name)
-        form = form.with_order(own.number, _email_of(own))
+        form = form.with_order(own.record.number, _email_of(own))
         if earlier_step := self._before_confirmation(form, own):
             return earlier_step
         own_email = (mailbox(_email_of(own)) or "").lower()

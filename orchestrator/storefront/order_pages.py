@@ -14,7 +14,6 @@ from orchestrator.storefront.site import Site
 from utils.domain.delivery import Delivery
 from utils.domain.entries import EntryKind, standing
 from utils.domain.ledger import entries_of
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.i18n.translation import _
 from utils.invoices.document import title_of
@@ -26,10 +25,6 @@ class OwnOrder:
     # None once it is erased, and for an order that was rejected.
     delivery: Delivery | None
     path: str
-
-    @property
-    def number(self) -> str:
-        return order_number(self.record.position)
 
 
 class OrderPages:

@@ -12,6 +12,7 @@ from utils.domain.entries import Entry
 from utils.domain.mail import Mail
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import PaymentMethod, PricedItem, QueuedOrder, Reason
+from utils.domain.order_number import order_number
 from utils.domain.order_result import OrderState as OrderState  # noqa: PLC0414
 from utils.domain.order_states import (
     TRANSITIONS,
@@ -137,6 +138,10 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     withdrawals: tuple[Withdrawal, ...] = ()
     # Read it with `timeline.timeline_of`, because an order stores none until it is changed.
     timeline: tuple[TimelineItem, ...] = ()
+
+    @property
+    def number(self) -> str:
+        return order_number(self.position)
 
     @property
     def items(self) -> tuple[PricedItem, ...]:

@@ -13,7 +13,6 @@ from utils.domain.entries import Entry, EntryKind, EntryLine, LineKind, standing
 from utils.domain.entry_lines import lines_of
 from utils.domain.ledger import entries_of, is_simulated
 from utils.domain.order import IN_SHOP, BillTerms, Confidential, QueuedOrder, Seller
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.i18n.addresses import address_lines
 from utils.i18n.display import display_title
@@ -110,7 +109,7 @@ def document_of(record: OrderRecord, number: int, delivery: Delivery | None) -> 
         entry=entry,
         lines=lines,
         corrects=entries[entry.reverses - 1] if entry.reverses else next(iter(_of_kind(earlier, EntryKind.SALE)), None),
-        order_number=order_number(record.position),
+        order_number=record.number,
         ordered_at_ms=order.accepted_at_ms,
         currency=order.currency,
         tax_percent=order.tax_percent,

@@ -24,7 +24,6 @@ from utils.domain.ledger import entries_of, is_simulated, paid_by
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.movements import MovementKind
 from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, Tender
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.i18n.money_text import parse_amount
 
@@ -130,15 +129,12 @@ def take_return(order_id: str) -> ResponseReturnValue:
     except (InvalidInputError, RefusedError) as error:
         forms.show_error(error)
         return index()
-    number = order_number(sale.position)
-    message = (
-        f"Returned {count(copies, 'copy', 'copies')} of “{sale.items[line - 1].display_title}” from order {number}. "
-        f"{_refund_text(sale, refund)}"
-    )
+    books = f"{count(copies, 'copy', 'copies')} of “{sale.items[line - 1].display_title}”"
+    message = f"Returned {books} from order {sale.number}. {_refund_text(sale, refund)}"
     if not sale.items_left and (rest_cents := bills.require_bill(sale).refundable_cents):
         message += f" The other {money(rest_cents, sale.currency)} can be refunded on the order’s page."
     # The choice stays, because the customer may return another line.
-    return forms.done(message, url_for(".index", mode="return", code=number, tender=tender), link=_url(sale))
+    return forms.done(message, url_for(".index", mode="return", code=sale.number, tender=tender), link=_url(sale))
 
 
 @blueprint.get("/takings")
@@ -183,7 +179,7 @@ def _finish(sale: OrderRecord, change_cents: int | None) -> None:
     assert sale.order is not None, "an approved order has its content"
     copies = count(sale.order.quantity, "copy", "copies")
     paid = _money_text(sale, sale.order.amount_cents, paid_by(sale))
-    text = f"Sold {copies} for {paid}, as order {order_number(sale.position)}."
+    text = f"Sold {copies} for {paid}, as order {sale.number}."
     receipt = next((n for n, it in enumerate(entries_of(sale), 1) if it.kind is EntryKind.SALE and it.document), 0)
     till = current_till()
     till.payment, till.last_sale = None, LastSale(sale.order_id, receipt, text, change_cents, sale.currency)

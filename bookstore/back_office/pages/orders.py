@@ -29,7 +29,6 @@ from utils.domain.lab_orders import is_lab_order
 from utils.domain.ledger import entries_of, paid_by, refund_tender
 from utils.domain.order import ORDER_ID
 from utils.domain.order_lists import LISTS, TO_ERASE_AGAIN
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_states import UNSENT, FulfilmentState, HoldReason, PaymentState, Transition
 from utils.domain.order_status import needs_attention
@@ -83,7 +82,7 @@ class Order:
     """An order as the templates need it."""
 
     def __init__(self, record: OrderRecord) -> None:
-        self.record, self.id, self.number = record, record.order_id, order_number(record.position)
+        self.record, self.id, self.number = record, record.order_id, record.number
         self.url = url_for("orders.show", order_id=self.id)
         self.bill, self.items, self.currency = record.bill, record.items, record.currency
         self.delivery = shop().require_customers().delivery(record) if record.delivery else None
@@ -288,7 +287,7 @@ def print_slips() -> ResponseReturnValue:
             for order in map(Order, printout.records)
             if order.record.allows(Transition.MARK_READY) or new_link(order)
         ],
-        sandbox=[order_number(record.position) for record in printout.records if order_facts.sandbox_warning(record)],
+        sandbox=[record.number for record in printout.records if order_facts.sandbox_warning(record)],
     )
 
 

@@ -19,7 +19,6 @@ from bookstore.shop.shop_book import ShopBook
 from utils.domain.amounts import Amounts
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import QUANTITY_MAX, TITLE_LENGTH_MAX, Address
-from utils.domain.order_number import order_number
 
 blueprint = Blueprint("telephone", __name__, url_prefix="/telephone")
 _MATCHES_MAX: Final = 10
@@ -97,7 +96,7 @@ def _place(copies: Counter[str]) -> ResponseReturnValue:
     except owner_orders.KeyUsedError as error:
         order, remark = error.record, f" {forms.error_text(error)}"
     url = url_for("orders.show", order_id=order.order_id)
-    return forms.done(f"Entered telephone order {order_number(order.position)}.{remark}", url, link=url)
+    return forms.done(f"Entered telephone order {order.number}.{remark}", url, link=url)
 
 
 def _page(copies: Counter[str], *, choices: Sequence[ShopBook] = (), amounts: Amounts | None = None) -> str:

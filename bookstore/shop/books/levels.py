@@ -20,7 +20,6 @@ from utils.db_client import keys
 from utils.db_client.client import DatabaseEntry
 from utils.domain.copies import changing_copies, committed_copies
 from utils.domain.order_filter import OrderFilter
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_status import status_of
 from utils.pb.fulfilment_pb2 import CommittedCopies, ListOrdersRequest, SumCommittedRequest
@@ -174,7 +173,7 @@ def claims(shop: Shop, book: ShopBook, *, timeout_s: float = TIMEOUT_S) -> str:
 
 
 def _numbers(found: Sequence[Holder]) -> str:
-    numbers = [order_number(position) for position in sorted(holder.record.position for holder in found)]
+    numbers = [holder.record.number for holder in sorted(found, key=lambda holder: holder.record.position)]
     named = ", ".join(numbers[:_ORDERS_NAMED_MAX]) + " and others" * (len(numbers) > _ORDERS_NAMED_MAX)
     return named and f"order{'s' * (len(numbers) > 1)} {named}"
 

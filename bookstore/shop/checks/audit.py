@@ -27,7 +27,6 @@ from bookstore.shop.sales.orders import iter_orders
 from bookstore.shop.settings import read_settings
 from utils.domain import audit as rules, bill_events
 from utils.domain.audit import Broken, Rule, Sale
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.i18n.money_text import display_amount
 
@@ -156,7 +155,7 @@ def _facts(record: OrderRecord) -> _Facts:
     if record.state is OrderState.APPROVED and order is not None and order.instrument.method.is_simulated:
         sale = Sale(order.amount_cents, record.confirmation_code)
     return _Facts(
-        order_number(record.position),
+        record.number,
         record.state is OrderState.PENDING,
         sale,
         None if record.refund is None else record.refund.refund_code,

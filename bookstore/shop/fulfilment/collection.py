@@ -15,7 +15,6 @@ from utils.domain.changes.fulfilment import Pack, Ship, Unpack, Unship
 from utils.domain.ledger import entries_of
 from utils.domain.money import format_cents
 from utils.domain.order import Tender
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_states import FulfilmentState, PaymentState
 
@@ -92,4 +91,4 @@ def _why_not_here(shop: Shop, record: OrderRecord) -> str:
 
 
 def _refused(record: OrderRecord, mark: str, cause: str, argument: str = "") -> RefusedError:
-    return RefusedError(f"order {order_number(record.position)} cannot be marked as {mark}: {cause}", argument=argument)
+    return RefusedError(f"order {record.number} cannot be marked as {mark}: {cause}", argument=argument)

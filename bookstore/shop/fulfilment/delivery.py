@@ -16,7 +16,6 @@ from utils.domain.charges import charges_for, options_named, options_serving
 from utils.domain.delivery import ADDRESS_SPELLING, Delivery
 from utils.domain.mailbox import mailbox
 from utils.domain.order import TEXT_LENGTH_MAX, Address, QueuedOrder
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.i18n.countries import country_code
 
@@ -120,4 +119,4 @@ def _check_charges(shop: Shop, order: QueuedOrder, shipping_method: str, typed_c
 
 
 def _refused(record: OrderRecord, cause: str, what: str = "address") -> RefusedError:
-    return RefusedError(f"The {what} of order {order_number(record.position)} cannot be changed: {cause}.")
+    return RefusedError(f"The {what} of order {record.number} cannot be changed: {cause}.")

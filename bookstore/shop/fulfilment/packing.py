@@ -44,7 +44,6 @@ from bookstore.shop.sales.orders import (
 from utils.domain.bill import BillState
 from utils.domain.changes.fulfilment import Ship, Unship
 from utils.domain.delivery import TRACKING_URL_LENGTH_MAX, is_tracking, is_tracking_url
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_states import UNSENT, FulfilmentState, PaymentState
 from utils.domain.settings import ShopSettings
@@ -89,23 +88,22 @@ def pack(
         for order_id, record in waiting.items():
             if only is not None and order_id not in only:
                 continue
-            number = order_number(record.position)
             if customers.delivery(record) is None:
-                notes.append(f"Order {number} was not packed: {WRONG_KEY}.")
+                notes.append(f"Order {record.number} was not packed: {WRONG_KEY}.")
                 continue
             if order_id in unfillable:
-                notes.append(f"Order {number} was not packed: {MISSING}.")
+                notes.append(f"Order {record.number} was not packed: {MISSING}.")
                 continue
             try:
                 if mark_packed(shop, record, operator=operator, packing_list=name).fulfilment is FulfilmentState.READY:
-                    notes.append(f"Order {number} is marked as ready for collection.")
+                    notes.append(f"Order {record.number} is marked as ready for collection.")
             except RefusedError as error:
                 # The order was refunded or held after we fetched the unshipped orders.
                 notes.append(str(error))
             if warning := sandbox_warning(record):
-                notes.append(f"Order {number} was {warning}.")
+                notes.append(f"Order {record.number} was {warning}.")
             if record.open_withdrawals:
-                notes.append(f"Order {number} has an unverified withdrawal. Ask the customer before it leaves.")
+                notes.append(f"Order {record.number} has an unverified withdrawal. Ask the customer before it leaves.")
         result = reprint(shop, folder, name, settings)
         result = PackingResult(name, result.page, [*notes, *result.notes])
         deliver(result)
@@ -114,7 +112,7 @@ def pack(
 
 def _number(shop: Shop, order_id: str) -> str:
     try:
-        return order_number(get_order(shop, order_id).position)
+        return get_order(shop, order_id).number
     except (InvalidInputError, NotFoundError):
         return order_id
 
@@ -146,17 +144,16 @@ def mark_shipped(
     Without it, an order for collection is marked as collected. Raises RefusedError if the order cannot be shipped.
     """
     record, name = get_order(shop, order_id), packing_list or new_packing_list()
-    number = order_number(record.position)
     if is_for_collection(shop, record) and not (tracking_url or record.is_sent):
         return collection.mark_collected(shop, order_id, operator=operator, packing_list=name)
     if record.fulfilment is FulfilmentState.HELD:
-        raise RefusedError(f"order {number} cannot be shipped: it is {hold_of(record)}")
+        raise RefusedError(f"order {record.number} cannot be shipped: it is {hold_of(record)}")
     if record.fulfilment is FulfilmentState.RETURNED:
-        raise RefusedError(f"order {number} cannot be shipped: it is cancelled, and its books have come back")
+        raise RefusedError(f"order {record.number} cannot be shipped: it is cancelled, and its books have come back")
     if record.fulfilment is FulfilmentState.COLLECTED and tracking_url:
-        raise RefusedError(f"order {number} was collected, so it has no parcel to track")
+        raise RefusedError(f"order {record.number} was collected, so it has no parcel to track")
     if order_id in unfillable_orders(shop, [record]):
-        raise RefusedError(f"order {number} cannot be shipped: {MISSING}")
+        raise RefusedError(f"order {record.number} cannot be shipped: {MISSING}")
     return _mark_sent(shop, order_id, operator, name, tracking_url)
 
 
@@ -205,7 +202,7 @@ def mark_not_shipped(
         expected = "" if order_id in order_ids else packing_list
         try:
             record = _unpack(shop, get_order(shop, order_id), operator, expected)
-            outcomes.append(OrderOutcome(order_id, None, record.packing_list or None, order_number(record.position)))
+            outcomes.append(OrderOutcome(order_id, None, record.packing_list or None, record.number))
         except (InvalidInputError, NotFoundError, RefusedError) as error:
             outcomes.append(OrderOutcome(order_id, error))
         on_progress(outcomes[-1])
@@ -214,7 +211,7 @@ def mark_not_shipped(
 
 def _unpack(shop: Shop, record: OrderRecord, operator: str, expected: str) -> OrderRecord:
     if is_counter_sale(record):
-        raise RefusedError(f"order {order_number(record.position)} is a counter sale, so record its return instead")
+        raise RefusedError(f"order {record.number} is a counter sale, so record its return instead")
     if record.fulfilment not in UNSENT:
         record = shop.change(record.order_id, Unship(expected), operator=operator)
     if record.ready and expected in ("", record.ready.packing_list):
@@ -230,7 +227,7 @@ def delete_slips(folder: Path, *, older_than_s: float = 0) -> None:
 
 
 def _save(folder: Path, packing_list: str, slips: Printout) -> PackingResult:
-    notes = [f"Order {order_number(it.position)} has no slip: {cause}." for it, cause in slips.without_slip]
+    notes = [f"Order {it.number} has no slip: {cause}." for it, cause in slips.without_slip]
     if not slips.records:
         return PackingResult(packing_list, None, notes)
     page = folder / f"{packing_list or 'slips'}.html"

@@ -19,7 +19,6 @@ from utils.db_client.keys import details_key, stock_key
 from utils.domain.delivery import Delivery
 from utils.domain.ledger import country_of
 from utils.domain.order import IN_SHOP, PaymentMethod
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_states import PaymentState
 from utils.domain.order_status import status_of
@@ -154,7 +153,7 @@ def _parcel(record: OrderRecord, delivery: Delivery, locale: str) -> Parcel:
             with use_locale(locale):
                 paid = _("%(paid)s, less refunds of %(refunds)s", paid=paid, refunds=refunds)
     due = display_amount(due_cents(record), record.currency, locale) if due_cents(record) else ""
-    return Parcel(replace(record.order, items=record.items_left), delivery, order_number(record.position), paid, due)
+    return Parcel(replace(record.order, items=record.items_left), delivery, record.number, paid, due)
 
 
 def _by_urgency(parcels: list[Parcel]) -> list[Parcel]:

@@ -13,7 +13,6 @@ from utils.domain import spelling
 from utils.domain.bill import BillState
 from utils.domain.changes.personal_data import Erase
 from utils.domain.order_lists import TO_ERASE_AGAIN
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.verification.phones import phone_of
 
@@ -51,7 +50,7 @@ def erase_customer(
     for record in records:
         try:
             erase_order(shop, record.order_id, operator)
-            outcomes.append(OrderOutcome(record.order_id, number=order_number(record.position)))
+            outcomes.append(OrderOutcome(record.order_id, number=record.number))
         except RefusedError as error:
             outcomes.append(OrderOutcome(record.order_id, error))
         on_progress(outcomes[-1])
@@ -90,7 +89,7 @@ def _require_one_customer(customers: CustomerData, records: list[OrderRecord], c
 
 def _explained(record: OrderRecord, error: RefusedError) -> RefusedError:
     cause, advice = str(error), "Ship or refund it"
-    bill, number = record.bill, order_number(record.position)
+    bill, number = record.bill, record.number
     if record.open_withdrawals:
         cause, advice = f"order {number} has an open withdrawal", "Refund it, or run `orders close-withdrawal`"
     elif bill is not None and bill.state in _OPEN_BILLS:

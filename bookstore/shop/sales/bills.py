@@ -24,7 +24,6 @@ from utils.domain.entries import EntryKind
 from utils.domain.ledger import entries_of
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import Tender
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.i18n.money_text import parse_amount
 
@@ -153,7 +152,7 @@ def require_bill(record: OrderRecord) -> Bill:
         cause = "its payment was simulated, so it can only be refunded as a whole"
     else:
         cause = f"it is {record.state}"
-    raise RefusedError(f"order {order_number(record.position)} has no bill: {cause}")
+    raise RefusedError(f"order {record.number} has no bill: {cause}")
 
 
 def amount_in_currency_of(record: OrderRecord, amount: str) -> int:

@@ -14,7 +14,6 @@ from utils.domain.bill import RETURNED, BillRefund
 from utils.domain.entries import EntryKind, EntrySum
 from utils.domain.ledger import refund_tender
 from utils.domain.order import ORDER_ID, PaymentMethod, Tender
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_states import WITH_CUSTOMER, PaymentState
 
@@ -118,7 +117,7 @@ def return_copies(
     """
     before = orders.get_order(shop, order_id)
     if cause := why_no_return(before):
-        raise RefusedError(f"order {order_number(before.position)} cannot be returned at the counter: {cause}")
+        raise RefusedError(f"order {before.number} cannot be returned at the counter: {cause}")
     if not 1 <= line <= len(before.items):
         raise InvalidInputError(f"the sale has no line {line}")
     requested = refunds.refund_part(

@@ -8,7 +8,6 @@ from bookstore.shop.sales import order_timeline
 from bookstore.shop.sales.orders import get_order
 from utils.domain.changes.outbox import ResendMail
 from utils.domain.mailbox import mailbox
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.outbox import why_not_again, withdrawal_of
 from utils.domain.settings import ShopSettings
@@ -39,7 +38,7 @@ def send_again(shop: Shop, order_id: str, number: int, *, operator: str, setting
     """
     record, index = get_order(shop, order_id), number - 1
     if cause := why_not_again(record, index) or _why_no_address(shop, record, index, settings):
-        raise RefusedError(f"message {number} of order {order_number(record.position)} cannot be sent again: {cause}")
+        raise RefusedError(f"message {number} of order {record.number} cannot be sent again: {cause}")
     changed = shop.change(order_id, ResendMail(index), operator=operator)
     return emails_of(changed)[changed.mails[index].resent_as]
 

@@ -13,7 +13,6 @@ from utils.domain.bill import RETURNED
 from utils.domain.entries import EntryKind, standing
 from utils.domain.ledger import entries_of, is_simulated
 from utils.domain.money import format_cents
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.domain.order_status import status_of
 from utils.domain.sales import sale_of_record
@@ -111,7 +110,7 @@ def summary(record: OrderRecord, time_zone: str = "") -> dict[str, str]:
         "refunded": local_time(refunded_at_ms, time_zone),
         "refund code": refund_code,
         "sent": local_time(record.sent.sent_at_ms, time_zone) if record.sent else "",
-        "number": order_number(record.position),
+        "number": record.number,
         "currency": order.currency if order else "",
         "payment method": order.instrument.method.value if order else "",
         "bill state": bill.state.value if bill else "",

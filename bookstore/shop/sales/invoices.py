@@ -7,7 +7,6 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
 from bookstore.shop.sales import accounts, orders, reports
 from utils.domain.ledger import entries_of, is_simulated
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.invoices.document import Document, NoDocumentError, document_of
 from utils.storage.sealing import CannotOpenError
@@ -44,7 +43,7 @@ def list_documents(
 
 
 def _document(shop: Shop, record: OrderRecord, number: int) -> Document:
-    name = f"order {order_number(record.position)}"
+    name = f"order {record.number}"
     try:
         return document_of(record, number, shop.require_customers().delivery(record))
     except NoDocumentError:

@@ -8,7 +8,6 @@ from zoneinfo import ZoneInfo
 from bookstore.shop import owner_money
 from utils.domain.ledger import country_of
 from utils.domain.order import IN_SHOP
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_status import Finding, Problem, findings, is_due_before
 
@@ -84,7 +83,7 @@ def _sentence(record: OrderRecord, finding: Finding, with_commands: bool) -> str
         detail=owner_money.with_amounts(finding.detail),
         amount=money(record, finding.amount_cents),
         total=record.bill and money(record, record.bill.amount_cents),
-        number=order_number(record.position),
+        number=record.number,
     )
 
 

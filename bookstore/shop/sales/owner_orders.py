@@ -42,7 +42,6 @@ from utils.domain.order import (
     QueuedOrder,
     Tender,
 )
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.domain.settings import ShopSettings
 from utils.pb.order_queue_pb2 import EnqueueRequest, GetOrderRequest
@@ -59,8 +58,7 @@ class KeyUsedError(RefusedError):
     """`record` is the approved order that the key has placed."""
 
     def __init__(self, record: OrderRecord) -> None:
-        number = order_number(record.position)
-        super().__init__(f"an earlier attempt went through as order {number}, without your later changes")
+        super().__init__(f"an earlier attempt went through as order {record.number}, without your later changes")
         self.record = record
 
 
@@ -230,8 +228,7 @@ def _place(
         )
         record = _enter(shop, request)
     if record.state is OrderState.PENDING:
-        number = order_number(record.position)
-        raise UnavailableError(f"order {number} is waiting to be processed, so its copies are not certain yet")
+        raise UnavailableError(f"order {record.number} is waiting to be processed, so its copies are not certain yet")
     if record.state is OrderState.REJECTED:
         raise RejectedError(" ".join(reason.message for reason in record.reasons))
     if record.fingerprint != fingerprint:

@@ -29,7 +29,6 @@ from utils.domain.entries import LineKind
 from utils.domain.entry_lines import credited_lines
 from utils.domain.ledger import entries_of
 from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, PricedItem
-from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.domain.sales import sale_of_record
 
@@ -86,7 +85,7 @@ def _require_shown(record: OrderRecord, change: Change, shown_cents: int | None)
     try:
         after = change.apply(record, Cause(0, 0, "", change.since))
     except ChangeRefusedError as error:
-        raise RefusedError(f"order {order_number(record.position)}: {with_amounts(str(error))}") from None
+        raise RefusedError(f"order {record.number}: {with_amounts(str(error))}") from None
     old, new = record.bill, after.bill
     cents = old.refundable_cents - new.refundable_cents if old and new else record.order.amount_cents
     if after != record and cents != shown_cents:
@@ -108,7 +107,7 @@ def _require_paid(record: OrderRecord) -> None:
     is_billed = record.order is not None and record.order.terms is not None and record.state is not OrderState.REJECTED
     if is_billed and not (record.bill and record.bill.is_paid):
         raise RefusedError(
-            f"order {order_number(record.position)} was not paid, so it can only be cancelled, which always returns "
+            f"order {record.number} was not paid, so it can only be cancelled, which always returns "
             "its copies to stock. Nothing was changed. To keep a copy off sale, cancel the order and then lower the "
             "book's stock",
             argument="restock",
