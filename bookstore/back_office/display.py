@@ -1,9 +1,8 @@
 """The filters, functions and macros that every template can use."""
 
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Final
 from urllib.parse import quote, urlencode
-from zoneinfo import ZoneInfo
 
 from babel import Locale
 from babel.dates import format_date
@@ -15,6 +14,7 @@ from bookstore.back_office.stock_display import claims_on, levels_of
 from bookstore.shop import owner_money
 from bookstore.shop.books.browsing import is_one_off
 from bookstore.shop.sales.accounts import kind_label, method_label
+from bookstore.shop.sales.order_facts import local_datetime
 from utils.catalogue.attributes import ATTRIBUTES, PER_COPY_FIELDS, TEXT_FIELDS
 from utils.domain.delivery import is_tracking_url
 from utils.domain.money import format_cents
@@ -115,8 +115,7 @@ def url_with(**changes: object) -> str:
 
 
 def _local(at_ms: int) -> datetime:
-    time_zone = display_settings().time_zone
-    return datetime.fromtimestamp(at_ms / 1000, UTC).astimezone(ZoneInfo(time_zone) if time_zone else None)
+    return local_datetime(at_ms, display_settings().time_zone)
 
 
 def _menu() -> list[tuple[str, str, bool]]:

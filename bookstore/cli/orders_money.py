@@ -3,7 +3,6 @@
 import argparse
 import math
 import sys
-from collections.abc import Sequence
 from datetime import date
 from typing import Final
 
@@ -14,7 +13,7 @@ from bookstore.shop.errors import RefusedError
 from bookstore.shop.owner_money import with_amounts
 from bookstore.shop.sales import bills, orders, refunds
 from bookstore.shop.sales.order_facts import due_cents, money, unshipped_leftovers
-from utils.domain.bill import OWED, RETURNED, Bill, BillRefund, BillState, RefundState
+from utils.domain.bill import OWED, RETURNED, BillState, RefundState
 from utils.domain.changes.money import KeepRest
 from utils.domain.ledger import entries_of
 from utils.domain.money import format_cents
@@ -184,8 +183,7 @@ def _cancel(shop: Shop, given: argparse.Namespace, operator: str) -> None:
         if not (record := orders.get_order(shop, given.order_id)).allows(Transition.RETURN_UNPAID):
             raise
         sys.exit(f"{error_text(error)}. {_standing(record)}")
-    bill = bills.require_bill(record)
-    _report(record, bill, bill.refunds, given.wait)
+    _report(record, given.wait)
 
 
 def _refund(shop: Shop, given: argparse.Namespace, operator: str) -> None:
@@ -198,8 +196,8 @@ def _refund(shop: Shop, given: argparse.Namespace, operator: str) -> None:
         shop, given.order_id, operator=operator, reason=given.reason, restock=not given.no_restock, wait_s=given.wait
     )
     show_order(record, read_settings_or_warn(shop).time_zone)
-    if (bill := record.bill) is not None:
-        _report(record, bill, bill.refunds, given.wait)
+    if record.bill is not None:
+        _report(record, given.wait)
     elif not (record.refund and record.refund.refund_code):
         sys.exit(_not_complete("refund", given.wait))
 
@@ -226,12 +224,13 @@ def _refund_part(shop: Shop, given: argparse.Namespace, operator: str) -> None:
         print("To refund the same again on purpose, add --key with a new word, such as --key second.")
     if leftovers := unshipped_leftovers(part.record):
         print(f"Note: {leftovers}.")
-    bill = bills.require_bill(part.record)
-    _report(part.record, bill, [refund for refund in bill.refunds if refund.refund_id == part.refund_id], given.wait)
+    _report(part.record, given.wait, part.refund_id)
 
 
-def _report(record: OrderRecord, bill: Bill, requested: Sequence[BillRefund], wait_s: float) -> None:
-    """Says what has become of a cancellation and of the `requested` refunds."""
+def _report(record: OrderRecord, wait_s: float, refund_id: str = "") -> None:
+    """Says what has become of a cancellation, and of the refund with this id or else of all refunds."""
+    bill = bills.require_bill(record)
+    requested = [refund for refund in bill.refunds if refund_id in ("", refund.refund_id)]
     states = {refund.state for refund in requested}
     if bill.closing:
         if not bill.restocked:
@@ -270,9 +269,8 @@ def _refunded(shop: Shop, given: argparse.Namespace, operator: str) -> None:
         owed = [refund.refund_id for refund in before.refunds if refund.state in OWED]
         tender = TENDERS.get(given.method)
         bill = bills.require_bill(bills.confirm_refunds(shop, given.order_id, owed, operator=operator, tender=tender))
-        print(
-            f"Order {number}: recorded that you returned {money(record, bill.refunded_cents - before.refunded_cents)}."
-        )
+        returned = money(record, bill.refunded_cents - before.refunded_cents)
+        print(f"Order {number}: recorded that you returned {returned}.")
     if bill.state is BillState.REFUND_OWED or any(refund.state is RefundState.REQUESTED for refund in bill.refunds):
         sys.exit(f"Order {number} has a refund that is not confirmed yet: see `orders show {number}`, and try again.")
     if not before.unreturned_cents:

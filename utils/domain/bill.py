@@ -284,5 +284,8 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
     def with_released(self, *keys: str) -> "Bill":
         return replace(self, notices=tuple(replace(n, released=True) if n.key in keys else n for n in self.notices))
 
+    def find_refund(self, refund_id: str) -> BillRefund | None:
+        return next((refund for refund in self.refunds if refund.refund_id == refund_id), None)
+
     def refunded_copies(self, key: str) -> int:
         return sum(refund.copies.get(key, 0) for refund in self.refunds)

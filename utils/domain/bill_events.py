@@ -208,7 +208,7 @@ def apply(  # noqa: C901 - one case per event
         case Restocked(""):
             return replace(bill, restocked=True) if bill.closing else bill
         case Restocked(refund_id):
-            refund = _refund_with(bill, refund_id)
+            refund = bill.find_refund(refund_id)
             return bill if refund is None else _with(bill, replace(refund, restocked=True))
         case Repaid(refund_ids, tender):
             charged_back_id = refund_id_of(order.order_id, f"\0charged back {len(bill.refunds)}")
@@ -280,7 +280,7 @@ def refund_if_closed(order: QueuedOrder, bill: Bill, at_ms: int) -> Bill:
         return bill
     refund_id = refund_id_of(order.order_id, f"\0closed with {bill.received_cents}")
     # After a reversal, the same total can occur again.
-    while _refund_with(bill, refund_id):
+    while bill.find_refund(refund_id):
         refund_id = refund_id_of(order.order_id, f"\0{refund_id}")
     reason = "The money arrived for a cancelled order."
     refund = BillRefund(refund_id, bill.refundable_cents, reason=reason, requested_at_ms=at_ms)
@@ -289,7 +289,7 @@ def refund_if_closed(order: QueuedOrder, bill: Bill, at_ms: int) -> Bill:
 
 def _refund(order: QueuedOrder, bill: Bill, request: Refund, at_ms: int) -> Bill:
     refund_id = refund_id_of(order.order_id, request.key)
-    if any(refund.refund_id == refund_id for refund in bill.refunds):
+    if bill.find_refund(refund_id):
         return bill
     is_whole = not request.copies and not request.delivery and request.amount_cents is None
     if not bill.is_paid:
@@ -359,15 +359,15 @@ def _refund_reported(order: QueuedOrder, bill: Bill, report: RefundReported, at_
     may_be_unrecorded = bill.session_id and not bill.payment_id
     if report.payment_id and report.payment_id != bill.payment_id and not may_be_unrecorded:
         return bill
-    known = _refund_with(bill, report.refund_id)
+    known = bill.find_refund(report.refund_id)
     if known is None and not (order.instrument.method.is_hosted or report.provider_id):
         # A reversal has removed the refund while an executor was working on it.
         return bill
     if known is None or _is_another(known, report):
         refund_id = refund_id_of(order.order_id, f"\0{report.provider_id}")
-        if _refund_with(bill, refund_id) is None:
+        if bill.find_refund(refund_id) is None:
             bill = _with_unrequested(order, bill, report, refund_id, at_ms)
-        known = _refund_with(bill, refund_id)
+        known = bill.find_refund(refund_id)
         assert known is not None
     if report.obstacle is Obstacle.DISPUTE:
         bill = dispute_rules.refund_stopped(order.currency, bill, known, report.state, format_version)
@@ -417,10 +417,6 @@ def _with_unrequested(order: QueuedOrder, bill: Bill, report: RefundReported, re
             bill = _with(bill, replace(refund, state=RefundState.REPAID, amount_cents=0))
     refund = BillRefund(refund_id, report.amount_cents, operator=DASHBOARD, requested_at_ms=at_ms)
     return _noticed(replace(bill, refunds=(*bill.refunds, refund)), refund_id, text)
-
-
-def _refund_with(bill: Bill, refund_id: str) -> BillRefund | None:
-    return next((refund for refund in bill.refunds if refund.refund_id == refund_id), None)
 
 
 def _with(bill: Bill, changed: BillRefund) -> Bill:

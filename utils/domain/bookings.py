@@ -99,7 +99,7 @@ def _reversed(order: QueuedOrder, bill: Bill, entries: Sequence[Entry], number: 
         raise BillRefusedError(f"entry {number} is a reversal, so enter the right amount instead")
     if entry.kind is EntryKind.SALE:
         raise BillRefusedError("a sale ends when you refund the order, or reverse its payment")
-    refund = next((refund for refund in bill.refunds if refund.refund_id == entry.reference), None)
+    refund = bill.find_refund(entry.reference)
     if entry.kind is EntryKind.REFUND and refund is not None and refund.state is RefundState.REPAID:
         # FAILED comes after every state that Stripe may report again.
         owed = replace(refund, state=RefundState.FAILED if refund.provider_id else RefundState.OWED, tender=None)

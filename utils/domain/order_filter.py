@@ -64,6 +64,7 @@ class OrderFilter(msgspec.Struct, frozen=True):
 
     def includes(self, record: OrderRecord) -> bool:
         bill, placed_ms = record.bill, record.accepted_at_ms
+        period_ms = range(self.entries_from_ms, self.entries_before_ms)
         return (
             (not self.after or record.position > self.after)
             and (not self.before or record.position < self.before)
@@ -84,11 +85,8 @@ class OrderFilter(msgspec.Struct, frozen=True):
             and (not self.due_before_ms or is_due_before(record, self.due_before_ms))
             and (not self.book_key or any(item.title == self.book_key for item in record.items))
             and (not self.has_committed_copies or self._has_committed_copies(record))
-            and (not self.entries_before_ms or self._has_entries(record))
+            and (not self.entries_before_ms or any(entry.at_ms in period_ms for entry in entries_of(record)))
         )
-
-    def _has_entries(self, record: OrderRecord) -> bool:
-        return any(self.entries_from_ms <= entry.at_ms < self.entries_before_ms for entry in entries_of(record))
 
     def _has_committed_copies(self, record: OrderRecord) -> bool:
         copies = committed_copies(record)

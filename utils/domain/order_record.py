@@ -204,8 +204,8 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
 
     def allows(self, transition: Transition) -> bool:
         """Whether the table has this transition from the order's states. Some also need the record's address."""
-        row, states = TRANSITIONS[transition], self.states
-        return row.starts_from(states) and (self.delivery != b"" or not row.needs_address)
+        row = TRANSITIONS[transition]
+        return row.starts_from(self.states) and (self.delivery != b"" or not row.needs_address)
 
     @property
     def payment(self) -> PaymentState:
@@ -297,10 +297,8 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
             return True
         if self.bill is not None and self.bill.state not in (BillState.PAID, BillState.LAPSED, BillState.REFUNDED):
             return True
-        if self.bill is not None and self.bill.difference_cents > 0:
-            return True
         # A dispute that is still open can be won, and the refund is then owed.
-        if self.bill is not None and self.bill.suspended_cents:
+        if self.bill is not None and (self.bill.suspended_cents or self.bill.difference_cents > 0):
             return True
         payment, fulfilment, _ = self.states
         is_to_leave = payment is PaymentState.PAID and fulfilment in UNSENT and self.delivery != b""

@@ -41,7 +41,7 @@ def is_current(record: OrderRecord, number: int) -> bool:
 
 
 def refund_of(record: OrderRecord, mail: Mail) -> BillRefund | None:
-    return next((it for it in record.bill.refunds if it.refund_id == mail.refund_id), None) if record.bill else None
+    return record.bill.find_refund(mail.refund_id) if record.bill else None
 
 
 def withdrawal_of(record: OrderRecord, mail: Mail) -> Withdrawal | None:

@@ -1,6 +1,7 @@
 """The Orders page: the list, one order, and packing slips. The forms that change an order are in orders_changes.py."""
 
 import base64
+import contextlib
 import itertools
 from concurrent.futures import Future, ThreadPoolExecutor
 from datetime import date
@@ -91,6 +92,7 @@ class Order:
         self.is_from_lab, self.is_charged_back = is_lab_order(record.order), is_charged_back(record)
         self.version = order_timeline.version(record)
         self.has_slip = self.delivery is not None and not parcels.why_no_slip(record)
+        self.can_be_readdressed = record.fulfilment in UNSENT and bool(self.delivery and not self.delivery.collect)
         self.holds = [notice for notice in (self.bill or Bill()).open_notices if notice.key != REVIEW]
         self.withdrawals, self.refund_by_ms = withdrawals.unsettled(record), withdrawals.refund_by_ms(record)
 
@@ -117,10 +119,6 @@ class Order:
             return self.record.allows(Transition.REFUND)
         has_money = self.bill.refundable_cents and not self.is_charged_back
         return self.bill.is_paid and bool(has_money or self.record.items_left)
-
-    @property
-    def can_be_readdressed(self) -> bool:
-        return self.record.fulfilment in UNSENT and self.delivery is not None and not self.delivery.collect
 
     @property
     def address(self) -> list[str]:
@@ -167,11 +165,9 @@ class Order:
 
 def load(reference: str) -> Order:
     """Returns the order with this id or number. Raises NotFoundError."""
-    try:
+    with contextlib.suppress(InvalidInputError, NotFoundError):
         if ORDER_ID.fullmatch(order_id := orders.resolve_order_id(shop(), reference)):
             return Order(orders.get_order(shop(), order_id))
-    except (InvalidInputError, NotFoundError):
-        pass
     raise NotFoundError("there is no such order")
 
 

@@ -315,7 +315,7 @@ def refund(order: Order) -> str:
         changed, refund_id = part.record, part.refund_id
     if order.is_charged_back:
         return f"Cancelled order {order.number}. No money was refunded."
-    made = next((each for each in changed.bill.refunds if each.refund_id == refund_id), None) if changed.bill else None
+    made = changed.bill.find_refund(refund_id) if changed.bill else None
     is_done = made.state in RETURNED if made else bool(changed.refund and changed.refund.refund_code)
     assert changed.order is not None, "an approved order has its content"
     total = money(made.amount_cents if made else changed.order.amount_cents, order.currency)

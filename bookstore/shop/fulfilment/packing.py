@@ -20,18 +20,7 @@ import msgspec
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
-from bookstore.shop.fulfilment import collection
-from bookstore.shop.fulfilment.parcels import (
-    MISSING,
-    UNPAID,
-    WRONG_KEY,
-    Printout,
-    hold_of,
-    is_for_collection,
-    is_paid_on_collection,
-    printout,
-    unfillable_orders,
-)
+from bookstore.shop.fulfilment import collection, parcels
 from bookstore.shop.fulfilment.slips import as_page
 from bookstore.shop.sales.order_facts import is_counter_sale, sandbox_warning
 from bookstore.shop.sales.orders import (
@@ -80,7 +69,7 @@ def pack(
     with _open_packing_list(folder) as (name, is_resumed):
         notes = [f"Resumed the interrupted packing list {name}. Discard any earlier printout."] if is_resumed else []
         waiting = {record.order_id: record for record in orders_to_pack(shop)}
-        blocked, unfillable = _blocked_orders(shop), unfillable_orders(shop, waiting.values())
+        blocked, unfillable = _blocked_orders(shop), parcels.unfillable_orders(shop, waiting.values())
         skipped = sorted(set(only or ()) - waiting.keys())
         notes += [f"Order {_number(shop, it)} is {blocked.get(it, 'not waiting to be shipped')}." for it in skipped]
         for cause, count in Counter(blocked.values() if only is None else ()).items():
@@ -89,10 +78,10 @@ def pack(
             if only is not None and order_id not in only:
                 continue
             if customers.delivery(record) is None:
-                notes.append(f"Order {record.number} was not packed: {WRONG_KEY}.")
+                notes.append(f"Order {record.number} was not packed: {parcels.WRONG_KEY}.")
                 continue
             if order_id in unfillable:
-                notes.append(f"Order {record.number} was not packed: {MISSING}.")
+                notes.append(f"Order {record.number} was not packed: {parcels.MISSING}.")
                 continue
             try:
                 if mark_packed(shop, record, operator=operator, packing_list=name).fulfilment is FulfilmentState.READY:
@@ -124,7 +113,7 @@ def orders_to_pack(shop: Shop) -> Iterator[OrderRecord]:
 def reprint(shop: Shop, folder: Path, packing_list: str, settings: ShopSettings | None = None) -> PackingResult:
     """Saves the slips of an existing packing list, without changing any order."""
     records = iter_orders(shop, packing_list=packing_list) if packing_list else ()
-    return _save(folder, packing_list, printout(shop, records, settings, packing_list))
+    return _save(folder, packing_list, parcels.printout(shop, records, settings, packing_list))
 
 
 def save_slips(
@@ -132,7 +121,7 @@ def save_slips(
 ) -> PackingResult:
     """Saves the slips of all orders that are to be packed, or of those in `only`, without changing any order."""
     records = orders_to_pack(shop) if only is None else (get_order(shop, each) for each in only)
-    return _save(folder, "", printout(shop, records, settings))
+    return _save(folder, "", parcels.printout(shop, records, settings))
 
 
 def mark_shipped(
@@ -144,16 +133,16 @@ def mark_shipped(
     Without it, an order for collection is marked as collected. Raises RefusedError if the order cannot be shipped.
     """
     record, name = get_order(shop, order_id), packing_list or new_packing_list()
-    if is_for_collection(shop, record) and not (tracking_url or record.is_sent):
+    if parcels.is_for_collection(shop, record) and not (tracking_url or record.is_sent):
         return collection.mark_collected(shop, order_id, operator=operator, packing_list=name)
     if record.fulfilment is FulfilmentState.HELD:
-        raise RefusedError(f"order {record.number} cannot be shipped: it is {hold_of(record)}")
+        raise RefusedError(f"order {record.number} cannot be shipped: it is {parcels.hold_of(record)}")
     if record.fulfilment is FulfilmentState.RETURNED:
         raise RefusedError(f"order {record.number} cannot be shipped: it is cancelled, and its books have come back")
     if record.fulfilment is FulfilmentState.COLLECTED and tracking_url:
         raise RefusedError(f"order {record.number} was collected, so it has no parcel to track")
-    if order_id in unfillable_orders(shop, [record]):
-        raise RefusedError(f"order {record.number} cannot be shipped: {MISSING}")
+    if order_id in parcels.unfillable_orders(shop, [record]):
+        raise RefusedError(f"order {record.number} cannot be shipped: {parcels.MISSING}")
     return _mark_sent(shop, order_id, operator, name, tracking_url)
 
 
@@ -161,7 +150,7 @@ def mark_packed(
     shop: Shop, record: OrderRecord, *, operator: str, packing_list: str, tracking_url: str = ""
 ) -> OrderRecord:
     """Marks one order of a batch as shipped, or as ready for collection. Leave out the batch's `unfillable_orders`."""
-    if is_for_collection(shop, record):
+    if parcels.is_for_collection(shop, record):
         return collection.set_ready(shop, record.order_id, operator=operator, packing_list=packing_list)
     return _mark_sent(shop, record.order_id, operator, packing_list, tracking_url)
 
@@ -226,7 +215,7 @@ def delete_slips(folder: Path, *, older_than_s: float = 0) -> None:
                 path.unlink()
 
 
-def _save(folder: Path, packing_list: str, slips: Printout) -> PackingResult:
+def _save(folder: Path, packing_list: str, slips: parcels.Printout) -> PackingResult:
     notes = [f"Order {it.number} has no slip: {cause}." for it, cause in slips.without_slip]
     if not slips.records:
         return PackingResult(packing_list, None, notes)
@@ -245,8 +234,9 @@ def _blocked_orders(shop: Shop) -> dict[str, str]:
     # An order with a simulated payment has no bill, and only a withdrawal holds it.
     for record in (*iter_orders(shop, bill_states=states), *iter_matching(shop, OrderFilter(withdrawn=True))):
         if record.fulfilment in (FulfilmentState.WAITING, FulfilmentState.HELD):
-            is_unpaid = record.payment is PaymentState.DUE and not is_paid_on_collection(record)
-            blocked[record.order_id] = UNPAID if is_unpaid and not record.is_withdrawn else hold_of(record)
+            is_unpaid = record.payment is PaymentState.DUE and not parcels.is_paid_on_collection(record)
+            cause = parcels.UNPAID if is_unpaid and not record.is_withdrawn else parcels.hold_of(record)
+            blocked[record.order_id] = cause
     return blocked
 
 

@@ -1,7 +1,7 @@
 """Returns and takings at the counter. owner_orders.py makes the sales."""
 
 import contextlib
-from collections import defaultdict
+from collections import Counter
 from datetime import date
 from typing import Final, NamedTuple
 
@@ -11,7 +11,7 @@ from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
 from bookstore.shop.sales import accounts, bills, orders, refunds
 from bookstore.shop.sales.owner_orders import WAIT_S
 from utils.domain.bill import RETURNED, BillRefund
-from utils.domain.entries import EntryKind, EntrySum
+from utils.domain.entries import EntryKind
 from utils.domain.ledger import refund_tender
 from utils.domain.order import ORDER_ID, PaymentMethod, Tender
 from utils.domain.order_record import OrderRecord
@@ -44,18 +44,12 @@ class FoundSale(NamedTuple):
 
 def takings(shop: Shop, day: date, time_zone: str = "") -> list[Takings]:
     """Returns the money that changed hands in the shop, including that for collected orders. Real money comes first."""
-    groups: defaultdict[tuple[bool, str, str], list[EntrySum]] = defaultdict(list)
+    received, refunded = Counter[tuple[bool, str, str]](), Counter[tuple[bool, str, str]]()
     for one in accounts.entry_sums(shop, day, day, time_zone):
         if one.kind.is_money and one.method in _METHODS:
-            groups[one.is_simulated, one.currency, one.method].append(one)
-    return [
-        Takings(
-            *group,
-            sum(one.amount_cents for one in sums if one.kind is EntryKind.PAYMENT),
-            -sum(one.amount_cents for one in sums if one.kind is not EntryKind.PAYMENT),
-        )
-        for group, sums in sorted(groups.items())
-    ]
+            totals = received if one.kind is EntryKind.PAYMENT else refunded
+            totals[one.is_simulated, one.currency, one.method] += one.amount_cents
+    return [Takings(*group, received[group], -refunded[group]) for group in sorted({*received, *refunded})]
 
 
 def tender_of(record: OrderRecord) -> Tender | None:

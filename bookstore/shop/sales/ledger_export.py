@@ -1,17 +1,16 @@
 """Exports the entries of the ledger. The file of days that have ended has the same bytes whenever it is made."""
 
 from collections.abc import Iterator, Sequence
-from datetime import UTC, date, datetime
+from datetime import date
 from decimal import Decimal
 from typing import Final, NamedTuple
-from zoneinfo import ZoneInfo
 
 import msgspec
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import UnavailableError
 from bookstore.shop.sales import accounts, reports
-from bookstore.shop.sales.order_facts import day_start_ms, local_time
+from bookstore.shop.sales.order_facts import day_start_ms, local_datetime, local_time
 from bookstore.shop.table_files import Value, delimited, workbook
 from utils.domain.entries import Entry, EntrySum, merged
 from utils.domain.ledger import entries_of, sum_of
@@ -81,8 +80,7 @@ def _lines(shop: Shop, start_ms: int, end_ms: int) -> Iterator[_Line]:
 def _row(line: _Line, columns: Sequence[str], time_zone: str) -> list[Value]:
     """Methods and countries are written as codes, because a later version may name them differently."""
     entry, summand = line.entry, line.summand
-    moment = datetime.fromtimestamp(entry.at_ms // 1_000, UTC).astimezone(ZoneInfo(time_zone) if time_zone else None)
-    day, time = moment.isoformat().split("T")
+    day, time = local_datetime(entry.at_ms, time_zone).isoformat().split("T")
     cells: dict[str, Value] = {
         "date": day,
         "time": time,

@@ -93,9 +93,12 @@ def sandbox_warning(record: OrderRecord) -> str:
     return "paid in Stripe's sandbox, with no real money" if bill and bill.is_sandbox and bill.received_cents else ""
 
 
+def local_datetime(unix_ms: int, time_zone: str) -> datetime:
+    return datetime.fromtimestamp(unix_ms // 1_000, UTC).astimezone(ZoneInfo(time_zone) if time_zone else None)
+
+
 def local_time(unix_ms: int, time_zone: str = "") -> str:
-    zone = ZoneInfo(time_zone) if time_zone else None
-    return f"{datetime.fromtimestamp(unix_ms / 1_000, UTC).astimezone(zone):%Y-%m-%d %H:%M}" if unix_ms else ""
+    return f"{local_datetime(unix_ms, time_zone):%Y-%m-%d %H:%M}" if unix_ms else ""
 
 
 def day_start_ms(day: date, time_zone: str = "", *, days_later: int = 0) -> int:

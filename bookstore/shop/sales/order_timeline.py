@@ -133,7 +133,7 @@ def _item_event(record: OrderRecord, item: TimelineItem) -> Event:
     match item.kind:
         case "entry":
             return _entry_event(record, bill, entries_of(record)[int(item.subject) - 1])
-        case "refund_request" if refund := next((it for it in bill.refunds if it.refund_id == item.subject), None):
+        case "refund_request" if refund := bill.find_refund(item.subject):
             if refund.state is RefundState.REPAID and not item.amount_cents:
                 text = "A refund was requested, and later replaced by one in Stripe's dashboard."
             stock = "restocked" if refund.restocked else "being restocked" if refund.restock else "not restocked"

@@ -152,7 +152,7 @@ def refund_part(
     request_key = hashlib.sha256(msgspec.json.encode(identity)).hexdigest()
     refund_id = refund_id_of(order_id, request_key)
     # The response's `is_new` cannot tell a repeated call from a retry within this call.
-    earlier = next((refund for refund in bill.refunds if refund.refund_id == refund_id), None)
+    earlier = bill.find_refund(refund_id)
     if amount is None:
         # Goodwill or a write-off may have left less than the price.
         price_cents = amount_cents + (before.order.shipping_cents if delivery and before.order else 0)
