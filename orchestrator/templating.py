@@ -13,16 +13,8 @@ from utils.i18n.delivery_names import delivery_label
 from utils.i18n.display import display_rate, display_title
 
 
-def templates_of(package: str, *, autoescape: bool, **options: Any) -> jinja2.Environment:
-    templates = jinja2.Environment(
-        loader=jinja2.PackageLoader(package),
-        autoescape=autoescape,  # noqa: S701 - an email also has a plain-text part
-        undefined=jinja2.StrictUndefined,
-        trim_blocks=True,
-        lstrip_blocks=True,
-        **options,
-    )
-    translation.install(templates)
+def templates_of(package: str, **options: Any) -> jinja2.Environment:
+    templates = translation.environment_for(package, trim_blocks=True, lstrip_blocks=True, **options)
     templates.filters |= {"with_links": links.as_html, "plain": links.as_text}
     templates.filters |= {"rate": display_rate, "display_title": display_title, "delivery_label": delivery_label}
     templates.tests["tracking_url"] = is_tracking_url

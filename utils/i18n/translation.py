@@ -72,6 +72,14 @@ def N_(message: str) -> str:
     return message
 
 
+def environment_for(package: str, *, autoescape: bool = True, **options: Any) -> jinja2.Environment:
+    """Returns the package's templates, in which an undefined name is an error. Only plain text needs no escaping."""
+    loader, undefined = jinja2.PackageLoader(package), jinja2.StrictUndefined
+    environment = jinja2.Environment(loader=loader, autoescape=autoescape, undefined=undefined, **options)  # noqa: S701
+    install(environment)
+    return environment
+
+
 def install(environment: jinja2.Environment) -> None:
     """Gives templates `_`, `pgettext` and `ngettext`. If the environment escapes, so do their placeholders."""
     environment.add_extension("jinja2.ext.i18n")

@@ -6,7 +6,6 @@ from decimal import Decimal
 from typing import Final
 from zoneinfo import ZoneInfo
 
-import jinja2
 from markupsafe import Markup
 
 from utils.domain.amounts import tax_in
@@ -16,15 +15,9 @@ from utils.i18n.money_text import display_amount
 from utils.invoices.document import Document, use_language_of
 from utils.invoices.logo import Logo
 
-_TEMPLATES: Final = jinja2.Environment(
-    loader=jinja2.PackageLoader("utils.invoices"),
-    autoescape=True,
-    undefined=jinja2.StrictUndefined,
-    trim_blocks=True,
-    lstrip_blocks=True,
-    auto_reload=False,
+_TEMPLATES: Final = translation.environment_for(
+    "utils.invoices", trim_blocks=True, lstrip_blocks=True, auto_reload=False
 )
-translation.install(_TEMPLATES)
 
 
 def render_documents(documents: Iterable[Document], logo: Logo | None = None) -> Markup:

@@ -5,7 +5,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 from zoneinfo import ZoneInfo
 
-import jinja2
 from markupsafe import Markup
 from msgspec.structs import replace
 
@@ -20,10 +19,7 @@ from utils.i18n.delivery_names import delivery_label
 from utils.i18n.display import display_date, display_title
 from utils.invoices.logo import Logo
 
-_TEMPLATES: Final = jinja2.Environment(
-    loader=jinja2.PackageLoader("bookstore.shop.fulfilment"), autoescape=True, undefined=jinja2.StrictUndefined
-)
-translation.install(_TEMPLATES)
+_TEMPLATES: Final = translation.environment_for("bookstore.shop.fulfilment")
 _TEMPLATES.filters["display_title"] = display_title
 _NUMBER: Final = re.compile(r"([0-9]+)")
 
