@@ -1,8 +1,9 @@
-"""Says where an order stands, in the customer's words. The order's page and the basket both show this summary.
+"""Says where an order stands, in the customer's words. The order's page, the basket and email share these words.
 
-The order's id is enough to read it, so it has no personal data. A fraud review or a notice must not change it.
+The order's id is enough to read a summary, so it has no personal data. A fraud review or notice must not change it.
 """
 
+import textwrap
 import time
 from collections.abc import Iterator
 from datetime import UTC, tzinfo
@@ -18,6 +19,7 @@ from utils.domain.order import IN_SHOP, PaymentMethod
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_states import UNSENT, WITH_CUSTOMER, FulfilmentState, PaymentState
 from utils.domain.settings import ShopSettings
+from utils.domain.withdrawal import Withdrawal
 from utils.i18n.display import display_date, display_time
 from utils.i18n.money_text import display_amount
 from utils.i18n.translation import _, pgettext, use_locale
@@ -35,7 +37,7 @@ class Summary(msgspec.Struct, frozen=True):
 def summary_of(record: OrderRecord, shop: ShopSettings, *, is_collection: bool = False) -> Summary:
     """Only the address tells that a simulated or an old order is for collection, so pass that if it is known."""
     with use_locale(shop.locale):
-        words = _Words(record, shop, is_collection or is_for_collection(record))
+        words = OrderWords(record, shop, is_collection or is_for_collection(record))
         heading, *paragraphs = filter(None, (*words.state(), *words.refunds()))
         return Summary(heading, tuple(paragraphs), tuple(row for row in words.details() if row[1]))
 
@@ -45,14 +47,15 @@ def is_for_collection(record: OrderRecord) -> bool:
     return pays_there or record.ready is not None or country_of(record) == IN_SHOP
 
 
-def after_withdrawal(record: OrderRecord) -> str:
-    """Says what follows from the customer's withdrawal, in the current language. It may be empty."""
-    if record.is_withdrawn and record.fulfilment in WITH_CUSTOMER:
+def after_withdrawal(record: OrderRecord, withdrawal: Withdrawal | None = None) -> str:
+    """Says what follows from this withdrawal, or from any verified one, in the current language. It may be empty."""
+    is_open = withdrawal in record.open_withdrawals if withdrawal else record.is_withdrawn
+    if is_open and record.is_sent:
         return _(
             "Please return the books within 14 days. "
             "We may wait with the refund until we have them, or proof that you have sent them."
         )
-    if record.is_withdrawn:
+    if is_open:
         return _("We have put your order on hold, and will write to you about your refund.")
     if record.bill and record.bill.can_be_revived:
         return _(
@@ -72,8 +75,8 @@ def zone_of(shop: ShopSettings) -> tzinfo:
     return ZoneInfo(shop.time_zone) if shop.time_zone else UTC
 
 
-class _Words:
-    def __init__(self, record: OrderRecord, shop: ShopSettings, is_collection: bool) -> None:
+class OrderWords:
+    def __init__(self, record: OrderRecord, shop: ShopSettings, is_collection: bool = False) -> None:
         self._record, self._shop, self._is_collection = record, shop, is_collection
         self._payment, self._fulfilment = record.payment, record.fulfilment
         # A simulated payment has no amounts to report.
@@ -94,9 +97,9 @@ class _Words:
                 return _("This order is not valid"), _("It was only a test, and will not be sent.")
             # Once a refund has begun, the outcome is certain.
             case PaymentState.CANCELLING if not self._bill.refunds:
-                return _("We are cancelling your order"), self._cause(), self._after_cancellation()
+                return _("We are cancelling your order"), self.cause(), self._after_cancellation()
             case PaymentState.CANCELLING | PaymentState.CANCELLED:
-                return _("Order cancelled"), self._cause(), self._after_cancellation()
+                return _("Order cancelled"), self.cause(), self._after_cancellation()
             case PaymentState.REFUNDED:
                 return self._refund_heading(), self._handover()
             case _ if record.is_withdrawn:
@@ -130,19 +133,21 @@ class _Words:
         record, shop = self._record, self._shop
         if record.is_withdrawn or record.lacks_money:
             return
-        is_missing = self._payment is PaymentState.DUE and self._bill.difference_cents < 0
-        if is_missing and record.order and (payee := payee_of(record.order, shop)):
-            iban = payee.iban.replace(" ", "")
-            yield _("Account holder"), payee.account_holder
-            yield _("IBAN"), " ".join(iban[start : start + 4] for start in range(0, len(iban), 4))
-            yield _("BIC"), payee.bic
-            yield pgettext("bank transfer", "Account"), payee.account
-            yield _("Amount"), self._money(-self._bill.difference_cents)
-            yield pgettext("bank transfer", "Reference"), self._number
+        if self._payment is PaymentState.DUE and self._bill.difference_cents < 0:
+            yield from self.bank_details(-self._bill.difference_cents)
         # Earlier versions marked a collection as shipped once it was packed.
         if self._is_collection and self._payment.is_standing and self._fulfilment is not FulfilmentState.COLLECTED:
             lines = (line for line in shop.address.splitlines() if line != shop.name)
             yield _("Collect your books at"), "\n".join((shop.name, *lines))
+
+    def bank_details(self, cents: int, line_separator: str = "\n") -> Iterator[tuple[str, str]]:
+        if (order := self._record.order) and (payee := payee_of(order, self._shop)):
+            yield _("Account holder"), payee.account_holder
+            yield _("IBAN"), " ".join(textwrap.wrap(payee.iban.replace(" ", ""), 4))
+            yield _("BIC"), payee.bic
+            yield pgettext("bank transfer", "Account"), payee.account.replace("\n", line_separator)
+            yield _("Amount"), self._money(cents)
+            yield pgettext("bank transfer", "Reference"), self._number
 
     def _progress(self) -> tuple[str, str]:
         if self._fulfilment is FulfilmentState.COLLECTED:
@@ -188,20 +193,22 @@ class _Words:
                 received=self._money(bill.received_cents),
                 total=self._money(bill.amount_cents),
             )
-        amount = self._money(-bill.difference_cents)
         if self._method is PaymentMethod.STRIPE:
             if not bill.collecting:
                 return _("Your books are reserved. We are opening the payment page.")
+            amount = self._money(-bill.difference_cents)
             deadline = display_time(bill.due_at_ms, zone_of(self._shop), self._shop.locale)
             return _("Your books are reserved. Please pay %(amount)s by %(date)s.", amount=amount, date=deadline)
-        values = {"amount": amount, "date": self._date(bill.due_at_ms), "number": self._number}
-        is_late = bill.due_at_ms < time.time() * 1_000
-        if order and self._method is PaymentMethod.PREPAYMENT:
+        request = self.payment_request(-bill.difference_cents, is_late=bill.due_at_ms < time.time() * 1_000)
+        lacks_details = order and self._method is PaymentMethod.PREPAYMENT and not payee_of(order, self._shop)
+        return " ".join((request, _("Please ask us for our bank details."))) if lacks_details else request
+
+    def payment_request(self, cents: int, *, is_late: bool) -> str:
+        values = {"amount": self._money(cents), "date": self._date(self._bill.due_at_ms), "number": self._number}
+        if self._method is not PaymentMethod.ON_COLLECTION:
             if is_late:
-                text = _("Please transfer %(amount)s as soon as you can, with the reference %(number)s.", **values)
-            else:
-                text = _("Please transfer %(amount)s by %(date)s, with the reference %(number)s.", **values)
-            return text if payee_of(order, self._shop) else f"{text} {_('Please ask us for our bank details.')}"
+                return _("Please transfer %(amount)s as soon as you can, with the reference %(number)s.", **values)
+            return _("Please transfer %(amount)s by %(date)s, with the reference %(number)s.", **values)
         if self._fulfilment in WITH_CUSTOMER:
             if is_late:
                 return _("Please pay %(amount)s in the shop as soon as you can.", **values)
@@ -210,7 +217,7 @@ class _Words:
             return _("Please collect them as soon as you can, and pay %(amount)s in the shop.", **values)
         return _("Please collect them by %(date)s, and pay %(amount)s in the shop.", **values)
 
-    def _cause(self) -> str:
+    def cause(self) -> str:
         match self._bill.closing:
             case Closing.WITHDRAWN:
                 return _("You cancelled this order.")

@@ -4,6 +4,7 @@ from typing import Any
 
 import jinja2
 
+from orchestrator.order_summary import after_withdrawal, refunding_cents
 from utils import links
 from utils.domain.delivery import is_tracking_url
 from utils.domain.order_states import TEMPLATE_STATES
@@ -19,4 +20,5 @@ def templates_of(package: str, **options: Any) -> jinja2.Environment:
     templates.filters |= {"rate": display_rate, "display_title": display_title, "delivery_label": delivery_label}
     templates.tests["tracking_url"] = is_tracking_url
     templates.globals |= {**TEMPLATE_STATES, "address_lines": address_lines, "language": translation.current_language}
+    templates.globals |= {"after_withdrawal": after_withdrawal, "refunding_cents": refunding_cents}
     return templates

@@ -75,10 +75,6 @@ def start_mailer(
     from orchestrator.mail.mailer import Mailer  # noqa: PLC0415 - a shop without email does not load its libraries
     from orchestrator.mail.message import Composer  # noqa: PLC0415
 
-    async def create() -> Mailer:
-        # It reads the event loop's clock.
-        composer = Composer(parse_smtp_url(smtp_url), sealer, back_office_url, OrderLinks(key) if key else None)
-        return Mailer(outbox, composer, settings)
-
-    mailer = runtime.run(create())
+    composer = Composer(parse_smtp_url(smtp_url), sealer, back_office_url, OrderLinks(key) if key else None)
+    mailer = Mailer(outbox, composer, settings)
     return MailTasks(runtime, mailer.loops(), mailer)

@@ -14,7 +14,7 @@ from markupsafe import Markup
 
 from orchestrator.mail.moment import Moment, items_at, moment_of
 from orchestrator.order_links import OrderLinks
-from orchestrator.order_summary import zone_of
+from orchestrator.order_summary import OrderWords, zone_of
 from orchestrator.templating import templates_of
 from utils.domain.bill_terms import payee_of
 from utils.domain.delivery import Delivery
@@ -67,6 +67,7 @@ def render(
         "order": order,
         "bill": record.bill,
         "then": then,
+        "words": OrderWords(record, settings),
         "missing_cents": Moment(record, entries_of(record)).missing_cents,
         "order_link": site and links and site + links.page_path(record.order_id),
         "withdrawal": withdrawal_of(record, mail),
@@ -86,7 +87,8 @@ def render(
         "plain_amount": lambda cents: format_cents(cents, order.currency),
     }
     with translation.use_locale(translation.ENGLISH if mail.kind.is_for_owner else locale):
-        values["document_link"] = _document_link(record, then.document, site, links)
+        if then.document and site and links and (entry := entries_of(record)[then.document - 1]).document:
+            values["document_link"] = title_of(entry), site + links.document_path(record.order_id, then.document)
         return _rendered(mail.kind, values, settings)
 
 
@@ -94,7 +96,7 @@ def render_acknowledgement(
     number: str, statement: Statement, at_ms: int, settings: ShopSettings, *, is_for_owner: bool = False
 ) -> Content:
     """Acknowledges a withdrawal at an address that is not the order's, or gives the owner one that is not recorded."""
-    absent = ("order", "is_repeat", "has_terms", "document_link", "order_link")
+    absent = ("order", "is_repeat", "has_terms", "order_link")
     values = {"number": number, "statement": statement, "at_ms": at_ms, "is_for_owner": is_for_owner}
     with translation.use_locale(translation.ENGLISH if is_for_owner else settings.locale):
         return _rendered("unrecorded" if is_for_owner else "acknowledgement", values | dict.fromkeys(absent), settings)
@@ -117,13 +119,6 @@ def _rendered(template: str, values: Mapping[str, object], settings: ShopSetting
 def logo_id(settings: ShopSettings) -> str:
     """Returns the Content-ID of the attached logo, without its angle brackets."""
     return f"logo-{settings.brand_version}@bookstore.invalid"
-
-
-def _document_link(record: OrderRecord, number: int, shop_url: str, links: OrderLinks | None) -> tuple[str, str] | None:
-    """Returns the title and the address of the entry's document, if it has one."""
-    if not (number and shop_url and links) or not (entry := entries_of(record)[number - 1]).document:
-        return None
-    return title_of(entry), shop_url + links.document_path(record.order_id, number)
 
 
 def _one_line(text: str) -> str:

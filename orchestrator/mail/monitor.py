@@ -29,13 +29,14 @@ class Monitor:
         # Set from a successful check until the next failure. Messages are sent only meanwhile.
         self.is_usable = asyncio.Event()
         self._problem = ""
-        self._check_at, self._pause_s = _now(), PAUSE_S_FIRST
+        self._check_at, self._pause_s = 0.0, PAUSE_S_FIRST
         self._has_news, self._has_turn = asyncio.Event(), asyncio.Event()
 
     def note_failure(self, error: ServerUnusableError) -> None:
         if error.problem != self._problem:
             log.warning("email waits", why=str(error))
-        self._fail(error.problem)
+        self._problem = error.problem
+        self.is_usable.clear()
         self._check_at, self._pause_s = _now() + self._pause_s, min(2 * self._pause_s, PAUSE_S_MAX)
         self._has_news.set()
 
@@ -59,8 +60,8 @@ class Monitor:
             if response.login_pause_ms:
                 # Every orchestrator repeats the pause in its reports, so that a new leader knows it too.
                 self._smtp.pause_logins(response.login_pause_ms / 1_000)
-                self._fail(response.problem)
-                self._check_at = _now()
+                self._problem, self._check_at = response.problem, _now()
+                self.is_usable.clear()
             elif response.may_check and not self._has_news.is_set():
                 self._has_turn.set()
             wait_s = due_in_s if due_in_s > 0 else STATUS_INTERVAL_S if has_settings else PAUSE_S_FIRST
@@ -103,10 +104,6 @@ class Monitor:
         if not self._problem and not self.is_usable.is_set():
             self._problem = ServerUnusableError("the mail server does not respond").problem
             self._has_news.set()
-
-    def _fail(self, problem: str) -> None:
-        self._problem = problem
-        self.is_usable.clear()
 
 
 def _now() -> float:

@@ -59,7 +59,7 @@ class AnonymousRequests:
     def send_link(self, number: str, email: str) -> None:
         """Emails the order's link if the address is the order's. Raises ComponentUnavailable."""
         # Only a match is written to the queue, so a failure of that write must stay hidden.
-        with self._uniform(), suppress(ComponentUnavailable):
+        with self._uniform(), suppress(ComponentUnavailable, OrderNotFound):
             if (record := self._requests.find(number)) and self._is_contact(record, email):
                 self._requests.send_link(record.order_id)
 
@@ -102,7 +102,6 @@ class AnonymousRequests:
             # While PostgreSQL is down, the queue finds recent orders, but fails for unknown numbers. Asking for an
             # unknown number first makes every request fail alike.
             self._requests.find(_UNUSED_NUMBER)
-            with suppress(OrderNotFound):
-                yield
+            yield
         finally:
             self._sleep(STEP_S - (time.monotonic() - began_at) % STEP_S)

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from orchestrator.model.problems import ComponentUnavailable
 from orchestrator.status.anonymous_requests import AnonymousRequests
 from orchestrator.status.customer_requests import CustomerRequests
-from orchestrator.storefront.order_pages import OrderPages, OwnOrder, see_other
+from orchestrator.storefront.order_pages import OrderPages, OwnOrder
 from orchestrator.storefront.site import Site
 from orchestrator.storefront.typed_form import TypedForm
 from orchestrator.web.rate_limit import RateLimit
@@ -44,6 +44,8 @@ class OrderForms:
     def __post_init__(self) -> None:
         # The limits are separate, so that searching for an order never stops a customer from withdrawing.
         self._lookups, self._withdrawals = RateLimit(BURST, INTERVAL_S), RateLimit(BURST, INTERVAL_S)
+        lengths_max = {"name": NAME_LENGTH_MAX, "comment": COMMENT_LENGTH_MAX}
+        self.site.templates.globals |= {"sends_email": self.sends_email, "lengths_max": lengths_max}
 
     def blueprint(self) -> Blueprint:
         routes = self.pages.blueprint_for("order_forms")
@@ -94,13 +96,15 @@ class OrderForms:
                 raise
             return self._page("withdraw.html", form, own=None, problem="unavailable")
         if own.record.state is not OrderState.APPROVED:
-            return see_other(own.path)
+            return own.redirect()
         if request.method != "POST" and own.delivery:
             form = TypedForm(name=own.delivery.customer.name)
-        form = form.with_order(own.record.number, _email_of(own))
+        contact = own.delivery.customer.contact if own.delivery else ""
+        own_email = (mailbox(contact) or "").lower()
+        # The link decides the order, whose address fills an empty field.
+        form = replace(form, number=own.record.number, email=form.email or (contact if own_email else ""), phone="")
         if earlier_step := self._before_confirmation(form, own):
             return earlier_step
-        own_email = (mailbox(_email_of(own)) or "").lower()
         is_other = bool(own_email) and own_email != (mailbox(form.email) or "").lower()
         statement = replace(form.statement, is_other_address=is_other)
         try:
@@ -124,31 +128,10 @@ class OrderForms:
     def _review(self, form: TypedForm, own: OwnOrder | None, problem: str = "") -> Response:
         return self._page("withdraw_review.html", form, own=own, problem=problem)
 
-    def _page(
-        self,
-        template: str,
-        form: TypedForm,
-        *,
-        errors: dict[str, str] | None = None,
-        problem: str = "",
-        **values: object,
-    ) -> Response:
-        response = self.site.page(
-            template,
-            400 if errors else _STATUSES[problem],
-            form=form,
-            errors=errors or {},
-            problem=problem,
-            sends_email=self.sends_email,
-            lengths_max={"name": NAME_LENGTH_MAX, "comment": COMMENT_LENGTH_MAX},
-            **values,
-        )
+    def _page(self, template: str, form: TypedForm, problem: str = "", **values: object) -> Response:
+        """The value `errors` has a message for each wrong field."""
+        status = 400 if values.setdefault("errors", {}) else _STATUSES[problem]
+        response = self.site.page(template, status, form=form, problem=problem, **values)
         if problem == "limited":
             response.headers["Retry-After"] = str(INTERVAL_S)
         return response
-
-
-def _email_of(own: OwnOrder) -> str:
-    """Returns the address to which the order's email goes, or "" if it has none."""
-    contact = own.delivery.customer.contact if own.delivery else ""
-    return contact if mailbox(contact) else ""

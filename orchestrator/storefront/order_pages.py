@@ -1,13 +1,14 @@
 """An order's own page, and the customer's cancellation. The link's secret is the only proof of identity."""
 
 from dataclasses import dataclass
+from functools import partial
 
-from flask import Blueprint, Response, g
+from flask import Blueprint, Response, g, request
 
 from orchestrator.mail.moment import Moment
 from orchestrator.model.problems import ComponentUnavailable, NotCancellable, OrderNotFound
 from orchestrator.order_links import OrderLinks
-from orchestrator.order_summary import after_withdrawal, is_for_collection, refunding_cents, summary_of
+from orchestrator.order_summary import is_for_collection, summary_of
 from orchestrator.status.cancellation import CancellingLookup
 from orchestrator.status.customer_requests import CustomerRequests
 from orchestrator.storefront.site import Site
@@ -26,19 +27,20 @@ class OwnOrder:
     delivery: Delivery | None
     path: str
 
+    def redirect(self) -> Response:
+        return Response(status=303, headers={"Location": self.path})
+
 
 class OrderPages:
     """`lookup` must wait for less time than the web server does."""
 
     def __init__(self, site: Site, lookup: CancellingLookup, requests: CustomerRequests, links: OrderLinks) -> None:
         self._site, self._lookup, self._requests, self._links = site, lookup, requests, links
-        site.templates.globals |= {"after_withdrawal": after_withdrawal, "refunding_cents": refunding_cents}
 
     def blueprint(self) -> Blueprint:
         routes = self.blueprint_for("orders")
         routes.get("/order/<order_id>/<secret>")(self.get_order)
-        routes.get("/order/<order_id>/<secret>/cancel")(self.get_cancellation)
-        routes.post("/order/<order_id>/<secret>/cancel")(self.cancel)
+        routes.route("/order/<order_id>/<secret>/cancel", methods=("GET", "POST"))(self.cancel)
         # A link that was cut short gets the same page as a wrong one.
         routes.route("/order/<path:order_id>", methods=("GET", "POST"))(self.not_found)
         return routes
@@ -81,37 +83,24 @@ class OrderPages:
             ],
         )
 
-    def get_cancellation(self, order_id: str, secret: str) -> Response:
-        return self._cancellation(self.open(order_id, secret))
-
     def cancel(self, order_id: str, secret: str) -> Response:
         own = self.open(order_id, secret)
+        page = partial(self._site.page, "order_cancel.html", own=own)
         if not own.record.can_be_cancelled:
-            return self._cancellation(own)
+            stands = own.record.state is OrderState.APPROVED and not own.record.payment.is_cancelled
+            return page(409, problem="refused") if stands else own.redirect()
+        if request.method != "POST":
+            return page(problem="")
         try:
             record = self._lookup.cancel(order_id, any_method=True)
         except NotCancellable:
-            return self._not_cancellable(own)
+            return page(409, problem="refused")
         except ComponentUnavailable:
-            return self._site.page("order_cancel.html", 503, own=own, problem="unavailable")
+            return page(503, problem="unavailable")
         # A payment on Stripe's page can win the race.
-        return see_other(own.path) if record.payment.is_cancelled else self._not_cancellable(own)
+        return own.redirect() if record.payment.is_cancelled else page(409, problem="refused")
 
     def not_found(self, order_id: str = "") -> Response:
         """The argument is unused, but its name keeps the path out of traces."""
         text = _("There is no order at this address. Please check that you have the whole link from our email.")
         return self._site.page("order_problem.html", 404, heading=_("We cannot find this order"), text=text)
-
-    def _cancellation(self, own: OwnOrder) -> Response:
-        if own.record.can_be_cancelled:
-            return self._site.page("order_cancel.html", own=own, problem="")
-        if own.record.payment.is_cancelled or own.record.state is not OrderState.APPROVED:
-            return see_other(own.path)
-        return self._not_cancellable(own)
-
-    def _not_cancellable(self, own: OwnOrder) -> Response:
-        return self._site.page("order_cancel.html", 409, own=own, problem="refused")
-
-
-def see_other(path: str) -> Response:
-    return Response(status=303, headers={"Location": path})

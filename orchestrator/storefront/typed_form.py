@@ -4,8 +4,6 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-import msgspec
-
 from utils.domain import spelling
 from utils.domain.mailbox import mailbox
 from utils.domain.order import Confidential
@@ -47,10 +45,6 @@ class TypedForm(Confidential, frozen=True):
     @property
     def statement(self) -> Statement:
         return Statement(self.name, self.comment, self.email)
-
-    def with_order(self, number: str, email: str) -> "TypedForm":
-        """Replaces what the order's link decides. `email` is the order's address, if any, and fills an empty field."""
-        return msgspec.structs.replace(self, number=number, email=self.email or email, phone="")
 
     def lookup_errors(self) -> dict[str, str]:
         """Returns a message for each wrong field. None depends on the shop's orders."""
