@@ -22,17 +22,8 @@ log = get_logger()
 _CODES = {404: "not_found", 405: "method_not_allowed"}
 _METHODS = frozenset({"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"})
 _HEALTH_PATHS = frozenset({"/healthz", "/readyz", "/readyz/checkout"})
-_QUIET_ROUTES = _HEALTH_PATHS | {
-    "/books",
-    "/books/<book_id>",
-    "/books/search",
-    "/books/recommendations",
-    "/shop",
-    "/quote",
-    "/v2/shop",
-    "/v2/quote",
-    "/v2/checkout/check",
-}
+# A route that starts with one of these is logged only for a server error.
+_QUIET_PREFIXES = (*_HEALTH_PATHS, "/books", "/shop", "/quote", "/v2/shop", "/v2/quote", "/v2/checkout/check")
 
 
 def create_app(
@@ -76,10 +67,6 @@ class _Application(Flask):
                 attributes["http.response.status_code"] = response.status_code
                 attributes["bookstore.order_id"] = g.get("order_id")
             return response
-
-
-def _labels() -> dict[str, Any]:
-    return {"http.request.method": _method(), "http.route": _route()}
 
 
 def _method() -> str:
@@ -128,19 +115,14 @@ def _finish(response: Response) -> Response:
     # Nothing is cacheable: order states, stock and errors can all change at any moment.
     response.headers.setdefault("Cache-Control", "no-store")
     duration_s = time.monotonic() - g.get("began_at", time.monotonic())
-    labels = _labels() | {"http.response.status_code": response.status_code}
-    metrics.record("http.server.request.duration", duration_s, labels)
+    route, status = _route(), response.status_code
+    labels: dict[str, Any] = {"http.request.method": _method(), "http.route": route}
+    metrics.record("http.server.request.duration", duration_s, labels | {"http.response.status_code": status})
     # Requests that edge.py refuses are logged only as a count, so that a flood does not fill the log.
     if PROBLEM in request.environ:
         return response
-    is_quiet = _route() in _QUIET_ROUTES or request.blueprint in ("covers", "pages", "brand")
-    if not is_quiet or response.status_code >= 500:
-        log.info(
-            "response sent",
-            method=request.method,
-            route=_route(),
-            status=response.status_code,
-            order_id=g.get("order_id"),
-            duration_ms=round(duration_s * 1_000, 1),
-        )
+    is_quiet = route.startswith(_QUIET_PREFIXES) or request.blueprint in ("covers", "pages", "brand")
+    if not is_quiet or status >= 500:
+        fields = {"method": request.method, "route": route, "status": status, "order_id": g.get("order_id")}
+        log.info("response sent", **fields, duration_ms=round(duration_s * 1_000, 1))
     return response

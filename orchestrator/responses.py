@@ -15,7 +15,7 @@ from utils.domain.bill_terms import payee_of
 from utils.domain.money import decimals
 from utils.domain.order import Book, PaymentMethod, QueuedOrder, Reason
 from utils.domain.order_record import OrderRecord, OrderState, Refund
-from utils.domain.settings import DEMONSTRATION, ShopSettings
+from utils.domain.settings import DEMONSTRATION, DeliveryOption, ShopSettings
 from utils.observe import tracing
 from utils.settings.country import home_country
 
@@ -31,6 +31,10 @@ _FRAUD: Final = Reason("fraud_suspected", SUSPECTED_FRAUD)
 
 def json_response(value: object, *, status: int = 200, headers: dict[str, str] | None = None) -> Response:
     return Response(msgspec.json.encode(value), status=status, headers=headers, mimetype="application/json")
+
+
+def non_empty(**fields: object) -> dict[str, Any]:
+    return {name: value for name, value in fields.items() if value}
 
 
 def order_location(order_id: str) -> str:
@@ -115,15 +119,9 @@ def _bill_response(bill: Bill, order: QueuedOrder, reference: str, settings: Sho
     }
     if bill.state is BillState.DUE and bill.difference_cents < 0:
         body["missingCents"] = -bill.difference_cents
-    if bill.owed_cents:
-        body["owedCents"] = bill.owed_cents
-    if bill.is_disputed:
-        body["disputed"] = True
-    if bill.closing:
-        body["cause"] = bill.closing
+    body |= non_empty(owedCents=bill.owed_cents, disputed=bill.is_disputed, cause=bill.closing)
     if bill.state is BillState.DUE and bill.collecting:
-        if bill.url:
-            body["url"] = bill.url
+        body |= non_empty(url=bill.url)
         if bank := payee_of(order, settings):
             body |= {"accountHolder": bank.account_holder, "iban": bank.iban, "bic": bank.bic, "account": bank.account}
     return body
@@ -148,44 +146,33 @@ def shop_response(
         "sendsEmail": sends_email,
         "texts": msgspec.structs.asdict(settings.texts),
         "tax": {"percent": settings.tax.percent, "byCountry": settings.tax.by_country},
-        "delivery": [
-            {
-                "name": option.name,
-                "countries": option.countries,
-                "priceCents": option.price_cents,
-                "eachFurtherBookCents": option.each_further_book_cents,
-                "freeFromCents": option.free_from_cents,
-                **(
-                    {}
-                    if option.flat_from_cents is None
-                    else {"flatFromCents": option.flat_from_cents, "flatPriceCents": option.flat_price_cents}
-                ),
-                "collect": option.collect,
-                "time": option.time,
-            }
-            for option in settings.delivery
-        ],
+        "delivery": list(map(_option_response, settings.delivery)),
         "paymentMethods": settings.payment_methods,
         "paymentDays": {method.value: details.days for method, details in days.items() if details},
     }
     if settings.pause.active:
         body["pauseNotice"] = pause_notice(settings)
-    if unavailable:
-        body["unavailablePaymentMethods"] = unavailable
-    if country := home_country(settings):
-        body["homeCountry"] = country
-    return body
+    return body | non_empty(unavailablePaymentMethods=unavailable, homeCountry=home_country(settings))
+
+
+def _option_response(option: DeliveryOption) -> dict[str, Any]:
+    flat_price = {"flatFromCents": option.flat_from_cents, "flatPriceCents": option.flat_price_cents}
+    return {
+        "name": option.name,
+        "countries": option.countries,
+        "priceCents": option.price_cents,
+        "eachFurtherBookCents": option.each_further_book_cents,
+        "freeFromCents": option.free_from_cents,
+        **({} if option.flat_from_cents is None else flat_price),
+        "collect": option.collect,
+        "time": option.time,
+    }
 
 
 def refund_response(refund: Refund) -> dict[str, str]:
-    body = {
-        "status": "REFUNDED" if refund.refund_code else "REQUESTED",
-        "reason": refund.reason,
-        "requestedAt": _time(refund.requested_at_ms),
-    }
-    if refund.refund_code:
-        body["refundCode"] = refund.refund_code
-    return body
+    status = "REFUNDED" if refund.refund_code else "REQUESTED"
+    body = {"status": status, "reason": refund.reason, "requestedAt": _time(refund.requested_at_ms)}
+    return body | non_empty(refundCode=refund.refund_code)
 
 
 def _time(unix_ms: int) -> str:
@@ -219,7 +206,4 @@ def problem_response(problem: Problem, settings: ShopSettings | None = None) -> 
 
 
 def error_response(code: str, message: str, reasons: tuple[Reason, ...] = (), order_id: str = "") -> dict[str, Any]:
-    error: dict[str, Any] = {"code": code, "message": message}
-    if reasons:
-        error["reasons"] = reasons
-    return {"error": error, "orderId": order_id} if order_id else {"error": error}
+    return {"error": {"code": code, "message": message, **non_empty(reasons=reasons)}, **non_empty(orderId=order_id)}

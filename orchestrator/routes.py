@@ -27,7 +27,8 @@ from orchestrator.order_summary import summary_of
 from orchestrator.quotes import quote
 from orchestrator.responses import book_response, json_response
 from orchestrator.shop_checkout import ShopCheckout
-from orchestrator.status.history import clock_response, shiviz_response, trace_response
+from orchestrator.status.history import clock_response, event_text, trace_response
+from orchestrator.status.shiviz import shiviz_log
 from orchestrator.web.json_body import decode_object
 from orchestrator.web.origins import ALIAS
 from utils.domain.order import ORDER_ID
@@ -93,7 +94,7 @@ class Routes:
         routes.get("/api/database/stock/<path:book>")(self.get_stock)
         routes.get("/healthz")(self.get_health)
         routes.get("/readyz")(self.get_readiness)
-        routes.get("/readyz/checkout")(self.get_checkout_readiness)
+        routes.get("/readyz/checkout", endpoint="checkout_readiness")(lambda: self.get_readiness(self.checkout_probe))
         return routes
 
     def get_index(self) -> Response:
@@ -176,7 +177,7 @@ class Routes:
             raise problems.ComponentUnavailable(
                 f"Temporarily unavailable: {', '.join(history.missing)}. Please try again."
             )
-        return Response(shiviz_response(history), mimetype="text/plain")
+        return Response(shiviz_log(history.events, event_text), mimetype="text/plain")
 
     def list_books(self) -> Response:
         part = part_of(*(request.args.getlist(name) for name in ("offset", "limit", "title", "id", "originalTitle")))
@@ -201,15 +202,9 @@ class Routes:
     def get_health(self) -> Response:
         return json_response({"status": "ok"})
 
-    def get_readiness(self) -> Response:
-        return self._readiness(self.probe)
-
-    def get_checkout_readiness(self) -> Response:
-        return self._readiness(self.checkout_probe or self.probe)
-
-    def _readiness(self, probe: Probe) -> Response:
+    def get_readiness(self, probe: Probe | None = None) -> Response:
         # The response calls the catalogue cache "shelf", because that name is part of the released API.
-        components = {**probe(), "shelf": self.cache.component()}
+        components = {**(probe or self.probe)(), "shelf": self.cache.component()}
         if not responses.shows_internals(self.cache.known_settings()):
             components = {name: component.without_node_name() for name, component in components.items()}
         unready = [name for name, component in components.items() if not component.ready]

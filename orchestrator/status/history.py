@@ -5,8 +5,8 @@ from typing import Any, Final
 import msgspec
 
 from orchestrator.model.history import DECISIONS, VOTES, AttemptKey, OrderHistory, attempt_of
-from orchestrator.responses import STATUSES, refund_response
-from orchestrator.status.shiviz import in_causal_order, shiviz_log
+from orchestrator.responses import STATUSES, non_empty, refund_response
+from orchestrator.status.shiviz import in_causal_order
 from utils.clocks.history import ORDER_EXECUTOR, HistoryEvent
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order_record import OrderState
@@ -24,8 +24,9 @@ _TEXTS: Final = {
 
 
 def trace_response(history: OrderHistory) -> dict[str, Any]:
-    record = history.record
-    body: dict[str, Any] = {
+    record, decided = history.record, history.decided
+    decision = decided and {"commit": DECISIONS[decided.name] == "committed", "attempt": _number(attempt_of(decided))}
+    return {
         "status": STATUSES[record.state],
         "reasons": record.reasons,
         "queue": {
@@ -34,21 +35,13 @@ def trace_response(history: OrderHistory) -> dict[str, Any]:
             "ended": record.state is not OrderState.PENDING,
         },
         "attempts": [_attempt(history, attempt) for attempt in _attempts(history)],
-        "decision": _decision(history),
+        "decision": decision,
         "deliveries": {name: end for name in history.participants if (end := history.delivered(name))},
         "pending": _pending(history),
         "unrecorded": _unrecorded(history),
         **clock_response(history),
+        **non_empty(confirmationCode=record.confirmation_code, refund=record.refund and refund_response(record.refund)),
     }
-    if record.confirmation_code:
-        body["confirmationCode"] = record.confirmation_code
-    if record.refund is not None:
-        body["refund"] = refund_response(record.refund)
-    return body
-
-
-def shiviz_response(history: OrderHistory) -> str:
-    return shiviz_log(history.events, _text)
 
 
 def clock_response(history: OrderHistory) -> dict[str, Any]:
@@ -66,16 +59,12 @@ def clock_response(history: OrderHistory) -> dict[str, Any]:
 
 
 def _event(event: HistoryEvent, stored_clock: VectorClock) -> dict[str, Any]:
-    body: dict[str, Any] = {"host": event.host, "event": event.name, "clock": event.clock.entries}
-    body["storedClock"] = tracing.without_entry(stored_clock.entries)
-    if event.number:
-        body["attempt"] = _number((event.epoch, event.number))
-    elif event.epoch:
-        body["epoch"] = event.epoch
-    return body
+    clocks = {"clock": event.clock.entries, "storedClock": tracing.without_entry(stored_clock.entries)}
+    attempt = {"attempt": _number(attempt_of(event))} if event.number else non_empty(epoch=event.epoch)
+    return {"host": event.host, "event": event.name, **clocks, **attempt}
 
 
-def _text(event: HistoryEvent) -> str:
+def event_text(event: HistoryEvent) -> str:
     name = _TEXTS.get(event.name, event.name)
     return f"{name} (attempt {event.epoch}.{event.number})" if event.number else name
 
@@ -83,12 +72,6 @@ def _text(event: HistoryEvent) -> str:
 def _number(attempt: AttemptKey) -> dict[str, int]:
     epoch, number = attempt
     return {"epoch": epoch, "number": number}
-
-
-def _decision(history: OrderHistory) -> dict[str, Any] | None:
-    if (decided := history.decided) is None:
-        return None
-    return {"commit": DECISIONS[decided.name] == "committed", "attempt": _number(attempt_of(decided))}
 
 
 def _attempts(history: OrderHistory) -> list[AttemptKey]:

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from orchestrator.model.authors import authors_of
 from orchestrator.model.facets import language_code, languages_of
+from orchestrator.responses import non_empty
 from utils.catalogue.attributes import ATTRIBUTES, TEXT_FIELDS
 from utils.domain.money import format_cents
 from utils.domain.settings import ShopSettings
@@ -43,33 +44,33 @@ _LABELS: Final = {
 def product(book: Entry, origin: str, currency: str) -> dict[str, Any]:
     """Returns the book's JSON-LD. Unknown attributes are left out."""
     url = f"{origin}/book/{book['bookId']}"
+    condition = book["condition"]
     offer = {
         "@type": "Offer",
         "url": url,
         "price": format_cents(book["priceCents"], currency),
         "priceCurrency": currency,
         "availability": _SCHEMA + ("InStock" if book["stock"] > 0 else "OutOfStock"),
-        "itemCondition": _schema_condition(book["condition"]),
+        "itemCondition": condition and _SCHEMA + ("UsedCondition" if is_one_off(condition) else "NewCondition"),
     }
-    return _known(
-        {
-            "@context": _SCHEMA,
-            "@type": ["Book", "Product"],
-            "name": book["title"],
-            "url": url,
-            "image": origin + (book["cover"] or f"/covers/generated/{book['bookId']}.png"),
-            "description": book["description"],
-            "author": _one_or_all([{"@type": "Person", "name": name} for name in authors_of(book["author"])]),
-            "publisher": book["publisher"] and {"@type": "Organization", "name": book["publisher"]},
-            "datePublished": book["year"] > 0 and f"{book['year']:04d}",
-            "inLanguage": _one_or_all(list(filter(None, map(language_code, languages_of(book["language"]))))),
-            "isbn": book["isbn"],
-            "gtin13": book["isbn"],
-            "bookFormat": _schema_format(book["format"]),
-            "genre": list(book["subjects"]),
-            "offers": _known(offer),
-        }
-    )
+    fields = {
+        "@context": _SCHEMA,
+        "@type": ["Book", "Product"],
+        "name": book["title"],
+        "url": url,
+        "image": origin + (book["cover"] or f"/covers/generated/{book['bookId']}.png"),
+        "description": book["description"],
+        "author": _one_or_all([{"@type": "Person", "name": name} for name in authors_of(book["author"])]),
+        "publisher": book["publisher"] and {"@type": "Organization", "name": book["publisher"]},
+        "datePublished": book["year"] > 0 and f"{book['year']:04d}",
+        "inLanguage": _one_or_all(list(filter(None, map(language_code, languages_of(book["language"]))))),
+        "isbn": book["isbn"],
+        "gtin13": book["isbn"],
+        "bookFormat": _schema_format(book["format"]),
+        "genre": list(book["subjects"]),
+        "offers": non_empty(**offer),
+    }
+    return non_empty(**fields)
 
 
 def _schema_format(text: str) -> str:
@@ -77,16 +78,8 @@ def _schema_format(text: str) -> str:
     return next((_SCHEMA + term for pattern, term in _FORMATS if re.search(pattern, text, re.IGNORECASE)), "")
 
 
-def _schema_condition(text: str) -> str:
-    return text and _SCHEMA + ("UsedCondition" if is_one_off(text) else "NewCondition")
-
-
 def _one_or_all(values: Sequence[object]) -> object:
     return values[0] if len(values) == 1 else values
-
-
-def _known(values: Mapping[str, Any]) -> dict[str, Any]:
-    return {name: value for name, value in values.items() if value}
 
 
 def _year(year: int) -> str:
