@@ -44,6 +44,7 @@ _NOTHING_ORDERED: Final = (
     problems.RequestInvalid, problems.BookAmbiguous, problems.TotalRaised, problems.CurrencyChanged,
     problems.ComponentUnavailable, problems.QueueFull, problems.TooManyUnpaid,
 )  # fmt: skip
+_UNAVAILABLE: Final = "Ordering is temporarily unavailable. Please try again."
 _NO_CLIENT: Final = Client()
 
 
@@ -227,7 +228,7 @@ class CheckoutFlow(OrderLookup):
         except (*TRANSIENT, ResourceExhausted) as error:
             log.warning("a rejection could not be recorded", order_id=ticket.order_id, error=error.message)
             if ticket.keyed:
-                raise problems.ComponentUnavailable("Ordering is temporarily unavailable. Please try again.") from error
+                raise problems.ComponentUnavailable(_UNAVAILABLE) from error
             return OrderRecord(
                 ticket.order_id,
                 OrderState.REJECTED,
@@ -252,9 +253,7 @@ class CheckoutFlow(OrderLookup):
                 return None
             except TRANSIENT as error:
                 if ticket.accept_by.remaining_s() <= _RETRY_DELAY_S + CALL_TIMEOUT_S:
-                    raise problems.ComponentUnavailable(
-                        "Ordering is temporarily unavailable. Please try again."
-                    ) from error
+                    raise problems.ComponentUnavailable(_UNAVAILABLE) from error
                 self._sleep(_RETRY_DELAY_S)
 
 

@@ -229,13 +229,8 @@ class VerificationClient:
 
     async def _stop(self, run: VerificationRun, cause: str) -> None:
         request = verification_pb2.StopRequest(run_id=_run_id(run), cause=cause)
-        await asyncio.gather(
-            *(
-                self._notify(service, run.order_id, _peer(channel).Stop, request)
-                for service, channel in run.replicas.items()
-                if channel is not None
-            )
-        )
+        reached = [(service, channel) for service, channel in run.replicas.items() if channel is not None]
+        await asyncio.gather(*(self._notify(service, _peer(channel).Stop, request) for service, channel in reached))
 
     async def _flush_later(self) -> None:
         # While orders keep arriving, they take each request before it is due.
@@ -253,7 +248,7 @@ class VerificationClient:
         await asyncio.gather(*(self._forget(service, one.channel, one.request) for service, one in rest))
 
     async def _forget(self, service: Service, channel: Channel, request: verification_pb2.ForgetRequest) -> None:
-        response = await self._notify(service, request.run_id.order_id, _peer(channel).Forget, request)
+        response = await self._notify(service, _peer(channel).Forget, request)
         if response is not None:
             _log_comparison(service, request, within_final=response.within_final)
 
@@ -265,11 +260,12 @@ class VerificationClient:
             taken.append(unsent.popleft().request)
         return taken
 
-    async def _notify(self, service: Service, order_id: str, method: Any, request: Any) -> Any:
+    async def _notify(self, service: Service, method: Any, request: Any) -> Any:
         """Returns the response, or None if the call fails."""
         try:
             return await method(request, timeout=_NOTICE_TIMEOUT_S)
         except ServiceError as error:
+            order_id = request.run_id.order_id
             log.warning("a Stop or Forget call failed", order_id=order_id, peer=service, error=error.message)
             return None
 

@@ -6,7 +6,7 @@ text field becomes an empty string, which the verification services judge later.
 """
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final, Literal
 
 import msgspec
@@ -130,7 +130,8 @@ def parse_checkout(body: Mapping[str, Any], settings: ShopSettings = DEMONSTRATI
     The error is a NotOffered if other settings might allow the value.
     """
     draft = read_checkout(body, settings)
-    _raise_first(draft.errors)
+    if draft.errors:
+        raise draft.errors[0]
     return draft.request
 
 
@@ -150,7 +151,7 @@ def read_checkout(body: Mapping[str, Any], settings: ShopSettings) -> CheckoutDr
         addresses["shipping"] = shipping_address or _NO_ADDRESS
     address = shipping_address or billing_address or _NO_ADDRESS
     billing_address = billing_address or address
-    items = _items(checkout.array("items", ITEMS_MAX))
+    items = tuple(_items(checkout.array("items", ITEMS_MAX)))
     payment_method = payment_method_of(body)
     if payment_method is None or payment_method not in settings.payment_methods:
         checkout.refuse("paymentMethod", f"should be one of: {', '.join(settings.payment_methods)}", NotOffered)
@@ -200,8 +201,9 @@ def parse_quote(body: Mapping[str, Any], settings: ShopSettings) -> QuoteRequest
     written = quote.line("country")
     country = _destination(written, settings) if written else ""
     options = options_serving(_options_named(quote, settings) or settings.delivery, country)
-    items = _items(quote.array("items", ITEMS_MAX))
-    _raise_first(quote.errors)
+    items = tuple(_items(quote.array("items", ITEMS_MAX)))
+    if quote.errors:
+        raise quote.errors[0]
     return QuoteRequest(items, tuple(options), country or "")
 
 
@@ -209,13 +211,9 @@ def parse_shipping_address(fields: Mapping[str, Any]) -> tuple[str, Address]:
     """Returns the recipient and the address of a `shippingAddress` object. Only other programs call this."""
     shipping = _Object(fields)
     recipient, address = shipping.line("name"), _address(shipping) or _NO_ADDRESS
-    _raise_first(shipping.errors)
+    if shipping.errors:
+        raise shipping.errors[0]
     return recipient, address
-
-
-def _raise_first(errors: Sequence[RequestInvalid]) -> None:
-    if errors:
-        raise errors[0]
 
 
 def _payment_details(checkout: _Object, method: PaymentMethod) -> tuple[PaymentCard, BankAccount]:
@@ -289,16 +287,13 @@ def _not_served(settings: ShopSettings, country: str | None, field: str) -> NotO
     return NotOffered.about(field, "country_not_served", message)
 
 
-def _items(items: _Object) -> tuple[RequestedItem, ...]:
-    return tuple(_item(items.object(number)) for number in items.members)
-
-
-def _item(item: _Object) -> RequestedItem:
-    book_id = item.line("bookId", length_max=TITLE_LENGTH_MAX)
-    name = "" if book_id else item.line("name", length_max=TITLE_LENGTH_MAX)
-    if not (book_id or name):
-        item.refuse("name", "should not be empty unless bookId is given")
-    return RequestedItem(name, item.whole_number("quantity", 1, QUANTITY_MAX), book_id)
+def _items(items: _Object) -> Iterator[RequestedItem]:
+    for item in map(items.object, items.members):
+        book_id = item.line("bookId", length_max=TITLE_LENGTH_MAX)
+        name = "" if book_id else item.line("name", length_max=TITLE_LENGTH_MAX)
+        if not (book_id or name):
+            item.refuse("name", "should not be empty unless bookId is given")
+        yield RequestedItem(name, item.whole_number("quantity", 1, QUANTITY_MAX), book_id)
 
 
 def _check_unused(checkout: _Object) -> None:
