@@ -221,6 +221,8 @@ class Setting(msgspec.Struct, frozen=True):
     section: Literal["details", "storefront", "delivery"] = "details"
 
 
+_policy = functools.partial(Setting, kind="lines", maximum=TEXT_LENGTH_MAX, rows=6)
+
 # The keys are those of the file, in the order of the forms. The last part of a key names its field in a struct above.
 SETTINGS: Final = {
     "name": Setting("Shop name"),
@@ -274,23 +276,15 @@ SETTINGS: Final = {
         "A PNG, JPEG or WebP image of up to 30 MB. It is scaled down for your pages, emails, slips and invoices.",
         section="storefront",
     ),
-    "texts.terms": Setting(
-        "Terms of sale",
-        "lines",
-        "Customers accept them when they order. You need them to go live.",
-        maximum=TEXT_LENGTH_MAX,
-        rows=10,
+    "texts.terms": _policy(
+        "Terms of sale", hint="Customers accept them when they order. You need them to go live.", rows=10
     ),
-    "texts.returns": Setting("Returns policy", "lines", maximum=TEXT_LENGTH_MAX, rows=6),
-    "texts.privacy": Setting("Privacy policy", "lines", maximum=TEXT_LENGTH_MAX, rows=6),
-    "texts.legal_notice": Setting(
-        "Legal notice",
-        "lines",
-        "Who runs the shop. Some countries require it, such as Germany (Impressum).",
-        maximum=TEXT_LENGTH_MAX,
-        rows=6,
+    "texts.returns": _policy("Returns policy"),
+    "texts.privacy": _policy("Privacy policy"),
+    "texts.legal_notice": _policy(
+        "Legal notice", hint="Who runs the shop. Some countries require it, such as Germany (Impressum)."
     ),
-    "texts.about": Setting("About us", "lines", maximum=TEXT_LENGTH_MAX, rows=6),
+    "texts.about": _policy("About us"),
     "notice.title": Setting("Title of the notice", hint="For example: Your legal guarantee"),
     "notice.text": Setting(
         "Text of the notice",

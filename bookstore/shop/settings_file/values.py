@@ -5,6 +5,7 @@ import re
 import unicodedata
 import zoneinfo
 from collections import Counter
+from contextlib import suppress
 from decimal import Decimal
 from pathlib import Path
 from typing import Final
@@ -98,13 +99,10 @@ def currency(value: object) -> str:
 
 def locale(value: object) -> str:
     tag = spelling.code(line(value)).replace("_", "-")
-    unknown = problem("locale", value=quoted(tag))
-    if not _LANGUAGE_TAG.fullmatch(tag.lower()):
-        raise ValueError(unknown)
-    try:
-        return str(Locale.parse(tag, sep="-")).replace("_", "-")
-    except (UnknownLocaleError, ValueError):
-        raise ValueError(unknown) from None
+    if _LANGUAGE_TAG.fullmatch(tag.lower()):
+        with suppress(UnknownLocaleError, ValueError):
+            return str(Locale.parse(tag, sep="-")).replace("_", "-")
+    raise ValueError(problem("locale", value=quoted(tag)))
 
 
 def time_zones() -> set[str]:

@@ -37,22 +37,20 @@ def as_document(settings: ShopSettings) -> dict[str, Any]:
     """Returns the tables of the settings file."""
     methods = {"stripe": settings.stripe, "prepayment": settings.prepayment, "onCollection": settings.on_collection}
     payment = {name: details for name, details in methods.items() if details is not None}
-    document: dict[str, Any] = msgspec.to_builtins(
-        {
-            **{key: getattr(settings, key) for key in settings_in("")},
-            "logo": to_data_url(settings.logo),
-            "featured": list(settings.featured),
-            "texts": settings.texts,
-            "notice": msgspec.structs.asdict(settings.notice) | {"image": to_data_url(settings.notice.image)},
-            "tax": settings.tax,
-            "delivery": [_option(option, settings.currency) for option in settings.delivery],
-            **({"payment": payment} if payment else {}),
-            "limits": settings.unpaid_limits,
-            "pause": settings.pause,
-            **({"publishers": list(settings.publishers)} if settings.publishers else {}),
-        }
-    )
-    return document
+    document = {
+        **{key: getattr(settings, key) for key in settings_in("")},
+        "logo": to_data_url(settings.logo),
+        "featured": list(settings.featured),
+        "texts": settings.texts,
+        "notice": msgspec.structs.asdict(settings.notice) | {"image": to_data_url(settings.notice.image)},
+        "tax": settings.tax,
+        "delivery": [_option(option, settings.currency) for option in settings.delivery],
+        **({"payment": payment} if payment else {}),
+        "limits": settings.unpaid_limits,
+        "pause": settings.pause,
+        **({"publishers": list(settings.publishers)} if settings.publishers else {}),
+    }
+    return dict(msgspec.to_builtins(document))
 
 
 def _option(option: DeliveryOption, currency: str) -> dict[str, object]:
