@@ -62,7 +62,6 @@ class _Collected:
         self.first_failure: str | None = None
 
     def take(self, service: Service, call: Future[Finding]) -> None:
-        """Records the result of a completed call."""
         error = call.exception() if not call.cancelled() else CancelledError()
         if error is not None:
             self.failures[service] = error

@@ -67,8 +67,6 @@ class CheckoutRequest(msgspec.Struct, frozen=True):
 
 
 class PricedCheckout(msgspec.Struct, HasAmounts, frozen=True):
-    """A request with the prices of its items."""
-
     order_id: str
     request: CheckoutRequest
     # Lists each requested book once. An item's `title` is the book's key, or one of `unknown_titles`.

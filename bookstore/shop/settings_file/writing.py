@@ -34,7 +34,6 @@ def differences(before: ShopSettings, after: ShopSettings) -> list[Difference]:
 
 
 def as_document(settings: ShopSettings) -> dict[str, Any]:
-    """Returns the tables of the settings file."""
     methods = {"stripe": settings.stripe, "prepayment": settings.prepayment, "onCollection": settings.on_collection}
     payment = {name: details for name, details in methods.items() if details is not None}
     document = {
