@@ -36,6 +36,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {name: authority}
 spec:
+  replicas: 1
   selector: {matchLabels: {app: authority}}
   template:
     metadata: {labels: {app: authority}}
@@ -62,7 +63,9 @@ spec:
           # The pod is not ready while renewal fails.
           readinessProbe:
             httpGet: {path: /readyz, port: health}
+            periodSeconds: 10
             timeoutSeconds: 4
+            failureThreshold: 3
           resources:
             requests: {cpu: 10m, memory: 48Mi}
             limits: {cpu: "1", memory: 128Mi}

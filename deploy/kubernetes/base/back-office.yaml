@@ -11,12 +11,14 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {name: back-office}
 spec:
+  replicas: 1
   selector: {matchLabels: {app: back-office}}
   template:
     metadata: {labels: {app: back-office}}
     spec:
       containers:
         - name: back-office
+          image: bookstore-services
           command: [python, -m, bookstore.back_office]
           ports: [{name: office, containerPort: 8083}]
           env:
@@ -38,6 +40,7 @@ spec:
             failureThreshold: 6
           readinessProbe:
             httpGet: {path: /healthz, port: office}
+            periodSeconds: 10
             timeoutSeconds: 8
             failureThreshold: 6
           resources:
@@ -45,6 +48,7 @@ spec:
             limits: {cpu: "1", memory: 1536Mi}
           volumeMounts:
             - {name: data, mountPath: /data}
+            - {name: tls, mountPath: /run/tls, readOnly: true}
             - {name: secrets, mountPath: /run/secrets, readOnly: true}
       volumes:
         - name: data

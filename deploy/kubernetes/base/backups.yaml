@@ -10,6 +10,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {name: backups}
 spec:
+  replicas: 1
   # The old pod must release the volume first.
   strategy: {type: Recreate}
   selector: {matchLabels: {app: backups}}
@@ -18,6 +19,7 @@ spec:
     spec:
       containers:
         - name: backups
+          image: bookstore-services
           command: [bookstore, backup, shop.backup, --every, $(BACKUP_EVERY), --keep, $(BACKUP_KEEP)]
           workingDir: /backups
           volumeMounts:

@@ -4,6 +4,9 @@ apiVersion: v1
 kind: Service
 metadata: {name: db-node}
 spec:
+  clusterIP: None
+  # Nodes need each other's DNS names before they are ready, because readiness requires an elected leader.
+  publishNotReadyAddresses: true
   selector: {app: db-node}
   ports: [{name: grpc, port: 50052, targetPort: grpc}]
 ---
@@ -18,6 +21,7 @@ spec:
     spec:
       containers:
         - name: db-node
+          image: bookstore-services
           command: [python, -m, db_node]
           ports: [{name: grpc, containerPort: 50052}]
           env:
@@ -30,7 +34,8 @@ spec:
           resources:
             requests: {cpu: 200m, memory: 96Mi}
             limits: {cpu: "1", memory: 1024Mi}
-          volumeMounts: []
+          volumeMounts:
+            - {name: tls, mountPath: /run/tls, readOnly: true}
       volumes:
         - name: tls
           secret:

@@ -3,6 +3,8 @@ apiVersion: v1
 kind: Service
 metadata: {name: fraud-detection}
 spec:
+  # The name resolves to every ready pod, and callers fail over between them.
+  clusterIP: None
   selector: {app: fraud-detection}
   ports: [{name: grpc, port: 50051, targetPort: grpc}]
 ---
@@ -10,12 +12,14 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {name: fraud-detection}
 spec:
+  replicas: 1
   selector: {matchLabels: {app: fraud-detection}}
   template:
     metadata: {labels: {app: fraud-detection}}
     spec:
       containers:
         - name: fraud-detection
+          image: bookstore-services
           command: [python, -m, fraud_detection]
           ports: [{name: grpc, containerPort: 50051}]
           env:
@@ -28,6 +32,7 @@ spec:
             requests: {cpu: 100m, memory: 64Mi}
             limits: {cpu: "1", memory: 256Mi}
           volumeMounts:
+            - {name: tls, mountPath: /run/tls, readOnly: true}
             - {name: secrets, mountPath: /run/secrets, readOnly: true}
       volumes:
         - name: tls

@@ -12,6 +12,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {name: frontend}
 spec:
+  replicas: 2
   selector: {matchLabels: {app: frontend}}
   template:
     metadata: {labels: {app: frontend, edge: "true"}}
@@ -28,6 +29,7 @@ spec:
             timeoutSeconds: 4
           livenessProbe:
             httpGet: {path: /healthz, port: page}
+            periodSeconds: 10
             timeoutSeconds: 8
             failureThreshold: 6
           resources:

@@ -57,19 +57,7 @@ configMapGenerator:
       - BACKUP_EVERY=6h
       - BACKUP_KEEP=28
       - BACKUP_ENCRYPT_TO=
-replicas:
-  - {name: frontend, count: 2}
 patches:
-  # The name resolves to every ready pod, and callers fail over between them.
-  - target:
-      kind: Service
-      name: db-node|order-queue|order-executor|payment|fraud-detection|suggestions|transaction-verification|orchestrator|postgres
-    patch: |-
-      - {op: add, path: /spec/clusterIP, value: None}
-  # Nodes need each other's DNS names before they are ready, because readiness requires an elected leader.
-  - target: {kind: Service, name: db-node|order-queue|order-executor|payment}
-    patch: |-
-      - {op: add, path: /spec/publishNotReadyAddresses, value: true}
   - path: contained.yaml
     target: {kind: StatefulSet|Deployment}
   - path: spread.yaml
@@ -82,10 +70,6 @@ patches:
       kind: StatefulSet|Deployment
       name: db-node|order-queue|order-executor|payment|fraud-detection|suggestions|transaction-verification|orchestrator|back-office|operator|backups
     patch: |-
-      - {op: add, path: /spec/template/spec/containers/0/image, value: bookstore-services}
-      - op: add
-        path: /spec/template/spec/containers/0/volumeMounts/0
-        value: {name: tls, mountPath: /run/tls, readOnly: true}
       - op: add
         path: /spec/template/spec/containers/0/envFrom
         value: [{configMapRef: {name: addresses}}, {configMapRef: {name: settings}}]
@@ -99,9 +83,6 @@ patches:
     target: {kind: Deployment, name: fraud-detection|suggestions|transaction-verification|orchestrator|frontend|back-office}
   - path: operator-commands.yaml
     target: {kind: Deployment, name: operator|backups}
-  - target: {kind: Deployment, name: suggestions}
-    patch: |-
-      - {op: replace, path: /spec/template/spec/containers/0/image, value: bookstore-suggestions}
   # PostgreSQL's image runs as a different user: see docker/postgres.Dockerfile.
   - target: {kind: StatefulSet, name: postgres}
     patch: |-

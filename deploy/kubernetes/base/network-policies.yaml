@@ -1,5 +1,5 @@
 # All connections are denied, except those that the table in utils/identity/permissions.py needs. These policies do not
-# affect probes, `kubectl exec` and `port-forward`. By default, `policyTypes` is Ingress, plus Egress if there are such rules.
+# affect probes, `kubectl exec` and `port-forward`.
 apiVersion: v1
 kind: List
 # kustomize keeps only the items. This key defines the parts that they share.
@@ -9,9 +9,6 @@ x-shared:
     ipBlock:
       cidr: 0.0.0.0/0
       except: [10.0.0.0/8, 100.64.0.0/10, 169.254.0.0/16, 172.16.0.0/12, 192.168.0.0/16]
-  - &to-public-https
-    to: [*internet]
-    ports: [{port: 443}]
   - &to-queue
     to: [{podSelector: {matchExpressions: [{key: app, operator: In, values: [order-queue]}]}}]
     ports: [{port: 50054}]
@@ -58,6 +55,7 @@ items:
     metadata: {name: customers}
     spec:
       podSelector: {matchLabels: {edge: "true"}}
+      policyTypes: [Ingress]
       ingress:
         - ports: [{port: page}, {port: rest}]
   # The frontend forwards the requests for book pages, covers, invoices and the sitemap.
@@ -73,14 +71,18 @@ items:
     spec:
       podSelector: {matchExpressions: [{key: app, operator: In, values: [fraud-detection, suggestions]}]}
       policyTypes: [Egress]
-      egress: [*to-public-https]
+      egress:
+        - to: [*internet]
+          ports: [{port: 443}]
   # The payment service calls Stripe.
   - <<: *policy
     metadata: {name: payment-provider}
     spec:
       podSelector: {matchLabels: {app: payment}}
       policyTypes: [Egress]
-      egress: [*to-public-https]
+      egress:
+        - to: [*internet]
+          ports: [{port: 443}]
   # The orchestrator sends email through a public mail server, with TLS (465) or STARTTLS (587).
   - <<: *policy
     metadata: {name: mail}
@@ -94,6 +96,7 @@ items:
     metadata: {name: order-queue}
     spec:
       podSelector: {matchLabels: {app: order-queue}}
+      policyTypes: [Ingress, Egress]
       ingress:
         - from:
             - podSelector: {matchExpressions: [{key: app, operator: In, values: [order-queue, order-executor, db-node, orchestrator]}]}
@@ -103,6 +106,7 @@ items:
     metadata: {name: order-executor}
     spec:
       podSelector: {matchLabels: {app: order-executor}}
+      policyTypes: [Ingress, Egress]
       ingress:
         - from:
             - podSelector: {matchExpressions: [{key: app, operator: In, values: [order-executor, order-queue, db-node, orchestrator]}]}
@@ -113,6 +117,7 @@ items:
     metadata: {name: db-node}
     spec:
       podSelector: {matchLabels: {app: db-node}}
+      policyTypes: [Ingress, Egress]
       ingress:
         - from:
             - podSelector: {matchExpressions: [{key: app, operator: In, values: [db-node, order-executor, order-queue, suggestions, orchestrator]}]}
@@ -123,6 +128,7 @@ items:
     spec:
       # This policy covers the participants of two-phase commit, except the database.
       podSelector: {matchLabels: {participant: "true"}}
+      policyTypes: [Ingress, Egress]
       ingress:
         - from:
             - podSelector: {matchExpressions: [{key: app, operator: In, values: [order-executor, orchestrator]}]}
@@ -133,6 +139,7 @@ items:
     metadata: {name: payment}
     spec:
       podSelector: {matchLabels: {app: payment}}
+      policyTypes: [Ingress, Egress]
       ingress:
         - from:
             - podSelector: {matchLabels: {app: payment}}
@@ -145,6 +152,7 @@ items:
     metadata: {name: transaction-verification}
     spec:
       podSelector: {matchLabels: {app: transaction-verification}}
+      policyTypes: [Ingress, Egress]
       ingress:
         - from:
             - podSelector: {matchExpressions: [{key: app, operator: In, values: [fraud-detection, suggestions, orchestrator]}]}
@@ -154,6 +162,7 @@ items:
     metadata: {name: fraud-detection}
     spec:
       podSelector: {matchLabels: {app: fraud-detection}}
+      policyTypes: [Ingress, Egress]
       ingress:
         - from:
             - podSelector: {matchExpressions: [{key: app, operator: In, values: [transaction-verification, suggestions, orchestrator]}]}
@@ -163,15 +172,22 @@ items:
     metadata: {name: suggestions}
     spec:
       podSelector: {matchLabels: {app: suggestions}}
+      policyTypes: [Ingress, Egress]
       ingress:
         - from:
             - podSelector: {matchExpressions: [{key: app, operator: In, values: [transaction-verification, fraud-detection, orchestrator]}]}
           ports: [{port: 50053}]
-      egress: [*to-postgres, *to-fraud-detection, *to-database, *to-transaction-verification]
+      egress:
+        - *to-postgres
+        - *to-fraud-detection
+        - to:
+            - podSelector: {matchExpressions: [{key: app, operator: In, values: [db-node, transaction-verification]}]}
+          ports: [{port: 50052}]
   - <<: *policy
     metadata: {name: postgres}
     spec:
       podSelector: {matchLabels: {app: postgres}}
+      policyTypes: [Ingress]
       ingress:
         - from:
             - podSelector: {matchExpressions: [{key: app, operator: In, values: [order-queue, suggestions, operator, backups]}]}
@@ -180,12 +196,24 @@ items:
     metadata: {name: orchestrator}
     spec:
       podSelector: {matchLabels: {app: orchestrator}}
+      policyTypes: [Ingress, Egress]
       # The frontend keeps its access if an overlay restricts the policy "customers".
       ingress:
         - from:
             - podSelector: {matchExpressions: [{key: app, operator: In, values: [frontend, operator]}]}
           ports: [{port: 5000}]
-      egress: [*to-executors, *to-database, *to-participants, *to-queue, *to-fraud-detection, *to-transaction-verification, *to-suggestions]
+      egress:
+        - to:
+            - podSelector: {matchExpressions: [{key: app, operator: In, values: [order-executor, fraud-detection]}]}
+          ports: [{port: 50051}]
+        - to:
+            - podSelector: {matchExpressions: [{key: app, operator: In, values: [db-node, transaction-verification]}]}
+          ports: [{port: 50052}]
+        - to:
+            - podSelector: {matchExpressions: [{key: app, operator: In, values: [suggestions]}]}
+            - podSelector: {matchLabels: {participant: "true"}}
+          ports: [{port: 50053}]
+        - *to-queue
   # The back office and the operator call every gRPC service, if only for its health. Backups need only the stored data.
   - <<: *policy
     metadata: {name: owner-to-clusters}
@@ -197,6 +225,7 @@ items:
     metadata: {name: clusters-from-owner}
     spec:
       podSelector: {matchExpressions: [{key: app, operator: In, values: [order-executor, db-node, order-queue]}]}
+      policyTypes: [Ingress]
       ingress:
         - from:
             - podSelector: {matchExpressions: [{key: app, operator: In, values: [back-office, operator, backups]}]}
@@ -211,6 +240,7 @@ items:
     metadata: {name: verification-from-owner}
     spec:
       podSelector: {matchExpressions: [{key: app, operator: In, values: [fraud-detection, transaction-verification, suggestions]}]}
+      policyTypes: [Ingress]
       ingress:
         - from:
             - podSelector: {matchExpressions: [{key: app, operator: In, values: [back-office, operator]}]}

@@ -24,6 +24,9 @@
     limits: {cpu: "1", memory: 1024Mi}
 - op: add
   path: /spec/template/spec/containers/0/volumeMounts/-
+  value: {name: tls, mountPath: /run/tls, readOnly: true}
+- op: add
+  path: /spec/template/spec/containers/0/volumeMounts/-
   value: {name: secrets, mountPath: /run/secrets, readOnly: true}
 # Commands write packing slips to the data directory, and a backup reads the keys from there.
 - op: add

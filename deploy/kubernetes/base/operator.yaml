@@ -4,12 +4,14 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {name: operator}
 spec:
+  replicas: 1
   selector: {matchLabels: {app: operator}}
   template:
     metadata: {labels: {app: operator}}
     spec:
       containers:
         - name: operator
+          image: bookstore-services
           command: [sleep, infinity]
           workingDir: /data
           volumeMounts:

@@ -3,6 +3,7 @@ apiVersion: v1
 kind: Service
 metadata: {name: orchestrator}
 spec:
+  clusterIP: None
   selector: {app: orchestrator}
   ports: [{name: rest, port: 5000, targetPort: rest}]
 ---
@@ -10,12 +11,14 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {name: orchestrator}
 spec:
+  replicas: 1
   selector: {matchLabels: {app: orchestrator}}
   template:
     metadata: {labels: {app: orchestrator, edge: "true"}}
     spec:
       containers:
         - name: orchestrator
+          image: bookstore-services
           command: [python, -m, orchestrator]
           ports: [{name: rest, containerPort: 5000}]
           env:
@@ -35,16 +38,19 @@ spec:
             failureThreshold: 90
           livenessProbe:
             httpGet: {path: /healthz, port: rest}
+            periodSeconds: 10
             timeoutSeconds: 8
             failureThreshold: 6
           readinessProbe:
             httpGet: {path: /readyz/checkout, port: rest}
             periodSeconds: 5
             timeoutSeconds: 4
+            failureThreshold: 3
           resources:
             requests: {cpu: 200m, memory: 128Mi}
             limits: {cpu: "1", memory: 768Mi}
           volumeMounts:
+            - {name: tls, mountPath: /run/tls, readOnly: true}
             - {name: secrets, mountPath: /run/secrets, readOnly: true}
       volumes:
         - name: tls

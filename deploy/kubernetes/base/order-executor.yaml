@@ -4,6 +4,9 @@ apiVersion: v1
 kind: Service
 metadata: {name: order-executor}
 spec:
+  clusterIP: None
+  # Nodes need each other's DNS names before they are ready, because readiness requires an elected leader.
+  publishNotReadyAddresses: true
   selector: {app: order-executor}
   ports: [{name: grpc, port: 50051, targetPort: grpc}]
 ---
@@ -18,6 +21,7 @@ spec:
     spec:
       containers:
         - name: order-executor
+          image: bookstore-services
           command: [python, -m, order_executor]
           ports: [{name: grpc, containerPort: 50051}]
           env:
@@ -28,7 +32,8 @@ spec:
           resources:
             requests: {cpu: 200m, memory: 96Mi}
             limits: {cpu: "1", memory: 512Mi}
-          volumeMounts: []
+          volumeMounts:
+            - {name: tls, mountPath: /run/tls, readOnly: true}
       volumes:
         - name: tls
           secret:

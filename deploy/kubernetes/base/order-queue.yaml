@@ -4,6 +4,9 @@ apiVersion: v1
 kind: Service
 metadata: {name: order-queue}
 spec:
+  clusterIP: None
+  # Nodes need each other's DNS names before they are ready, because readiness requires an elected leader.
+  publishNotReadyAddresses: true
   selector: {app: order-queue}
   ports: [{name: grpc, port: 50054, targetPort: grpc}]
 ---
@@ -18,6 +21,7 @@ spec:
     spec:
       containers:
         - name: order-queue
+          image: bookstore-services
           command: [python, -m, order_queue]
           ports: [{name: grpc, containerPort: 50054}]
           env:
@@ -30,6 +34,7 @@ spec:
             requests: {cpu: 200m, memory: 96Mi}
             limits: {cpu: "1", memory: 512Mi}
           volumeMounts:
+            - {name: tls, mountPath: /run/tls, readOnly: true}
             - {name: secrets, mountPath: /run/secrets, readOnly: true}
       volumes:
         - name: tls

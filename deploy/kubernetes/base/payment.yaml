@@ -4,6 +4,9 @@ apiVersion: v1
 kind: Service
 metadata: {name: payment}
 spec:
+  clusterIP: None
+  # Nodes need each other's DNS names before they are ready, because readiness requires an elected leader.
+  publishNotReadyAddresses: true
   selector: {app: payment}
   ports: [{name: grpc, port: 50053, targetPort: grpc}]
 ---
@@ -18,6 +21,7 @@ spec:
     spec:
       containers:
         - name: payment
+          image: bookstore-services
           command: [python, -m, payment]
           ports: [{name: grpc, containerPort: 50053}]
           env:
@@ -30,6 +34,7 @@ spec:
             requests: {cpu: 100m, memory: 96Mi}
             limits: {cpu: "1", memory: 512Mi}
           volumeMounts:
+            - {name: tls, mountPath: /run/tls, readOnly: true}
             - {name: secrets, mountPath: /run/secrets, readOnly: true}
       volumes:
         - name: tls

@@ -3,6 +3,7 @@ apiVersion: v1
 kind: Service
 metadata: {name: postgres}
 spec:
+  clusterIP: None
   selector: {app: postgres}
   ports: [{name: postgres, port: 5432, targetPort: postgres}]
 ---
@@ -34,6 +35,7 @@ spec:
           # The full path bypasses Debian's Perl wrapper. The program times out by itself, so nothing has to kill it.
           readinessProbe:
             exec: {command: [/usr/lib/postgresql/17/bin/pg_isready, --quiet, --host=127.0.0.1, --timeout=5]}
+            periodSeconds: 10
             timeoutSeconds: 10
           resources:
             requests: {cpu: 200m, memory: 128Mi}

@@ -1,6 +1,4 @@
-# A patch for every Deployment.
-- {op: add, path: /spec/replicas, value: 1}
-# Its pods leave a machine 10 s after Kubernetes has marked it as dead, instead of 300 s.
+# A patch for every Deployment. Its pods leave a machine 10 s after Kubernetes has marked it as dead, instead of 300 s.
 - op: add
   path: /spec/template/spec/tolerations
   value:

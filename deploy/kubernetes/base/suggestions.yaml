@@ -3,6 +3,8 @@ apiVersion: v1
 kind: Service
 metadata: {name: suggestions}
 spec:
+  # The name resolves to every ready pod, and callers fail over between them.
+  clusterIP: None
   selector: {app: suggestions}
   ports: [{name: grpc, port: 50053, targetPort: grpc}]
 ---
@@ -10,12 +12,14 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {name: suggestions}
 spec:
+  replicas: 1
   selector: {matchLabels: {app: suggestions}}
   template:
     metadata: {labels: {app: suggestions}}
     spec:
       containers:
         - name: suggestions
+          image: bookstore-suggestions
           command: [python, -m, suggestions]
           ports: [{name: grpc, containerPort: 50053}]
           env:
@@ -29,6 +33,7 @@ spec:
             requests: {cpu: 200m, memory: 512Mi}
             limits: {cpu: "1", memory: 1536Mi}
           volumeMounts:
+            - {name: tls, mountPath: /run/tls, readOnly: true}
             - {name: secrets, mountPath: /run/secrets, readOnly: true}
       volumes:
         - name: tls

@@ -3,6 +3,8 @@ apiVersion: v1
 kind: Service
 metadata: {name: transaction-verification}
 spec:
+  # The name resolves to every ready pod, and callers fail over between them.
+  clusterIP: None
   selector: {app: transaction-verification}
   ports: [{name: grpc, port: 50052, targetPort: grpc}]
 ---
@@ -10,12 +12,14 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {name: transaction-verification}
 spec:
+  replicas: 1
   selector: {matchLabels: {app: transaction-verification}}
   template:
     metadata: {labels: {app: transaction-verification}}
     spec:
       containers:
         - name: transaction-verification
+          image: bookstore-services
           command: [python, -m, transaction_verification]
           ports: [{name: grpc, containerPort: 50052}]
           env:
@@ -25,7 +29,8 @@ spec:
           resources:
             requests: {cpu: 100m, memory: 64Mi}
             limits: {cpu: "1", memory: 256Mi}
-          volumeMounts: []
+          volumeMounts:
+            - {name: tls, mountPath: /run/tls, readOnly: true}
       volumes:
         - name: tls
           secret: {secretName: transaction-verification-tls, defaultMode: 0440}

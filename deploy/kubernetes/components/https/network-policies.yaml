@@ -4,6 +4,7 @@ kind: NetworkPolicy
 metadata: {name: staff}
 spec:
   podSelector: {matchLabels: {app: back-office}}
+  policyTypes: [Ingress]
   ingress:
     - ports: [{port: office}]
 ---
@@ -13,5 +14,6 @@ kind: NetworkPolicy
 metadata: {name: acme-challenge}
 spec:
   podSelector: {matchLabels: {acme.cert-manager.io/http01-solver: "true"}}
+  policyTypes: [Ingress]
   ingress:
     - ports: [{port: 8089}]
