@@ -29,7 +29,7 @@ MOVED: Final = {
     **_into("order_queue.records", "record_schema record_store record_search recorder"),
     **_into("order_queue.records", "archive_keeper archive_store totals"),
     **_into("order_queue.backup", "archive_servicer backup_servicer"),
-    **_into("order_queue.fulfilment", "listing_servicer eraser"),
+    **_into("order_queue.fulfilment", "listing_servicer fulfilment_servicer eraser"),
     **_into("order_queue.bills", "bill_servicer read_pace refund_servicer"),
     **_into("order_queue.mail", "outbox_servicer mail_expiry mail_status"),
     **_into("orchestrator.web", "edge lanes proxies wsgi origins json_body"),

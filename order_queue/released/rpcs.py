@@ -6,20 +6,19 @@ from order_queue import commands, validation
 from order_queue.bills.bill_servicer import BillServicer
 from order_queue.bills.refund_servicer import RefundServicer
 from order_queue.fulfilment.customer_servicer import CustomerServicer, approved
-from order_queue.fulfilment.listing_servicer import ListingServicer
+from order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
 from order_queue.node_servicer import poll_deadline
 from utils.domain import bill_events
 from utils.domain.changes import customer, fulfilment, money, outbox, personal_data
 from utils.domain.changes.change import Change, Role
 from utils.domain.changes.personal_data import digest
 from utils.pb import billing_pb2, customer_pb2, fulfilment_pb2 as pb, refund_pb2
-from utils.pb.fulfilment_pb2_grpc import FulfilmentServiceServicer
 from utils.pb.order_queue_pb2 import OrderRecord as RecordMessage
 from utils.rpc.errors import FailedPrecondition, InvalidArgument
 from utils.rpc.shop_convert import booking_from_proto, event_from_proto, order_record_to_proto
 
 
-class ReleasedServicer(BillServicer, CustomerServicer, RefundServicer, ListingServicer, FulfilmentServiceServicer):
+class ReleasedServicer(BillServicer, CustomerServicer, RefundServicer, FulfilmentServicer):
     """Completes four gRPC services. The base classes have their current methods."""
 
     async def MarkSent(self, request: pb.MarkSentRequest, context: Any) -> pb.MarkSentResponse:
