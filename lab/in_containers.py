@@ -4,10 +4,9 @@ import asyncio
 import contextlib
 import secrets
 import socket
-from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import httpx
 
@@ -48,7 +47,7 @@ async def main(stopping: asyncio.Event) -> None:
     async def watch_services() -> None:
         async with httpx.AsyncClient(base_url=f"http://{config.orchestrator}", trust_env=False) as shop:
             while True:
-                board.put("processes", _processes(await _components(shop)))
+                board.put("processes", await _processes(shop))
                 await asyncio.sleep(_PROBE_INTERVAL_S)
 
     addresses = session.Addresses(nodes, config.orchestrator, config.payment)
@@ -71,14 +70,12 @@ async def main(stopping: asyncio.Event) -> None:
         await running
 
 
-async def _components(shop: httpx.AsyncClient) -> Mapping[str, Any]:
-    """Returns the components' health as the orchestrator reports it, or {} if the orchestrator is unavailable."""
-    with contextlib.suppress(httpx.HTTPError, ValueError):
-        return dict((await shop.get("/readyz")).json()["components"])
-    return {}
-
-
-def _processes(components: Mapping[str, Any]) -> list[ProcessView]:
+async def _processes(shop: httpx.AsyncClient) -> list[ProcessView]:
+    """The orchestrator reports the health of the others, so none is healthy while it is unavailable."""
+    try:
+        components = (await shop.get("/readyz")).json()["components"]
+    except (httpx.HTTPError, ValueError):
+        components = {}
     parts = {**PARTICIPANTS, **{name: name for name in VERIFICATION_SERVICES}}
     healthy = {name: bool(components.get(part, {}).get("ready")) for name, part in parts.items()}
     healthy[ORCHESTRATOR] = bool(components)

@@ -17,7 +17,8 @@ class OrderEvents:
         self._orders: OrderedDict[str, list[Event]] = OrderedDict()
         # For each order, the faults and exits that were in effect at its first event.
         self._preceding: dict[str, list[Event]] = {}
-        self._landmarks: deque[Event] = deque(maxlen=LANDMARKS_MAX)
+        # A landmark concerns every order in progress: a fault, an exit, a start or a new leader.
+        self.landmarks: deque[Event] = deque(maxlen=LANDMARKS_MAX)
 
     def add(self, order_id: str, event: Event, in_effect: Iterable[Event]) -> None:
         if order_id not in self._orders:
@@ -32,10 +33,6 @@ class OrderEvents:
     def has(self, order_id: str, what: str) -> bool:
         return any(event.get("what") == what for event in self._orders.get(order_id, ()))
 
-    def add_landmark(self, event: Event) -> None:
-        """A landmark concerns every order in progress: a fault, an exit, a start or a new leader."""
-        self._landmarks.append(event)
-
     def of(self, order_id: str) -> list[Event]:
         """Returns the order's events and the landmarks among them, oldest first. An unknown order has none."""
         events = self._orders.get(order_id)
@@ -43,5 +40,5 @@ class OrderEvents:
             return []
         is_completed = self.has(order_id, "completed")
         first, last = events[0]["number"], events[-1]["number"] if is_completed else float("inf")
-        during = [event for event in self._landmarks if first < event["number"] < last]
+        during = [event for event in self.landmarks if first < event["number"] < last]
         return sorted([*self._preceding[order_id], *events, *during], key=lambda event: event["number"])

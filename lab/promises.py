@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-from collections import Counter
 from typing import Any, Final, cast
 
 import msgspec
@@ -97,7 +96,7 @@ class Promises:
             entries = await self._database.read_all(STOCK_PREFIX + customers.edition, timeout_s=_TIMEOUT_S)
         except ServiceError:
             return Promise("", unknown="the database is unavailable")
-        possible = customers.sold + Counter[str]()
+        possible = customers.sold.copy()
         for purchase in customers.open:
             possible[purchase.title] += purchase.copies
         stock = {entry.key: int(entry.value) for entry in entries}

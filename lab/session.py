@@ -60,13 +60,10 @@ async def run(
     customers = Customers(shop_url, database, lambda: board.put("customers", customers.summary()), board.timeline)
     board.put("customers", customers.summary())
     promises = Promises(board, customers, database, addresses.payment)
+    nodes = [node for cluster in addresses.nodes.values() for node in cluster.items()]
     watches = [
         board.timeline.run,
-        *(
-            partial(watch_if_etcd, board.timeline, *node)
-            for nodes in addresses.nodes.values()
-            for node in nodes.items()
-        ),
+        *(partial(watch_if_etcd, board.timeline, name, address) for name, address in nodes),
         lambda: watch_queue(board, addresses.nodes["order_queue"].values()),
         promises.run,
         *watches,

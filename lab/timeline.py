@@ -158,7 +158,7 @@ class Timeline:
                 self._take_landmark(event)
                 return
             case _ if event["what"] == "epoch raised":
-                self.orders.add_landmark(event)
+                self.orders.landmarks.append(event)
         if order_id:
             self.orders.add(order_id, event, self._in_effect())
 
@@ -181,12 +181,12 @@ class Timeline:
         # Bully's leader cannot act until it has raised the epoch, so that event is its landmark.
         is_leading = state["role"] == "leader" and state.get("engine") != "bully"
         if is_leading and (previous["role"], previous["term"]) != ("leader", state["term"]):
-            self.orders.add_landmark(state)
+            self.orders.landmarks.append(state)
 
     def _take_landmark(self, event: Event) -> None:
         node, topic = event["node"], _TOPICS[event["what"]]
         self._latest[node, topic] = event
-        self.orders.add_landmark(event)
+        self.orders.landmarks.append(event)
         if topic == "process":
             self._heard_at.pop(node, None)
         elif topic == "fault" and node in self._heard_at:

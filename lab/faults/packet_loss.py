@@ -45,7 +45,7 @@ class PacketLoss:
             far_ends = {(there, here) for here, there in map(_ports, self._sockets) if there}
             for end in itertools.chain.from_iterable(_tcp_sockets(other, set()) for other in self._others):
                 if _ports(end) in far_ends:
-                    self._take((end,))
+                    self._take(end)
                 else:
                     end.close()
         except OSError:
@@ -67,12 +67,12 @@ class PacketLoss:
 
     def spread(self) -> None:
         """Attaches the filter to the sockets that the process has opened since the last call."""
-        self._take(_tcp_sockets(self._pid, self._known))
+        for end in _tcp_sockets(self._pid, self._known):
+            self._take(end)
 
-    def _take(self, ends: Iterable[socket.socket]) -> None:
-        for end in ends:
-            self._sockets.append(end)
-            drop_incoming(end, self._share)
+    def _take(self, end: socket.socket) -> None:
+        self._sockets.append(end)
+        drop_incoming(end, self._share)
 
 
 def drop_incoming(end: socket.socket, share: float) -> None:

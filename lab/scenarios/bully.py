@@ -11,7 +11,7 @@ from lab.scenarios.run import Run, listed, short
 async def leader_returns(run: Run) -> None:
     *lower, successor, highest = nodes = list(run.clusters[EXECUTORS])
     killed = await run.inject(FaultKind.DOWN, highest)
-    last = run.state_of(highest)
+    last = run.timeline.states[highest]
     run.require(f"{highest} to lead until it is killed", last["role"] == "leader")
     run.tell(f"{highest} has the highest number, so it leads. It is killed in epoch {last['term']}.", killed)
 
@@ -47,9 +47,8 @@ async def leader_returns(run: Run) -> None:
         *await _announcements(run, back, [*lower, successor]),
     )
     yields = await run.expect(f"{successor} to follow", state(successor, leader=highest), after=back)
-    run.require(
-        f"{successor} to lead until then", not run.seen(state(successor, role="candidate"), after=won, before=yields)
-    )
+    campaigns = run.seen(state(successor, role="candidate"), after=won, before=yields)
+    run.require(f"{successor} to lead until then", not campaigns)
     run.tell(f"{successor} has not failed, but it gives up the leadership and follows {highest}.", yields)
     await _tell_epoch(run, back)
 

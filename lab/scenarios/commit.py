@@ -61,13 +61,10 @@ async def late_leader(run: Run) -> None:
     order = await _interrupt(run, FaultKind.PAUSE_AT, "before")
     run.tell(f"{order.leader} is paused before it has recorded a decision. It still believes it leads.", order.fault)
     decided = await _new_attempt(run, order)
-    committed = run.state_of(decided["node"])["commit_index"]
+    committed = run.timeline.states[decided["node"]]["commit_index"]
     resumed = await run.heal(order.leader)
-    follows = await run.expect(
-        f"{order.leader} to learn of the new term",
-        state(order.leader, role="follower", term_above=order.term),
-        after=resumed,
-    )
+    is_follower = state(order.leader, role="follower", term_above=order.term)
+    follows = await run.expect(f"{order.leader} to learn of the new term", is_follower, after=resumed)
     run.tell(f"{order.leader} resumes, learns of term {follows['term']}, and is a follower.", resumed, follows)
     await _tell_stale_attempt(run, order, committed, resumed)
 
@@ -86,7 +83,7 @@ async def partitioned_leader(run: Run) -> None:
     )
     run.tell(f"{leader} hears from no majority, and steps down in term {term}.", steps_down)
     decided = await _new_attempt(run, order)
-    successor = run.state_of(decided["node"])
+    successor = run.timeline.states[decided["node"]]
     healed = await run.heal(leader)
     truncated = await run.expect(f"the repair of {leader}'s log", happened("log truncated", leader), after=healed)
     run.require(what, truncated["fields"]["first_index"] <= index <= truncated["fields"]["last_index"])

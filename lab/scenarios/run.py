@@ -85,9 +85,6 @@ class Run:
         if not is_so:
             raise Disturbed(f"Expected {what}, but the recording shows otherwise.")
 
-    def state_of(self, node: str) -> Event:
-        return self.timeline.states[node]
-
     async def engine(self, cluster: str) -> str:
         """Returns "raft", "etcd" or "bully"."""
         is_node = state(self.clusters[cluster])

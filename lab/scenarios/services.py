@@ -33,16 +33,10 @@ async def queue_leader(run: Run) -> None:
     successor = await _replace(run, QUEUE, leader)
     resumed = await run.heal(PAYMENT)
     outcomes = [await run.outcome(purchase) for purchase in purchases]
+    approvals = [happened("completed", successor, order_id=one.order_id, approved=True) for one in purchases]
     run.tell(
         f"Payment resumes. {successor} has all the orders in its log, and records that they are approved.",
-        *(
-            run.last(
-                f"{successor} to complete every order",
-                happened("completed", successor, order_id=purchase.order_id, approved=True),
-                after=resumed,
-            )
-            for purchase in purchases
-        ),
+        *(run.last(f"{successor} to complete every order", approval, after=resumed) for approval in approvals),
         *outcomes,
     )
 
@@ -165,10 +159,9 @@ async def _tell_final_clock(run: Run, last: Event) -> None:
         await run.expect(f"{name} to delete the order", happened("evicted", name, order_id=run.order_id), after=last)
         for name in SERVICES
     ]
-    found = [(event["fields"]["final_clock"], event["fields"]["is_ahead"]) for event in evictions]
-    run.require(
-        "every service to confirm the final clock", all(each == (last["fields"]["clock"], False) for each in found)
-    )
+    for fields in (event["fields"] for event in evictions):
+        is_confirmed = fields["final_clock"] == last["fields"]["clock"] and not fields["is_ahead"]
+        run.require("every service to confirm the final clock", is_confirmed)
     run.tell(
         f"The orchestrator broadcasts the final clock {_clock(last)}. No service's own clock is ahead of it, and each "
         "deletes the order.",
@@ -184,7 +177,7 @@ async def _pause_payment(run: Run) -> None:
 async def _replace(run: Run, cluster: str, leader: str) -> str:
     """Kills the leader, tells the election, and returns the successor's name."""
     killed = await run.inject(FaultKind.DOWN, leader)
-    last = run.state_of(leader)
+    last = run.timeline.states[leader]
     run.require(f"{leader} to lead until it is killed", last["role"] == "leader")
     run.tell(f"{leader} is killed while it leads term {last['term']}.", killed)
     is_successor = state(run.clusters[cluster], role="leader", term_above=last["term"])

@@ -25,7 +25,7 @@ export function showCustomers(customers) {
 
 /** Lists the recorded orders, which include those from the shop's page. */
 export function drawOrders(frame) {
-  const told = purchases.filter((purchase) => (recording.mode === "live" ? true : purchase.ended_ms && purchase.ended_ms <= frame.at_ms));
+  const told = purchases.filter((purchase) => recording.mode === "live" || (purchase.ended_ms && purchase.ended_ms <= frame.at_ms));
   const orders = frame.orders.map((order) => ({ ...order, purchase: told.find((purchase) => purchase.order_id === order.id) }));
   // An order that the orchestrator refuses reaches no service, so only its customer knows of it.
   const refused = told
