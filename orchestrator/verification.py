@@ -5,6 +5,7 @@ Pool threads start the calls, and the request's own thread waits for the respons
 
 import secrets
 import time
+from collections.abc import Mapping
 from concurrent.futures import CancelledError, Future, ThreadPoolExecutor
 from contextvars import copy_context
 from dataclasses import dataclass
@@ -62,6 +63,7 @@ class _Collected:
         self.first_failure: str | None = None
 
     def take(self, service: Service, call: Future[Finding]) -> None:
+        """Records the result of a completed call."""
         error = call.exception() if not call.cancelled() else CancelledError()
         if error is not None:
             self.failures[service] = error
@@ -160,14 +162,10 @@ class Verification:
 
 def _verdict(order_id: str, collected: _Collected, final_clock: VectorClock, history: EventHistory) -> Verdict:
     for service, error in collected.failures.items():
-        message = error.message if isinstance(error, ServiceError) else type(error).__name__
-        log.warning("a verification service did not respond", order_id=order_id, peer=service, error=message)
+        log.warning("a verification service did not respond", order_id=order_id, peer=service, error=_message(error))
     reasons = collected.reasons()
     if not reasons and not collected.verified:
-        for error in (collected.failures[service] for service in REQUIRED if service in collected.failures):
-            # A non-retryable error, such as InvalidArgument, indicates a bug.
-            if not isinstance(error, Unavailable | DeadlineExceeded | ResourceExhausted | CancelledError):
-                raise error
+        _raise_defect(collected.failures)
         missing = ", ".join(service.replace("_", " ") for service in REQUIRED if service not in collected.findings)
         raise ComponentUnavailable(
             f"The order could not be verified ({missing or 'verification'} is not available); "
@@ -184,3 +182,15 @@ def _verdict(order_id: str, collected: _Collected, final_clock: VectorClock, his
         history=history,
         review_reasons=fraud.review_reasons[:REASONS_MAX],
     )
+
+
+def _raise_defect(failures: Mapping[Service, BaseException]) -> None:
+    """Re-raises a non-retryable error, such as InvalidArgument, which indicates a bug."""
+    for service in REQUIRED:
+        error = failures.get(service)
+        if error and not isinstance(error, Unavailable | DeadlineExceeded | ResourceExhausted | CancelledError):
+            raise error
+
+
+def _message(error: BaseException) -> str:
+    return error.message if isinstance(error, ServiceError) else type(error).__name__

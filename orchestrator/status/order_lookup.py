@@ -97,19 +97,23 @@ class OrderLookup:
         """Waits while the order is in progress. Returns it as it is if the deadline passes or no slot is free."""
         if not record.is_in_progress:
             return record
-        attempt = 0
         with self._long_poll_slot() as may_wait:
-            while may_wait and record.is_in_progress and (wait_s := deadline.remaining_s(POLL_S)) > 0:
-                try:
-                    record = self._queue.get_order(record.order_id, wait_s=wait_s, timeout_s=wait_s + 1.0)
-                    attempt = 0
-                except NotFound:
-                    log.exception("the queue cannot find an order that it accepted", order_id=record.order_id)
-                    break
-                except TRANSIENT as error:
-                    attempt += 1
-                    log.warning("polling an accepted order failed", order_id=record.order_id, error=error.message)
-                    self._sleep(deadline.remaining_s(backoff_s(attempt)))
+            return self._poll(deadline, record) if may_wait else record
+
+    def _poll(self, deadline: Deadline, record: OrderRecord) -> OrderRecord:
+        attempt = 0
+        while record.is_in_progress and (remaining_s := deadline.remaining_s()) > 0:
+            wait_s = min(POLL_S, remaining_s)
+            try:
+                record = self._queue.get_order(record.order_id, wait_s=wait_s, timeout_s=wait_s + 1.0)
+                attempt = 0
+            except NotFound:
+                log.exception("the queue cannot find an order that it accepted", order_id=record.order_id)
+                return record
+            except TRANSIENT as error:
+                attempt += 1
+                log.warning("polling an accepted order failed", order_id=record.order_id, error=error.message)
+                self._sleep(min(backoff_s(attempt), deadline.remaining_s()))
         return record
 
     def order(self, order_id: str, *, wait_s: float, with_delivery: bool = False) -> OrderRecord:

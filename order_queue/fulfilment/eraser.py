@@ -7,7 +7,7 @@ import asyncio
 import contextlib
 from typing import Final
 
-from order_queue.fulfilment.fulfilment_servicer import FulfilmentServicer
+from order_queue.change_servicer import ChangingServicer
 from order_queue.node_servicer import RecordLost
 from order_queue.records.record_store import STORE_ERRORS
 from utils.domain.changes.personal_data import Erase
@@ -23,7 +23,7 @@ _INTERVAL_S: Final = 60.0
 _ORDERS_MAX: Final = 500
 
 
-class Eraser(FulfilmentServicer):
+class Eraser(ChangingServicer):
     async def run(self, after_days: float) -> None:
         while True:
             if self._node.status.ready:
@@ -35,7 +35,7 @@ class Eraser(FulfilmentServicer):
 
     async def erase_old(self, after_days: float) -> None:
         assert self._archive is not None
-        for order_id in await self._archive.erasable(after_days * _DAY_S, _ORDERS_MAX, self.test_below):
+        for order_id in await self._archive.erasable(after_days * _DAY_S, _ORDERS_MAX, self._machine.test_below):
             # The keeper reports a lost record. It must not hold up the erasure of other orders.
             # An order that has changed since it was written to PostgreSQL may need its data again.
             with contextlib.suppress(RecordLost, FailedPrecondition):
