@@ -45,8 +45,7 @@ def _loader(config: BackOfficeConfig) -> Callable[[], WSGIApplication]:
     def load() -> WSGIApplication:
         from bookstore.back_office.app import connect, create_app  # noqa: PLC0415
 
-        store = shared or Store(config.directory)
-        return create_app(config, connect(config), store)
+        return create_app(config, connect(config), shared or Store(config.directory))
 
     return load
 

@@ -65,17 +65,13 @@ class BackOfficeConfig(SiteConfig):
         """Raises ConfigError."""
         super().__post_init__()
         check_origin("SHOP_URL", self.shop_url)
-        self._check_tls_proxy()
+        if self.tls_proxy:
+            found = HOST.fullmatch(self.tls_proxy)
+            if not found or not found[2] or not 0 < int(found[2][1:]) < 2**16:
+                raise ConfigError("TLS_PROXY must be a host and a port, such as caddy:443")
+            if not self.origin.startswith("https://"):
+                raise ConfigError("TLS_PROXY needs a BACK_OFFICE_URL that starts with https://")
         check_trusted_proxies(self.trusted_proxies)
-
-    def _check_tls_proxy(self) -> None:
-        if not self.tls_proxy:
-            return
-        found = HOST.fullmatch(self.tls_proxy)
-        if not found or not found[2] or not 0 < int(found[2][1:]) < 2**16:
-            raise ConfigError("TLS_PROXY must be a host and a port, such as caddy:443")
-        if not self.origin.startswith("https://"):
-            raise ConfigError("TLS_PROXY needs a BACK_OFFICE_URL that starts with https://")
 
 
 def password_link(home: str, token: str) -> str:

@@ -112,9 +112,8 @@ class DatabaseStore:
 
     def _record(self, name: str, *texts: str) -> Record:
         # A file's name can have lone surrogates, which JSON cannot encode.
-        return Record(
-            name, self._now_ms(), tuple(t[:_TEXT_LENGTH_MAX].encode(errors="replace").decode() for t in texts)
-        )
+        storable = tuple(text[:_TEXT_LENGTH_MAX].encode(errors="replace").decode() for text in texts)
+        return Record(name, self._now_ms(), storable)
 
     def _now_ms(self) -> int:
         return int(self._clock() * 1000)

@@ -49,9 +49,17 @@ def form_token() -> str:
 
 def once_for_each(*buttons: str) -> Callable[[_View], _View]:
     """Makes each value of the buttons with these names a request of its own. Put it below the route's decorator."""
+    return _marked("buttons", buttons)
 
+
+def upload_limit(bytes_max: int) -> Callable[[_View], _View]:
+    """Lets a view accept a larger request than other forms. Put it below the route's decorator."""
+    return _marked("bytes_max", bytes_max)
+
+
+def _marked(name: str, value: object) -> Callable[[_View], _View]:
     def mark(view: _View) -> _View:
-        view.buttons = buttons  # type: ignore[attr-defined]
+        setattr(view, name, value)
         return view
 
     return mark
@@ -96,16 +104,6 @@ def whole_number(name: str, minimum: int = 0, maximum: int = 1_000_000) -> int:
     if not re.fullmatch(r"[+-]?[0-9]{1,18}", text(name)) or not minimum <= int(text(name)) <= maximum:
         raise InvalidInputError(f"enter a whole number from {minimum:,} to {maximum:,}", argument=name)
     return int(text(name))
-
-
-def upload_limit(bytes_max: int) -> Callable[[_View], _View]:
-    """Lets a view accept a larger request than other forms. Put it below the route's decorator."""
-
-    def mark(view: _View) -> _View:
-        view.bytes_max = bytes_max  # type: ignore[attr-defined]
-        return view
-
-    return mark
 
 
 def open_form(action: str) -> str:

@@ -153,12 +153,10 @@ class Rings:
         """Updates the copy, and writes batches until there is none."""
         for _ in range(_CONFLICTS_MAX):
             self._load()
-            try:
+            with contextlib.suppress(RefusedError):
                 while batch := next_batch():
                     self._transact(*batch)
-            except RefusedError:
-                continue
-            return
+                return
         raise UnavailableError("other instances of the back office keep changing its state")
 
     def _next_batch(self) -> tuple[Ring, list[Record]] | None:

@@ -119,21 +119,17 @@ class Store:
 
     def activity(self, count: int, before: int | None = None, *, link: str = "") -> list[Activity]:
         """Returns the newest entries whose id is below `before`, newest first. A `link` selects only its own."""
+        of_link = "AND link = :link" if link else ""
+        query = f"SELECT * FROM activity WHERE id < :before {of_link} ORDER BY id DESC LIMIT :count"  # noqa: S608
         with self._transaction() as database:
-            query = (
-                "SELECT * FROM activity WHERE link = :link AND id < :before ORDER BY id DESC LIMIT :count"
-                if link
-                else "SELECT * FROM activity WHERE id < :before ORDER BY id DESC LIMIT :count"
-            )
             rows = database.execute(query, {"link": link, "before": before or 2**62, "count": count})
             return [Activity(*row) for row in rows]
 
     def _add(self, database: sqlite3.Connection, kind: str, token: str, lifetime_s: float, value: str = "-") -> None:
         now_s = self._clock()
         database.execute("DELETE FROM tokens WHERE expires_at_s <= ?", (now_s,))
-        database.execute(
-            "REPLACE INTO tokens VALUES (?, ?, ?, ?)", (kind, token_hash(token), value, now_s + lifetime_s)
-        )
+        row = (kind, token_hash(token), value, now_s + lifetime_s)
+        database.execute("REPLACE INTO tokens VALUES (?, ?, ?, ?)", row)
 
     def _find(self, kind: str, token: str) -> str:
         query = "SELECT value FROM tokens WHERE kind = ? AND hash = ? AND expires_at_s > ?"

@@ -30,7 +30,7 @@ def index() -> Response | str:
         # The wrong time zone would put entries into the wrong period, so the last known settings are not good enough.
         time_zone = settings().time_zone
         if download := re.fullmatch(r"(?:(ledger|simulated)-)?(csv|xlsx)", request.args.get("download", "")):
-            return _file(download[1] or "orders", download[2], first, last)
+            return _file(download[1] or "orders", download[2], first, last, time_zone)
         statements = accounts.statements(accounts.entry_sums(shop(), first, last, time_zone))
     except ShopError as error:
         forms.show_error(error)
@@ -39,17 +39,15 @@ def index() -> Response | str:
     )
 
 
-def _file(what: str, kind: str, first: date, last: date) -> Response:
+def _file(what: str, kind: str, first: date, last: date, time_zone: str) -> Response:
     if what == "orders":
-        time_zone = settings().time_zone
         records = orders.iter_matching(shop(), orders.OrderFilter(first_day=first, last_day=last), time_zone)
         name, content = what, exports.export_orders(records, f".{kind}", time_zone)
     else:
         file = ledger_export.export_ledger(shop(), first, last, f".{kind}", settings(), simulated=what == "simulated")
         name, content = "simulated-ledger" if file.is_simulated else "ledger", file.content
-    return send_file(
-        io.BytesIO(content), _MEDIA_TYPES[kind], as_attachment=True, download_name=f"{name}-{first}-{last}.{kind}"
-    )
+    file_name = f"{name}-{first}-{last}.{kind}"
+    return send_file(io.BytesIO(content), _MEDIA_TYPES[kind], as_attachment=True, download_name=file_name)
 
 
 def parse_day(text: str, which: str, field: str = "") -> date:

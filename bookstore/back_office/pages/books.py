@@ -231,8 +231,7 @@ def _save_cover(book: ShopBook, *, needs_image: bool) -> str:
 
 
 def _save_details(book: ShopBook, typed: Mapping[str, str], seen: _Seen) -> str:
-    changed = {name: text for name, text in typed.items() if text != seen.fields[name]}
-    changed.pop("copies", None)
+    changed = {name: text for name, text in typed.items() if name != "copies" and text != seen.fields[name]}
     if not changed:
         return ""
     # A price in an earlier currency is shown as empty, and any new price may replace it.
@@ -273,9 +272,8 @@ def _save_stock(book_id: str, copies: int | None, seen: _Seen) -> str:
         return ""
     seen.has_counted = True
     try:
-        request_id = forms.form_token()
         book = stock.set_stock(
-            shop(), book_id, copies, baseline, request_id=request_id, is_count=True, operator=operator()
+            shop(), book_id, copies, baseline, request_id=forms.form_token(), is_count=True, operator=operator()
         )
     except RefusedError:
         # The error names the current stock, so the owner's next number starts from there, as a new request.

@@ -275,16 +275,10 @@ def print_slips() -> ResponseReturnValue:
         return redirect(url_for(".print_slips", order=ids, more=len(waiting) > SLIPS_MAX or None), 303)
     records = [load(each).record for each in chosen]
     printout = parcels.printout(shop(), records, display_settings(), logo_url=url_for("invoices.logo"))
-    return render_template(
-        "orders/slips.html",
-        printout=printout,
-        unmarked=[
-            order
-            for order in map(Order, printout.records)
-            if order.record.allows(Transition.MARK_READY) or new_link(order)
-        ],
-        sandbox=[record.number for record in printout.records if order_facts.sandbox_warning(record)],
-    )
+    printed = map(Order, printout.records)
+    unmarked = [order for order in printed if order.record.allows(Transition.MARK_READY) or new_link(order)]
+    sandbox = [record.number for record in printout.records if order_facts.sandbox_warning(record)]
+    return render_template("orders/slips.html", printout=printout, unmarked=unmarked, sandbox=sandbox)
 
 
 def new_link(order: Order) -> str:

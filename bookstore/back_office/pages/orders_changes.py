@@ -4,12 +4,11 @@ Each form carries the version of the order that it showed. If the order has chan
 comes back with the current order and the typed values. If the shop's response is lost, the form can be sent again.
 """
 
-import functools
 from collections import Counter
 from collections.abc import Callable
 from typing import Any, Final
 
-from flask import flash, redirect, render_template, request, url_for
+from flask import flash, g, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from bookstore.back_office import forms
@@ -38,8 +37,7 @@ def _change(
     """Registers a function that changes an order and describes the change. After an error, `page` is shown again."""
 
     def register(change: _Change) -> _Change:
-        @blueprint.post(f"/<order_id>/{path}")
-        @functools.wraps(change)
+        @blueprint.post(f"/<order_id>/{path}", endpoint=change.__name__)
         def view(order_id: str) -> ResponseReturnValue:
             order = load(order_id)
             try:
@@ -212,7 +210,7 @@ def ship_many() -> ResponseReturnValue:
     if not 0 < len(order_ids := request.form.getlist("order")) <= SLIPS_MAX:
         raise InvalidInputError(f"choose from 1 to {SLIPS_MAX} orders")
     unfillable = parcels.unfillable_orders(shop(), [load(order_id).record for order_id in order_ids])
-    name, marked, is_complete = packing.new_packing_list(), Counter[str](), True
+    name, marked = packing.new_packing_list(), Counter[str]()
     # Each order is read again, because it can change while the earlier ones are marked.
     for order in map(load, order_ids):
         field, link = f"tracking_url_{order.id}", new_link(order)
@@ -227,7 +225,6 @@ def ship_many() -> ResponseReturnValue:
             packing.mark_packed(shop(), order.record, operator=operator(), tracking_url=link, packing_list=name)
         except ShopError as error:
             _show_error(order, error, field)
-            is_complete = False
             if isinstance(error, UnavailableError):
                 break
         else:
@@ -235,7 +232,7 @@ def ship_many() -> ResponseReturnValue:
             marked[_mark(order)] += 1
     for mark, number in marked.items():
         flash(f"Marked {count(number, 'order')} as {mark}.")
-    return redirect(url_for("orders.index", view="to-pack"), 303) if is_complete else print_slips()
+    return print_slips() if "errors" in g else redirect(url_for("orders.index", view="to-pack"), 303)
 
 
 def _check_changed(order: Order) -> None:
