@@ -4,10 +4,7 @@ import asyncio
 from pathlib import Path
 from typing import Final
 
-from granian.constants import HTTPModes, Interfaces
 from granian.http import HTTP1Settings
-from granian.log import LogLevels
-from granian.server.embed import Server
 from starlette.applications import Starlette
 from starlette.middleware import Middleware
 from starlette.middleware.gzip import GZipMiddleware
@@ -16,6 +13,7 @@ from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 
 from frontend.proxy import Proxy
+from utils.api.http_server import http_server
 from utils.api.web_page import HOST, PageHeaders
 from utils.rpc.transport import listen
 
@@ -56,17 +54,13 @@ class PageServer:
         self.host = host
         self.port = _usable_port(host, port)
         self._proxy = Proxy(_LOOPBACK.get(host, host), orchestrator_port, PAGE / "unavailable.html")
-        self._server = Server(
+        self._server = http_server(
             page_app(orchestrator_port, self._proxy),
             address=host,
             port=self.port,
-            interface=Interfaces.ASGINL,
-            http=HTTPModes.http1,
             http1_settings=HTTP1Settings(header_read_timeout=HEADER_TIMEOUT_MS),
-            websockets=False,
             backpressure=CONNECTIONS_MAX,
             log_enabled=False,
-            log_level=LogLevels.error,
         )
 
     async def start(self) -> None:

@@ -7,10 +7,7 @@ import threading
 from utils.imports import no_garbage_collection
 
 with no_garbage_collection():
-    from granian.constants import HTTPModes, Interfaces
     from granian.http import HTTP1Settings
-    from granian.log import LogLevels
-    from granian.server.embed import Server
 
     from orchestrator.composition import compose
     from orchestrator.config import OrchestratorConfig
@@ -18,6 +15,7 @@ with no_garbage_collection():
     from orchestrator.web.edge import Edge
     from orchestrator.web.origins import accept_host_aliases
     from utils import portability
+    from utils.api.http_server import http_server
     from utils.config import from_environment
     from utils.observe.logging import configure_logging, get_logger
     from utils.rpc.service import run_service
@@ -59,17 +57,13 @@ async def main(stopping: asyncio.Event) -> None:
         body_timeout_s=config.body_timeout_s,
         trusted_proxies=config.trusted_proxies,
     )
-    server = Server(
+    server = http_server(
         edge,
         address=config.bind_host,
         port=config.port,
-        interface=Interfaces.ASGINL,
-        http=HTTPModes.http1,
         http1_settings=HTTP1Settings(header_read_timeout=HEADER_TIMEOUT_MS, max_buffer_size=HEADER_BYTES_MAX),
-        websockets=False,
         backlog=BACKLOG,
         backpressure=config.http_connections,
-        log_level=LogLevels.error,
         log_dictconfig=_LOGGING,
     )
     server.on_startup(lambda: log.info("serving", address=config.bind_host, port=config.port))

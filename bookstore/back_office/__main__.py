@@ -10,14 +10,12 @@ from wsgiref.types import WSGIApplication
 from utils.imports import no_garbage_collection
 
 with no_garbage_collection():
-    from granian.constants import HTTPModes, Interfaces
     from granian.http import HTTP1Settings
-    from granian.log import LogLevels
-    from granian.server.embed import Server
 
     from bookstore.back_office.config import BackOfficeConfig
     from bookstore.back_office.gateway import Gateway
     from bookstore.back_office.store import Store
+    from utils.api.http_server import http_server
     from utils.config import from_environment
     from utils.observe.logging import configure_logging, get_logger
     from utils.rpc.service import run_service
@@ -57,17 +55,13 @@ async def main(stopping: asyncio.Event) -> None:
     config.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     # Granian would silently share a port that is in use.
     listen(config.bind_host, config.port).close()
-    server = Server(
+    server = http_server(
         Gateway(_loader(config), config.trusted_proxies),
         address=config.bind_host,
         port=config.port,
-        interface=Interfaces.ASGINL,
-        http=HTTPModes.http1,
         http1_settings=HTTP1Settings(header_read_timeout=HEADER_TIMEOUT_MS),
-        websockets=False,
         backpressure=CONNECTIONS_MAX,
         log_enabled=False,
-        log_level=LogLevels.error,
     )
     server.on_startup(lambda: log.info("serving", address=config.bind_host, port=config.port))
     serving = asyncio.create_task(server.serve())
