@@ -38,10 +38,16 @@ _Found = Sequence[tuple[Meaning, Column]]
 
 
 def assign_columns(
-    table: FileTable, row: int, headings: Sequence[str], chosen: Mapping[str, str], defaulted: Collection[str]
+    table: FileTable,
+    row: int,
+    headings: Sequence[str],
+    chosen: Mapping[str, str],
+    defaulted: Collection[str],
+    *,
+    ask: Ask = refuse,
 ) -> Header:
     """The released form of `apply_choices`."""
-    return apply_choices(table, row, headings, Choices(columns=chosen, defaults=dict.fromkeys(defaulted, "")), refuse)
+    return apply_choices(table, row, headings, Choices(columns=chosen, defaults=dict.fromkeys(defaulted, "")), ask)
 
 
 def apply_choices(table: FileTable, row: int, headings: Sequence[str], choices: Choices, ask: Ask) -> Header:

@@ -17,6 +17,7 @@ from bookstore.shop.book_lists.columns import (
 from bookstore.shop.book_lists.headings import meaning_of
 from bookstore.shop.book_lists.identifiers import is_isbn
 from bookstore.shop.book_lists.layouts import IDENTIFIERS, field_of, find_layout
+from bookstore.shop.book_lists.questions import Ask, refuse
 from bookstore.shop.book_lists.texts import repair_mojibake, shown
 from bookstore.shop.errors import InvalidInputError
 from utils.domain import spelling
@@ -29,11 +30,15 @@ _NUMBER: Final = re.compile(r"(?!(19|20)\d\d\b|\d\d?[./]\d\d?[./]\d)[^\w#]{0,2}\
 
 
 def find_table(
-    tables: Sequence[FileTable], sheet: str | None, chosen: Mapping[str, str], defaults: Mapping[str, str]
+    tables: Sequence[FileTable],
+    sheet: str | None,
+    chosen: Mapping[str, str],
+    defaults: Mapping[str, str],
+    ask: Ask = refuse,
 ) -> tuple[FileTable, Header]:
     """Returns the table that contains the books, and its header. Raises InvalidInputError."""
     table, row, headings = locate_table(tables, sheet, chosen, defaults)
-    return table, assign_columns(table, row, headings, chosen, defaults.keys())
+    return table, assign_columns(table, row, headings, chosen, defaults.keys(), ask=ask)
 
 
 def locate_table(
