@@ -14,8 +14,7 @@ from lab import session
 from lab.board import Board
 from lab.faults.injector import Faults
 from lab.live_shop import CLOSED, serve_unless_live
-from lab.process import ProcessView
-from utils.cluster.topology import ORCHESTRATOR, PARTICIPANTS, VERIFICATION_SERVICES
+from utils.cluster.topology import ORCHESTRATOR, PARTICIPANTS, VERIFICATION_SERVICES, ProcessState
 from utils.config import from_environment, variable
 from utils.observe.logging import configure_logging
 from utils.rpc.service import run_service
@@ -70,7 +69,7 @@ async def main(stopping: asyncio.Event) -> None:
         await running
 
 
-async def _processes(shop: httpx.AsyncClient) -> list[ProcessView]:
+async def _processes(shop: httpx.AsyncClient) -> list[ProcessState]:
     """The orchestrator reports the health of the others, so none is healthy while it is unavailable."""
     try:
         components = (await shop.get("/readyz")).json()["components"]
@@ -79,7 +78,7 @@ async def _processes(shop: httpx.AsyncClient) -> list[ProcessView]:
     parts = {**PARTICIPANTS, **{name: name for name in VERIFICATION_SERVICES}}
     healthy = {name: bool(components.get(part, {}).get("ready")) for name, part in parts.items()}
     healthy[ORCHESTRATOR] = bool(components)
-    return [ProcessView(name, 0, None, is_healthy, 0) for name, is_healthy in healthy.items()]
+    return [ProcessState(name, 0, None, is_healthy, 0) for name, is_healthy in healthy.items()]
 
 
 if __name__ == "__main__":

@@ -6,8 +6,6 @@ from collections.abc import Mapping
 from contextlib import AbstractContextManager
 from typing import Protocol
 
-import msgspec
-
 
 class Process(Protocol):
     # The process id is None while the process is not running.
@@ -32,12 +30,3 @@ class Process(Protocol):
 
         The command becomes `python -m <module> <service module>`, and `environment` adds environment variables.
         """
-
-
-class ProcessView(msgspec.Struct, frozen=True):
-    name: str
-    port: int
-    pid: int | None
-    healthy: bool
-    restarts: int
-    problem: str = ""

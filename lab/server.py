@@ -13,8 +13,8 @@ import msgspec
 from lab.board import Board
 from lab.faults.injector import Faults
 from lab.live_shop import serve_unless_live
-from lab.process import Process, ProcessView
-from utils.cluster.topology import HOST, ORCHESTRATOR, PAYMENT, cluster_of
+from lab.process import Process
+from utils.cluster.topology import HOST, ORCHESTRATOR, PAYMENT, ProcessState, cluster_of
 from utils.observe.logging import get_logger
 
 log = get_logger()
@@ -44,7 +44,7 @@ class Lab:
         Call this method when a process starts, exits or changes health.
         """
         self._faults.note_restarts()
-        views = msgspec.convert(tuple(self._processes.values()), tuple[ProcessView, ...], from_attributes=True)
+        views = msgspec.convert(tuple(self._processes.values()), tuple[ProcessState, ...], from_attributes=True)
         self._board.put("processes", views)
         self._board.put("faults", tuple(self._faults.active.values()))
 

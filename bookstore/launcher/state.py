@@ -8,22 +8,12 @@ from typing import IO
 
 import msgspec
 
-from utils.cluster.topology import CLUSTER_NODES_MAX, HOST, nodes_of
+from utils.cluster.topology import CLUSTER_NODES_MAX, HOST, ProcessState as ProcessState, nodes_of  # noqa: PLC0414
 
 STATE_FILE = "system.json"
 LOCK_FILE = "system.lock"
 _LOCK_TRIES = 10
 _LOCK_PAUSE_S = 0.05
-
-
-class ProcessState(msgspec.Struct, frozen=True):
-    name: str
-    port: int
-    pid: int | None
-    healthy: bool
-    restarts: int
-    # Why the process exited, and how to fix that. This text is cleared when the process is healthy again.
-    problem: str = ""
 
 
 class SystemState(msgspec.Struct, frozen=True):

@@ -1,6 +1,8 @@
-"""The names of the bookstore's services and cluster nodes, shared by the launcher and the lab."""
+"""The names and states of the bookstore's services and cluster nodes, shared by the launcher and the lab."""
 
 from typing import Final
+
+import msgspec
 
 from utils.identity import permissions
 
@@ -19,6 +21,16 @@ PARTICIPANTS: Final = {
 NODE_PREFIXES: Final = {"db_node": "db-node", "order_queue": "order_queue_", "order_executor": "order_executor_"}
 CLUSTER_NODES: Final = 3
 CLUSTER_NODES_MAX: Final = 5
+
+
+class ProcessState(msgspec.Struct, frozen=True):
+    name: str
+    port: int
+    pid: int | None
+    healthy: bool
+    restarts: int
+    # Why the process exited, and how to fix that. This text is cleared when the process is healthy again.
+    problem: str = ""
 
 
 def nodes_of(cluster: str, count: int = CLUSTER_NODES) -> tuple[str, ...]:

@@ -12,7 +12,7 @@ import uvicorn
 from lab.app import Views, lab_app
 from lab.board import Board
 from lab.faults.fault import Fault
-from lab.process import ProcessView
+from utils.cluster.topology import ProcessState
 from utils.observe.recording import Event
 from utils.rpc.blocking import BlockingRuntime
 
@@ -32,7 +32,7 @@ class FakeLab:
         self.board = Board()
         self.actions = ("majority",)
         self.limits = ""
-        self.processes = {"order_queue_1": ProcessView("order_queue_1", 15071, 4711, healthy=True, restarts=0)}
+        self.processes = {"order_queue_1": ProcessState("order_queue_1", 15071, 4711, healthy=True, restarts=0)}
         self._runtime = BlockingRuntime()
         self._listening = socket.create_server(("127.0.0.1", 0))
         self.port = self._listening.getsockname()[1]
