@@ -10,12 +10,10 @@ from typing import Final
 
 
 def _into(package: str, modules: str) -> dict[str, str]:
-    """Describes modules that have moved into `package` from its parent."""
     return {f"{package.rpartition('.')[0]}.{name}": f"{package}.{name}" for name in modules.split()}
 
 
 def _names(old: str, new: str, names: str) -> dict[str, str]:
-    """Describes names that have moved from the module `old` to the module `new`."""
     return {f"{old}:{name}": f"{new}:{name}" for name in names.split()}
 
 

@@ -35,7 +35,6 @@ class ReadinessProber:
         self._services = {name: runtime.open(ReplicaChannel, split_addresses(text)) for name, text in services.items()}
 
     def __call__(self) -> dict[str, Component]:
-        """Probes every node and service."""
         clusters = {name: _cluster(channels) for name, channels in self._nodes.items()}
         services = {name: _service(replicas) for name, replicas in self._services.items()}
         return self._runtime.run(_gathered(clusters | services))

@@ -29,7 +29,6 @@ class OpenWork:
         return any(order_id in index for index in (self.steps, self.next_mails, self.unpaid, self._withdrawn))
 
     def track(self, record: OrderRecord) -> None:
-        """Brings the indexes up to date with a new or changed record."""
         order_id, order, bill = record.order_id, record.order, record.bill
         self.discard(order_id)
         if record.is_withdrawn:

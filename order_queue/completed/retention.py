@@ -107,7 +107,6 @@ class RetainedOrders:
         return None if encoded is None else self._decoder.decode(encoded)
 
     def _store(self, record: OrderRecord) -> None:
-        """Stores a new or changed record."""
         self._keep(record)
         # PostgreSQL needs only the order's latest change, which replaces any earlier one that is still unrecorded.
         self._unrecorded[record.order_id] = record.changed_index

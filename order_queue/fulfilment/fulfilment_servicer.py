@@ -6,6 +6,4 @@ from utils.pb import fulfilment_pb2_grpc
 
 
 class FulfilmentServicer(ListingServicer, ChangingServicer, fulfilment_pb2_grpc.FulfilmentServiceServicer):
-    @property
-    def test_below(self) -> int:
-        return self._machine.test_below
+    """`ReleasedServicer` adds the service's released methods for single changes."""

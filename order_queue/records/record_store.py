@@ -234,7 +234,7 @@ class RecordStore:
             await connection.close()
 
     async def _query(self, query: Any, parameters: Any = None, timeout_s: float | None = None) -> list[dict[str, Any]]:
-        """Runs one statement, and returns its rows, if it has any."""
+        """Returns the rows, if any. A query with parameters must be a single statement."""
         async with self._cursor(timeout_s) as cursor:
             await cursor.execute(query, parameters)
             return await cursor.fetchall() if cursor.description else []

@@ -30,5 +30,4 @@ LISTS: Final[Mapping[str, Callable[[OrderRecord], bool]]] = {
 
 
 def documents_of(record: OrderRecord) -> list[str]:
-    """Returns the numbers of the order's invoices and credit notes."""
     return [entry.document for entry in record.entries if entry.document]

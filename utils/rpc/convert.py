@@ -33,11 +33,7 @@ from utils.domain.order import (
 )
 from utils.pb import order_pb2, order_queue_pb2, vector_clock_pb2
 from utils.rpc.errors import InvalidArgument
-from utils.rpc.mirror import (
-    fields_of,
-    flat_from_proto,
-    struct_from_proto,
-)
+from utils.rpc.mirror import fields_of, flat_from_proto, struct_from_proto
 
 _METHODS_TO_PROTO = {method: order_pb2.PaymentMethod.Value(f"PAYMENT_METHOD_{method.name}") for method in PaymentMethod}
 _METHODS_FROM_PROTO = {number: method for method, number in _METHODS_TO_PROTO.items()}

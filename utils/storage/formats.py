@@ -29,7 +29,6 @@ class FormatTooNewError(Exception):
         self.known = known
 
     def at(self, where: str) -> "FormatTooNewError":
-        """Returns a copy of this error that also says where the data is stored."""
         return FormatTooNewError(self.what, self.version, self.known, where)
 
 

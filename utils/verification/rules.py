@@ -86,7 +86,6 @@ def _without_extension(text: str) -> str:
 
 
 def check_address(address: Address, kind: Literal["billing", "shipping"]) -> Iterator[Reason]:
-    """Yields a reason for each field that is missing or invalid."""
     # The state field is never required, because addresses in most countries have none.
     rules = address_rules(address.country)
     if not address.street.strip():

@@ -80,8 +80,6 @@ _PAYMENT_BADGES: Final = {
 
 
 class Order:
-    """An order as the templates need it."""
-
     def __init__(self, record: OrderRecord) -> None:
         self.record, self.id, self.number = record, record.order_id, record.number
         self.url = url_for("orders.show", order_id=self.id)

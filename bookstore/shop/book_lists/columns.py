@@ -98,7 +98,6 @@ def filled_columns(body: Sequence[Row]) -> set[int]:
 
 
 def texts_of(column: Column, body: Sequence[Row]) -> list[str]:
-    """Returns the column's text in each row."""
     return [texts.plain(row[column.index]).strip() if column.index < len(row) else "" for row in body]
 
 

@@ -52,8 +52,6 @@ class Ship(Change, frozen=True, tag="ship"):
 
 
 class Unship(Change, frozen=True, tag="unship"):
-    """Undoes a mistaken `Ship`."""
-
     by, since = Role.OWNER, 14
 
     # If set, the mark is removed only if the order was shipped with this packing list.
@@ -101,8 +99,6 @@ class Pack(Change, frozen=True, tag="pack"):
 
 
 class Unpack(Change, frozen=True, tag="unpack"):
-    """Undoes a mistaken `Pack`."""
-
     by, since = Role.OWNER, 14
 
     def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
