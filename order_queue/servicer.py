@@ -68,8 +68,8 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
     async def GetOrder(self, request: pb.GetOrderRequest, context: Any) -> pb.GetOrderResponse:
         """Any node can return the outcome of a completed order without a bill, because the outcome is final.
 
-        The order itself can still be refunded, shipped or erased. Callers that show it or act on it ask for its
-        delivery data, so that read needs the leader, like that of any other order.
+        The order itself can still be refunded, shipped or erased. Callers that show it or act on it set
+        `with_delivery` or `check_bill`, so that read needs the leader, like that of any other order.
         """
         order_id = validation.order_id(request.order_id)
         deadline = poll_deadline(request.wait_ms, context)
@@ -82,7 +82,8 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
             self._check_bill(order_id)
         # The second lookup finds an evicted order. A restarted leader may also have replayed an Evict meanwhile.
         record = await self._until_completed(order_id, deadline) or await self._read(order_id)
-        can_change = record is not None and (request.with_delivery or record.bill or not record.ended_index)
+        is_shown = request.with_delivery or request.check_bill
+        can_change = record is not None and (is_shown or record.bill or not record.ended_index)
         if can_change and not request.may_be_stale:
             await self._confirm_leadership(context)
             record = await self._read(order_id)

@@ -103,8 +103,8 @@ class OrderQueueServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def GetOrder(self, request, context):
-        """The read is linearizable, with one exception. Without with_delivery, any node returns a completed order that has no
-        bill: its outcome is final, but later changes, such as a refund, may be missing. NOT_FOUND for an unknown order.
+        """The read is linearizable, except that without with_delivery or check_bill, any node returns a completed order that
+        has no bill. Its outcome is final, but a later refund or shipment may be missing. NOT_FOUND for an unknown order.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -118,6 +118,18 @@ async def test_only_a_confirmed_leader_reports_pending_or_unknown_but_any_node_r
     assert (await queue.get(2)).state == pb.OrderRecord.STATE_APPROVED
 
 
+async def test_a_customers_status_request_needs_a_confirmed_leader_because_the_order_may_have_been_shipped() -> None:
+    queue = Harness()
+    queue.commit(words.enqueue(1))
+    await queue.complete(approved(1))
+    request = pb.GetOrderRequest(order_id=words.order_id(1), check_bill=True)
+    await queue.servicer.GetOrder(request, Context())
+    assert queue.consensus.barriers == 1
+    queue.lose_leadership()
+    with pytest.raises(NotLeader):
+        await queue.servicer.GetOrder(request, Context())
+
+
 async def test_a_waiting_caller_is_woken_as_soon_as_its_order_completes() -> None:
     queue = Harness()
     queue.commit(words.enqueue(1), words.enqueue(2))
