@@ -30,10 +30,8 @@ def export_orders(
     """Returns an Excel workbook if `suffix` is ".xlsx", else CSV. Unless `with_tests`, it applies `without_tests`."""
     columns = list(summary(OrderRecord("", OrderState.PENDING, 0, b"")))
     rows = (summary(record, time_zone) for record in (records if with_tests else without_tests(records)))
-    if suffix.lower() != ".xlsx":
-        return delimited(columns, (row.values() for row in rows), ",")
     cells = ([Decimal(text) if text and name in _NUMBERS else text for name, text in row.items()] for row in rows)
-    return workbook("Orders", columns, cells)
+    return workbook("Orders", columns, cells) if suffix.lower() == ".xlsx" else delimited(columns, cells, ",")
 
 
 def without_tests(records: Iterable[OrderRecord]) -> Iterator[OrderRecord]:

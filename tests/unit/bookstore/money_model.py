@@ -288,4 +288,5 @@ class Accountant:
         elif not self.charged_back[key]:
             assert balance_cents(entries) == unreturned + bill.difference_cents, "money is kept without a sale"
         elif bill.is_paid:
-            assert balance_cents(entries) == max(0, unreturned - self.charged_back[key])
+            # A chargeback of money that was already refunded leaves a debt of the customer.
+            assert balance_cents(entries) == max(0, unreturned - self.charged_back[key]) + min(0, money)

@@ -26,6 +26,8 @@ from utils.domain.order import PaymentMethod, QueuedOrder, Tender
 @example(PaymentMethod.STRIPE, [("pay", 0), ("dispute", 4), ("dispute", 6)], 0)
 # A dispute is won, and lost on appeal. The owner releases its notice, and refunds a copy.
 @example(PaymentMethod.STRIPE, [("pay", 0), ("dispute", 8), ("dispute", 10), ("release", 0), ("refund", 3)], 0)
+# A dispute is won, the order is refunded, and the appeal is lost. The export then has a negative amount.
+@example(PaymentMethod.STRIPE, [("pay", 0), ("dispute", 2), ("refund", 0), ("answer_a_refund", 0), ("dispute", 10)], 0)
 def test_documents_and_reports_follow_an_orders_money(
     method: PaymentMethod, life: list[tuple[str, int]], upgrade: int
 ) -> None:
