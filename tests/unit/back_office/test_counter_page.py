@@ -92,7 +92,7 @@ def test_a_book_that_is_added_during_a_sale_is_offered_for_that_sale(office: Loc
     link = re.search(r'href="([^"]+)">Add this book', scan(office, copies="2").html)
     assert link
     page = office.submit(office.get(html.unescape(link[1])), "Add book", title="Kelp", price="5", copies="3")
-    assert "Confirm the scan Nothing has been counted yet." in page.text
+    assert "Confirm the scan No book has been chosen yet." in page.text
     assert "Total €10.00" in office.submit(page, "Add 2 of Kelp,").text
 
 
