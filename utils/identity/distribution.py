@@ -65,9 +65,11 @@ def _is_due(directory: Path, owner: CertificateOwner, authorities: Authorities) 
         return True
     certificate = material.certificate
     left = certificate.not_after - authorities.now()
+    # An operator may have issued certificates of the newest CA before its overlap has ended.
+    signers = (authorities.signer, authorities.valid()[-1])
     return (
         (certificate.identity, certificate.hosts) != (owner.identity, owner.hosts)
-        or not authorities.signer.has_signed(material.certificate_pem)
+        or not any(signer.has_signed(material.certificate_pem) for signer in signers)
         or certificate.not_before > authorities.now()
         or not authorities.lifetime / 2 <= left <= authorities.lifetime + SKEW
     )

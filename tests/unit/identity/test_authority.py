@@ -146,6 +146,16 @@ def test_a_replaced_authority_is_trusted_until_its_last_certificate_has_expired(
     assert len(list((tmp_path / "authority").glob("*.key"))) == 1
 
 
+def test_the_regular_renewal_does_not_undo_a_rotation_that_skipped_the_overlap(
+    authorities: Authorities, granted: Path, clock: Clock, tmp_path: Path
+) -> None:
+    distribute(authorities, MEMBERS, granted)
+    authorities.replace()
+    hurried = Authorities(tmp_path / "authority", overlap=timedelta(0), now=clock)
+    assert distribute(hurried, MEMBERS, granted) == [QUEUE.identity, PAYMENT.identity]
+    assert distribute(authorities, MEMBERS, granted) == []
+
+
 @pytest.mark.parametrize("text", ["order_queue", "a/b/c", "order queue/1", "/x", "x/", "../x", "a/.."])
 def test_malformed_identities_are_refused(text: str) -> None:
     with pytest.raises(ValueError, match=r"SPIFFE|service/node|host"):
