@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from utils.observe.logging import get_logger
-from utils.pb import raft_pb2_grpc
+from utils.pb.servicers import add_servicers
 from utils.raft.config import RaftConfig
 from utils.raft.core.configuration import Change
 from utils.raft.core.core import RaftCore
@@ -79,8 +79,7 @@ class RaftNode:
 
     def add_to(self, server: RpcServer) -> None:
         """Serves RaftService and RaftAdminService on `server`."""
-        raft_pb2_grpc.add_RaftServiceServicer_to_server(self._servicer, server)  # type: ignore[arg-type]
-        raft_pb2_grpc.add_RaftAdminServiceServicer_to_server(RaftAdminServicer(self), server)  # type: ignore[arg-type]
+        add_servicers(server, self._servicer, RaftAdminServicer(self))
 
     async def start(self) -> None:
         """Reads the log and starts the node. With `RaftConfig.join` and an empty disk, it first joins the cluster.

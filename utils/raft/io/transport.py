@@ -94,7 +94,6 @@ class _PeerLink:
         self._credentials = credentials
         self._outbox: Outbox[RaftMessage] = Outbox()
         self._unanswered_since: float | None = None
-        self._written_at = 0.0
         # The number of stream failures since the peer last responded. A successful write does not reset the count,
         # because the peer may still reject what was written.
         self._failures = 0
@@ -116,7 +115,7 @@ class _PeerLink:
         await asyncio.wait((self._streaming,))
 
     async def _stream(self) -> None:
-        task = asyncio.current_task()
+        task, loop = asyncio.current_task(), asyncio.get_running_loop()
         attempts = 0
         # A simultaneous gRPC error can mask a CancelledError, so the loop also checks for cancellation.
         while task is not None and not task.cancelling():
@@ -135,10 +134,12 @@ class _PeerLink:
                         # to a restarted peer.
                         raise ConnectionError(await stream.details() or "the peer closed the stream")
                     await self._write(stream, await self._outbox.take())
-                    self._has_written = True
-                    # A stream between two followers can be idle for so long that its credentials expire. So wait for
-                    # the next message first, and let the loop check the credentials just before the write.
+                    self._has_written, written_at = True, loop.time()
                     await self._outbox.filled()
+                    # A stream between two followers is idle until an election, and may have died silently meanwhile.
+                    # Finding that out would take seconds, whereas a new connection takes milliseconds.
+                    if loop.time() - written_at > _SILENCE_S_MAX:
+                        break
             except Exception as error:  # noqa: BLE001 gRPC raises many error types, and each needs a new stream
                 attempts, self._failures, self._has_written = attempts + 1, self._failures + 1, False
                 if self._failures == 1:
@@ -147,16 +148,15 @@ class _PeerLink:
             finally:
                 stream.cancel()
                 await channel.close()
-            if self._failures > 0:
+            if not self._has_written:
                 await asyncio.sleep(backoff_s(self._failures))
 
     async def _write(self, stream: Any, messages: Sequence[RaftMessage]) -> None:
         now = asyncio.get_running_loop().time()
-        if self._unanswered_since is None or now - self._written_at > _SILENCE_S_MAX:
+        if self._unanswered_since is None:
             self._unanswered_since = now
         elif now - self._unanswered_since > _SILENCE_S_MAX:
             raise TimeoutError(f"silent for {_SILENCE_S_MAX} s")
-        self._written_at = now
         for batch in self._batches(messages):
             async with asyncio.timeout(_SILENCE_S_MAX):
                 await stream.write(batch)

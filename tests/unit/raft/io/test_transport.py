@@ -10,6 +10,7 @@ import pytest
 import structlog
 
 from bookstore.launcher.ports import reserve_ports
+from tests.support.relay import Relay
 from tests.support.waiting import eventually_async
 from utils.pb import raft_pb2, raft_pb2_grpc
 from utils.raft.core.messages import PreVoteRequest, PreVoteResponse, RaftMessage, TimeoutNowRequest
@@ -129,18 +130,10 @@ class Counted(RaftServicer):
         return await super().Deliver(request_iterator, context)
 
 
-@pytest.mark.parametrize("responds", [True, False])
-async def test_only_an_unresponsive_peer_gets_a_new_connection(monkeypatch: pytest.MonkeyPatch, responds: bool) -> None:
-    """A peer must not be considered unresponsive just because its stream was idle.
-
-    To check this, one pause between messages is longer than the silence timeout. All other pauses are shorter.
-    """
+@pytest.fixture
+def pause(monkeypatch: pytest.MonkeyPatch) -> Any:
+    """Sets the silence timeout to 60 s, and returns a function that advances the clock once all is sent."""
     monkeypatch.setattr(module, "_SILENCE_S_MAX", 60.0)
-    loop = asyncio.get_running_loop()
-    now, passed_s = loop.time, 0.0
-    monkeypatch.setattr(loop, "time", lambda: now() + passed_s)
-    inbox = Inbox()
-    servicer = Counted(inbox, cluster_id="c", node_id="node_2")
     write, writes = module._PeerLink._write, []
 
     async def watched_write(*arguments: Any) -> None:
@@ -150,16 +143,46 @@ async def test_only_an_unresponsive_peer_gets_a_new_connection(monkeypatch: pyte
         finally:
             writes.pop()
 
+    async def advance(transport: GrpcTransport, pause_s: float) -> None:
+        # A message can arrive before its write has returned. The jump of the clock would time that write out.
+        await eventually_async(lambda: not writes and not len(transport._links["node_2"]._outbox), "all is sent")
+        loop = asyncio.get_running_loop()
+        now = loop.time
+        monkeypatch.setattr(loop, "time", lambda: now() + pause_s)
+
     monkeypatch.setattr(module._PeerLink, "_write", watched_write)
+    return advance
+
+
+@pytest.mark.parametrize("responds", [True, False])
+async def test_a_stream_in_use_is_replaced_only_if_the_peer_is_unresponsive(pause: Any, responds: bool) -> None:
+    inbox = Inbox()
+    servicer = Counted(inbox, cluster_id="c", node_id="node_2")
     async with _served(servicer) as port, _transport(port) as transport:
-        for term, pause_s in enumerate((50, 50, 50, 50, 1_000, 50), start=1):
+        for term in range(1, 7):
             await _deliver(_message(term), transport, inbox)
-            # A message can arrive before its write has returned. The jump of the clock would time that write out.
-            await eventually_async(lambda: not writes and not len(transport._links["node_2"]._outbox), "all is sent")
+            await pause(transport, 50)
             if responds:
                 transport.heard("node_2")
-            passed_s += pause_s
     assert (servicer.streams == 1) is responds
+
+
+async def test_the_first_vote_request_arrives_although_the_idle_connection_has_died_silently(pause: Any) -> None:
+    """The peer must not be reported as unresponsive just because its stream was idle."""
+    inbox = Inbox()
+    async with (
+        _served(_servicer(inbox)) as port,
+        Relay(port) as relay,
+        _transport(int(relay.address.rpartition(":")[2])) as transport,
+    ):
+        transport.send([_message(1)])
+        await inbox.next()
+        await pause(transport, 1_000)
+        relay.move()
+        with structlog.testing.capture_logs() as logs:
+            transport.send([_message(2)])
+            assert await inbox.next() == _message(2)
+        assert logs == []
 
 
 async def test_a_peer_that_refuses_again_and_again_is_logged_once() -> None:
@@ -196,7 +219,6 @@ class Renewed(Credentials):
 
 
 async def test_no_message_goes_over_a_connection_that_is_older_than_the_certificate() -> None:
-    """The stream between two followers can be idle for days, and must then carry a vote request immediately."""
     inbox, credentials = Inbox(), Renewed()
     servicer = Counted(inbox, cluster_id="c", node_id="node_2")
     async with _served(servicer) as port, _transport(port, credentials) as transport:
