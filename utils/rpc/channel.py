@@ -33,6 +33,8 @@ from utils.rpc.transport import Credentials, open_channel, own_credentials
 # Small writes to a paused (SIGSTOP) or partitioned peer keep succeeding, so only unanswered pings reveal the failure.
 PING_INTERVAL_S = 0.5
 SILENCE_S_MAX = 1.5
+# A failover uses streams that were idle. Without pings, it would wait for the silence of each dead one in turn.
+_IDLE_PING_INTERVAL_S = 5.0
 # gRPC backs off for up to 2 minutes while a name does not resolve, and no option limits that. So a channel that keeps
 # failing starts afresh at this interval.
 REOPEN_S = 5.0
@@ -187,8 +189,7 @@ class _Stream:
         self._is_unanswered = False
         self._is_watched = asyncio.Event()
         self._is_peer_stopping = False
-        # Set when the peer first responds and the stream is counted as an open connection. It stays True after the
-        # stream closes.
+        # True once the peer has responded, which counts the stream as an open connection.
         self._is_open = False
         self.closed = False
         self.fell_silent = False
@@ -243,7 +244,7 @@ class _Stream:
 
     def _expect_response(self) -> None:
         if self._is_idle():
-            # No pings are sent while the stream is idle, so restart the silence timer now.
+            # An idle peer owed no response, so restart the silence timer now.
             self._last_response_at = self._loop.time()
             self._is_watched.set()
         self._is_unanswered = True
@@ -320,7 +321,9 @@ class _Stream:
     async def _watch(self) -> None:
         loop = self._loop
         for number in itertools.count(1):
+            idle_ping = loop.call_later(_IDLE_PING_INTERVAL_S, self.ping)
             await self._is_watched.wait()
+            idle_ping.cancel()
             woken_at = loop.time()
             await asyncio.sleep(PING_INTERVAL_S)
             if self._is_idle():

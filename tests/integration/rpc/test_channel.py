@@ -232,6 +232,18 @@ async def test_an_unresponsive_connection_is_replaced(double: PaymentDouble, ser
         await channel.close()
 
 
+async def test_a_connection_that_dies_while_idle_costs_no_call(
+    server: RpcServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """An executor that leads again calls the queue and the participants over the connections of its last term."""
+    monkeypatch.setattr("utils.rpc.channel._IDLE_PING_INTERVAL_S", 0.1)
+    async with Relay(server.port) as relay, contextlib.aclosing(Channel(relay.address)) as channel:
+        await stub_of(channel).GetPayment(Get(order_id="before"), timeout=20)
+        relay.move()
+        await eventually_async(lambda: channel.failed_at is not None, "the dead connection is noticed", 10)
+        assert (await stub_of(channel).GetPayment(Get(order_id="after"), timeout=20)).order_id == "after"
+
+
 @pytest.mark.parametrize("is_cancelled", [False, True])
 async def test_calls_that_end_before_the_silence_limit_still_leave_a_dead_connection(
     server: RpcServer, monkeypatch: pytest.MonkeyPatch, is_cancelled: bool
