@@ -36,9 +36,9 @@ settings.load_profile("any machine")
 FIXED_PORTS = ("tests/e2e/test_readme.py", "tests/deploy/compose", "tests/deploy/test_swarm.py")
 # These tests share a warm browser cache, and use all the CPU time that they get. One worker runs them.
 SAMPLE_PAGES = "tests/browser/storefront/"
-PORTS, BOOKSTORE, PAGES, IMAGES = "fixed ports", "the bookstore", "sample pages", "tests/deploy/test_images.py"
+PORTS, BOOKSTORE, PAGES = "fixed ports", "the bookstore", "sample pages"
 # Slow groups start first. Container tests run last, because their load would break timing assertions in other tests.
-RANKS = {IMAGES: 0, BOOKSTORE: 1, PAGES: 1, PORTS: 3}
+RANKS = {BOOKSTORE: 1, PAGES: 1, PORTS: 3}
 RANK_OF_OTHERS = 2
 # Within a rank, this order keeps the cores busy. Tests that mostly wait come first. Short tests come last, with all
 # that are not named here, so that the workers end together.
@@ -52,6 +52,8 @@ EARLY_TESTS = (
     "tests/browser/",
     "tests/faults/model/",
     "tests/faults/marking/",
+    # A build changes the host's network, which aborts Chromium's requests. So it comes well after the browser tests.
+    "tests/deploy/test_images.py",
     "tests/faults/simulation/",
     "tests/faults/",
 )
