@@ -170,10 +170,7 @@ def open_channel(address: str, credentials: Credentials | None = None) -> grpc.a
 
 
 def bind(server: grpc.aio.Server, address: str, credentials: Credentials | None = None) -> int:
-    """Binds the server to host:port and returns the port. Port 0 means any free port.
-
-    Raises RuntimeError if the port is in use.
-    """
+    """Binds the server to host:port and returns the port. Port 0 picks a free one. A used port raises RuntimeError."""
     host, _, port = address.rpartition(":")
     if ":" in host and not host.startswith("["):
         address = f"[{host}]:{port}"

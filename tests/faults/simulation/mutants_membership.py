@@ -43,7 +43,7 @@ def forgets_the_configuration_of_a_snapshot(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a node that installs a snapshot falls back to the initial configuration."""
 
     def first(log: RaftLog, snapshot: RaftSnapshot) -> Configurations:
-        return Configurations(snapshot.last_included_index, log._bootstrap)
+        return Configurations(snapshot.last_included_index, log.bootstrap)
 
     patch.setattr(RaftLog, "_configurations_of", first)
 

@@ -411,6 +411,8 @@ class SimulatedNode:
         self._voters = log.configuration.voters
         if core.role is RaftRole.LEADER and self._led_term != core.current_term:
             self._led_term = core.current_term
+            is_member = self.node_id in self._world.node_ids or log.configuration is not log.bootstrap
+            require(is_member, "only a member leads", f"{self.node_id} leads, but no log entry has added it")
             invariants.elected(self.node_id, core.current_term, self._log, core.configuration.voters)
 
     def _storage(self, files: SimulatedFiles) -> FileStorage:

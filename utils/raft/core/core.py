@@ -58,6 +58,7 @@ class RaftCore:
         election_ticks: int,
         heartbeat_ticks: int,
         limits: CoreLimits,
+        may_be_new: bool = False,
     ) -> None:
         """Starts as a follower, from the state that was read from disk.
 
@@ -65,12 +66,13 @@ class RaftCore:
         log or snapshot provides a configuration. `entries` start right after `base`. `snapshot` must reach at least as
         far as `base`, and the state machine must already have been restored from it. `random_ticks(low, high)` returns
         a random integer in that inclusive range. It draws election timeouts, from `election_ticks` to twice that, and
-        the ids of ReadIndex requests and recoveries, which must not repeat after a restart.
+        the ids of ReadIndex requests and recoveries, which must not repeat after a restart. With `may_be_new`, the
+        cluster may not have added this node yet, although `voters` lists it.
         """
         log = RaftLog(snapshot, base, entries, Configuration(dict(voters)))
         recovery_id = random_ticks(1, _RECOVERY_ID_MAX) if hard_state.doubt else 0
         self._state = NodeState(node_id, hard_state, log, ElectionTimer(election_ticks, random_ticks), recovery_id)
-        self._campaign = Campaign(self._state)
+        self._campaign = Campaign(self._state, may_be_new=may_be_new)
         self._follower = Follower(self._state)
         self._follower_reads = FollowerReads(election_ticks, random_ticks)
         self._election_ticks = election_ticks

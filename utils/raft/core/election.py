@@ -59,8 +59,9 @@ class VoteTally:
 class Campaign:
     """Runs this node's elections and casts its votes. A True result means that this node has won the election."""
 
-    def __init__(self, state: NodeState) -> None:
+    def __init__(self, state: NodeState, *, may_be_new: bool = False) -> None:
         self._state = state
+        self._may_be_new = may_be_new
         self._tally = VoteTally(state.voters)
         # The recovery id of each node that has granted this pre-vote.
         self._recovery_ids: dict[str, int] = {}
@@ -146,7 +147,9 @@ class Campaign:
         return self._continue_after_pre_vote()
 
     def _continue_after_pre_vote(self) -> bool:
-        if self._has_won():
+        # Peers also vote for a non-member, which would then lead with a configuration that only it has.
+        is_unlisted = self._may_be_new and self._state.log.configuration is self._state.log.bootstrap
+        if self._has_won() and not (is_unlisted and self._state.doubt >= Doubt.EMPTY):
             return self._start_election("won the pre-vote")
         # A unanimous pre-vote shows that no voter has a better log than this node.
         if self._tally.is_unanimous and self._is_new_cluster():

@@ -27,7 +27,7 @@ class RaftLog:
         # The index of the last entry that has been included in a Ready for the state machine to apply.
         self.applied_index = self.commit_index
         self._is_base_new = False
-        self._bootstrap = bootstrap
+        self.bootstrap = bootstrap
         self._configurations = self._configurations_of(snapshot)
         self._configurations.appended(self.entries_between(self.commit_index + 1, self.last_index), self.commit_index)
 
@@ -168,7 +168,7 @@ class RaftLog:
 
     def _configurations_of(self, snapshot: RaftSnapshot) -> Configurations:
         data = snapshot.configuration
-        return Configurations(snapshot.last_included_index, configuration_of(data) if data else self._bootstrap)
+        return Configurations(snapshot.last_included_index, configuration_of(data) if data else self.bootstrap)
 
     @staticmethod
     def _check_consecutive(last_index: int, entries: Sequence[LogEntry]) -> None:

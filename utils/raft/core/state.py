@@ -39,10 +39,7 @@ class ElectionTimer:
 
     @property
     def ticks_left(self) -> int:
-        """The number of ticks until the timeout.
-
-        The result is clamped to at least 1, because a non-voter's timer keeps running after it has expired.
-        """
+        """The ticks until the timeout. It is at least 1, because a non-voter's timer runs on after it has expired."""
         return max(1, self._timeout - self._elapsed)
 
     @property

@@ -124,6 +124,7 @@ class Owner:
             election_ticks=self._election_ticks,
             heartbeat_ticks=self._heartbeat_ticks,
             limits=self._limits,
+            may_be_new=bool(config.join) and not is_initial_voter,
         )
         log.info("this node has read its log", term=hard_state.current_term, last_log_index=self.core.last_index)
         if hard_state.doubt:

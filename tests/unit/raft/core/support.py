@@ -85,7 +85,7 @@ class Bench:
         self.sent: list[RaftMessage] = []
         self.start()
 
-    def start(self) -> None:
+    def start(self, *, may_be_new: bool = False) -> None:
         """Starts or restarts the core from the stored state."""
         self.core = RaftCore(
             node_id=self.node_id,
@@ -98,6 +98,7 @@ class Bench:
             election_ticks=ELECTION_TICKS,
             heartbeat_ticks=HEARTBEAT_TICKS,
             limits=self.limits,
+            may_be_new=may_be_new,
         )
 
     def _draw(self, low: int, high: int) -> int:

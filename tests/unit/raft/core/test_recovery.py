@@ -9,8 +9,10 @@ from utils.raft.core.messages import (
     AppendEntriesRequest,
     AppendEntriesResponse,
     Doubt,
+    LogBase,
     PreVoteRequest,
     PreVoteResponse,
+    RaftSnapshot,
     RequestVoteRequest,
     RequestVoteResponse,
     TimeoutNowRequest,
@@ -109,6 +111,18 @@ def test_a_candidate_in_doubt_ignores_pre_votes_from_before_its_restart() -> Non
     for peer in "bc":
         bench.receive(peer, PreVoteResponse(2, granted=True))
     assert bench.role() is RaftRole.PRE_CANDIDATE
+
+
+@pytest.mark.parametrize(
+    ("doubt", "is_listed", "wins"), [(DAMAGED, False, False), (DAMAGED, True, True), (UNCONFIRMED, False, True)]
+)
+def test_a_joining_node_campaigns_only_if_its_log_lists_it_or_it_has_recovered_before(doubt, is_listed, wins) -> None:
+    bench = in_doubt(doubt, term=1)
+    bench.snapshot = RaftSnapshot(5, 1, bench.core.configuration.encoded() if is_listed else b"", b"")
+    bench.base = LogBase(5, 1)
+    bench.start(may_be_new=True)
+    pre_vote(bench, b=NONE, c=NONE)
+    assert (bench.role() is RaftRole.CANDIDATE) == wins
 
 
 def test_a_node_in_doubt_takes_over_no_leadership() -> None:

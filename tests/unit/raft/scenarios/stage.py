@@ -1,6 +1,7 @@
 """A cluster of complete RaftNodes in virtual time, as in the simulation, but with faults scripted by the test."""
 
 import asyncio
+import dataclasses
 import random
 from collections.abc import Callable, Coroutine
 from typing import Any
@@ -35,6 +36,14 @@ class Stage:
         for node in self.nodes:
             node.network = self._network
             node.start()
+
+    def add(self, node_id: str) -> SimulatedNode:
+        """Starts a node with RAFT_JOIN and RAFT_RECOVERY=on."""
+        node = SimulatedNode(node_id, dataclasses.replace(self.world, recovery="on"))
+        self.nodes.append(node)
+        node.network = self._network
+        node.start()
+        return node
 
     def run(self, seconds: float) -> None:
         self.loop.run_until(self.loop.now_us + round(seconds * 1e6))

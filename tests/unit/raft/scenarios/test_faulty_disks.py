@@ -87,3 +87,15 @@ def test_after_two_lost_disks_the_cluster_waits_for_the_operator_and_continues_f
     assert stage.leader() is survivor
     stage.all_agree()
     stage.run_while(lambda: any(node.raft.status.doubt for node in stage.nodes))
+
+
+def test_a_joining_node_wins_no_election_before_the_cluster_has_added_it() -> None:
+    """The node's own RAFT_PEERS lists it as a voter, and its empty log is as good as those of a new cluster."""
+    stage = Stage()
+    for node in stage.nodes:
+        stage.isolate(node)
+    joining = stage.add("node_4")
+    stage.run(20)
+    assert stage.invariants.elections == 0
+    stage.heal()
+    assert stage.leader() is not joining
