@@ -101,6 +101,15 @@ async def test_a_node_with_raft_join_that_recovers_as_a_member_stops_joining(tmp
         assert node.status.doubt is Doubt.NONE
 
 
+async def test_a_new_node_reports_no_disk_fault(tmp_path: Path) -> None:
+    async with raft_cluster(tmp_path, Journal, recovery="on") as cluster:
+        cluster.add_config("node_4", tmp_path, join=(await cluster.leader()).address)
+        node = (await cluster.start("node_4")).node
+        assert node.status.doubt is Doubt.DAMAGED
+        await eventually_async(lambda: node.status.doubt is Doubt.NONE, "the node has the log")
+        assert node.disk_fault == ""
+
+
 async def test_empty_nodes_with_raft_join_count_as_damaged_so_they_found_no_cluster(tmp_path: Path) -> None:
     async with raft_cluster(tmp_path, Journal, recovery="on") as cluster:
         await empty_with_raft_join(cluster, *cluster.configs)

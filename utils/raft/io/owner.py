@@ -97,7 +97,7 @@ class Owner:
         # This callback schedules a round. The callback is None while the node is not running.
         self._begin_round: Callable[[], asyncio.Handle] | None = None
         self._is_full = self._is_stopped = False
-        # True once this node, as a voter, has copied data that it had lost.
+        # True once this node has copied data that it had lost. A learner is new, but a removed node counts.
         self.has_replaced_data = False
 
     def start(self, stored: StoredState, *, is_initial_voter: bool = False) -> None:
@@ -325,8 +325,8 @@ class Owner:
             log.warning("this node has no data, but its cluster exists, so it copies the leader's")
         elif after is Doubt.NONE:
             log.info("this node's data is confirmed, and it counts in majorities")
-            is_voter = self._config.node_id in self.core.configuration.voters
-            self.has_replaced_data = before is Doubt.DAMAGED and is_voter
+            is_learner = self._config.node_id in self.core.configuration.learners
+            self.has_replaced_data = before is Doubt.DAMAGED and not is_learner
 
     def _stop_leading(self, term: int) -> None:
         """Fails pending reads immediately.

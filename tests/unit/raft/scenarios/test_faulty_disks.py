@@ -9,6 +9,7 @@ from tests.faults.simulation.invariants import InvariantViolated
 from tests.faults.simulation.node import SimulatedNode
 from tests.faults.simulation.simulation import processes_that_can_end
 from tests.unit.raft.scenarios.stage import Stage
+from utils.raft.core.configuration import Remove
 from utils.raft.io.node import RaftNode
 
 
@@ -99,3 +100,24 @@ def test_a_joining_node_wins_no_election_before_the_cluster_has_added_it() -> No
     assert stage.invariants.elections == 0
     stage.heal()
     assert stage.leader() is not joining
+
+
+def test_a_node_that_is_removed_while_it_recovers_reports_its_lost_disk() -> None:
+    """`cluster --nodes ... replace` needs this report to add the node again."""
+    stage = Stage(recovery="on")
+    leader = stage.leader()
+    emptied, other = stage.others(leader)
+    stage.run_while(lambda: any(node.raft.status.doubt for node in stage.nodes))
+    emptied.kill()
+    emptied.damage_disk(damage.emptied)
+    # The recovery begins, but cannot end without the other voter.
+    stage.clog(other)
+    emptied.start()
+    stage.run_while(lambda: emptied.raft.status.last_log_index == 0)
+    stage.heal()
+    # The leader keeps sending to a removed node until that node acknowledges its removal.
+    stage.drop_outgoing(emptied)
+    stage.ask(leader, lambda raft: raft.change_membership(Remove(emptied.node_id), timeout_s=10))
+    stage.run_while(lambda: emptied.raft.status.doubt)
+    assert emptied.node_id not in emptied.core.configuration.members
+    assert "was missing" in emptied.raft.disk_fault
