@@ -206,6 +206,14 @@ class Owner:
     def status(self) -> str:
         return self.run("status")
 
+    def status_without_timeouts(self) -> str:
+        """While another test starts a shop, this process may get too little CPU time to reach the nodes in time."""
+        timeout = "does not respond: start it"
+        return eventually(lambda: "" if timeout in (it := self.status()) else it, self.status, WAIT_S, pause_s_max=1)
+
+    def wait_for_warning(self, text: str) -> None:
+        eventually(lambda: text in self.status(), self.status, WAIT_S, pause_s_max=1)
+
     def position(self, order_id: str) -> int:
         """Waits until PostgreSQL has the order, and returns the log index from which its number follows."""
         url = postgres.database_url(self.system.data_directory, self.system.state.process(POSTGRES).port)
@@ -321,14 +329,14 @@ def test_the_shop_heals_or_its_remedy_works(shops: Shops, cell: Cell, tmp_path: 
 
     if cell.store in EMPTY and not cell.cause:
         (node,) = cell.paths
-        assert f"{node} has recovered from a disk fault" in owner.status()
+        owner.wait_for_warning(f"{node} has recovered from a disk fault")
         assert f"{node} is a voter" in owner.run("cluster", "replace", cell.store, node)
     for path in cell.paths if cell.store in EMPTY and cell.damage is not deleted else ():
         (kept,) = (directory / path).glob("raft/damaged-*")
-        assert str(kept) in owner.status()
+        owner.wait_for_warning(str(kept))
         shutil.rmtree(kept)
-        assert str(kept) not in owner.status()
-    assert "voters" not in owner.status()
+        assert str(kept) not in owner.status_without_timeouts()
+    assert "voters" not in owner.status_without_timeouts()
 
 
 @contextlib.contextmanager
@@ -353,7 +361,7 @@ def test_an_empty_pair_waits_for_a_slow_survivor(owner: Owner) -> None:
         with kept_down(owner.system, pair):
             for node in pair:
                 deleted(owner.system.data_directory / node, "")
-        eventually(lambda: f"It waits for {survivor}," in owner.status(), owner.status, WAIT_S, pause_s_max=1)
+        owner.wait_for_warning(f"It waits for {survivor},")
         assert f"It waits for {survivor}," in owner.attempt("cluster", "recover", "order_queue", "--yes").stderr
     finally:
         os.kill(pid, signal.SIGCONT)
@@ -368,7 +376,7 @@ def test_a_removed_voter_is_reported_with_the_command_that_adds_it(owner: Owner)
     owner.run("cluster", "remove", "db_node", DB_NODES[1])
     assert "db_node has only 2 of 3 voters" in owner.run("audit")
     owner.follow_the_advice("db_node has only 2 of 3 voters", "")
-    assert "voters" not in owner.status()
+    assert "voters" not in owner.status_without_timeouts()
 
 
 def test_payment_rebuilds_its_journal_while_orders_and_audits_run(owner: Owner) -> None:
