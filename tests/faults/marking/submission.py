@@ -2,6 +2,7 @@
 
 import builtins
 import ctypes
+import gc
 import reprlib
 import statistics
 import sys
@@ -72,7 +73,9 @@ class Submission:
         """Returns the result of `action`, which `call` describes. Raises Broken."""
         self._call, self._line, self._lines_left = call, 0, LINES_PER_CALL_MAX
         self._borrowed = None
-        tracer = sys.gettrace()
+        tracer, was_collecting = sys.gettrace(), gc.isenabled()
+        # A collection runs the finalizers of unrelated objects, which the tracer would take for the student's calls.
+        gc.disable()
         sys.settrace(self._trace)
         try:
             return action()
@@ -90,6 +93,8 @@ class Submission:
             raise self.blame(f"raises {traceback.format_exception_only(error)[0].strip()}", NO_EXCEPTION) from None
         finally:
             sys.settrace(tracer)
+            if was_collecting:
+                gc.enable()
             self._running_line.value = 0
             if self._borrowed:
                 raise self._borrowed
