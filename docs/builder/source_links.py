@@ -1,14 +1,16 @@
 """A Sphinx extension that gives each linked source file or folder a page, so that the site needs no public repository.
 
-It also reports the links whose target does not exist.
+It also reports the links whose target does not exist, or would publish an answer to an assignment.
 """
 
 import posixpath
 import re
+import shutil
 import subprocess
 from collections.abc import Iterator
 from functools import partial
 from html import escape
+from typing import Final
 
 from docutils import nodes
 from pygments import highlight
@@ -20,6 +22,9 @@ from sphinx.transforms import SphinxTransform
 from sphinx.util import logging
 
 from docs.builder.pages import ROOT, read
+
+# Besides the model answers, the marker's tests and lists of mistakes quote them. The model has a whole participant.
+_ANSWERS: Final = ("tests/faults/marking", "tests/faults/model/participant.py", "tests/faults/model/rules.py")
 
 
 def setup(app: Sphinx) -> None:
@@ -52,6 +57,10 @@ def _resolve(linked: set[str], app: Sphinx, document: nodes.document) -> None:
         path = posixpath.normpath(posixpath.join(posixpath.dirname(page), target[1]))
         if path.startswith(("..", "/")) or not (ROOT / path).exists():
             continue
+        if path.startswith(_ANSWERS):
+            logging.getLogger(__name__).warning("the site must not publish an answer: %s", path, location=link)
+            link.replace_self(link.children)
+            continue
         linked.add(path)
         address = app.builder.get_relative_uri(page, _page_name(path)) + (f"#L-{target[2]}" if target[2] else "")
         reference = nodes.reference("", "", *link.children[0].children, refuri=address, internal=True)
@@ -69,16 +78,22 @@ def _report_unresolved(_: Sphinx, document: nodes.document) -> None:
 
 
 def _source_pages(linked: set[str], app: Sphinx) -> Iterator[tuple[str, dict[str, str], str]]:
-    contents = {path: _tracked(path) for path in linked if (ROOT / path).is_dir()}
+    contents = {path: published_files(path) for path in linked if (ROOT / path).is_dir()}
     for path in sorted(linked.union(*contents.values())):
         body = _listing(app, path, contents[path]) if path in contents else _highlighted(path)
         yield _page_name(path), {"title": escape(path), "body": f"<h1>{escape(path)}</h1>{body}"}, "page.html"
 
 
-def _tracked(folder: str) -> list[str]:
-    """A folder shows only what git tracks, because a deployment's folder may also hold its owner's secrets."""
-    files = subprocess.check_output(["git", "ls-files", "-z", folder], cwd=ROOT, text=True).split("\0")
-    return [file for file in files if (ROOT / file).is_file()]
+def published_files(folder: str) -> list[str]:
+    """A folder shows only what git tracks, because a deployment's folder may also hold its owner's secrets.
+
+    A ZIP download cannot tell what git tracks, so there a folder shows only its Python files.
+    """
+    if (ROOT / ".git").exists() and shutil.which("git"):
+        files = subprocess.check_output(["git", "ls-files", "-z", folder], cwd=ROOT, text=True).split("\0")
+    else:
+        files = sorted(str(file.relative_to(ROOT)) for file in (ROOT / folder).rglob("*.py"))
+    return [file for file in files if (ROOT / file).is_file() and not file.startswith(_ANSWERS)]
 
 
 def _listing(app: Sphinx, folder: str, files: list[str]) -> str:
@@ -87,7 +102,7 @@ def _listing(app: Sphinx, folder: str, files: list[str]) -> str:
         f"{escape(posixpath.relpath(file, folder))}</a></li>"
         for file in files
     )
-    return f"<ul>{''.join(items)}</ul>"
+    return f"<ul>{''.join(items)}</ul><p>The repository may have more files in this folder.</p>"
 
 
 def _highlighted(path: str) -> str:
