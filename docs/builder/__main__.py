@@ -10,7 +10,7 @@ from typing import Final
 
 from sphinx.cmd.build import build_main
 
-from docs.builder import commands, rest, variables
+from docs.builder import commands, python, rest, variables
 from docs.builder.pages import HOME, INDEX, REFERENCE, ROOT, navigation, read, written_pages
 
 _SITE: Final = ROOT / "build/docs"
@@ -32,9 +32,15 @@ def _pages(*, has_recordings: bool) -> dict[str, str]:
     pages[HOME] += _toctree(":hidden:", ["Overview <self>", INDEX])
     for title, labels in navigation().items():
         pages[HOME] += _toctree(f":hidden:\n:caption: {title}", (f"{labels[path]} <{path}>" for path in labels))
-    generated = {"variables.md": variables.page(), "commands.md": commands.page(), "rest.md": rest.page()}
+    generated = {
+        "variables.md": variables.page(),
+        "commands.md": commands.page(),
+        "rest.md": rest.page(),
+        "python.md": python.page(),
+    }
     pages |= {f"docs/reference/{name}": text for name, text in generated.items()}
     pages[REFERENCE] = _after_introduction(pages[REFERENCE], _toctree(":maxdepth: 1", generated))
+    pages[REFERENCE] = pages[REFERENCE].replace("*Python*", "[Python](python.md)")
     if has_recordings:
         for path in (HOME, INDEX, "docs/learn/lab.md"):
             link = f'<a href="{"../" * path.count("/")}recordings/index.html">the lab\'s recorded experiments</a>'

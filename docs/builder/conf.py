@@ -5,7 +5,7 @@ from docs.builder.pages import PROJECT, ROOT
 project = "Bookstore"
 release = PROJECT["project"]["version"]
 root_doc = "README"
-extensions = ["myst_parser", "sphinxcontrib.mermaid", "docs.builder.source_links"]
+extensions = ["myst_parser", "sphinx.ext.autodoc", "sphinxcontrib.mermaid", "docs.builder.source_links"]
 
 # These settings make a page read as it does on GitHub.
 myst_heading_anchors = 6
@@ -18,6 +18,12 @@ suppress_warnings = ["misc.highlighting_failure"]
 # The reader's browser loads Mermaid from a CDN. Everything else works offline.
 mermaid_version = "11.16.0"
 mermaid_height = "auto"
+
+autodoc_member_order = "bysource"
+maximum_signature_line_length = 80
+toc_object_entries_show_parents = "hide"
+# Docstrings put code between single backticks.
+default_role = "code"
 
 html_theme = "furo"
 html_title = f"{project} {release}"

@@ -78,14 +78,27 @@ def _entry(name: str, declarations: list[_Declaration]) -> Iterator[str]:
         sys.exit(f"{declarations[0].path}:{declarations[0].line}: explain {name} in a comment above its field")
     yield f"### {name}"
     yield from meanings
-    links = defaultdict(list)
-    for one in sorted(declarations, key=lambda one: not one.comment):
-        links[f"{one.comment} {' '.join(_facts(one.field))}".strip()].append(
-            f"[{one.path}](../../{one.path}#L{one.line})"
-        )
-    yield "\n".join(f"{'- ' if len(links) > 1 else ''}{text} ({', '.join(files)})" for text, files in links.items())
+    yield from _description(declarations)
     if re.search(rf"\$\{{{name}\b", read("docker-compose.yaml")):
         yield "Compose passes this variable on."
+
+
+def _description(declarations: list[_Declaration]) -> Iterator[str]:
+    """States once what holds for every reader of a variable. A table has what differs between them."""
+    comments = {one.comment for one in declarations if one.comment}
+    common = list(comments) if len(comments) == 1 else []
+    facts = [list(_facts(one.field)) for one in declarations]
+    common += [fact for fact in facts[0] if fact in set(facts[0]).intersection(*facts)]
+    readers = defaultdict(list)
+    for one, own_facts in zip(declarations, facts, strict=True):
+        difference = " ".join(text for text in (one.comment, *own_facts) if text and text not in common)
+        readers[difference].append(f"[{one.path.removesuffix('/config.py')}](../../{one.path}#L{one.line})")
+    if len(readers) == 1:
+        yield f"{' '.join(common)} Read by {', '.join(readers[''])}."
+        return
+    yield " ".join(common)
+    rows = (f"| {', '.join(links)} | {difference} |" for difference, links in readers.items())
+    yield "\n".join(["| read by | details |", "|---|---|", *rows])
 
 
 def _facts(field: dataclasses.Field[Any]) -> Iterator[str]:

@@ -7,6 +7,7 @@ from textwrap import indent
 
 import pytest
 
+from docs.builder import python, source_links, variables
 from docs.builder.pages import HOME, INDEX, PROJECT, ROOT, navigation, read, written_pages
 from utils.domain.disputes import DisputeStatus
 from utils.domain.order_states import TRANSITIONS, FulfilmentState, PaymentState
@@ -105,16 +106,60 @@ def build(*arguments):
     return subprocess.run([sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True, check=False)
 
 
-def test_the_site_shows_a_linked_source_file(tmp_path):
-    result = build({HOME: "# Home\n[link](utils/config.py#L2)"}, tmp_path)
+@pytest.fixture(scope="module")
+def site(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("site")
+    pages = {
+        HOME: "# Home\n[file](utils/config.py#L2)\n```{toctree}\n:glob:\ndocs/*/*\n```",
+        "docs/learn/raft.md": "# Raft\n## Using it",
+        "docs/reference/variables.md": "# Variables",
+        "docs/reference/python.md": python.page(),
+    }
+    result = build(pages, folder)
     assert result.returncode == 0, result.stderr
-    assert 'href="source/utils/config.py.html#L-2"' in (tmp_path / "README.html").read_text()
-    assert 'id="L-2"' in (tmp_path / "source/utils/config.py.html").read_text()
+    return folder
+
+
+def test_the_site_shows_a_linked_source_file(site):
+    assert 'href="source/utils/config.py.html#L-2"' in (site / "README.html").read_text()
+    assert 'id="L-2"' in (site / "source/utils/config.py.html").read_text()
+
+
+def test_the_python_reference_has_what_the_counter_imports_and_the_required_timeout(site):
+    page = (site / "docs/reference/python.html").read_text()
+    program = read("examples/counter.py") + read("examples/counter_client.py")
+    for module, names in re.findall(r"^from (utils\S+) import (.*)", program, re.MULTILINE):
+        assert [name for name in names.split(", ") if f'id="{module}.{name}"' not in page] == []
+    assert "read_barrier(*,timeout_s:float,allow_follower:bool=False" in re.sub(r"<[^>]*>|\s", "", page)
+
+
+def test_a_linked_folder_publishes_no_answer_to_an_assignment():
+    files = source_links.published_files("tests/faults")
+    assert "tests/faults/model/scenarios.py" in files
+    answer = r"def grants_vote|def on_request_vote|class (Model)?Participant\b|>= \(own_term, "
+    assert [file for file in files if "solutions" in file or re.search(answer, read(file))] == []
+
+
+def test_a_zip_download_publishes_a_folders_code_without_secrets_or_answers(tmp_path, monkeypatch):
+    (tmp_path / "tests/faults/marking").mkdir(parents=True)
+    for name in ("chaos.py", "secrets.yaml", ".env", "marking/mistakes.py"):
+        (tmp_path / "tests/faults" / name).touch()
+    monkeypatch.setattr(source_links, "ROOT", tmp_path)
+    assert source_links.published_files("tests") == ["tests/faults/chaos.py"]
+
+
+def test_a_variable_of_several_services_has_one_meaning_and_each_default_once():
+    (entry,) = re.findall(r"### BIND_HOST\n\n(.*?)\n\n#", variables.page(), re.DOTALL)
+    meaning, table = entry.split("\n\n")
+    assert meaning == "The IP address or host name to listen on."
+    assert sorted(re.findall(r"Default: `(.*?)`", table)) == ["0.0.0.0", "127.0.0.1"]
+    assert re.search(r"\[bookstore/back_office\].* Default: `127.0.0.1`", table)
 
 
 def test_the_site_fails_on_each_kind_of_broken_link():
     working = ["#home", "other.md#a-heading", "Makefile", "utils/raft", "utils/config.py#L1"]
     broken = ["absent.md", "other.md#no-heading", "utils/absent.py", "#nowhere", "#other", "#tests"]
+    broken += ["tests/faults/marking/solutions", "tests/faults/marking/raft_node/solutions/plain.py"]
     links = " ".join(f"[link]({target})" for target in working + broken)
     pages = {
         HOME: f"# Home\n{links} ![image](absent.png)\n```{{toctree}}\nother\n```",
