@@ -43,7 +43,8 @@ def running_bookstore(**settings: str) -> Iterator[RunningSystem]:
     """Runs a bookstore with ample stock. `settings` are environment variables for all its processes."""
     with (
         tempfile.TemporaryDirectory(prefix="bookstore-bench-") as directory,
-        RunningSystem(Path(directory), settings) as system,
+        # benchmarks/steps.py needs the dates and whole order ids of the JSON log.
+        RunningSystem(Path(directory), {"LOG_FORMAT": "json", **settings}) as system,
     ):
         set_stock(system, dict.fromkeys(TITLES, COPIES))
         yield system

@@ -7,15 +7,17 @@ from typing import Any
 from db_node.database_machine import Command, DatabaseMachine, OrderedCopies, Prepare, Restock, encode
 from db_node.keyspace import Quantities, Refusal
 from utils.clocks.history import EventHistory
+from utils.db_client.keys import stock_key
 from utils.domain.order import PricedItem
 from utils.raft.consensus import Consensus
 from utils.rpc.errors import FailedPrecondition
+from utils.two_phase_commit.io.participant_service import Inventory
 from utils.two_phase_commit.io.replica import ReplicatedRecords
 from utils.two_phase_commit.messages import Attempt, Compensated, Compensation, Transaction, Vote
 from utils.two_phase_commit.participant import MemoryRecords
 
 
-class ReplicatedParticipant(ReplicatedRecords[Quantities]):
+class ReplicatedParticipant(ReplicatedRecords[Quantities], Inventory):
     """A LocalParticipant (utils.two_phase_commit.io.participant_service)."""
 
     def __init__(self, node: Consensus, machine: DatabaseMachine) -> None:
@@ -40,6 +42,14 @@ class ReplicatedParticipant(ReplicatedRecords[Quantities]):
         if isinstance(result, Refusal):
             raise FailedPrecondition(result.message, reason=result.reason)
         return Compensated(story=result)
+
+    def reserved_titles(self, order_id: str) -> Sequence[str]:
+        record = self.records.get(order_id)
+        return list(record.work) if record and record.work else ()
+
+    def stock_of(self, titles: Iterable[str]) -> dict[str, int]:
+        entries = {title: self._machine.keyspace.get(stock_key(title)) for title in titles}
+        return {title: int(entry.value) for title, entry in entries.items() if entry is not None}
 
     def _prepared(self) -> Sequence[Attempt]:
         return self.records.in_doubt

@@ -171,7 +171,9 @@ class CheckoutFlow(OrderLookup):
         order = sale.with_terms(_verified(priced, verdict), ticket.client, timeout_s=ticket.accept_by.remaining_s())
         record = self._enqueue(ticket, sale, order, fingerprint, verdict)
         self._recent.record_acceptance()
-        log.info("accepted", order_id=ticket.order_id, amount_cents=priced.amount_cents, clock=verdict.clock.entries)
+        # The queue may respond only when the order is completed, so its state may already be final.
+        fields = {"state": record.state, "amount_cents": priced.amount_cents, "clock": verdict.clock.entries}
+        log.info("accepted", order_id=ticket.order_id, **fields)
         return _same_body(record, fingerprint)
 
     def _verify(self, ticket: Ticket, priced: PricedCheckout) -> Verdict:

@@ -36,6 +36,8 @@ _NUMBERED: Final = (
     PAYMENT,
 )
 _NUMBERS: Final = {host: number for number, host in enumerate(_NUMBERED)}
+# The entries of a verification's clock, when it is written as a vector such as [1,2,1,0].
+VERIFYING_HOSTS: Final = _NUMBERED[:4]
 
 # Each host keeps only its latest events, so that the history of an order that is retried for hours stays bounded.
 EVENTS_MAX: Final = 16

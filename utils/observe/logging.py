@@ -1,6 +1,6 @@
 """Structured logs on standard error: each line is a JSON object with a constant message and fields.
 
-The lines of a traced request have the ids of its trace and span.
+The lines of a traced request have the ids of its trace and span. LOG_FORMAT=text gives shorter lines (log_text.py).
 
 Routine lines about one order are written in batches (log_buffer.py), with the time at which they were logged. Any other
 line is written immediately, after the lines that are waiting. SIGKILL therefore loses only the newest routine lines.
@@ -15,7 +15,7 @@ import json
 import logging
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache, partial
@@ -25,7 +25,7 @@ import msgspec
 
 from utils.config import ConfigError, from_environment, variable
 from utils.imports import hidden
-from utils.observe import log_export, metrics, recording, tracing
+from utils.observe import log_export, log_text, metrics, recording, tracing
 from utils.observe.log_buffer import LogBuffer
 from utils.observe.telemetry import start_telemetry
 
@@ -38,6 +38,8 @@ _ROUTINE_LEVELS = ("debug", "info")
 # `json.dumps` would build an encoder for each line.
 _ENCODER = json.JSONEncoder(default=repr, check_circular=False)
 
+_Render = Callable[[dict[str, Any]], str]
+
 
 @dataclass(frozen=True)
 class LogConfig:
@@ -46,6 +48,8 @@ class LogConfig:
         "LOG_LEVEL", default="INFO", choices=("DEBUG", "INFO", "WARNING", "WARN", "ERROR", "CRITICAL")
     )
     recording_file: str = variable("RECORDING_FILE", default="")
+    # `json` has every field, for programs. `text` has short, aligned lines, for people.
+    format: str = variable("LOG_FORMAT", default="json", choices=("json", "text"))
 
 
 class _Line(msgspec.Struct):
@@ -77,14 +81,15 @@ class _Logger:
 
 
 def configure_logging(service: str, node_id: str) -> None:
-    """Sets up logging and telemetry; call it first in every `__main__`. Raises ConfigError for an invalid LOG_LEVEL.
+    """Sets up logging and telemetry; call it first in every `__main__`.
 
-    Tracebacks do not show local variables.
+    Raises ConfigError for an invalid LOG_LEVEL or LOG_FORMAT. Tracebacks do not show local variables.
     """
     global _buffer, _level  # noqa: PLW0603 a process has one log
     config = from_environment(LogConfig)
     recording.start(config.recording_file, node_id)
-    _buffer = LogBuffer(partial(_write, service, node_id))
+    render = log_text.render if config.format == "text" else _json_line
+    _buffer = LogBuffer(partial(_write, render, service, node_id))
     _level = level = config.level
     atexit.register(_buffer.flush)
     structlog.configure(
@@ -143,8 +148,8 @@ class _LibraryLines(logging.Handler):
         return True
 
 
-def _write(service: str, node_id: str, lines: Sequence[_Line]) -> None:
-    text = "".join(_encoded(_completed(service, node_id, line)) for line in lines)
+def _write(render: _Render, service: str, node_id: str, lines: Sequence[_Line]) -> None:
+    text = "".join(_rendered(render, _completed(service, node_id, line)) for line in lines)
     # Ignore errors, so that a node with a full disk can still transfer its leadership.
     with suppress(OSError, ValueError):
         sys.stderr.write(text)
@@ -152,9 +157,8 @@ def _write(service: str, node_id: str, lines: Sequence[_Line]) -> None:
 
 
 def _completed(service: str, node_id: str, line: _Line) -> dict[str, Any]:
-    """Returns all fields of the line, and exports it."""
-    fields = line.fields
-    fields["service"], fields["node_id"] = service, node_id
+    """Returns all fields of the line, with the message first, and exports it."""
+    fields = {"event": line.fields.get("event", ""), **line.fields, "service": service, "node_id": node_id}
     # A log line gets a trace id only if it concerns exactly one traced order.
     if len(line.parents) == 1:
         _, fields["trace_id"], fields["span_id"], _ = line.parents[0].split("-")
@@ -173,9 +177,13 @@ def _utc(seconds: int) -> str:
     return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(seconds))
 
 
-def _encoded(fields: dict[str, Any]) -> str:
+def _json_line(fields: dict[str, Any]) -> str:
+    return _ENCODER.encode(fields) + "\n"
+
+
+def _rendered(render: _Render, fields: dict[str, Any]) -> str:
     try:
-        return _ENCODER.encode(fields) + "\n"
+        return render(fields)
     except (TypeError, ValueError, RuntimeError):
-        # One value that JSON cannot represent must not cost the whole batch.
-        return json.dumps({name: str(value) for name, value in fields.items()}) + "\n"
+        # One value that the format cannot represent must not cost the whole batch.
+        return render({name: str(value) for name, value in fields.items()})

@@ -85,6 +85,7 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
             "verification ended",
             **run.run_id._asdict(),
             events="".join(outcome.events),
+            event_clocks={event.value: _counts(clock) for event, clock in outcome.events.items()},
             clock=outcome.clock.entries,
             reasons=[reason.code for reason in outcome.reasons],
             stop_cause=run.stop_cause,
@@ -127,10 +128,8 @@ class VerificationPeer(verification_pb2_grpc.VerificationPeerServicer):
             clocks = {"clock": clock.entries, "final_clock": final_clock.entries}
             log.error("the clock exceeds the final clock", **run_id._asdict(), **clocks)
         if recording.is_on():
-            own, final = (dict(tracing.without_entry(each.entries)) for each in (clock, final_clock))
-            recording.happened(
-                "evicted", order_id=run_id.order_id, clock=own, final_clock=final, is_ahead=not within_final
-            )
+            clocks = {"clock": _counts(clock), "final_clock": _counts(final_clock)}
+            recording.happened("evicted", order_id=run_id.order_id, **clocks, is_ahead=not within_final)
         return within_final, clock
 
     def _receive(self, notification: pb.Notification) -> None:
@@ -199,10 +198,14 @@ async def _work(run: LocalRun, check: Check) -> Sequence[Reason]:
     return ()
 
 
+def _counts(clock: VectorClock) -> dict[str, int]:
+    """Returns the clock's entries, without the one that only carries the order's trace."""
+    return tracing.without_entry(clock.entries)
+
+
 def _record(run: LocalRun, event: Event) -> None:
     if recording.is_on():
-        clock = dict(tracing.without_entry(run.clock.entries))
-        recording.happened("verified", order_id=run.run_id.order_id, event=event.value, clock=clock)
+        recording.happened("verified", order_id=run.run_id.order_id, event=event.value, clock=_counts(run.clock))
     log.debug("event happened", **run.run_id._asdict(), event_name=event, clock=run.clock.entries)
 
 

@@ -154,3 +154,8 @@ async def test_each_service_logs_its_request_and_its_response(
     assert logged("request received", "method") == ["DetectFraud", "SuggestBooks", "VerifyTransaction"]
     assert logged("verification ended", "events") == ["ABC", "DE", "F"]
     assert {call.kwargs["order_id"] for call in log.calls} == {start.run_id.order_id}
+    vectors = {}
+    for call in log.calls:
+        for event, clock in call.kwargs.get("event_clocks", {}).items():
+            vectors[event] = [clock.get(service, 0) for service in SERVICES]
+    assert vectors == {"A": [1, 0, 0], "B": [2, 0, 0], "D": [2, 1, 0], "C": [3, 1, 0], "E": [3, 2, 0], "F": [3, 2, 1]}

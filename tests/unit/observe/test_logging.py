@@ -7,7 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from utils.config import ConfigError, from_environment
 from utils.observe.log_buffer import LINES_MAX
+from utils.observe.logging import LogConfig
 
 PROGRAM = """
 import logging, os, signal, sys, time
@@ -107,3 +109,25 @@ def test_a_process_keeps_running_when_its_log_disk_is_full() -> None:
     with Path("/dev/full").open("w") as full:
         process = subprocess.run(command(statements), stdout=subprocess.PIPE, stderr=full, text=True, check=False)
     assert process.stdout == "went on\n"
+
+
+def test_the_message_comes_first() -> None:
+    lines = logged("log.info('one', order_id='a'); log.warning('two', why='b'); logging.error('three')")
+    assert [next(iter(line)) for line in lines] == ["event"] * 3
+
+
+def test_the_text_format_covers_libraries_masks_secrets_and_survives_odd_values(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setenv("LOG_FORMAT", "text")
+    statements = "loop = []; loop.append(loop); log.info('one', cvv='123', odd=loop); logging.warning('two')"
+    process = subprocess.run(command(statements), capture_output=True, text=True, check=True)
+    assert [line.split()[1:] for line in process.stderr.splitlines()] == [
+        ["INFO", "a_node", "-", "one", "cvv=***", 'odd="[[...]]"'],
+        ["WARN", "a_node", "-", "two"],
+    ]
+
+
+def test_an_unknown_format_is_refused() -> None:
+    with pytest.raises(ConfigError, match="LOG_FORMAT must be one of json, text, not 'pretty'"):
+        from_environment(LogConfig, {"LOG_FORMAT": "pretty"})

@@ -1,6 +1,7 @@
 """The gRPC client and server of ParticipantService, through which executors call a participant."""
 
-from collections.abc import Callable, Sequence
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Protocol, TypeVar
 
 from utils.clocks.history import EventHistory
@@ -61,6 +62,17 @@ class LocalParticipant(Participant, Protocol):
         """Returns the part of the order's event history that this participant still stores."""
 
 
+class Inventory(ABC):
+    """A participant that keeps stock. Its log lines show the stock of each order's books after the order's batch."""
+
+    @abstractmethod
+    def reserved_titles(self, order_id: str) -> Sequence[str]: ...
+
+    @abstractmethod
+    def stock_of(self, titles: Iterable[str]) -> dict[str, int]:
+        """Includes reserved copies. Leaves out unknown titles, which could be any text that a customer typed."""
+
+
 class ParticipantClient:
     """A remote Participant. If it does not respond, a call waits for the full `timeout_s` before it fails."""
 
@@ -118,7 +130,8 @@ class ParticipantServicer(two_phase_commit_pb2_grpc.ParticipantServiceServicer, 
             annotate_vote(vote, transaction.clock)
             count(f"participant.votes.{vote.kind}")
             reasons = [reason.code for reason in vote.reasons]
-            log.info("answered a prepare", **vote.attempt.log_fields, vote=str(vote.kind), reasons=reasons)
+            stock = _stock_field(self._participant, (item.title for item in transaction.items))
+            log.info("answered a prepare", **vote.attempt.log_fields, vote=str(vote.kind), reasons=reasons, **stock)
         record_sent(self._name, votes)
         return pb.PrepareResponse(votes=[convert.vote_to_proto(vote) for vote in votes])
 
@@ -132,8 +145,10 @@ class ParticipantServicer(two_phase_commit_pb2_grpc.ParticipantServiceServicer, 
         return pb.DecideResponse(acknowledgements=[convert.acknowledgement_to_proto(one) for one in acknowledgements])
 
     async def Compensate(self, request: pb.CompensateRequest, context: Any) -> pb.CompensateResponse:
-        compensated = await self._participant.compensate(convert.compensation_from_proto(request))
-        log.info("compensated", order_id=request.order_id, refund_code=compensated.refund_code)
+        compensation = convert.compensation_from_proto(request)
+        compensated = await self._participant.compensate(compensation)
+        stock = _stock_field(self._participant, (item.title for item in compensation.items))
+        log.info("compensated", order_id=request.order_id, refund_code=compensated.refund_code, **stock)
         return pb.CompensateResponse(refund_code=compensated.refund_code, story=compensated.story)
 
     async def GetStory(self, request: story_pb2.GetStoryRequest, context: Any) -> story_pb2.GetStoryResponse:
@@ -146,16 +161,26 @@ async def carry_out(participant: Participant, decisions: Sequence[Decision]) -> 
 
     Raises an alarm if a decision contradicts the participant's record.
     """
+    # A decision names no books, and it ends the reservation that does.
+    reserved = [_reserved_titles(participant, decision) for decision in decisions]
     acknowledgements = await participant.decide(decisions)
-    for decision, acknowledgement in zip(decisions, acknowledgements, strict=True):
+    for decision, acknowledgement, titles in zip(decisions, acknowledgements, reserved, strict=True):
         annotate_decision(decision.attempt, decision.clock, commit=decision.commit)
         fields = decision.attempt.log_fields | {"commit": decision.commit}
         if acknowledgement.done:
-            log.info("carried out a decision", **fields)
+            log.info("carried out a decision", **fields, **_stock_field(participant, titles))
         else:
             count("participant.alarms")
             log.error("alarm: a decision contradicts this participant's record", **fields)
     return acknowledgements
+
+
+def _reserved_titles(participant: Participant, decision: Decision) -> Sequence[str]:
+    return participant.reserved_titles(decision.attempt.order_id) if isinstance(participant, Inventory) else ()
+
+
+def _stock_field(participant: Participant, titles: Iterable[str]) -> dict[str, dict[str, int]]:
+    return {"stock": participant.stock_of(titles)} if isinstance(participant, Inventory) else {}
 
 
 def _check_size(orders: int) -> None:
