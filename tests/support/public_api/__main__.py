@@ -13,7 +13,7 @@ import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 
-from tests.support.public_api.comparison import Modules, breaks, exists, keep_only, load
+from tests.support.public_api.comparison import Modules, PublicFunctions, breaks, exists, keep_only, load
 from utils.moved import MOVED
 
 LIST = Path("public_api.toml")
@@ -49,10 +49,7 @@ def names_at(commit: str) -> list[str]:
     return tomllib.loads((git("show", f"{commit}:{LIST}") or b"").decode()).get("names", [])
 
 
-def released_breaks(archive: bytes, public: list[str], current: Modules) -> Iterator[str]:
-    """`public` has either modules and packages, or names as "module:Name"."""
-    # A listed class may inherit from any module of its package.
-    modules = [packages_of([entry])[0] if ":" in entry else entry for entry in public]
+def load_archive(archive: bytes, modules: list[str]) -> Modules:
     with tempfile.TemporaryDirectory() as directory, tarfile.open(fileobj=io.BytesIO(archive)) as files:
         for file in files:
             module = file.name.removesuffix(".py").replace("/", ".")
@@ -60,12 +57,18 @@ def released_breaks(archive: bytes, public: list[str], current: Modules) -> Iter
                 path = Path(directory, file.name)
                 path.parent.mkdir(parents=True, exist_ok=True)
                 path.write_bytes(files.extractfile(file).read())
-        released = load(Path(directory), packages_of(modules))
+        return load(Path(directory), packages_of(modules))
+
+
+def released_breaks(
+    released: Modules, public: list[str], current: Modules, functions: PublicFunctions
+) -> Iterator[str]:
+    """`public` has either modules and packages, or names as "module:Name"."""
     for name, module in released.items():
         if listed := [entry.partition(":")[2] for entry in public if entry.startswith(f"{name}:")]:
             keep_only(module, listed)
         if listed or is_public(name, public):
-            yield from breaks(module, current)
+            yield from breaks(module, current, functions)
 
 
 def main() -> int:
@@ -87,12 +90,23 @@ def main() -> int:
         sys.exit(f"{LIST} must list everything by its present path, but these do not exist: {', '.join(unknown)}.")
 
     found, missing = {}, []
+    functions = PublicFunctions()
+    with_public_modules = {release["commit"] for release in listing["release"] if "adds" in release}
     for commit, entries in public_by_commit.items():
-        if archive := git("archive", commit, "*.py"):
-            for problem in released_breaks(archive, entries, current):
-                found.setdefault(problem, commit)
-        else:
+        archive = git("archive", commit, "*.py")
+        if not archive:
             missing.append(commit)
+            continue
+        problems = []
+        if commit in with_public_modules:
+            released = load_archive(archive, entries)
+        else:
+            # A public function may have moved to any module, and a listed class may inherit from any.
+            released = load_archive(archive, packages_of(public + entries))
+            problems += functions.breaks(released)
+        problems += released_breaks(released, entries, current, functions)
+        for problem in problems:
+            found.setdefault(problem, commit)
 
     for problem, commit in sorted(found.items()):
         print(f"{problem} (since {commit})")

@@ -2,6 +2,7 @@
 
 import importlib
 import inspect
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
@@ -70,13 +71,72 @@ def keep_only(parent: griffe.Object, names: list[str]) -> None:
                 member.public = False
 
 
-def breaks(released: griffe.Module, current: Modules) -> Iterator[str]:
-    """Describes each break in one module, without its submodules."""
+class PublicFunctions:
+    """The current functions and methods that a release has made public. Arguments that they gain are public, too."""
+
+    def __init__(self) -> None:
+        # The key is the path that the function had in that release.
+        self._current: dict[str, griffe.Function] = {}
+
+    def add(self, released: griffe.Object, offered: griffe.Object) -> None:
+        offered_members = offered.all_members
+        for name, old in released.members.items():
+            new = offered_members.get(name)
+            if new is None or old.is_alias or not old.is_public:
+                continue
+            if new.inherited:
+                new = new.final_target
+            if old.is_function and new.is_function:
+                self._current[old.path] = new
+            elif old.is_class and new.is_class:
+                self.add(old, new)
+
+    def breaks(self, later_release: Modules) -> Iterator[str]:
+        """Compares each function with its signature in a later release."""
+        by_path = {}
+        by_name = defaultdict(list)
+        for module in later_release.values():
+            for function in _functions_in(module):
+                by_path[function.path] = function
+                by_name[_qualified_name(function)].append(function)
+        released = griffe.Module("released")
+        offered = griffe.Module("offered")
+        for first_path, new in self._current.items():
+            old = by_path.get(new.path) or by_path.get(first_path)
+            namesakes = by_name[_qualified_name(new)]
+            if old is None and len(namesakes) == 1:
+                # The function has moved both before and after that release.
+                old = namesakes[0]
+            if old is not None:
+                released.members[first_path] = old
+                offered.members[first_path] = new
+        return _differences(released, offered)
+
+
+def _functions_in(parent: griffe.Object) -> Iterator[griffe.Function]:
+    for member in parent.members.values():
+        if isinstance(member, griffe.Function):
+            yield member
+        elif isinstance(member, griffe.Class):
+            yield from _functions_in(member)
+
+
+def _qualified_name(function: griffe.Function) -> str:
+    return function.path.removeprefix(f"{function.module.path}.")
+
+
+def breaks(released: griffe.Module, current: Modules, functions: PublicFunctions) -> Iterator[str]:
+    """Describes each break in one module, without its submodules. Adds its public functions to `functions`."""
     try:
         offered = _offered(released, current)
     except ImportError as error:
         yield f"{released.path}: Module cannot be imported ({error})"
         return
+    functions.add(released, offered)
+    yield from _differences(released, offered)
+
+
+def _differences(released: griffe.Module, offered: griffe.Module) -> Iterator[str]:
     for breakage in griffe.find_breaking_changes(released, offered):
         if breakage.kind not in _HARMLESS:
             values = (breakage.old_value, breakage.new_value)

@@ -144,6 +144,24 @@ def test_a_later_release_protects_only_the_names_that_it_listed(repository: Path
     assert breaks(repository) == ["library.books.sell: Public object was removed"]
 
 
+def test_an_argument_that_a_public_function_gained_in_a_later_release_is_protected(repository: Path) -> None:
+    gained = BOOKS.replace("copies=1", "copies=1, shelf=0").replace("title: str", "title: str\n    year: int = 0")
+    write(repository, books=gained + "def lend(days=1): ...")
+    write(repository, prices="from library.money import price", money="def price(book, tax=0): ...")
+    release = commit(repository)
+    with (repository / "public_api.toml").open("a") as listed:
+        listed.write(f'[[release]]\ncommit = "{release}"\n')
+    write(repository, books=BOOKS + "def lend(): ...")
+    write(repository, prices="from library.sums import price", money="", sums="def price(book): ...")
+    commit(repository)
+    write(repository, _internal="")
+    assert breaks(repository) == [
+        "library.books.Book.__init__(year): Parameter was removed",
+        "library.books.Store.add(shelf): Parameter was removed",
+        "library.sums.price(tax): Parameter was removed",
+    ]
+
+
 def test_a_listed_module_or_name_must_exist(repository: Path) -> None:
     list_names(repository, "library.books:Store.add", "library.books:Store.ad")
     listed = repository / "public_api.toml"
