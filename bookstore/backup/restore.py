@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import hashlib
+import random
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -29,6 +30,7 @@ from utils.domain.changes.outbox import FinishMail
 from utils.domain.mail import MailState
 from utils.domain.order_record import OrderRecord, OrderState
 from utils.identity.permissions import DB_NODE, ORDER_QUEUE
+from utils.raft.core.founding import FOUNDING_ID_MAX
 from utils.raft.core.messages import LogBase, RaftSnapshot
 from utils.raft.core.ready import HardState
 from utils.raft.io.log_file import StorageFullError
@@ -174,12 +176,14 @@ def _write_cluster(target: Target, cluster: str, state: bytes, restored: Restore
     else:
         # Find out now if the nodes could not read the snapshot.
         DecisionLog().restore(state)
+    # The restored log diverges from the original one, whose disks may still turn up.
+    founding_id = random.randint(1, FOUNDING_ID_MAX)
     for node in target.nodes(cluster):
         with contextlib.closing(
             FileStorage(target.directory / node / "raft", cluster_id=cluster, node_id=node)
         ) as disk:
             disk.open()
-            disk.save_snapshot(RaftSnapshot(index, term, b"", state))
+            disk.save_snapshot(RaftSnapshot(index, term, b"", state, founding_id))
             # The first leader gets a higher term, so its epoch fences every attempt that the participants have seen.
             disk.begin_log(LogBase(index, term), HardState(term), ())
 

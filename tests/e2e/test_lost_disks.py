@@ -27,7 +27,7 @@ from bookstore.launcher.system import BACK_OFFICE, DB_NODES, PAYMENT, POSTGRES, 
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body
 from tests.support.command import bookstore
-from tests.support.shop import WITHOUT_MODEL, kept_down
+from tests.support.shop import WITHOUT_MODEL, kept_down, leader, raft_status
 from tests.support.waiting import eventually
 from utils.cluster.topology import nodes_of
 
@@ -369,6 +369,38 @@ def test_an_empty_pair_waits_for_a_slow_survivor(owner: Owner) -> None:
     assert f"from the log of {survivor}" in output
     # The survivor has every order, so only the command's announcement can have stopped the shop.
     assert "The order queue may have lost its latest orders" in output
+    owner.check_nothing_is_lost()
+
+
+@pytest.mark.parametrize("store", EMPTY)
+def test_unmounted_disks_return_one_at_a_time_and_nothing_is_lost(owner: Owner, store: str, tmp_path: Path) -> None:
+    directory = owner.system.data_directory
+    nodes = nodes_of(store, 3)
+
+    def term() -> int:
+        return raft_status(owner.system, leader(owner.system, store)).term
+
+    def put_back(node: str) -> None:
+        with kept_down(owner.system, [node]):
+            shutil.rmtree(directory / node)
+            (tmp_path / node).rename(directory / node)
+
+    original_term = term()
+    with kept_down(owner.system, nodes):
+        for node in nodes:
+            (directory / node).rename(tmp_path / node)
+    owner.wait_for_warning(EMPTY[store])
+    # With the higher term, the empty log counts as the more up-to-date one.
+    while term() <= original_term:
+        owner.attempt("cluster", "transfer", store)
+
+    put_back(nodes[0])
+    owner.wait_for_warning(f"ignore each other: {nodes[0]} (")
+    put_back(nodes[1])
+    owner.wait_for_warning(f"ignore each other: {nodes[0]} and {nodes[1]} (")
+    owner.sell()
+    put_back(nodes[2])
+    eventually(lambda: is_replicated(owner, store), "every node has the whole log", WAIT_S)
     owner.check_nothing_is_lost()
 
 

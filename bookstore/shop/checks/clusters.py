@@ -66,6 +66,15 @@ class ClusterState:
         return [voter for voter in self.voters if voter in self.nodes and self.nodes[voter].status.doubt in lost]
 
     @property
+    def foundings(self) -> list[list[str]]:
+        """The nodes, grouped by the founding that their data is from. A node without data is in no group."""
+        groups: dict[int, list[str]] = {}
+        for node, description in self.nodes.items():
+            if description.status.HasField("founding_id"):
+                groups.setdefault(description.status.founding_id, []).append(node)
+        return list(groups.values())
+
+    @property
     def is_whole(self) -> bool:
         """Whether every voter responds, and counts in majorities."""
         return not self.down and not any(self.nodes[voter].status.doubt for voter in self.voters)
@@ -108,7 +117,22 @@ def advice(state: ClusterState, command: FormatCommand = plain_command) -> list[
     """Returns each cause with its remedy, the most urgent first. It is empty if no node responds."""
     if not state.nodes:
         return []
+    if len(state.foundings) > 1:
+        return [_about_foundings(state), *_faults(state)]
     return [*(_about_voters(state, command) if state.has_leader else [_why_no_leader(state, command)]), *_faults(state)]
+
+
+def _about_foundings(state: ClusterState) -> str:
+    """Only the owner knows which data is right: after an accepted loss or a restore, it is the newer one."""
+    groups = []
+    for nodes in state.foundings:
+        last_index = max(state.nodes[node].status.last_log_index for node in nodes)
+        groups.append(f"{_and(nodes)} (log entries: {last_index:,})")
+    return (
+        f"The nodes of {state.name} have the data of different clusters, and ignore each other: {'; '.join(groups)}. "
+        "This happens after a start without the disks. Stop all nodes that have the wrong data, move that data aside, "
+        "and start them with their original disks, or empty if those are lost."
+    )
 
 
 def _why_no_leader(state: ClusterState, command: FormatCommand) -> str:

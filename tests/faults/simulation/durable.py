@@ -3,6 +3,8 @@
 import dataclasses
 from collections.abc import Callable, Sequence
 
+from msgspec.structs import replace
+
 from tests.faults.simulation.chain import HashChain
 from tests.faults.simulation.invariants import require
 from utils.raft.core.messages import Doubt, LogBase, LogEntry, RaftSnapshot
@@ -102,7 +104,7 @@ class Witness:
 def _after_restart(stored: HardState) -> list[HardState]:
     """A restart never ends a doubt. It adds one if the last write was torn, or if nothing has been written yet."""
     added = Doubt.EMPTY if stored == HardState() else max(stored.doubt, Doubt.UNCONFIRMED)
-    return [stored, HardState(stored.current_term, stored.voted_for, added)]
+    return [stored, replace(stored, doubt=added)]
 
 
 class WitnessedStorage:

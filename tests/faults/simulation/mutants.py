@@ -2,6 +2,7 @@
 
 from tests.faults.simulation import (
     mutants_elections,
+    mutants_founding,
     mutants_membership,
     mutants_recovery,
     mutants_replication,
@@ -11,5 +12,11 @@ from tests.faults.simulation import (
 from tests.faults.simulation.mutation import mutants_in
 
 MUTANTS = mutants_in(
-    mutants_elections, mutants_replication, mutants_membership, mutants_storage, mutants_runtime, mutants_recovery
+    mutants_elections,
+    mutants_replication,
+    mutants_membership,
+    mutants_storage,
+    mutants_runtime,
+    mutants_recovery,
+    mutants_founding,
 )

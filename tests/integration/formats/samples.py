@@ -444,6 +444,7 @@ PAYMENT_COMMANDS: Final = {
 
 RAFT_CONFIGURATION: Final = Configuration({"node_1": "node_1:50054", "node_2": "node_2:50054"}, {"node_3": "n:1"})
 RAFT_SNAPSHOT: Final = RaftSnapshot(2, 1, RAFT_CONFIGURATION.encoded(), b"the state of a machine")
+RAFT_SNAPSHOT_BY_VERSION: Final = {1: RAFT_SNAPSHOT, 2: replace(RAFT_SNAPSHOT, founding_id=2**62 + 1)}
 RAFT_ENTRIES: Final = (
     LogEntry(1, 1, EntryKind.NO_OP, b""),
     LogEntry(2, 1, EntryKind.CONFIGURATION, RAFT_CONFIGURATION.encoded()),

@@ -137,7 +137,8 @@ def test_raft_logs_of_every_version_are_read(path: Path, tmp_path: Path) -> None
 
 @pytest.mark.parametrize("path", golden("raft_snapshot-*.raft"), ids=names(golden("raft_snapshot-*.raft")))
 def test_raft_snapshots_of_every_version_are_read(path: Path) -> None:
-    assert read_snapshot(OsFiles(), path)[1] == samples.RAFT_SNAPSHOT
+    header, snapshot = read_snapshot(OsFiles(), path)
+    assert snapshot == samples.RAFT_SNAPSHOT_BY_VERSION[header.version]
 
 
 @pytest.mark.parametrize("path", golden("payment_journal-*.sql"), ids=names(golden("payment_journal-*.sql")))

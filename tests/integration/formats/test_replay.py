@@ -28,7 +28,14 @@ sys.stdout.buffer.write(machine.snapshot())
 
 @pytest.mark.parametrize(
     ("commit", "version", "orders"),
-    [("0b82a98", 3, 20), ("64cdaf7", 6, 40), ("237ea23", 9, 200), ("34aec63", 13, 600), ("62656be", 14, 400)],
+    [
+        ("0b82a98", 3, 20),
+        ("64cdaf7", 6, 40),
+        ("237ea23", 9, 200),
+        ("34aec63", 13, 600),
+        ("62656be", 14, 400),
+        ("3636c48", 15, 400),
+    ],
 )
 def test_a_released_log_replays_to_the_same_orders(tmp_path: Path, commit: str, version: int, orders: int) -> None:
     log = ReleasedLog(version, seed=version)

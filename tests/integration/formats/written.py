@@ -75,7 +75,8 @@ def applied(name: str, commands: Iterable[bytes]) -> Machine:
 def raft_files(directory: Path) -> tuple[Path, Path]:
     """Writes a Raft snapshot and a two-record log that continues from it. Returns (log path, snapshot path)."""
     snapshot, log = directory / "snapshot-0000000000000002.raft", directory / "log-0000000000000003.raft"
-    write_snapshot(_FILES, snapshot, samples.RAFT_SNAPSHOT, cluster_id=CLUSTER_ID, node_id=NODE_ID)
+    sample = samples.RAFT_SNAPSHOT_BY_VERSION[snapshot_file.VERSION]
+    write_snapshot(_FILES, snapshot, sample, cluster_id=CLUSTER_ID, node_id=NODE_ID)
     header = FileHeader(log_file.VERSION, CLUSTER_ID, NODE_ID, first_sequence=3, base=LogBase(2, 1))
     state = samples.RAFT_HARD_STATE
     first = LogRecord(state.current_term - 1, None, ())

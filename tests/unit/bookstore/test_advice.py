@@ -32,6 +32,11 @@ def cluster(voters: str = "abc", size: int = 3, **nodes: dict[str, Any]) -> clus
         (cluster("ab", a=LEADER, b=FOLLOWER, c={}), ["only 2 of 3 voters", "`bookstore cluster add db_node c c:2`"]),
         (cluster("ab", a=LEADER, b=FOLLOWER), ["only 2 of 3 voters", "A node was removed"]),
         (cluster(a=LEADER, b=FOLLOWER, c={"disk_fault": "It was bad."}), ["c has recovered", "It was bad."]),
+        (
+            cluster(a=LEADER | {"founding_id": 7}, b=FOLLOWER | {"founding_id": 7}, c=INTACT | {"founding_id": 0}),
+            ["different clusters", "a and b (log entries: 0); c (log entries: 9).", "original disks"],
+        ),
+        (cluster(a=LEADER | {"founding_id": 7}, b=FOLLOWER | {"founding_id": 7}, c=EMPTY), ["c is recovering"]),
         # The followers of a new leader have not yet copied its log.
         (cluster(a=LEADER, b=EMPTY, c=EMPTY), ["only 1 of 3 voters"]),
         (cluster(a=INTACT, b=EMPTY, c=DAMAGED), ["the data of b and c is lost", RECOVER]),

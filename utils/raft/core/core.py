@@ -10,6 +10,7 @@ from utils.raft.core.configuration import Change, Configuration
 from utils.raft.core.election import Campaign
 from utils.raft.core.follower import Follower
 from utils.raft.core.follower_reads import FollowerReads
+from utils.raft.core.founding import first_entry_data
 from utils.raft.core.leader import LeaderState
 from utils.raft.core.log import RaftLog
 from utils.raft.core.messages import (
@@ -59,6 +60,7 @@ class RaftCore:
         heartbeat_ticks: int,
         limits: CoreLimits,
         may_be_new: bool = False,
+        new_founding_id: int = 0,
     ) -> None:
         """Starts as a follower, from the state that was read from disk.
 
@@ -68,10 +70,14 @@ class RaftCore:
         a random integer in that inclusive range. It draws election timeouts, from `election_ticks` to twice that, and
         the ids of ReadIndex requests and recoveries, which must not repeat after a restart. With `may_be_new`, the
         cluster may not have added this node yet, although `voters` lists it.
+
+        `new_founding_id` is a random number, which identifies the cluster if this node founds it (founding.py). An
+        owner that passes one must put `founding_id` into its snapshots. Without it, foundings are not told apart.
         """
         log = RaftLog(snapshot, base, entries, Configuration(dict(voters)))
         recovery_id = random_ticks(1, _RECOVERY_ID_MAX) if hard_state.doubt else 0
-        self._state = NodeState(node_id, hard_state, log, ElectionTimer(election_ticks, random_ticks), recovery_id)
+        timer = ElectionTimer(election_ticks, random_ticks)
+        self._state = NodeState(node_id, hard_state, log, timer, recovery_id, new_founding_id=new_founding_id)
         self._campaign = Campaign(self._state, may_be_new=may_be_new)
         self._follower = Follower(self._state)
         self._follower_reads = FollowerReads(election_ticks, random_ticks)
@@ -97,6 +103,11 @@ class RaftCore:
     @property
     def doubt(self) -> Doubt:
         return self._state.doubt
+
+    @property
+    def founding_id(self) -> int | None:
+        """See `NodeState.founding_id`."""
+        return self._state.founding_id
 
     @property
     def leader_id(self) -> str | None:
@@ -178,6 +189,10 @@ class RaftCore:
 
     is_stranger = is_known_non_member  # a released name
 
+    def is_from_another_founding(self, message: RaftMessage) -> bool:
+        own = self.founding_id
+        return own is not None and message.founding_id not in (None, own)
+
     # Input
 
     def tick(self) -> None:
@@ -195,7 +210,7 @@ class RaftCore:
         None of those cases can do any harm.
         """
         state, sender, body = self._state, message.sender, message.body
-        if message.recipient != state.node_id or sender == state.node_id:
+        if message.recipient != state.node_id or sender == state.node_id or self.is_from_another_founding(message):
             return
         if isinstance(body, Response) and not self._accepts_responses_from(sender):
             return
@@ -322,12 +337,13 @@ class RaftCore:
         if (configuration := self.configuration) is not self._reported_configuration:
             self._reported_configuration = configuration
             state.events.append(ConfigurationChanged(configuration, self.configuration_index))
+        state.remember_founding()
         ready = Ready(
             hard_state=state.hard_state if state.hard_state != self._written_hard_state else None,
             snapshot=self._follower.take_snapshot(),
             compaction=state.log.take_compaction(),
             entries=state.log.take_unwritten(),
-            early_messages=tuple(RaftMessage(state.node_id, peer, body) for peer, body in early),
+            early_messages=tuple(state.message_to(peer, body) for peer, body in early),
             messages=tuple(state.messages),
             committed=committed,
             confirmed_reads=confirmed_reads,
@@ -429,4 +445,6 @@ class RaftCore:
             election_ticks=self._election_ticks,
             limits=self._limits,
         )
-        state.leader_state.append(EntryKind.NO_OP, (b"",))
+        founds_cluster = state.log.last_index == 0 and state.new_founding_id != 0
+        data = first_entry_data(state.new_founding_id) if founds_cluster else b""
+        state.leader_state.append(EntryKind.NO_OP, (data,))

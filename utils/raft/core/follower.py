@@ -43,7 +43,11 @@ class SnapshotAssembly:
         if not chunk.done:
             return None
         snapshot = RaftSnapshot(
-            chunk.last_included_index, chunk.last_included_term, chunk.configuration, bytes(self._data)
+            chunk.last_included_index,
+            chunk.last_included_term,
+            chunk.configuration,
+            bytes(self._data),
+            chunk.founding_id,
         )
         self.clear()
         return snapshot

@@ -4,6 +4,7 @@ import bisect
 from collections.abc import Iterable, Sequence
 
 from utils.raft.core.configuration import Configuration, Configurations, configuration_of
+from utils.raft.core.founding import founding_id_in
 from utils.raft.core.messages import LogBase, LogEntry, RaftSnapshot
 from utils.raft.core.ready import Compaction
 
@@ -27,6 +28,9 @@ class RaftLog:
         # The index of the last entry that has been included in a Ready for the state machine to apply.
         self.applied_index = self.commit_index
         self._is_base_new = False
+        # The id of the founding that began this log, or None while the log is empty.
+        self.founding_id = snapshot.founding_id if snapshot.last_included_index else None
+        self._note_founding(self._entries)
         self.bootstrap = bootstrap
         self._configurations = self._configurations_of(snapshot)
         self._configurations.appended(self.entries_between(self.commit_index + 1, self.last_index), self.commit_index)
@@ -74,6 +78,7 @@ class RaftLog:
     def append(self, entries: Sequence[LogEntry]) -> None:
         self._check_consecutive(self.last_index, entries)
         self._entries.extend(entries)
+        self._note_founding(entries)
         self._configurations.appended(entries, self.commit_index)
 
     def first_conflict(self, entries: Sequence[LogEntry]) -> int | None:
@@ -139,6 +144,7 @@ class RaftLog:
         assert snapshot.last_included_index > self.commit_index
         self.base = LogBase(snapshot.last_included_index, snapshot.last_included_term)
         self._entries.clear()
+        self.founding_id = snapshot.founding_id
         self.commit_index = self.applied_index = self.base.index
         self._unwritten_index = self.base.index + 1
         self._is_base_new = True
@@ -165,6 +171,10 @@ class RaftLog:
     @property
     def has_more_committed(self) -> bool:
         return self.commit_index > self.applied_index
+
+    def _note_founding(self, entries: Sequence[LogEntry]) -> None:
+        if entries and entries[0].index == 1:
+            self.founding_id = founding_id_in(entries[0])
 
     def _configurations_of(self, snapshot: RaftSnapshot) -> Configurations:
         data = snapshot.configuration

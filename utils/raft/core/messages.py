@@ -12,7 +12,7 @@ import msgspec
 class EntryKind(enum.IntEnum):
     COMMAND = 1
     # A new leader starts its term with this entry. Committing it also commits all earlier entries (dissertation,
-    # section 6.4).
+    # section 6.4). It has no data, unless it is the log's first entry (founding.py).
     NO_OP = 2
     # This entry changes the membership, and holds the new configuration (dissertation, chapter 4).
     CONFIGURATION = 3
@@ -57,6 +57,8 @@ class RaftSnapshot(msgspec.Struct, frozen=True):
     last_included_term: int = 0
     configuration: bytes = b""
     data: bytes = b""
+    # The id in the log's first entry (founding.py).
+    founding_id: int = 0
 
 
 class PreVoteRequest(msgspec.Struct, frozen=True, tag=True):
@@ -143,6 +145,7 @@ class InstallSnapshotRequest(msgspec.Struct, frozen=True, tag=True):
     offset: int
     data: bytes
     done: bool
+    founding_id: int = 0
 
 
 class InstallSnapshotResponse(msgspec.Struct, frozen=True, tag=True):
@@ -190,3 +193,5 @@ class RaftMessage(msgspec.Struct, frozen=True):
     sender: str
     recipient: str
     body: Body
+    # None if the sender belongs to no founding yet, or runs a release without founding ids (founding.py).
+    founding_id: int | None = None

@@ -41,6 +41,8 @@ class HardState(msgspec.Struct, frozen=True):
     voted_for: str | None = None
     # A restart does not end a doubt, so it is stored too.
     doubt: Doubt = Doubt.NONE
+    # The commit index is not stored, but a restarted node must know whether its founding id is final (founding.py).
+    is_founding_committed: bool = False
 
 
 class Compaction(msgspec.Struct, frozen=True):

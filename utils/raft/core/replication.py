@@ -295,6 +295,7 @@ class Replication:
             offset=start,
             data=snapshot.data[start:end],
             done=end >= len(snapshot.data),
+            founding_id=snapshot.founding_id,
         )
 
     def _append_entries(self, peer: str, entries: tuple[LogEntry, ...], read_id: int) -> AppendEntriesRequest:

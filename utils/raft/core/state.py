@@ -2,9 +2,11 @@
 
 from collections.abc import Callable
 
+from msgspec.structs import replace
+
 from utils.raft.core.leader import LeaderState
 from utils.raft.core.log import RaftLog
-from utils.raft.core.messages import Body, Doubt, RaftMessage
+from utils.raft.core.messages import Body, Doubt, RaftMessage, Response
 from utils.raft.core.ready import CoreEvent, DoubtChanged, HardState, RaftRole, RoleChanged
 
 
@@ -54,11 +56,20 @@ class ElectionTimer:
 
 class NodeState:
     def __init__(
-        self, node_id: str, hard_state: HardState, log: RaftLog, timer: ElectionTimer, recovery_id: int = 0
+        self,
+        node_id: str,
+        hard_state: HardState,
+        log: RaftLog,
+        timer: ElectionTimer,
+        recovery_id: int = 0,
+        *,
+        new_founding_id: int = 0,
     ) -> None:
         self.node_id = node_id
         # Identifies this process while it is in doubt, and is 0 otherwise (recovery.py).
         self.recovery_id = recovery_id
+        # The id that this node gives the cluster if it is its first leader. With 0, its messages carry no id.
+        self.new_founding_id = new_founding_id
         # True from the operator's request until this node has a leader.
         self.accepts_data_loss = False
         self.hard_state = hard_state
@@ -103,13 +114,25 @@ class NodeState:
         is_member = self.node_id in self.log.configuration.members
         return self.leader_id if self.hears_leader and self.leader_serves_read_index and is_member else None
 
+    @property
+    def founding_id(self) -> int | None:
+        """The founding to which this node belongs for good, or None if a leader may still replace its first entry."""
+        log = self.log
+        # Earlier releases did not store whether the first entry is committed.
+        is_final = log.commit_index > 0 or self.hard_state.is_founding_committed or log.founding_id == 0
+        return log.founding_id if is_final else None
+
+    def remember_founding(self) -> None:
+        if not self.hard_state.is_founding_committed and self.founding_id:
+            self.hard_state = replace(self.hard_state, is_founding_committed=True)
+
     def set_term_and_vote(self, term: int, voted_for: str | None) -> None:
-        self.hard_state = HardState(term, voted_for, self.doubt)
+        self.hard_state = replace(self.hard_state, current_term=term, voted_for=voted_for)
 
     def set_doubt(self, doubt: Doubt) -> None:
         if doubt is not self.doubt:
             self.events.append(DoubtChanged(self.doubt, doubt))
-            self.hard_state = HardState(self.current_term, self.hard_state.voted_for, doubt)
+            self.hard_state = replace(self.hard_state, doubt=doubt)
         if not doubt:
             self.recovery_id = 0
 
@@ -126,9 +149,17 @@ class NodeState:
         self.become(RaftRole.FOLLOWER, leader_id, why)
         self.timer.restart_with_new_timeout()
 
+    def message_to(self, recipient: str, body: Body) -> RaftMessage:
+        if not self.new_founding_id:
+            return RaftMessage(self.node_id, recipient, body)
+        # A request has even an uncommitted id, so that a cluster's first leader cannot overwrite an older cluster. A
+        # response has only a final one, because the leader must hear a follower whose first entry it has to replace.
+        founding_id = self.founding_id if isinstance(body, Response) else self.log.founding_id
+        return RaftMessage(self.node_id, recipient, body, founding_id)
+
     def send(self, recipient: str, body: Body) -> None:
         """Queues a message, which is sent only after this node's term, vote and entries are durable."""
-        self.messages.append(RaftMessage(self.node_id, recipient, body))
+        self.messages.append(self.message_to(recipient, body))
 
     def send_to_voters(self, body: Body) -> None:
         for voter in self.other_voters:

@@ -9,6 +9,7 @@ from typing import Any, TypeVar
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.raft.core.core import RaftCore
+from utils.raft.core.founding import founding_id_in
 from utils.raft.core.messages import EntryKind, LogBase, LogEntry, RaftSnapshot
 from utils.raft.errors import ProposalRefusedError
 from utils.raft.io.failure import DISK_FAILED, end_process
@@ -43,6 +44,7 @@ class Applier:
         self.last_applied = LogBase()
         # The encoded configuration as of `last_applied`, or empty if there is no CONFIGURATION entry up to that index.
         self._configuration = b""
+        self._founding_id = 0
         # The last index that the newest durable snapshot covers.
         self.snapshot_index = 0
         # The task that is saving a snapshot. Its result is False if the disk was full.
@@ -54,6 +56,7 @@ class Applier:
         """Restores the state machine from `snapshot`. Leaves the state unchanged if the snapshot covers no entries."""
         self.last_applied = LogBase(snapshot.last_included_index, snapshot.last_included_term)
         self._configuration = snapshot.configuration
+        self._founding_id = snapshot.founding_id
         if self.last_applied.index:
             self._machine.restore(snapshot.data)
             self.snapshot_index = self.last_applied.index
@@ -68,6 +71,8 @@ class Applier:
             result = self._machine.apply(entry.index, entry.data) if entry.kind is EntryKind.COMMAND else None
             if entry.kind is EntryKind.CONFIGURATION:
                 self._configuration = entry.data
+            if entry.index == 1:
+                self._founding_id = founding_id_in(entry)
             self.last_applied = LogBase(entry.index, entry.term)
             self._schedule.applied(len(entry.data))
             self._proposals.committed(entry.index, entry.term, result)
@@ -109,7 +114,8 @@ class Applier:
             data = await self._in_thread(encode)
             log.info("this node has taken a snapshot", index=base.index, bytes=len(data), paused_ms=paused_ms)
             self._schedule.encoded(len(data))
-            return await self._save(RaftSnapshot(base.index, base.term, configuration, data), compactable_index)
+            snapshot = RaftSnapshot(base.index, base.term, configuration, data, self._founding_id)
+            return await self._save(snapshot, compactable_index)
 
         self.saving = self._start(encode_and_save())
         return self.saving

@@ -35,7 +35,12 @@ def message_to_proto(message: messages.RaftMessage) -> raft_pb2.Message:
             raft_pb2.Entry(index=entry.index, term=entry.term, kind=entry.kind.value, data=entry.data)  # type: ignore[arg-type]
             for entry in body.entries
         ]
-    return raft_pb2.Message(sender=message.sender, recipient=message.recipient, **{_NAMES[type(body)]: fields})
+    return raft_pb2.Message(
+        sender=message.sender,
+        recipient=message.recipient,
+        founding_id=message.founding_id,
+        **{_NAMES[type(body)]: fields},
+    )
 
 
 def message_from_proto(proto: raft_pb2.Message) -> messages.RaftMessage:
@@ -52,7 +57,8 @@ def message_from_proto(proto: raft_pb2.Message) -> messages.RaftMessage:
         )
     if "doubt" in fields:
         fields["doubt"] = messages.Doubt(body.doubt)
-    return messages.RaftMessage(proto.sender, proto.recipient, body_type(**fields))
+    founding_id = proto.founding_id if proto.HasField("founding_id") else None
+    return messages.RaftMessage(proto.sender, proto.recipient, body_type(**fields), founding_id)
 
 
 def check_message(message: messages.RaftMessage) -> None:

@@ -76,6 +76,7 @@ class RaftNode:
         self._suspicion = Suspicion(self._owner.suspect)
         self._joining: asyncio.Task[None] | None = None
         self._kept_damage: dict[Path, str] = {}
+        self._reported_founding_id: int | None = None
 
     def add_to(self, server: RpcServer) -> None:
         """Serves RaftService and RaftAdminService on `server`."""
@@ -232,6 +233,10 @@ class RaftNode:
             # The node has recovered as the member that it was, so it need not join.
             self._joining.cancel()
         for message in messages:
+            if core.is_from_another_founding(message):
+                # The core ignores the message, and the sender's address must not replace a member's.
+                self._report_other_founding(message)
+                continue
             self._transport.heard(message.sender)
             if address:
                 self._addresses.heard(message.sender, address)
@@ -249,6 +254,13 @@ class RaftNode:
         address = self._addresses.of(peer)
         if peer == self.status.leader_id and address is not None:
             self._suspicion.stream_ended(peer, address)
+
+    def _report_other_founding(self, message: RaftMessage) -> None:
+        if message.founding_id != self._reported_founding_id:
+            self._reported_founding_id = message.founding_id
+            log.error(
+                "this node ignores a peer whose data is from another founding of the cluster", peer=message.sender
+            )
 
     async def _taken_over(self, core: RaftCore, term: int, target: str) -> None:
         while self._owner.leads and core.current_term == term and core.is_handing_over:

@@ -15,6 +15,7 @@ from utils.observe.logging import get_logger
 from utils.raft.config import RaftConfig
 from utils.raft.core.configuration import Change, Move, Promote
 from utils.raft.core.core import RaftCore
+from utils.raft.core.founding import FOUNDING_ID_MAX
 from utils.raft.core.messages import Doubt, RaftMessage
 from utils.raft.core.ready import (
     ConfigurationChanged,
@@ -125,6 +126,7 @@ class Owner:
             heartbeat_ticks=self._heartbeat_ticks,
             limits=self._limits,
             may_be_new=bool(config.join) and not is_initial_voter,
+            new_founding_id=self._random_ticks(1, FOUNDING_ID_MAX),
         )
         log.info("this node has read its log", term=hard_state.current_term, last_log_index=self.core.last_index)
         if hard_state.doubt:
@@ -215,6 +217,7 @@ class Owner:
             voted_for=core.voted_for,
             doubt=core.doubt,
             last_log_term=core.last_term,
+            founding_id=core.founding_id,
         )
 
     def _round(self, core: RaftCore) -> None:

@@ -36,6 +36,8 @@ class RaftStatus(msgspec.Struct, frozen=True):
     # A node in doubt counts in no majority until it has recovered (core/recovery.py).
     doubt: Doubt = Doubt.NONE
     last_log_term: int = 0
+    # Nodes with different ids ignore each other (core/founding.py). It is None until the first entry is committed.
+    founding_id: int | None = None
 
 
 class MemberStatus(msgspec.Struct, frozen=True):

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Protocol
 
 import msgspec
+from msgspec.structs import replace
 
 from utils.config import ConfigError
 from utils.observe.logging import get_logger
@@ -94,13 +95,14 @@ class LogRecord(msgspec.Struct, frozen=True, array_like=True):
     entries: Sequence[LogEntry]
 
 
-class _RecordWithDoubt(LogRecord, frozen=True, array_like=True):
-    """Only a node in doubt writes this. Earlier versions ignore the last field, so they can still read the log."""
+class _RecordWithFlags(LogRecord, frozen=True, array_like=True):
+    """Earlier versions ignore the fields that they do not know, so they can still read the log."""
 
     doubt: Doubt = Doubt.NONE
+    is_founding_committed: bool = False
 
 
-_decode = msgspec.msgpack.Decoder(_RecordWithDoubt).decode
+_decode = msgspec.msgpack.Decoder(_RecordWithFlags).decode
 
 
 class FileStorage:
@@ -222,7 +224,8 @@ class FileStorage:
         if base.index > self._snapshot_index or not continues_from(snapshot, base, entries):
             base, entries = LogBase(snapshot.last_included_index, snapshot.last_included_term), []
         term = max(self._hard_state.current_term, snapshot.last_included_term)
-        hard_state = HardState(term, self._hard_state.voted_for, Doubt.DAMAGED)
+        is_founding_committed = self._hard_state.is_founding_committed and bool(entries)
+        hard_state = HardState(term, self._hard_state.voted_for, Doubt.DAMAGED, is_founding_committed)
         # The new file must sort after all others, and must not look shortened.
         sequence = max([next_sequence, *(int(path.stem.removeprefix("log-")) for path in paths)]) + 1
         folder = keep_damaged(self._files, self._directory, sequence, error.damage)
@@ -263,7 +266,7 @@ class FileStorage:
         if is_torn or not file.has_padding:
             # A record that was corrupted after its acknowledgement looks like one that a power cut has torn.
             doubt = max(self._hard_state.doubt, Doubt.UNCONFIRMED)
-            self.begin_log(base, HardState(stored.current_term, stored.voted_for, doubt), entries)
+            self.begin_log(base, replace(stored, doubt=doubt), entries)
 
     def _read_log(self) -> tuple[LogBase, list[LogEntry], bool]:
         """The last result is True if the last record was torn."""
@@ -315,7 +318,7 @@ class FileStorage:
             record = _decode(payload)
         except msgspec.DecodeError as error:
             raise LogDamagedError(str(path), end - len(payload), f"a record cannot be read: {error}") from error
-        self._hard_state = HardState(record.current_term, record.voted_for, record.doubt)
+        self._hard_state = HardState(record.current_term, record.voted_for, record.doubt, record.is_founding_committed)
         for entry in record.entries:
             position = entry.index - base.index - 1
             if not 0 <= position <= len(entries):
@@ -350,5 +353,6 @@ class FileStorage:
 
 def _record(hard_state: HardState, entries: Sequence[LogEntry]) -> bytes:
     fields = (hard_state.current_term, hard_state.voted_for, entries)
-    record = _RecordWithDoubt(*fields, hard_state.doubt) if hard_state.doubt else LogRecord(*fields)
+    flags = (hard_state.doubt, hard_state.is_founding_committed)
+    record = _RecordWithFlags(*fields, *flags) if any(flags) else LogRecord(*fields)
     return msgspec.msgpack.encode(record)

@@ -85,7 +85,7 @@ class Bench:
         self.sent: list[RaftMessage] = []
         self.start()
 
-    def start(self, *, may_be_new: bool = False) -> None:
+    def start(self, *, may_be_new: bool = False, new_founding_id: int = 0) -> None:
         """Starts or restarts the core from the stored state."""
         self.core = RaftCore(
             node_id=self.node_id,
@@ -99,6 +99,7 @@ class Bench:
             heartbeat_ticks=HEARTBEAT_TICKS,
             limits=self.limits,
             may_be_new=may_be_new,
+            new_founding_id=new_founding_id,
         )
 
     def _draw(self, low: int, high: int) -> int:

@@ -46,7 +46,7 @@ _BODIES: list[Body] = [
     ),
     AppendEntriesRequest(1, 2, 3, (), 4, recovery_id=5, recovery_index=6),
     AppendEntriesResponse(1, True, 2, 3, 4, 5, 6, 7, Doubt.UNCONFIRMED, 8),
-    InstallSnapshotRequest(1, 2, 3, _CONFIGURATION, 4, b"data", True),
+    InstallSnapshotRequest(1, 2, 3, _CONFIGURATION, 4, b"data", True, 5),
     InstallSnapshotResponse(1, 2, 3, True),
     TimeoutNowRequest(1),
     ReadIndexRequest(1, 2**63 - 1),
@@ -59,3 +59,9 @@ def test_a_message_arrives_as_it_was_sent(body: Body) -> None:
     message = RaftMessage("node_1", "node_2", body)
     wire = message_to_proto(message).SerializeToString()
     assert message_from_proto(raft_pb2.Message.FromString(wire)) == message
+
+
+@pytest.mark.parametrize("founding_id", [None, 0, 2**63 - 1])
+def test_the_founding_id_of_an_old_log_differs_from_no_id(founding_id: int | None) -> None:
+    wire = message_to_proto(RaftMessage("node_1", "node_2", TimeoutNowRequest(1), founding_id)).SerializeToString()
+    assert message_from_proto(raft_pb2.Message.FromString(wire)).founding_id == founding_id

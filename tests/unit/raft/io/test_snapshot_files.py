@@ -168,7 +168,7 @@ def test_a_snapshot_of_a_newer_version_or_of_another_node_is_not_used(tmp_path: 
         storage_in(tmp_path, node_id="node_2").open()
     header = SnapshotHeader(snapshot_file.VERSION + 1, "c", "node_1", 2, 1, b"")
     path.write_bytes(encode_frame(0, msgspec.msgpack.encode(header)) + encode_frame(1, b"in another way"))
-    with pytest.raises(FormatTooNewError, match=r"snapshot-.*\.raft: a Raft snapshot of format 2"):
+    with pytest.raises(FormatTooNewError, match=r"snapshot-.*\.raft: a Raft snapshot of format 3"):
         reopened(tmp_path)
 
 

@@ -16,8 +16,8 @@ from utils.raft.io.node import RaftNode
 
 
 class Stage:
-    def __init__(self, *, snapshot_entries: int = 1_000, recovery: str = "off") -> None:
-        rng = random.Random(1)
+    def __init__(self, *, snapshot_entries: int = 1_000, recovery: str = "off", seed: int = 1) -> None:
+        rng = random.Random(seed)
         self.loop = SimulatedLoop()
         self.invariants = Invariants(lambda: {node.node_id: node.durable_logs for node in self.nodes})
         node_ids = ["node_1", "node_2", "node_3"]
