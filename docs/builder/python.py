@@ -34,6 +34,8 @@ _SECTIONS: Final = {
 
 .. autofunction:: utils.observe.logging.configure_logging
 
+.. autofunction:: utils.observe.logging.get_logger
+
 .. autoclass:: utils.rpc.server.RpcServer
    :members: add_registered_method_handlers, start, set_serving, stop
 

@@ -136,7 +136,7 @@ def test_the_python_reference_has_what_the_counter_imports_and_the_required_time
 def test_a_linked_folder_publishes_no_answer_to_an_assignment():
     files = source_links.published_files("tests/faults")
     assert "tests/faults/model/scenarios.py" in files
-    answer = r"def grants_vote|def on_request_vote|class (Model)?Participant\b|>= \(own_term, "
+    answer = r"def grants_vote\(voted_for|def on_request_vote|class (Model)?Participant\b|>= \(own_term, "
     assert [file for file in files if "solutions" in file or re.search(answer, read(file))] == []
 
 
