@@ -15,6 +15,7 @@ from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 from starlette.types import ASGIApp, Receive, Scope, Send
 
+from lab import verification_steps
 from lab.board import Board
 from lab.customers import Customers
 from lab.experiments import Experiments
@@ -131,6 +132,10 @@ def lab_app(token: str, port: int, views: Views) -> Starlette:
         Route("/orders/{order_id}", views.order_history),
         Route("/orders/{order_id}/recorded", views.order_events),
         Route("/player", lambda _: Response(player_html(), media_type="text/plain")),
+        Route(
+            f"/js/{verification_steps.FILE_NAME}",
+            lambda _: Response(verification_steps.script(), media_type="text/javascript"),
+        ),
         Mount("/", StaticFiles(directory=PAGE, html=True, follow_symlink=True)),
     ]
     return Starlette(

@@ -8,6 +8,8 @@ from typing import Any, Final
 
 import msgspec
 
+from lab import verification_steps
+
 PAGE: Final = Path(__file__).with_name("page")
 # The file has no HTTP headers, so it forbids network access by itself.
 _POLICY: Final = "default-src 'none'; script-src 'unsafe-inline' data:; style-src 'unsafe-inline'; img-src data:"
@@ -20,6 +22,7 @@ def player_html(saved: Mapping[str, Any] | None = None) -> str:
         f"lab/{path.name}": _data_url("text/javascript", _read(path).replace('from "./', 'from "lab/'))
         for path in sorted(PAGE.glob("js/*.js"))
     }
+    modules[f"lab/{verification_steps.FILE_NAME}"] = _data_url("text/javascript", verification_steps.script())
     scripts = (
         f'<meta http-equiv="Content-Security-Policy" content="{_POLICY}">',
         f'<script type="application/json" id="saved">{_json(saved)}</script>',

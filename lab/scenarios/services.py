@@ -10,7 +10,7 @@ from lab.scenarios.elections import tell_election, tell_probes
 from lab.scenarios.events import Event, happened, received, sent, state, to
 from lab.scenarios.run import Run, listed, short
 from utils.cluster.topology import ORCHESTRATOR, PAYMENT
-from utils.verification.events import CAUSAL_ORDER, FRAUD_DETECTION, SERVICES
+from utils.verification.events import CAUSAL_ORDER, FRAUD_DETECTION, SERVICES, events_of
 
 QUEUE: Final = "order_queue"
 DATABASE: Final = "db_node"
@@ -121,37 +121,48 @@ async def slow_verification(run: Run) -> None:
         paused,
     )
     purchase = await run.customers.order()
-    second = await run.expect("event B", happened("verified", event="B"), after=paused)
-    run.order_id = second["fields"]["order_id"]
+    first_blocked = CAUSAL_ORDER.index(events_of(FRAUD_DETECTION)[0])
+    free = [event.value for event in CAUSAL_ORDER[:first_blocked]]
+    blocked = [event.value for event in CAUSAL_ORDER[first_blocked:]]
+    last_free = await run.expect(f"event {free[-1]}", happened("verified", event=free[-1]), after=paused)
+    run.order_id = last_free["fields"]["order_id"]
     is_verified = happened("verified", order_id=run.order_id)
     resumed = await run.let_expire(FRAUD_DETECTION)
     early = run.seen(is_verified, before=resumed)
-    run.require("only A and B during the pause", _letters(early) == ["A", "B"])
+    run.require(f"only {listed(free)} during the pause", _letters(early) == free)
     run.tell(
-        f"A customer places order {short(run.order_id)}. Event A happens at {early[0]['node']}, with the clock "
+        f"A customer places order {short(run.order_id)}. Event {free[0]} happens at {early[0]['node']}, with the clock "
         f"{_clock(early[0])}.",
         early[0],
     )
-    run.tell(f"Event B follows at the same service, which ticks its own entry: {_clock(early[1])}.", early[1])
+    for cause, event in pairwise(early):
+        _tell_next_event(run, cause, event)
     run.tell(
-        f"{_seconds(resumed['at_ms'] - second['at_ms'])} later, fraud detection resumes. Event D has not happened yet, "
-        "and neither have C, E and F.",
+        f"{_seconds(resumed['at_ms'] - last_free['at_ms'])} later, fraud detection resumes. "
+        f"Event {blocked[0]} has not happened yet, and neither have {listed(blocked[1:])}.",
         resumed,
     )
     await run.accepted(purchase)
     late = [
-        run.last(f"event {name}", happened("verified", order_id=run.order_id, event=name.value), after=resumed)
-        for name in CAUSAL_ORDER[2:]
+        run.last(f"event {name}", happened("verified", order_id=run.order_id, event=name), after=resumed)
+        for name in blocked
     ]
-    run.require("D, C, E and F, in this order", _letters(run.seen(is_verified, after=resumed)) == _letters(late))
-    for cause, event in pairwise([early[1], *late]):
-        earlier, later = _letters([cause, event])
+    run.require(f"{listed(blocked)}, in this order", _letters(run.seen(is_verified, after=resumed)) == blocked)
+    for cause, event in pairwise([early[-1], *late]):
+        _tell_next_event(run, cause, event)
+    await _tell_final_clock(run, late[-1])
+
+
+def _tell_next_event(run: Run, cause: Event, event: Event) -> None:
+    earlier, later = _letters([cause, event])
+    if event["node"] == cause["node"]:
+        run.tell(f"Event {later} follows at the same service, which ticks its own entry: {_clock(event)}.", event)
+    else:
         run.tell(
             f"Event {later} has waited for {earlier}. {event['node']} merges the clock {_clock(cause)}, "
             f"and ticks its own entry: {_clock(event)}.",
             event,
         )
-    await _tell_final_clock(run, late[-1])
 
 
 async def _tell_final_clock(run: Run, last: Event) -> None:

@@ -11,15 +11,11 @@ from utils.clocks.history import ORDER_EXECUTOR, HistoryEvent
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order_record import OrderState
 from utils.observe import tracing
+from utils.verification.events import STEPS
 
 _TEXTS: Final = {
     "received": "checkout received",
-    "A": "A: items checked",
-    "B": "B: user data checked",
-    "C": "C: means of payment checked",
-    "D": "D: user checked for fraud",
-    "E": "E: means of payment checked for fraud",
-    "F": "F: books suggested",
+    **{event.value: f"{event}: {step.label}" for event, step in STEPS.items()},
 }
 
 

@@ -1,7 +1,8 @@
-"""The six events of a verification happen in the order A -> B -> D -> C -> E -> F."""
+"""Declares the events of a verification, and their order. docs/develop/recipes.md shows how to add one."""
 
 import enum
 from collections import Counter
+from dataclasses import dataclass
 from functools import cache
 from typing import Final
 
@@ -14,11 +15,7 @@ SERVICES: Final = (TRANSACTION_VERIFICATION, FRAUD_DETECTION, SUGGESTIONS)
 
 
 class Event(enum.StrEnum):
-    """The verification steps. A checks the items, B the user data, and C the card or bank account.
-
-    D is the fraud check of the user, and E is the fraud check of the card or bank account. F selects the suggested
-    books.
-    """
+    """The name of a step in STEPS. verification.proto gives each name its number."""
 
     A = "A"
     B = "B"
@@ -28,14 +25,59 @@ class Event(enum.StrEnum):
     F = "F"
 
 
+@dataclass(frozen=True)
+class Step:
+    """The service that performs an event, and the event's words in ShiViz, in the lab and in an order's history."""
+
+    service: str
+    label: str
+    in_lab: str
+    in_history: str
+
+
 CAUSAL_ORDER: Final = (Event.A, Event.B, Event.D, Event.C, Event.E, Event.F)
 
-# The service in which each event happens.
-OWNER: Final = {
-    **dict.fromkeys((Event.A, Event.B, Event.C), TRANSACTION_VERIFICATION),
-    **dict.fromkeys((Event.D, Event.E), FRAUD_DETECTION),
-    Event.F: SUGGESTIONS,
+STEPS: Final = {
+    Event.A: Step(
+        TRANSACTION_VERIFICATION,
+        label="items checked",
+        in_lab="the items are checked",
+        in_history="the items were checked",
+    ),
+    Event.B: Step(
+        TRANSACTION_VERIFICATION,
+        label="user data checked",
+        in_lab="the user data is checked",
+        in_history="the customer's details were checked",
+    ),
+    Event.C: Step(
+        TRANSACTION_VERIFICATION,
+        label="means of payment checked",
+        in_lab="the means of payment is checked",
+        in_history="the payment method was checked",
+    ),
+    Event.D: Step(
+        FRAUD_DETECTION,
+        label="user checked for fraud",
+        in_lab="the user is checked for fraud",
+        in_history="the customer was checked for fraud",
+    ),
+    Event.E: Step(
+        FRAUD_DETECTION,
+        label="means of payment checked for fraud",
+        in_lab="the means of payment is checked for fraud",
+        in_history="the payment method was checked for fraud",
+    ),
+    Event.F: Step(
+        SUGGESTIONS,
+        label="books suggested",
+        in_lab="books are suggested",
+        in_history="books were suggested",
+    ),
 }
+
+# The service in which each event happens.
+OWNER: Final = {event: STEPS[event].service for event in Event}
 
 # The event that has to happen before each event.
 PREREQUISITE: Final[dict[Event, Event | None]] = dict(zip(CAUSAL_ORDER, (None, *CAUSAL_ORDER), strict=False))
