@@ -6,6 +6,7 @@ import json
 import grpc
 
 from utils.config import from_environment
+from utils.observe.logging import configure_logging
 from utils.raft.config import RaftConfig
 from utils.raft.io.node import RaftNode
 from utils.raft.io.service_errors import raft_errors
@@ -31,15 +32,25 @@ class Counter:
 
 async def main(stopping: asyncio.Event) -> None:
     config = from_environment(RaftConfig)
-    node = RaftNode(config, Counter())
+    configure_logging("counter", config.node_id)
+    counter = Counter()
+    node = RaftNode(config, counter)
 
     async def increment(request_id: bytes, context: object) -> bytes:
         with raft_errors():  # A follower's error redirects the client to the leader.
             return b"%d" % await node.propose(request_id, timeout_s=5)
 
+    async def read(request: bytes, context: object) -> bytes:
+        with raft_errors():  # Without the barrier, a deposed leader could return an old value.
+            await node.read_barrier(timeout_s=5)
+        return b"%d" % len(counter.numbers)
+
     server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
-    handler = grpc.unary_unary_rpc_method_handler(increment, bytes, bytes)  # Plain bytes need no .proto file.
-    server.add_registered_method_handlers("Counter", {"Increment": handler})
+    handlers = {  # Plain bytes need no .proto file.
+        "Increment": grpc.unary_unary_rpc_method_handler(increment, bytes, bytes),
+        "Read": grpc.unary_unary_rpc_method_handler(read, bytes, bytes),
+    }
+    server.add_registered_method_handlers("Counter", handlers)
     node.add_to(server)
     await node.start()
     await server.start()

@@ -1,4 +1,4 @@
-"""A third participant of two-phase commit, which awards one loyalty point per euro (docs/learn/two_phase_commit.md)."""
+"""A third participant of two-phase commit, which awards one loyalty point per euro (docs/develop/recipes.md)."""
 
 import asyncio
 import sqlite3
@@ -7,6 +7,7 @@ from pathlib import Path
 import msgspec
 
 from utils.config import from_environment
+from utils.observe.logging import configure_logging
 from utils.rpc.service import run_service
 from utils.two_phase_commit.io.journal import RECORDS, Journal, JournalledParticipant
 from utils.two_phase_commit.io.process import ParticipantConfig, serve_participant
@@ -56,6 +57,7 @@ class Points:
 
 async def main(stopping: asyncio.Event) -> None:
     config = from_environment(ParticipantConfig)
+    configure_logging("loyalty", config.node_id)
     journal = Journal(Path(config.data_dir) / "loyalty.sqlite", SCHEMA)
     participant = JournalledParticipant(journal, Points(journal.database), Record[Earned], host="loyalty")
     await serve_participant(participant, config.server(), config, stopping)

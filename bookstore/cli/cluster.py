@@ -10,7 +10,7 @@
 
 The command connects to the local shop, or to the nodes given by --nodes. Under Compose, the nodes are on 127.0.0.1:
 order_queue uses ports 50071 to 50073, order_executor uses 50061 to 50063, and db_node uses 50066 to 50068.
-Payment is a cluster only on Kubernetes.
+Payment is a cluster only on Kubernetes. For a service of your own, give --nodes, and its CLUSTER_ID as the name.
 """
 
 import argparse
@@ -52,7 +52,7 @@ def add_parser(commands: Commands) -> None:
 
     def action(name: str, what: str) -> argparse.ArgumentParser:
         added = actions.add_parser(name, help=what, description=what)
-        added.add_argument("cluster", choices=CLUSTERS)
+        added.add_argument("cluster", help=f"{', '.join(CLUSTERS)}, or the CLUSTER_ID of your own service")
         return added
 
     action("status", "show the role, term and log of each node")
@@ -73,7 +73,11 @@ def add_parser(commands: Commands) -> None:
 
 
 def run(data_directory: Path, arguments: argparse.Namespace) -> None:
-    addresses = addressed_nodes(data_directory, arguments, warnings.SERVICES[arguments.cluster])
+    name = arguments.cluster
+    if name not in CLUSTERS and not arguments.nodes:
+        example = _with_nodes(["HOST:PORT"], "cluster", "status", name)
+        sys.exit(f"The shop's clusters are {', '.join(CLUSTERS)}. For another one, give its nodes: `{example}`")
+    addresses = addressed_nodes(data_directory, arguments, warnings.SERVICES.get(name, name))
     needs_queue = arguments.action == "recover" and not arguments.nodes
     queue = addressed_nodes(data_directory, arguments, "order_queue") if needs_queue else []
     try:
@@ -96,6 +100,7 @@ async def act(
     except Unimplemented as error:
         await _act_without_raft(addresses, arguments, error.message)
         return
+    _check_name(cluster.state)
     match arguments.action:
         case "status":
             _show(cluster)
@@ -129,6 +134,15 @@ async def act(
             for node_id in [arguments.node] if arguments.node else nodes:
                 response = await cluster.call(node_id, "TakeSnapshot", raft_pb2.TakeSnapshotRequest())
                 print(f"{node_id}: a snapshot of the entries up to {response.last_included_index} is on its disk")
+
+
+def _check_name(state: clusters.ClusterState) -> None:
+    """Exits if a name that is not the shop's is not the nodes' either. A typo must not skip the shop's safeguards."""
+    if state.name in CLUSTERS:
+        return
+    for node, description in state.nodes.items():
+        if description.status.cluster_id != state.name:
+            sys.exit(f"{node} belongs to the cluster {description.status.cluster_id}, not to {state.name}")
 
 
 def _with_nodes(addresses: Sequence[str], name: str, *arguments: str) -> str:
@@ -241,7 +255,7 @@ async def _recover(
     best = state.survivor.status
     print(
         f"The cluster will continue from the log of {best.node_id}. Whatever only {', '.join(state.without_data)} had "
-        f"is lost for good. That may include {_AT_RISK[state.name]}."
+        f"is lost for good. That may include {_AT_RISK.get(state.name, 'committed commands')}."
     )
     if not arguments.yes and not _is_confirmed():
         sys.exit("Nothing was changed. In a script, use --yes.")
@@ -255,7 +269,7 @@ async def _recover(
     print(f"{cluster.status.leader_id} leads now.")
     if witnesses:
         await cluster_loss.accept(witnesses, state.name, command, arguments.wait)
-    else:
+    elif state.name in CLUSTERS:
         print("Now run the audit, which says what is missing.")
     if not await cluster.until(lambda: cluster.state.is_whole, arguments.wait):
         sys.exit(cluster.with_advice(too_late))

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from bookstore.cli import cluster as command_line
-from tests.integration.raft.commands import command, failing_command
+from tests.integration.raft.commands import cluster_command, command, failing_command
 from tests.support.journal import Journal
 from tests.support.raft_cluster import RaftCluster, raft_cluster
 from tests.support.waiting import eventually_async
@@ -49,6 +49,10 @@ async def test_recover_needs_a_lost_majority_every_voter_and_consent(
     for typed in ("", "n\n"):
         monkeypatch.setattr("sys.stdin", io.StringIO(typed))
         assert "Nothing was changed" in await failing_command(survivor, "recover")
+    own_name = cluster.configs["node_3"].cluster_id
+    assert (
+        "Nothing was changed. In a script" in (await cluster_command(survivor.address, "recover", cluster=own_name))[1]
+    )
     monkeypatch.setattr("sys.stdin", io.StringIO("y\n"))
     output = await command(survivor, "recover")
     assert "continue from the log of node_3" in output.partition("Continue?")[0]
