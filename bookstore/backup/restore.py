@@ -52,6 +52,8 @@ class Restored:
     dropped_mail: list[str] = field(default_factory=list)
     # The numbers of the card orders that lapse, because the backup does not know their payment pages.
     lapsed: list[str] = field(default_factory=list)
+    # The added participants whose journals reached no volume.
+    without_volume: list[str] = field(default_factory=list)
 
 
 def verify(path: Path, identities: Sequence[Any] = ()) -> archive.Manifest:
@@ -122,7 +124,7 @@ async def _restore(
         with archive.reading(path, identities) as (manifest, parts):
             if has_rows and not manifest.tables:
                 raise has_a_shop
-            restored = Restored(manifest)
+            restored = Restored(manifest, without_volume=target.without_volume(manifest.journals))
             for name, pieces in parts:
                 if name in manifest.clusters:
                     _write_cluster(target, name, b"".join(pieces), restored)

@@ -22,7 +22,7 @@ from bookstore.launcher.postgres_programs import PostgresError
 from bookstore.launcher.system import POSTGRES, free_ports
 from bookstore.shop.errors import RefusedError, UnavailableError
 from utils.cluster.engines import UNFINISHED_RESTORE
-from utils.cluster.topology import CLUSTER_NODES, NODE_PREFIXES, PARTICIPANTS, nodes_of
+from utils.cluster.topology import CLUSTER_NODES, NODE_PREFIXES, PARTICIPANTS, PAYMENT, nodes_of
 from utils.identity.permissions import BACK_OFFICE
 from utils.storage.durable_files import sync_directory, write_durably
 
@@ -41,6 +41,12 @@ class Target:
 
     def nodes(self, cluster: str) -> tuple[str, ...]:
         return nodes_of(cluster, self.cluster_nodes)
+
+    def without_volume(self, participants: Iterable[str]) -> list[str]:
+        """Returns those whose restored journal would be lost with the container. Payment can rebuild its own."""
+        if not self.database_url:
+            return []
+        return [name for name in participants if name != PAYMENT and not (self.directory / name).is_dir()]
 
     def is_unfinished(self) -> bool:
         """Returns whether the directory has what a killed restore has left, and no node's data besides."""

@@ -223,6 +223,8 @@ def _show(data_directory: Path, restored: restore.Restored) -> None:
         print(f"Email about these orders was waiting then, and is not sent again: {', '.join(numbers)}")
     if numbers := restored.lapsed:
         print(f"These card orders had no payment page yet, and are cancelled without an email: {', '.join(numbers)}")
+    for name in restored.without_volume:
+        print(f"Warning: {name} will start without its data, because no volume is mounted at {data_directory / name}.")
     start = "docker compose up -d" if is_remote() else hints.command(data_directory, "up")
     audit = "docker compose run --rm operator audit" if is_remote() else hints.command(data_directory, "audit")
     if is_remote() and "KUBERNETES_SERVICE_HOST" in os.environ:

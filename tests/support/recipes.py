@@ -1,0 +1,29 @@
+"""Makes the edits that a recipe in docs/develop/recipes.md shows as diffs."""
+
+import re
+from pathlib import Path
+from textwrap import dedent
+
+ROOT = Path(__file__).parents[2]
+# A step names its file first, and ends with its diff.
+_STEP = re.compile(r"^\d+\. In `(?P<path>[^`]+)`.*\n(?: +\S.*\n)*\n +```diff\n(?P<diff>(?s:.*?))^ +```", re.MULTILINE)
+
+
+def edited_files(heading: str) -> dict[str, str]:
+    """Returns each edited file's new text by its path. Raises AssertionError if an edit has no single place."""
+    page = (ROOT / "docs/develop/recipes.md").read_text()
+    recipe = page.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+    files = {}
+    for step in _STEP.finditer(recipe):
+        text = (ROOT / step["path"]).read_text()
+        for hunk in dedent(step["diff"]).split("@@\n"):
+            before = _without("+", hunk)
+            assert text.count(before) == 1, f"{step['path']} must have these lines once:{before}"
+            text = text.replace(before, _without("-", hunk))
+        files[step["path"]] = text
+    return files
+
+
+def _without(sign: str, hunk: str) -> str:
+    lines = [line[1:] for line in hunk.splitlines() if not line.startswith(sign)]
+    return "\n" + "\n".join(lines) + "\n"
