@@ -1,0 +1,230 @@
+"""The faults. Each is a context manager, and lasts as long as its block."""
+
+import asyncio
+import contextlib
+from collections.abc import Callable, Coroutine, Iterable, Iterator
+from contextlib import AbstractContextManager
+from typing import Any, Final
+
+from tests.faults.simulation import damage
+from tests.faults.system.world.host import Host
+from tests.faults.system.world.network import DNS, LinkFault
+from tests.faults.system.world.postgres import POSTGRES
+from tests.faults.system.world.system import System
+
+Fault = AbstractContextManager[None]
+HostFault = Callable[[Host], Fault]
+SLOW_DISK_S: Final = 0.5
+LOST_JOURNAL: Final = "alarm: the journal was lost"
+# A slow process gets the CPU only briefly, like a throttled container.
+_THROTTLED_S: Final = 0.4
+_RUNNING_S: Final = 0.01
+_CRASHES_AFTER_S: Final = 0.3
+
+
+def _host_fault(inject: Callable[[Host], Iterator[None]]) -> HostFault:
+    @contextlib.contextmanager
+    def announced(host: Host) -> Iterator[None]:
+        host.events.add(host.name, f"FAULT {inject.__name__}", leads=bool(host.leading_term))
+        yield from inject(host)
+        host.events.add(host.name, f"END OF {inject.__name__}")
+
+    return announced
+
+
+@contextlib.contextmanager
+def together(faults: Iterable[Fault]) -> Iterator[None]:
+    with contextlib.ExitStack() as stack:
+        for fault in faults:
+            stack.enter_context(fault)
+        yield
+
+
+# Processes
+
+
+@_host_fault
+def dead(host: Host) -> Iterator[None]:
+    """The process is killed, and its kernel closes its connections."""
+    host.kill()
+    yield from _held_down(host)
+
+
+@_host_fault
+def silent(host: Host) -> Iterator[None]:
+    """The machine loses its power, and its unsynced writes. Its peers are not told."""
+    host.cut_power()
+    yield from _held_down(host)
+
+
+@_host_fault
+def stopped(host: Host) -> Iterator[None]:
+    host.terminate()
+    yield from _held_down(host)
+
+
+@_host_fault
+def hung(host: Host) -> Iterator[None]:
+    host.pause()
+    yield
+    host.resume()
+
+
+@_host_fault
+def slow(host: Host) -> Iterator[None]:
+    async def throttle() -> None:
+        host.pause()
+        await asyncio.sleep(_THROTTLED_S)
+        host.resume()
+        await asyncio.sleep(_RUNNING_S)
+
+    yield from _repeated(throttle)
+    host.resume()
+
+
+@_host_fault
+def erroring(host: Host) -> Iterator[None]:
+    """The process crashes soon after each start."""
+
+    async def crash() -> None:
+        host.kill()
+        await asyncio.sleep(_CRASHES_AFTER_S)
+
+    yield from _repeated(crash)
+
+
+def _held_down(host: Host) -> Iterator[None]:
+    host.holds += 1
+    yield
+    host.holds -= 1
+    host.start()
+
+
+def _repeated(step: Callable[[], Coroutine[Any, Any, None]]) -> Iterator[None]:
+    async def repeat() -> None:
+        while True:
+            await step()
+
+    task = asyncio.create_task(repeat())
+    yield
+    task.cancel()
+
+
+# Disks
+
+
+@_host_fault
+def disk_slow(host: Host) -> Iterator[None]:
+    host.disk.extra_delay_s += SLOW_DISK_S
+    yield
+    host.disk.extra_delay_s -= SLOW_DISK_S
+
+
+@_host_fault
+def disk_hung(host: Host) -> Iterator[None]:
+    host.disk.hang()
+    yield
+    host.disk.resume()
+
+
+@_host_fault
+def disk_erroring(host: Host) -> Iterator[None]:
+    host.disk.has_failed = True
+    host.disk.files.is_erroring = True
+    yield
+    host.disk.files.is_erroring = False
+
+
+@_host_fault
+def disk_full(host: Host) -> Iterator[None]:
+    host.disk.has_failed = True
+    host.disk.files.is_full = True
+    yield
+    host.disk.files.is_full = False
+
+
+@_host_fault
+def disk_deleted(host: Host) -> Iterator[None]:
+    """The data directory is deleted while the process runs."""
+    host.events.expected_alarms.add(LOST_JOURNAL)
+    host.disk.delete()
+    yield
+
+
+@_host_fault
+def disk_truncated(host: Host) -> Iterator[None]:
+    """The process restarts with half of each file."""
+    host.kill()
+    host.disk.truncate()
+    yield
+
+
+@_host_fault
+def journal_truncated(host: Host) -> Iterator[None]:
+    """A single payment process refuses to start, until the owner follows its advice and moves the directory aside."""
+    host.kill()
+    host.disk.has_failed = True
+    host.disk.truncate()
+    yield
+    with disk_deleted(host):
+        host.kill()
+
+
+@_host_fault
+def disk_damaged(host: Host) -> Iterator[None]:
+    """One of Raft's files is deleted, truncated or corrupted while the process is down."""
+    host.kill()
+    files = host.disk.files
+    if damage.has_log(files):
+        files.write_back()
+        # A log that returns to an earlier state is outside the failure model.
+        kinds = [kind for kind in damage.DAMAGES if kind is not damage.last_records_zeroed]
+        host.network.rng.choice(kinds)(files, host.network.rng)
+    yield from _held_down(host)
+
+
+@_host_fault
+def torn_write(host: Host) -> Iterator[None]:
+    """The power fails during the next write to the log."""
+    host.disk.files.cuts_at = "sync log"
+    yield
+    host.disk.files.cuts_at = None
+
+
+# The network
+
+
+def link(system: System, source: Host, target: Host, kind: LinkFault) -> Fault:
+    return links(system, [(source.name, target.name)], kind, f"link from {source} to {target}")
+
+
+def partition(system: System, host: Host, others: Iterable[Host]) -> Fault:
+    """Drops all packets between the host and each of the others."""
+    names = [other.name for other in others if other is not host]
+    pairs = [(host.name, name) for name in names] + [(name, host.name) for name in names]
+    return links(system, pairs, LinkFault.SILENT, f"links between {host} and {', '.join(names)}")
+
+
+def isolated(system: System, host: Host) -> Fault:
+    return partition(system, host, system.hosts.values())
+
+
+def dns_down(system: System, kind: LinkFault = LinkFault.DEAD) -> Fault:
+    """No service can resolve a name. The owner's terminal still can."""
+    pairs = [(host.name, DNS) for host in (*system.nodes, system.orchestrator)]
+    return links(system, pairs, kind, DNS)
+
+
+def postgres_down(system: System, kind: LinkFault = LinkFault.DEAD) -> Fault:
+    return links(system, [(name, POSTGRES) for name in system.hosts], kind, POSTGRES)
+
+
+@contextlib.contextmanager
+def links(system: System, pairs: list[tuple[str, str]], kind: LinkFault, what: str) -> Iterator[None]:
+    system.events.add("network", f"FAULT {kind} {what}")
+    for pair in pairs:
+        system.network.faults[pair].append(kind)
+    yield
+    for pair in pairs:
+        system.network.faults[pair].remove(kind)
+    system.events.add("network", f"END OF {kind} {what}")

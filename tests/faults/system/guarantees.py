@@ -1,0 +1,132 @@
+"""Checks the README's guarantees 1 to 5, by comparing the stores with what the customers were told."""
+
+import asyncio
+import contextlib
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from bookstore.shop.checks import clusters
+from tests.faults.system.customers import STOCK, Order
+from tests.faults.system.shop import Shop
+from tests.faults.system.world.system import PAYMENT
+from utils.db_client.keys import stock_key
+from utils.domain.order import BRAND_TEST_DECLINED
+from utils.pb.order_queue_pb2 import OrderRecord
+from utils.pb.payment_pb2 import Capture, ListCapturesRequest
+from utils.pb.payment_pb2_grpc import PaymentServiceStub
+from utils.rpc.errors import ServiceError
+
+# Guarantee 1 allows this long after the last fault.
+RECOVERY_S_MAX: Final = 30.0
+_TIMEOUT_S: Final = 5.0
+_POLL_S: Final = 0.5
+
+
+async def check_guarantees(shop: Shop) -> None:
+    """Call this when all faults have ended. It stops the customers."""
+    shop.events.add("simulator", "CHECKS THE GUARANTEES")
+    async with shop.within(RECOVERY_S_MAX, "guarantee 1: every order completes"):
+        await asyncio.gather(shop.customers.finish(), shop.customers.buy())
+    for order in shop.customers.orders:
+        _check_reasons(shop, order)
+    async with shop.within(RECOVERY_S_MAX, "guarantee 5: a repeated request gets its result"):
+        await asyncio.gather(*(_check_outcome_stays(shop, order) for order in shop.customers.orders))
+    await until_repaired(shop)
+    # An aborted attempt may hold copies or money until its participant asks for the decision.
+    for check in (_check_stock, _check_payments, _check_records):
+        await _eventually(shop, check)
+
+
+async def until_repaired(shop: Shop) -> None:
+    """Waits until every process is healthy, and every Raft node counts in majorities."""
+    await _eventually(shop, _check_nodes)
+
+
+async def _eventually(shop: Shop, check: Callable[[Shop], Awaitable[None]]) -> None:
+    deadline_s = shop.now_s + RECOVERY_S_MAX
+    while shop.now_s < deadline_s:
+        with contextlib.suppress(AssertionError, ServiceError):
+            await check(shop)
+            return
+        await asyncio.sleep(_POLL_S)
+    await check(shop)
+
+
+def _check_reasons(shop: Shop, order: Order) -> None:
+    assert order.outcome is not None, f"guarantee 1: {order.order_id} has no outcome"
+    is_declined = order.request.order.instrument.brand == BRAND_TEST_DECLINED
+    assert not (is_declined and order.is_approved), f"guarantee 3: {order.order_id} is approved with a declined card"
+    true_reasons = set(shop.expected_rejections)
+    if is_declined:
+        true_reasons.add("payment_declined")
+    for item in order.request.order.items:
+        sold = sum(other.copies(item.title) for other in shop.customers.orders if other.is_approved)
+        if sold + item.quantity > STOCK[item.title]:
+            true_reasons.add("out_of_stock")
+    reasons = {reason.code for reason in order.outcome.reasons}
+    is_justified = bool(reasons) and reasons <= true_reasons
+    assert order.is_approved or is_justified, f"guarantee 4: {order.order_id} is rejected for {sorted(reasons)}"
+
+
+async def _check_outcome_stays(shop: Shop, order: Order) -> None:
+    assert order.outcome is not None
+    told = _result(order.outcome)
+    stored = _result(await shop.customers.look_up(order))
+    assert stored == told, f"guarantee 1: the outcome of {order.order_id} changed from {told} to {stored}"
+    repeated = _result(await shop.customers.submit(order))
+    assert repeated == told, f"guarantee 5: {order.order_id} got {told}, and its repetition {repeated}"
+
+
+def _result(record: OrderRecord) -> tuple[object, ...]:
+    return record.state, record.position, record.confirmation_code, [reason.code for reason in record.reasons]
+
+
+async def _check_stock(shop: Shop) -> None:
+    kept = [order for order in shop.customers.orders if order.is_approved and not order.is_refunded]
+    for title, copies in STOCK.items():
+        left = copies - sum(order.copies(title) for order in kept)
+        assert left >= 0, f"guarantee 2: {title!r} is oversold by {-left}"
+        entry = await shop.database.read(stock_key(title), timeout_s=_TIMEOUT_S)
+        assert entry.value == left, f"guarantee 2: the stock of {title!r} is {entry.value}, not {left}"
+        assert not entry.reserved, f"guarantee 2: {entry.reserved} copies of {title!r} stay reserved"
+
+
+async def _check_payments(shop: Shop) -> None:
+    captures = await _captures(shop)
+    for order in shop.customers.orders:
+        if order.outcome is not None and order.is_approved:
+            assert order.order_id in captures, f"guarantee 3: {order.order_id} is approved, but not paid"
+            capture = captures.pop(order.order_id)
+            found = (capture.amount_cents, capture.confirmation_code, bool(capture.refund_code))
+            expected = (order.request.order.amount_cents, order.outcome.confirmation_code, order.is_refunded)
+            assert found == expected, f"guarantee 3: the payment of {order.order_id} is {found}, not {expected}"
+    assert not captures, f"guarantee 3: {list(captures)} are paid, but not approved"
+
+
+async def _captures(shop: Shop) -> dict[str, Capture]:
+    captures: dict[str, Capture] = {}
+    async with shop.stub(PaymentServiceStub, PAYMENT) as payment:
+        while True:
+            request = ListCapturesRequest(after_order_id=max(captures, default=""))
+            page = await payment.ListCaptures(request, timeout=_TIMEOUT_S)
+            assert not page.held_order_ids, f"guarantee 3: the money of {page.held_order_ids} stays held"
+            assert not page.is_rebuilding, "payment does not finish rebuilding its journal"
+            if not page.captures:
+                return captures
+            captures |= {capture.order_id: capture for capture in page.captures}
+
+
+async def _check_records(shop: Shop) -> None:
+    missing = [order.order_id for order in shop.customers.orders if order.order_id not in shop.postgres.tables.records]
+    assert not missing, f"PostgreSQL lacks the orders {missing}"
+
+
+async def _check_nodes(shop: Shop) -> None:
+    down = [node for node in shop.nodes if node.name not in shop.network.listeners]
+    assert not down, f"guarantee 1: {down} do not start"
+    unhealthy = await shop.unhealthy()
+    assert not unhealthy, f"guarantee 1: {unhealthy} stay unhealthy"
+    for cluster in shop.raft_clusters:
+        state = await clusters.describe(cluster, shop.addresses(cluster), timeout_s=_TIMEOUT_S)
+        is_repaired = state.has_leader and state.is_whole and len(state.voters) == state.size
+        assert is_repaired, f"guarantee 1: {cluster} does not repair itself: {clusters.advice(state)}"

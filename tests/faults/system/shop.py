@@ -1,0 +1,104 @@
+"""What a scenario works with: the simulated hosts, the customers, and the owner's real commands."""
+
+import argparse
+import asyncio
+import contextlib
+import io
+from collections.abc import AsyncIterator, Callable
+from functools import partial
+from pathlib import Path
+from typing import Any, Final
+
+from bookstore.cli import cluster as cluster_command
+from bookstore.launcher.health import PROBE_TIMEOUT_S
+from bookstore.shop.checks.advice import advise
+from tests.faults.system.customers import STOCK, Customers
+from tests.faults.system.world.postgres import POSTGRES
+from tests.faults.system.world.system import DATABASE, QUEUE, Setup, System
+from utils.cluster.node_status import ask_each, is_serving
+from utils.db_client.client import DatabaseClient
+from utils.db_client.keys import stock_key
+from utils.rpc.cluster import ClusterChannel
+from utils.rpc.errors import ServiceError
+
+_POLL_S: Final = 0.05
+_START_S_MAX: Final = 30.0
+
+
+class CommandFailed(AssertionError):
+    """A command has exited with this message."""
+
+
+class Shop(System):
+    def __init__(self, seed: int, setup: Setup, root: Path) -> None:
+        super().__init__(seed, setup, root)
+        # A rejection for another reason than stock or the card fails the run, unless its code is here.
+        self.expected_rejections: set[str] = set()
+
+    async def open(self) -> None:
+        """Starts every process, stocks the books, and sells the first one."""
+        self.events.add("simulator", "OPENS THE SHOP", setup=self.setup)
+        self.orchestrator.start()
+        for node in self.nodes:
+            self.loop.schedule(self.rng.randint(0, 300_000), node.start)
+        self.customers = Customers(self)
+        self.database = DatabaseClient(self.addresses(DATABASE))
+        stock = {stock_key(title): copies for title, copies in STOCK.items()}
+        async with self.within(_START_S_MAX, "the new shop sells"):
+            await self.database.write_all(stock, timeout_s=_START_S_MAX)
+            await self.customers.buy()
+
+    @contextlib.asynccontextmanager
+    async def within(self, limit_s: float, what: str) -> AsyncIterator[None]:
+        """Fails the run if the block takes longer than `limit_s`."""
+        try:
+            async with asyncio.timeout(limit_s):
+                yield
+        except TimeoutError:
+            raise AssertionError(f"not within {limit_s:.0f} s: {what}\nstatus: {await self.status()}") from None
+
+    async def until(self, condition: Callable[[], object], what: str, limit_s: float = 10.0) -> None:
+        async with self.within(limit_s, what):
+            while not condition():  # noqa: ASYNC110 the time is virtual
+                await asyncio.sleep(_POLL_S)
+
+    @contextlib.asynccontextmanager
+    async def stub(self, stub_type: Callable[[Any], Any], cluster: str) -> AsyncIterator[Any]:
+        """Yields a generated stub that calls the cluster's leader."""
+        async with contextlib.aclosing(ClusterChannel(self.addresses(cluster))) as channel:
+            yield stub_type(channel)
+
+    async def status(self) -> str:
+        """Returns the unhealthy processes and the warnings that `bookstore status` would show, one on each line."""
+        addresses = {cluster: self.addresses(cluster) for cluster in self.clusters}
+        unhealthy, warnings = await asyncio.gather(self.unhealthy(), advise(addresses))
+        lines = [f"{name} is not healthy." for name in unhealthy] + [warning.text for warning in warnings]
+        self.events.add("owner", "RUNS status", output=lines)
+        return "\n".join(lines)
+
+    async def unhealthy(self) -> list[str]:
+        """Returns the processes that fail the launcher's health check."""
+        nodes = self.nodes
+        results = await ask_each([node.address for node in nodes], partial(is_serving, timeout_s=PROBE_TIMEOUT_S))
+        names = [node.name for node, result in zip(nodes, results, strict=True) if result is not True]
+        link = (self.terminal.name, POSTGRES)
+        if self.network.is_unanswered(*link) or self.network.is_reset(*link):
+            names.append(POSTGRES)
+        return names
+
+    async def cluster(self, *words: str) -> str:
+        """Runs `bookstore cluster WORDS`, and returns its output. Raises CommandFailed. Run one command at a time."""
+        parser = argparse.ArgumentParser()
+        cluster_command.add_parser(parser.add_subparsers())
+        arguments = parser.parse_args(["cluster", *words])
+        self.events.add("owner", f"RUNS cluster {' '.join(words)}")
+        output = io.StringIO()
+        try:
+            with contextlib.redirect_stdout(output):
+                await cluster_command.act(self.addresses(arguments.cluster), arguments, queue=self.addresses(QUEUE))
+        except (SystemExit, ServiceError) as error:
+            output.write(str(error))
+            raise CommandFailed(f"`cluster {' '.join(words)}` failed: {error}") from None
+        finally:
+            self.events.add("owner", "READS", output=output.getvalue().splitlines())
+        return output.getvalue()

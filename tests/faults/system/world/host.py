@@ -1,0 +1,118 @@
+"""A simulated machine with one service, and the supervisor that restarts it."""
+
+import asyncio
+import sqlite3
+import traceback
+from collections.abc import Callable, Coroutine
+from pathlib import Path
+from typing import Any, Final, TypeVar
+
+from tests.faults.system.world.disk import Disk
+from tests.faults.system.world.events import Events
+from tests.faults.system.world.loop import HostProcess
+from tests.faults.system.world.network import Network
+from utils.config import ConfigError
+from utils.raft.io.failure import DISK_FAILED
+from utils.raft.io.log_file import StorageFullError
+from utils.two_phase_commit.io.journal import JournalDamagedError
+
+_T = TypeVar("_T")
+Main = Callable[[asyncio.Event], Coroutine[Any, Any, Any]]
+PORT: Final = 50051
+_RESTART_US: Final = (300_000, 1_500_000)
+# A supervisor sends SIGKILL this long after SIGTERM.
+_STOP_TIMEOUT_US: Final = 10_000_000
+_DISK_ERRORS: Final = (OSError, ConfigError, StorageFullError, JournalDamagedError, sqlite3.Error)
+
+
+def address_of(name: str) -> str:
+    return f"{name}:{PORT}"
+
+
+class Host:
+    def __init__(self, name: str, main: Main, root: Path, network: Network, events: Events) -> None:
+        self.name = name
+        self.address = address_of(name)
+        self.disk = Disk(root / name, network.rng)
+        # The next process gets these variables.
+        self.environment = {"DATA_DIR": str(self.disk.directory)}
+        self.process: HostProcess | None = None
+        # The supervisor starts the process only while no fault holds it down.
+        self.holds = 0
+        self.network = network
+        self.events = events
+        self._main = main
+        self._loop = network.loop
+        network.add_host(name)
+
+    def __repr__(self) -> str:
+        return self.name
+
+    @property
+    def leading_term(self) -> int:
+        """The term in which this node believes that it leads, or 0."""
+        return self.process.leading_term() if self.process else 0
+
+    def start(self) -> None:
+        if self.process or self.holds:
+            return
+        self.events.add(self.name, "STARTS")
+        self.network.powered_off.discard(self.name)
+        self.process = HostProcess(self.name, dict(self.environment), self.disk, self.cut_power)
+        self.spawn(self._run(self.process))
+
+    def spawn(self, work: Coroutine[Any, Any, _T]) -> asyncio.Task[_T]:
+        assert self.process is not None
+        return self._loop.create_task(work, context=self.process.context.copy())
+
+    def terminate(self) -> None:
+        """Sends SIGTERM."""
+        if self.process:
+            self.process.stopping.set()
+            self._loop.schedule(_STOP_TIMEOUT_US, self._kill_if_running, self.process)
+
+    def kill(self) -> None:
+        """Sends SIGKILL."""
+        if self.process is None:
+            return
+        self.events.add(self.name, "IS DOWN")
+        self.process.is_alive = False
+        self.network.close_sockets(self.process)
+        self.process = None
+        self.disk.release()
+        self._loop.schedule(self.network.rng.randint(*_RESTART_US), self.start)
+
+    def cut_power(self) -> None:
+        if self.process:
+            self.process.has_vanished = True
+        self.network.powered_off.add(self.name)
+        self.disk.files.cut_power(self.network.rng)
+        self.kill()
+
+    def pause(self) -> None:
+        if self.process:
+            self.process.is_stopped = True
+
+    def resume(self) -> None:
+        if self.process:
+            self._loop.resume(self.process)
+
+    def exit(self, status: int) -> None:
+        """Handles the process's call of `os._exit`."""
+        if status != DISK_FAILED or not self.disk.has_failed:
+            self.events.fail(f"{self.name} exited with status {status}\n{traceback.format_exc()}")
+        self.kill()
+
+    def _kill_if_running(self, process: HostProcess) -> None:
+        if process is self.process:
+            self.events.add(self.name, "IGNORED SIGTERM")
+            self.kill()
+
+    async def _run(self, process: HostProcess) -> None:
+        try:
+            await self._main(process.stopping)
+        except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 a real process would end too
+            self.events.add(self.name, "CRASHES", error=repr(error))
+            if not (self.disk.has_failed and isinstance(error, _DISK_ERRORS)):
+                self.events.fail(f"{self.name} crashed: {error!r}\n{traceback.format_exc()}")
+        self.kill()

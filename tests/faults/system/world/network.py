@@ -1,0 +1,202 @@
+"""TCP connections and DNS between simulated hosts, with the timeouts that `utils.rpc.transport` sets."""
+
+import asyncio
+import enum
+import random
+import socket
+from collections import defaultdict, deque
+from collections.abc import Callable
+from typing import Any, Final
+
+from tests.faults.system.world.loop import HostProcess, SystemLoop, current_process
+
+SLOW_LINK_US: Final = 400_000
+_RESETS_PER_MESSAGE: Final = 0.5
+_CONNECT_TIMEOUT_S: Final = 1.0
+_DNS_TIMEOUT_S: Final = 10.0
+_RETRANSMISSION_US: Final = 200_000
+# TCP_USER_TIMEOUT: how long each side waits for the acknowledgement of its data.
+_CLIENT_TIMEOUT_US: Final = 2_000_000
+_SERVER_TIMEOUT_US: Final = 20_000_000
+# The name of the DNS server, as the far end of a link.
+DNS: Final = "DNS"
+
+
+class LinkFault(enum.StrEnum):
+    """A fault of the link from host A to host B.
+
+    TCP needs packets in both directions. So the first three affect the connections that A opens, as a firewall does.
+    The last two affect the data that A sends on any connection, as a proxy does.
+    """
+
+    # Connections are refused.
+    DEAD = "dead"
+    # Packets are dropped.
+    SILENT = "silent"
+    # Connections are reset after a few messages.
+    ERRORING = "erroring"
+    SLOW = "slow"
+    # Data is acknowledged, but not delivered.
+    HUNG = "hung"
+
+
+class Network:
+    def __init__(self, loop: SystemLoop, rng: random.Random, latency_us: int) -> None:
+        self.loop = loop
+        self.rng = rng
+        self._latency_us = latency_us
+        self.faults: defaultdict[tuple[str, str], list[LinkFault]] = defaultdict(list)
+        # The process that accepts connections on each host.
+        self.listeners: dict[str, HostProcess] = {}
+        self.powered_off: set[str] = set()
+        self._connections: defaultdict[HostProcess, list[Connection]] = defaultdict(list)
+        self._ips: dict[str, str] = {}
+        self._names: dict[str, str] = {}
+
+    def add_host(self, name: str) -> None:
+        # These addresses are reserved for documentation. No real socket is ever opened.
+        ip = f"192.0.2.{len(self._ips) + 1}"
+        self._ips[name] = ip
+        self._names[ip] = name
+
+    def delay_us(self, source: str, target: str) -> int:
+        usual_us = 50 + int(self.rng.expovariate(1 / self._latency_us))
+        return usual_us + (SLOW_LINK_US if LinkFault.SLOW in self.faults[source, target] else 0)
+
+    def is_reset(self, client: str, server: str) -> bool:
+        """Decides whether the next message resets its connection."""
+        faults = self.faults[client, server]
+        return LinkFault.DEAD in faults or (LinkFault.ERRORING in faults and self.rng.random() < _RESETS_PER_MESSAGE)
+
+    def is_unanswered(self, client: str, server: str) -> bool:
+        outward = self.faults[client, server]
+        is_hung = LinkFault.HUNG in outward or LinkFault.HUNG in self.faults[server, client]
+        return is_hung or LinkFault.SILENT in outward or server in self.powered_off
+
+    async def round_trip(self, client: str, server: str) -> None:
+        await asyncio.sleep((self.delay_us(client, server) + self.delay_us(server, client)) / 1e6)
+
+    async def resolve(self, host: str) -> str:
+        """Returns the IP address. Raises OSError."""
+        if host in self._names:
+            return host
+        faults = self.faults[current_process().name, DNS]
+        for _ in range(int(_DNS_TIMEOUT_S)):
+            if LinkFault.SILENT in faults:
+                await asyncio.sleep(1)
+        if faults or host not in self._ips:
+            raise socket.gaierror(socket.EAI_AGAIN, f"DNS resolution failed for {host}")
+        return self._ips[host]
+
+    async def getaddrinfo(self, host: str, port: int, **_: Any) -> list[tuple[Any, ...]]:
+        return [(socket.AF_INET, socket.SOCK_STREAM, 0, "", (await self.resolve(host), port))]
+
+    async def handshake(self, ip: str) -> HostProcess:
+        """Returns the process that has accepted the connection and responded. Raises OSError."""
+        client = current_process().name
+        name = self._names[ip]
+        await self.round_trip(client, name)
+        server = self.listeners.get(name)
+        if self.is_unanswered(client, name):
+            await asyncio.sleep(_CONNECT_TIMEOUT_S)
+            raise TimeoutError("connect timed out")
+        if server is None or LinkFault.DEAD in self.faults[client, name]:
+            raise ConnectionRefusedError("Connection refused")
+        if server.is_stopped:
+            responded = asyncio.Event()
+            self.loop.call_in(server, responded.set)
+            async with asyncio.timeout(_CONNECT_TIMEOUT_S):
+                await responded.wait()
+        return server
+
+    async def connect(self, ip: str) -> "Connection":
+        connection = Connection(self, current_process(), await self.handshake(ip))
+        self._connections[connection.client].append(connection)
+        self._connections[connection.server].append(connection)
+        if self.listeners.get(connection.server.name) is not connection.server:
+            connection.close(connection.server)
+        return connection
+
+    def stop_listening(self, process: HostProcess) -> None:
+        if self.listeners.get(process.name) is process:
+            del self.listeners[process.name]
+
+    def close_sockets(self, process: HostProcess) -> None:
+        self.stop_listening(process)
+        for connection in self._connections.pop(process, []):
+            connection.close(process)
+
+
+class Connection:
+    def __init__(self, network: Network, client: HostProcess, server: HostProcess) -> None:
+        self.network = network
+        self.client = client
+        self.server = server
+        self.client_end = Socket(self, client, server, _CLIENT_TIMEOUT_US)
+        self.server_end = Socket(self, server, client, _SERVER_TIMEOUT_US)
+
+    def close(self, process: HostProcess) -> None:
+        """The other side learns of it after the data that is on its way."""
+        own = self.client_end if process is self.client else self.server_end
+        own.send(self.other_end(own).fail, "Socket closed")
+
+    def other_end(self, end: "Socket") -> "Socket":
+        return self.server_end if end is self.client_end else self.client_end
+
+
+class Socket:
+    """One end of a connection. A message is a callback, which runs in the peer's process, in the order of sending."""
+
+    def __init__(self, connection: Connection, owner: HostProcess, peer: HostProcess, timeout_us: int) -> None:
+        self._connection = connection
+        self._network = connection.network
+        self._loop = connection.network.loop
+        self._owner = owner
+        self._peer = peer
+        self._timeout_us = timeout_us
+        self._in_flight: deque[tuple[int, Callable[..., None], tuple[Any, ...]]] = deque()
+        self.has_failed = False
+        # Each is called with the reason.
+        self.on_failure: list[Callable[[str], None]] = []
+
+    def send(self, receive: Callable[..., None], *arguments: Any) -> None:
+        delay_us = self._network.delay_us(self._owner.name, self._peer.name)
+        self._in_flight.append((self._loop.now_us + delay_us, receive, arguments))
+        if len(self._in_flight) == 1:
+            self._loop.schedule(delay_us, self._transmit)
+
+    def fail(self, why: str) -> None:
+        self.has_failed = True
+        while self.on_failure:
+            self._loop.call_in(self._owner, self.on_failure.pop(), why)
+
+    def _transmit(self, waited_us: int = 0) -> None:
+        if self.has_failed or self._owner.has_vanished:
+            return
+        link = (self._connection.client.name, self._connection.server.name)
+        other_end = self._connection.other_end(self)
+        if self._peer.has_vanished or LinkFault.SILENT in self._network.faults[link]:
+            self._retransmit(waited_us)
+        elif LinkFault.HUNG in self._network.faults[self._owner.name, self._peer.name]:
+            self._loop.schedule(_RETRANSMISSION_US, self._transmit)
+        elif other_end.has_failed or self._network.is_reset(*link):
+            self.fail("Connection reset by peer")
+            other_end.fail("Connection reset by peer")
+        else:
+            self._deliver()
+
+    def _retransmit(self, waited_us: int) -> None:
+        if waited_us >= self._timeout_us:
+            self.fail("Connection timed out")
+            return
+        backoff_us = min(waited_us + _RETRANSMISSION_US, self._timeout_us - waited_us)
+        self._loop.schedule(backoff_us, self._transmit, waited_us + backoff_us)
+
+    def _deliver(self) -> None:
+        while self._in_flight:
+            due_us, receive, arguments = self._in_flight[0]
+            if due_us > self._loop.now_us:
+                self._loop.schedule(due_us - self._loop.now_us, self._transmit)
+                return
+            self._in_flight.popleft()
+            self._loop.call_in(self._peer, receive, *arguments)

@@ -1,0 +1,143 @@
+"""Everything that the simulator replaces. All other code of the services runs unchanged."""
+
+import asyncio
+import random
+import secrets
+import sqlite3
+import threading
+import time
+from collections.abc import Callable
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any, Final, NoReturn
+
+import grpc
+import pytest
+
+from order_executor.bully.election import BullyElection
+from tests.faults.simulation.loop import ProcessEnded
+from tests.faults.system.world.disk import JournalConnection
+from tests.faults.system.world.grpc_aio import Grpc
+from tests.faults.system.world.loop import current_process
+from tests.faults.system.world.system import PROGRAMS, System
+from utils import config, portability
+from utils.observe import logging, metrics
+from utils.raft.io import failure, storage
+from utils.raft.io.disk_thread import DiskThread
+from utils.raft.io.node import RaftNode
+from utils.two_phase_commit.io.journal import IN_MEMORY
+
+_BEGINS_AT_S: Final = 1_800_000_000
+# Small log files roll over within a run, and are cheap to copy.
+_FILE_SIZES: Final = {"space_bytes": 4_096, "file_bytes_max": 65_536}
+
+
+def install(system: System, patch: pytest.MonkeyPatch) -> None:
+    _replace_time_and_chance(system, patch)
+    _replace_network(system, patch)
+    _replace_disks(patch)
+    _replace_processes(system, patch)
+    _observe_leaders(patch)
+    system.postgres.install(patch)
+
+
+def _replace_time_and_chance(system: System, patch: pytest.MonkeyPatch) -> None:
+    loop = system.loop
+    _replace_in_this_thread(patch, time, "monotonic", loop.time)
+    _replace_in_this_thread(patch, time, "time", lambda: _BEGINS_AT_S + loop.time())
+    _replace_in_this_thread(patch, time, "time_ns", lambda: _BEGINS_AT_S * 10**9 + loop.now_us * 1_000)
+    rng = random.Random(system.rng.random())
+    for name in ("random", "choice", "randrange", "randint", "uniform"):
+        _replace_in_this_thread(patch, random, name, getattr(rng, name))
+    _replace_in_this_thread(patch, secrets, "token_bytes", rng.randbytes)
+    _replace_in_this_thread(patch, secrets, "randbits", rng.getrandbits)
+    _replace_default(patch, RaftNode.__init__, "random_ticks", rng.randint)
+
+
+def _replace_network(system: System, patch: pytest.MonkeyPatch) -> None:
+    network = system.network
+
+    async def probe_port(host: str, _port: int) -> tuple[asyncio.StreamReader, object]:
+        await network.handshake(await network.resolve(host))
+        reader = asyncio.StreamReader()
+        reader.feed_data(b"SETTINGS")
+        return reader, SimpleNamespace(close=_nothing)
+
+    library = Grpc(network)
+    _replace_in_this_thread(patch, grpc.aio, "insecure_channel", library.insecure_channel)
+    _replace_in_this_thread(patch, grpc.aio, "server", library.server)
+    _replace_in_this_thread(patch, asyncio, "open_connection", probe_port)
+    patch.setattr(system.loop, "getaddrinfo", network.getaddrinfo, raising=False)
+
+
+def _replace_disks(patch: pytest.MonkeyPatch) -> None:
+    def open_journal(path: Path, **options: Any) -> sqlite3.Connection:
+        if path == IN_MEMORY:
+            return sqlite3.Connection(path, **options)
+        return JournalConnection(current_process().disk, path, **options)
+
+    _replace_in_this_thread(patch, sqlite3, "connect", open_journal)
+    _replace_in_this_thread(patch, portability, "sync", _nothing)
+    patch.setattr(storage, "OsFiles", lambda: current_process().disk.files)
+    for name, size in _FILE_SIZES.items():
+        _replace_default(patch, storage.FileStorage.__init__, name, size)
+    # The loop runs an executor's calls itself.
+    patch.setattr(DiskThread, "__init__", _nothing)
+    patch.setattr(DiskThread, "shutdown", _nothing)
+
+
+def _replace_processes(system: System, patch: pytest.MonkeyPatch) -> None:
+    class SimulatedOs:
+        @property
+        def environ(self) -> dict[str, str]:
+            return current_process().environment
+
+        def _exit(self, status: int) -> NoReturn:
+            system.hosts[current_process().name].exit(status)
+            raise ProcessEnded
+
+    patch.setattr(config, "os", SimulatedOs())
+    patch.setattr(failure, "os", SimulatedOs())
+    # A gauge would outlive its simulated process.
+    patch.setattr(metrics, "watch", _nothing)
+    patch.setattr(metrics, "watch_all", _nothing)
+    for program in PROGRAMS.values():
+        patch.setattr(program, "configure_logging", _nothing)
+    for level in ("debug", "info", "warning", "error", "critical", "exception"):
+        patch.setattr(logging._Logger, level, system.events.log_method(level), raising=False)
+
+
+def _observe_leaders(patch: pytest.MonkeyPatch) -> None:
+    """Lets a fault aim at a leader without a request, which another fault could block."""
+
+    def observe(member_type: Any, leading_term: Callable[[Any], int]) -> None:
+        start = member_type.start
+
+        async def observed_start(member: Any) -> None:
+            await start(member)
+            current_process().leading_term = lambda: leading_term(member.status)
+
+        patch.setattr(member_type, "start", observed_start)
+
+    observe(RaftNode, lambda status: status.term if status.ready else 0)
+    observe(BullyElection, lambda status: status.epoch if status.ready else 0)
+
+
+def _replace_in_this_thread(patch: pytest.MonkeyPatch, module: object, name: str, fake: Callable[..., Any]) -> None:
+    """pytest's other threads keep the real function."""
+    real = getattr(module, name)
+    thread = threading.get_ident()
+
+    def either(*arguments: Any, **options: Any) -> Any:
+        function = fake if threading.get_ident() == thread else real
+        return function(*arguments, **options)
+
+    patch.setattr(module, name, either)
+
+
+def _replace_default(patch: pytest.MonkeyPatch, function: Any, parameter: str, value: object) -> None:
+    patch.setitem(function.__kwdefaults__, parameter, value)
+
+
+def _nothing(*_: Any) -> None:
+    pass
