@@ -38,8 +38,9 @@ FINISH_S = END_S_MAX + 60.0
 # How long to wait for new orders to complete after a fault. This is longer than any order is allowed to take.
 CALM_TIMEOUT_S = END_S_MAX + 10.0
 EDITIONS_PER_MINUTE = 12
-# The longest allowed gap between completed orders while only a single cluster node is down.
-GAP_S_MAX = 3.0
+# The longest allowed gap between completed orders while only a single cluster node is down. It allows for a busy
+# machine. The simulator (tests/faults/system) enforces 3 s in virtual time.
+GAP_S_MAX = 10.0
 # Turns off random declines, so that an order's outcome follows from its payment method.
 FIXED_PAYMENT_OUTCOMES = {"PAYMENT_CARD_SUCCESS_RATE": "1", "PAYMENT_BANK_SUCCESS_RATE": "0"}
 
