@@ -12,7 +12,19 @@ VENV := .venv
 PYTHON := $(VENV)/bin/python
 # If uv is not installed, it is installed into a separate virtual environment.
 UV := $(shell command -v uv 2>/dev/null || echo $(VENV)-uv/bin/uv)
-SYNC = "$(UV)" sync --quiet --locked
+# uv takes the lock for outdated if the user has a mirror or a cut-off date, so it reads the lock without their settings.
+EXPORT_LOCK = env -i PATH="$$PATH" HOME="$$HOME" "$(UV)" export --quiet --locked --no-config --no-cache --offline --python $(PYTHON)
+# The lock has fixed every version and hash, so `exclude-newer` has nothing to choose. An older uv accepts only a date.
+NO_CUT_OFF = $(shell "$(UV)" pip sync --exclude-newer false --offline --help >/dev/null 2>&1 && echo false || echo 2999-01-01)
+
+# Installs the locked packages, with the groups in $(1). The `pip` interface downloads from the user's mirror, and not
+# from the lock's addresses. If pip had to install uv, pip's mirror is passed on.
+define install_packages
+$(EXPORT_LOCK) $(1) >$(VENV)/requirements.txt || { echo "If you have changed pyproject.toml, run 'uv lock --no-config'."; exit 1; }
+mirror=$${UV_INDEX_URL:-$${PIP_INDEX_URL:-$$($(VENV)-uv/bin/pip config get global.index-url 2>/dev/null)}}; \
+	if [ -n "$$mirror" ] && [ "$(UV)" = $(VENV)-uv/bin/uv ]; then export UV_INDEX_URL="$$mirror"; fi; \
+	"$(UV)" pip sync --quiet --require-hashes --exclude-newer $(NO_CUT_OFF) --python $(PYTHON) $(VENV)/requirements.txt
+endef
 
 # `make help` shows these targets first, and each other target under the `##@` heading above it.
 MAIN_TARGETS := up status down test check chaos bench docs
@@ -37,7 +49,9 @@ $(VENV)/.complete: pyproject.toml uv.lock
 	@python3 -c 'import sys; v = sys.version_info[:2]; sys.exit(0 if v >= (3, 11) else f"Python 3.11 or later is needed, and python3 is {v[0]}.{v[1]}: install a newer one, or put it first on PATH")'
 	@test -x "$(UV)" || (echo "Installing uv..." && python3 -m venv $(VENV)-uv && $(VENV)-uv/bin/pip install --quiet --require-hashes --requirement docker/uv.txt)
 	@echo "Installing packages (under a minute the first time)..."
-	@$(SYNC) --python "$$(python3 -c 'import sys; print(sys.executable)')"
+	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null \
+		|| UV_VENV_CLEAR=1 "$(UV)" venv --quiet --python "$$(python3 -c 'import sys; print(sys.executable)')" $(VENV)
+	@$(call install_packages)
 	@echo "Installing PostgreSQL..."
 	@$(PYTHON) -m bookstore.launcher.postgres_programs >/dev/null || echo "The next 'make up' tries again."
 	@touch $@
@@ -72,7 +86,7 @@ test: setup ## Tests every promise of the README on a running bookstore, and run
 	@echo "All tests passed, except for any that are listed as skipped. CI also runs 'make test-integration'."
 
 test-fast: setup ## Runs the tests that start no whole bookstore, for daily work
-	@$(PYTHON) -m pytest -n 2 -m "not system and not slow" --ignore=tests/browser
+	@$(PYTHON) -m pytest -n 2 -m "not system and not slow" --ignore=tests/browser tests
 
 test-integration: setup ## Tests services together, the page in a browser, and faults, as CI does
 	@$(PYTEST) -n 3 -m "not slow and not not_in_ci" $(OTHER_TESTS)
@@ -135,12 +149,12 @@ format: setup ## Formats the code
 
 sbom: setup ## Lists the locked Python packages and the images' Debian and conda packages in build/sbom.json (CycloneDX)
 	@mkdir -p build
-	@"$(UV)" export --quiet --locked --format cyclonedx1.5 --no-default-groups --group torch --no-emit-package py-rattler --output-file build/sbom.json >/dev/null
+	@$(EXPORT_LOCK) --format cyclonedx1.5 --no-default-groups --group torch --no-emit-package py-rattler --output-file build/sbom.json >/dev/null
 	@$(PYTHON) -m deploy.sbom build/sbom.json
 
 audit: setup ## Queries osv.dev for known vulnerabilities of the locked packages
 	@echo "This checks only Python packages: not Caddy, PostgreSQL or the Debian packages of the images (docs/operate/security.md)."
-	@"$(UV)" audit --locked $(if $(OSV_URL),--service-url $(OSV_URL)); status=$$?; if [ $$status = 2 ]; then \
+	@"$(UV)" audit --frozen $(if $(OSV_URL),--service-url $(OSV_URL)); status=$$?; if [ $$status = 2 ]; then \
 		echo "Vulnerabilities were not checked: osv.dev is unreachable."; else exit $$status; fi
 
 proto: setup ## Generates the code of utils/pb/*.proto
@@ -170,11 +184,11 @@ screenshots: setup ## Takes the screenshots of the manual and the README in docs
 ##@ Measure
 
 bench: setup ## Measures how fast a bookstore takes orders and what they cost, beside DBOS and, if installed, Temporal
-	@$(SYNC) --group rivals
+	@$(call install_packages,--group rivals)
 	@$(PYTHON) -m benchmarks.checkout
 
 bench-ratios: setup ## Measures only orders/s against DBOS, and latency against replicated DBOS (SECONDS=n, RUNS=n)
-	@$(SYNC) --group rivals
+	@$(call install_packages,--group rivals)
 	@$(PYTHON) -m benchmarks.comparison $(if $(SECONDS),--seconds $(SECONDS)) $(if $(RUNS),--runs $(RUNS))
 
 bench-rush: setup ## Lets 1,000 buyers order 100 copies concurrently, and checks that exactly 100 are sold

@@ -37,6 +37,12 @@ def test_make_test_and_make_test_all_run_every_test_file_once() -> None:
     assert files_of("test") + files_of("test-all") == Counter(TEST_FILES)
 
 
+def test_plain_pytest_runs_what_make_test_runs(pytestconfig: pytest.Config) -> None:
+    folders = [ROOT / folder for folder in pytestconfig.getini("testpaths")]
+    selected = [file for file in TEST_FILES if any(map(file.is_relative_to, folders))]
+    assert Counter(selected) == files_of("test")
+
+
 def test_ci_collects_every_test_file_so_that_only_a_marker_leaves_one_out() -> None:
     assert files_of("test") + files_of("test-integration") == Counter(TEST_FILES)
 
