@@ -10,6 +10,7 @@ from typing import Any, Final
 import msgspec
 
 from bookstore.launcher.system import PAYMENT, POSTGRES, ProcessSpec
+from utils.observe import log_text
 from utils.two_phase_commit.io.journal import JournalDamagedError
 
 # A service logs this event, or a critical one, just before it exits.
@@ -32,7 +33,7 @@ def plain_command(data_directory: Path, *arguments: str) -> str:
 
 def problem_of(spec: ProcessSpec, output: str, format_command: FormatCommand = plain_command) -> str:
     """Returns the exit reason from the end of the process's `output`, with repair commands if any are known."""
-    lines = [line for line in output.splitlines() if line.strip() and line not in _SHUTDOWN_NOISE]
+    lines = [line for line in log_text.split_entries(output) if line.strip() and line not in _SHUTDOWN_NOISE]
     if not lines:
         return ""
     if spec.probe == "postgres" and (damage := next(filter(_POSTGRES_DAMAGE.search, lines), "")):
@@ -61,7 +62,7 @@ def _is_fatal(line: str) -> bool:
 
 
 def _message(line: str) -> str:
-    """For a JSON log entry, returns its exception, or else its event."""
+    """For a log entry in either format, returns its exception, or else its event."""
     if not (entry := _entry(line)):
         return line
     # The exception follows the last indented line, and its message may have several lines.
@@ -75,4 +76,4 @@ def _entry(line: str) -> dict[str, Any]:
     try:
         return msgspec.json.decode(line, type=dict[str, Any])
     except msgspec.DecodeError:
-        return {}
+        return log_text.parse(line)

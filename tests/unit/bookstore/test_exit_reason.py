@@ -9,6 +9,7 @@ import pytest
 from bookstore.launcher.exit_reason import problem_of
 from bookstore.launcher.system import ProcessSpec
 from utils.config import ConfigError
+from utils.observe import log_text
 from utils.raft.errors import LogDamagedError
 from utils.two_phase_commit.io.journal import JournalDamagedError
 
@@ -28,6 +29,14 @@ def logged(error: Exception, event: str = "the service ended", level: str = "err
 @pytest.mark.parametrize("fatal", [{"event": "the service exited with an error"}, {"level": "critical"}])
 def test_lines_from_the_shutdown_do_not_hide_the_reason(tmp_path: Path, fatal: dict[str, str]) -> None:
     output = logged(DAMAGE, **fatal) + logged(OSError("a task was destroyed")) + NOISE
+    assert problem_of(node(tmp_path), output) == f"db-node2 exited: LogDamagedError: {DAMAGE}"
+
+
+@pytest.mark.parametrize("fatal", [{"event": "the service exited with an error"}, {"level": "critical"}])
+def test_the_reason_is_found_in_a_text_log(tmp_path: Path, fatal: dict[str, str]) -> None:
+    entry = {"event": "stopped", "level": "error", "node_id": "db-node2", "timestamp": "2026-03-01T09:30:24.543102Z"}
+    exception = f"Traceback (most recent call last):\n  File 1\nutils.raft.errors.LogDamagedError: {DAMAGE}"
+    output = log_text.render(entry | fatal | {"exception": exception}) + log_text.render(entry) + NOISE
     assert problem_of(node(tmp_path), output) == f"db-node2 exited: LogDamagedError: {DAMAGE}"
 
 
