@@ -166,6 +166,7 @@ def processes(
     if BACK_OFFICE in ports:
         shop_url = os.environ.get("SHOP_URL") or f"http://localhost:{ports[PAGE]}"
         own = {"DATA_DIR": str(data_directory / BACK_OFFICE), "SHOP_URL": shop_url, "BACK_OFFICE_STATE": "file"}
+        own["PACKING_DIR"] = str(data_directory / "packing")
         specs.append(_service(f"bookstore.{BACK_OFFICE}", BACK_OFFICE, ports, own, "http"))
     shared = {
         "ORDER_QUEUE": _addresses(clusters["order_queue"], ports),
