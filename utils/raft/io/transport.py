@@ -4,6 +4,7 @@ Raft tolerates lost, delayed and duplicated messages. Sending therefore never bl
 """
 
 import asyncio
+import contextlib
 from collections.abc import Collection, Iterator, Sequence
 from typing import Any, Protocol
 
@@ -25,6 +26,10 @@ MESSAGES_WAITING_MAX = 128
 # Reconnect if a peer is silent for this long. Waiting for a write error would take much longer, because writes to a
 # paused or partitioned peer keep succeeding.
 _SILENCE_S_MAX = 1.5
+# How long a message may wait for a new connection, while there is an idle one that probably works.
+_REPLACE_S_MAX = 0.1
+# Each member gets an empty batch this often, so that a connection exists when an election needs it.
+_KEEP_OPEN_INTERVAL_S = 2.0
 # The maximum number of outgoing streams. It is larger than any cluster, because a node also responds to non-members.
 LINKS_MAX = 64
 
@@ -47,7 +52,7 @@ class Transport(Protocol):
 
 
 class GrpcTransport:
-    """Connects to each peer when the first message is sent to it."""
+    """Keeps a connection to each member, and connects to any other node when it has a message for it."""
 
     def __init__(self, *, cluster_id: str, node_id: str, credentials: Credentials | None = None) -> None:
         self._cluster_id = cluster_id
@@ -56,9 +61,11 @@ class GrpcTransport:
         self._addresses: Addresses | None = None
         self._links: dict[str, _PeerLink] = {}
         self._ending: set[asyncio.Task[None]] = set()
+        self._timer: asyncio.TimerHandle | None = None
 
     def start(self, addresses: Addresses) -> None:
         self._addresses = addresses
+        self._keep_open_later(addresses)
 
     def send(self, messages: Sequence[RaftMessage]) -> None:
         for message in messages:
@@ -76,7 +83,19 @@ class GrpcTransport:
             link.heard()
 
     async def close(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
         await asyncio.gather(*(link.close() for link in self._links.values()), *self._ending)
+
+    def _keep_open_later(self, addresses: Addresses) -> None:
+        self._timer = asyncio.get_running_loop().call_later(_KEEP_OPEN_INTERVAL_S, self._keep_open, addresses)
+
+    def _keep_open(self, addresses: Addresses) -> None:
+        for peer in addresses.configured:
+            link = self._links.get(peer) or self._open(peer)
+            if link is not None:
+                link.send(None)
+        self._keep_open_later(addresses)
 
     def _open(self, peer: str) -> "_PeerLink | None":
         addresses = self._addresses
@@ -86,13 +105,32 @@ class GrpcTransport:
         return link
 
 
+class _Connection:
+    """A stream on a channel of its own, because a partition may have left an older channel hanging."""
+
+    def __init__(self, address: str, credentials: Credentials) -> None:
+        self.credentials_version = credentials.version
+        self._channel = open_channel(address, credentials)
+        self.stream: Any = raft_pb2_grpc.RaftServiceStub(self._channel).Deliver()
+
+    async def close(self) -> None:
+        self.stream.cancel()
+        await self._channel.close()
+
+
 class _PeerLink:
+    """The queue of messages to one peer, and the task that writes them."""
+
     def __init__(self, peer: str, addresses: Addresses, cluster_id: str, credentials: Credentials) -> None:
         self._peer = peer
         self._addresses = addresses
         self._cluster_id = cluster_id
         self._credentials = credentials
-        self._outbox: Outbox[RaftMessage] = Outbox()
+        self._outbox: Outbox[RaftMessage | None] = Outbox()
+        self._connection: _Connection | None = None
+        # Each failed attempt moves on to the peer's next address.
+        self._attempts = 0
+        self._written_at = 0.0
         self._unanswered_since: float | None = None
         # The number of stream failures since the peer last responded. A successful write does not reset the count,
         # because the peer may still reject what was written.
@@ -100,7 +138,8 @@ class _PeerLink:
         self._has_written = False
         self._streaming = asyncio.create_task(self._stream())
 
-    def send(self, message: RaftMessage) -> None:
+    def send(self, message: RaftMessage | None) -> None:
+        """With None, the link only makes sure that it is connected."""
         if len(self._outbox) < MESSAGES_WAITING_MAX:
             self._outbox.put(message)
 
@@ -115,51 +154,81 @@ class _PeerLink:
         await asyncio.wait((self._streaming,))
 
     async def _stream(self) -> None:
-        task, loop = asyncio.current_task(), asyncio.get_running_loop()
-        attempts = 0
-        # A simultaneous gRPC error can mask a CancelledError, so the loop also checks for cancellation.
-        while task is not None and not task.cancelling():
-            await self._outbox.filled()
-            candidates = self._addresses.candidates(self._peer)
-            address = candidates[attempts % len(candidates)]
-            # A partition may have left the old connection hanging, so each attempt opens a new one.
-            version = self._credentials.version
-            channel = open_channel(address, self._credentials)
-            stream = raft_pb2_grpc.RaftServiceStub(channel).Deliver()
-            self._unanswered_since = None
-            try:
-                while version is self._credentials.version:
-                    if stream.done():
-                        # Do not write to a closed stream: that would lose the queued messages, such as a vote request
-                        # to a restarted peer.
-                        raise ConnectionError(await stream.details() or "the peer closed the stream")
-                    await self._write(stream, await self._outbox.take())
-                    self._has_written, written_at = True, loop.time()
-                    await self._outbox.filled()
-                    # A stream between two followers is idle until an election, and may have died silently meanwhile.
-                    # Finding that out would take seconds, whereas a new connection takes milliseconds.
-                    if loop.time() - written_at > _SILENCE_S_MAX:
-                        break
-            except Exception as error:  # noqa: BLE001 gRPC raises many error types, and each needs a new stream
-                attempts, self._failures, self._has_written = attempts + 1, self._failures + 1, False
-                if self._failures == 1:
-                    why = self._credentials.expiry_error() or _why(error)
-                    log.warning("this node cannot reach a peer", peer=self._peer, address=address, why=why)
-            finally:
-                stream.cancel()
-                await channel.close()
-            if not self._has_written:
-                await asyncio.sleep(backoff_s(self._failures))
+        task = asyncio.current_task()
+        try:
+            # A simultaneous gRPC error can mask a CancelledError, so the loop also checks for cancellation.
+            while task is not None and not task.cancelling():
+                messages = [message for message in await self._outbox.take() if message is not None]
+                try:
+                    await self._write(messages)
+                except Exception as error:  # noqa: BLE001 gRPC raises many error types, and each needs a new stream
+                    await self._failed(error)
+        finally:
+            await self._use(None)
 
-    async def _write(self, stream: Any, messages: Sequence[RaftMessage]) -> None:
+    async def _write(self, messages: Sequence[RaftMessage]) -> None:
+        now = asyncio.get_running_loop().time()
+        connection = self._connection
+        if connection is not None and connection.stream.done():
+            # The messages go to the next stream. They may be a vote request to a peer that has restarted.
+            await self._failed(ConnectionError(await connection.stream.details() or "the peer closed the stream"))
+            connection = None
+        if connection is None or connection.credentials_version is not self._credentials.version:
+            connection = await self._connect(_SILENCE_S_MAX)
+        elif messages and now - self._written_at > _SILENCE_S_MAX:
+            # A stream between two followers is idle until an election, and may have died silently meanwhile. A new
+            # connection rules that out in milliseconds. But it needs DNS, so the old one stays if that fails.
+            self._unanswered_since = None
+            with contextlib.suppress(Exception):
+                connection = await self._connect(_REPLACE_S_MAX)
+        if messages:
+            self._check_silence()
+            self._written_at = asyncio.get_running_loop().time()
+        for batch in self._batches(messages):
+            async with asyncio.timeout(_SILENCE_S_MAX):
+                await connection.stream.write(batch)
+        self._has_written = True
+
+    def _check_silence(self) -> None:
         now = asyncio.get_running_loop().time()
         if self._unanswered_since is None:
             self._unanswered_since = now
         elif now - self._unanswered_since > _SILENCE_S_MAX:
             raise TimeoutError(f"silent for {_SILENCE_S_MAX} s")
-        for batch in self._batches(messages):
-            async with asyncio.timeout(_SILENCE_S_MAX):
-                await stream.write(batch)
+
+    async def _connect(self, timeout_s: float) -> _Connection:
+        """Opens a connection, and replaces the current one only once the new one works."""
+        connection = _Connection(self._address, self._credentials)
+        try:
+            async with asyncio.timeout(timeout_s):
+                await connection.stream.write(self._empty_batch())
+        except BaseException:
+            await connection.close()
+            raise
+        await self._use(connection)
+        return connection
+
+    async def _use(self, connection: _Connection | None) -> None:
+        previous = self._connection
+        self._connection = connection
+        self._unanswered_since = None
+        if previous is not None:
+            await previous.close()
+
+    async def _failed(self, error: Exception) -> None:
+        self._failures += 1
+        self._has_written = False
+        if self._failures == 1:
+            why = self._credentials.expiry_error() or _why(error)
+            log.warning("this node cannot reach a peer", peer=self._peer, address=self._address, why=why)
+        self._attempts += 1
+        await self._use(None)
+        await asyncio.sleep(backoff_s(self._failures))
+
+    @property
+    def _address(self) -> str:
+        candidates = self._addresses.candidates(self._peer)
+        return candidates[self._attempts % len(candidates)]
 
     def _batches(self, messages: Sequence[RaftMessage]) -> Iterator[raft_pb2.MessageBatch]:
         batch, size = self._empty_batch(), 0

@@ -22,7 +22,7 @@ from utils.raft.io.servicer import RaftServicer
 from utils.raft.io.status import RaftStatus
 from utils.raft.io.transport import GrpcTransport
 from utils.rpc.server import RpcServer
-from utils.rpc.transport import Credentials
+from utils.rpc.transport import Credentials, open_channel
 
 _WAIT_S_MAX = 20.0
 
@@ -134,6 +134,8 @@ class Counted(RaftServicer):
 def pause(monkeypatch: pytest.MonkeyPatch) -> Any:
     """Sets the silence timeout to 60 s, and returns a function that advances the clock once all is sent."""
     monkeypatch.setattr(module, "_SILENCE_S_MAX", 60.0)
+    monkeypatch.setattr(module, "_REPLACE_S_MAX", 60.0)
+    monkeypatch.setattr(module, "_KEEP_OPEN_INTERVAL_S", 10_000.0)
     write, writes = module._PeerLink._write, []
 
     async def watched_write(*arguments: Any) -> None:
@@ -183,6 +185,23 @@ async def test_the_first_vote_request_arrives_although_the_idle_connection_has_d
             transport.send([_message(2)])
             assert await inbox.next() == _message(2)
         assert logs == []
+
+
+async def test_the_first_vote_request_arrives_while_no_new_connection_can_be_opened(
+    pause: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """This is what a follower meets if DNS is down when its leader fails. It has never sent anything to this peer."""
+    inbox = Inbox()
+    async with _served(_servicer(inbox)) as port, _transport(port) as transport:
+        transport._open("node_2")
+        await pause(transport, 10_001)
+        await eventually_async(lambda: inbox.heard_from, "the idle node connects")
+        await pause(transport, 1_000)
+        [closed_port] = reserve_ports(1)
+        monkeypatch.setattr(module, "open_channel", lambda *_: open_channel(f"127.0.0.1:{closed_port}"))
+        transport.send([_message(1)])
+        await eventually_async(inbox.messages.qsize, "the request arrives")
+        assert await inbox.next() == _message(1)
 
 
 async def test_a_peer_that_refuses_again_and_again_is_logged_once() -> None:
