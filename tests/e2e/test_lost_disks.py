@@ -404,6 +404,18 @@ def test_unmounted_disks_return_one_at_a_time_and_nothing_is_lost(owner: Owner, 
     owner.check_nothing_is_lost()
 
 
+def test_the_shop_starts_although_every_file_of_one_node_is_cut_to_half(owner: Owner) -> None:
+    directory = owner.system.data_directory / QUEUE_NODES[1]
+    with stopped(owner):
+        for file in filter(Path.is_file, directory.rglob("*")):
+            truncated(file, "")
+    owner.wait_until_healthy()
+    eventually(lambda: is_replicated(owner, "order_queue"), "every node has the whole log", WAIT_S)
+    owner.check_nothing_is_lost()
+    for kept in directory.glob("raft/damaged-*"):
+        shutil.rmtree(kept)
+
+
 def test_a_removed_voter_is_reported_with_the_command_that_adds_it(owner: Owner) -> None:
     owner.run("cluster", "remove", "db_node", DB_NODES[1])
     assert "db_node has only 2 of 3 voters" in owner.run("audit")

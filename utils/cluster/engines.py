@@ -1,5 +1,6 @@
 """Selects the consensus engine that stores a service's log: our own Raft, or etcd."""
 
+import errno
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -53,14 +54,26 @@ def claim(data_dir: Path, file: str, variable: str, kind: str, advice: str) -> N
         raise ConfigError(f"DATA_DIR: the restore into {data_dir} did not finish: run the restore again")
     path = data_dir / file
     has_log = (data_dir / "raft").exists()
-    # The file may be empty after a power cut.
-    pinned = path.read_text().strip() if path.exists() else ""
-    before = pinned or (RAFT if has_log else kind)
+    pinned = _read_pinned(path)
+    before = RAFT if has_log else kind
+    for known in (*ENGINES, "bully", kind):
+        # A truncated file still names its engine. Any other text is damage, and must not keep the node from starting.
+        if pinned and known.startswith(pinned):
+            before = known
     if before != kind:
         raise ConfigError(
             f"{variable} is {kind}, but {before} keeps the state of this node: {advice}, then write {kind} into "
             f"{path} on each (docs/operate/etcd.md)"
         )
-    if not pinned:
+    if pinned != kind:
         data_dir.mkdir(parents=True, exist_ok=True)
         path.write_text(f"{kind}\n")
+
+
+def _read_pinned(path: Path) -> str:
+    try:
+        return path.read_text(errors="replace").strip()
+    except OSError as error:
+        if error.errno in (errno.ENOENT, errno.EIO):
+            return ""
+        raise

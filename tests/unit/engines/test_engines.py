@@ -44,6 +44,16 @@ def test_another_engine_than_before_is_refused_with_instructions(tmp_path: Path,
     claim_election(data_dir, after)
 
 
+@pytest.mark.parametrize(("kind", "left"), [("raft", b"ra"), ("bully", b"bul"), ("raft", b"r\xff\0t"), ("raft", b"")])
+def test_a_damaged_file_is_repaired_and_still_refuses_another_engine(tmp_path: Path, kind: str, left: bytes) -> None:
+    (tmp_path / "raft").mkdir()
+    (tmp_path / "election").write_bytes(left)
+    with pytest.raises(ConfigError, match=f"but {kind} keeps"):
+        claim_election(tmp_path, "etcd")
+    claim_election(tmp_path, kind)
+    assert (tmp_path / "election").read_text() == f"{kind}\n"
+
+
 def test_old_data_without_a_file_belongs_to_raft(tmp_path: Path) -> None:
     (tmp_path / "raft").mkdir()
     for kind in ("bully", "etcd"):
