@@ -12,9 +12,7 @@ from utils.etcd.config import EtcdConfig
 
 # The node with DB_ROLE=primary has a shorter election timeout than the replicas, so it becomes a candidate first. The
 # node must still win the election. It cannot depose a primary whose heartbeats reach the other nodes.
-HINTED_ELECTION_TIMEOUT_MS = 225
-# Its timeout is at least this much shorter, unless that would leave less than two heartbeat intervals.
-HEAD_START_MS = 50
+_PRIMARY_TIMEOUT_RATIO = 6 / 7
 # The default does not depend on the working directory, because a Raft node must find its log after a restart. The port
 # keeps apart the nodes of two clusters that use the same ids.
 _DEFAULT_DATA_DIR = str(user_data_path("bookstore-db", appauthor=False) / "<id>-<port>")
@@ -57,6 +55,5 @@ class DatabaseConfig(EtcdConfig):
         """The consensus settings, with a shorter election timeout if DB_ROLE is primary."""
         if self.role == "replica":
             return self
-        preferred_ms = max(3 * self.heartbeat_interval_ms, HINTED_ELECTION_TIMEOUT_MS)
-        timeout_ms = max(2 * self.heartbeat_interval_ms, min(preferred_ms, self.election_timeout_ms - HEAD_START_MS))
+        timeout_ms = max(2 * self.heartbeat_interval_ms, round(self.election_timeout_ms * _PRIMARY_TIMEOUT_RATIO))
         return dataclasses.replace(self, election_timeout_ms=timeout_ms)

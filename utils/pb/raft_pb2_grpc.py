@@ -223,7 +223,8 @@ class RaftAdminServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def RemoveNode(self, request, context):
-        """The leader can remove itself. Succeeds without effect if there is no such node.
+        """The leader can remove itself. Succeeds without effect if there is no such node. Fails with FAILED_PRECONDITION if
+        the remaining voters would have no working majority.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

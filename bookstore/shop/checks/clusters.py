@@ -171,6 +171,8 @@ def _about_voters(state: ClusterState, command: FormatCommand) -> Iterator[str]:
 
 def _faults(state: ClusterState) -> Iterator[str]:
     for node, description in state.nodes.items():
+        if description.status.disk_problem:
+            yield f"The disk of {node} {description.status.disk_problem}."
         if fault := description.status.disk_fault.rstrip("."):
             if description.status.doubt:
                 yield f"{node} has a disk fault: {fault}."

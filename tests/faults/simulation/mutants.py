@@ -3,6 +3,7 @@
 from tests.faults.simulation import (
     mutants_elections,
     mutants_founding,
+    mutants_lasting_faults,
     mutants_membership,
     mutants_recovery,
     mutants_replication,
@@ -19,4 +20,5 @@ MUTANTS = mutants_in(
     mutants_runtime,
     mutants_recovery,
     mutants_founding,
+    mutants_lasting_faults,
 )

@@ -58,6 +58,8 @@ def test_the_hinted_primary_has_a_shorter_election_timeout() -> None:
     times = {"ELECTION_TIMEOUT_MS": "700", "HEARTBEAT_INTERVAL_MS": "200"}
     slow = from_environment(DatabaseConfig, ENVIRONMENT | {"DB_ROLE": "primary"} | times)
     assert slow.consensus.election_timeout_ms == 600
+    patient = from_environment(DatabaseConfig, ENVIRONMENT | {"DB_ROLE": "primary", "ELECTION_TIMEOUT_MS": "3500"})
+    assert patient.consensus.election_timeout_ms == 3_000
 
 
 @pytest.mark.parametrize(

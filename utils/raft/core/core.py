@@ -356,6 +356,14 @@ class RaftCore:
         state.events.clear()
         return ready if ready != _NOTHING else None
 
+    def keepalive(self) -> RaftMessage | None:
+        """Returns a message that keeps a follower's leader from stepping down. It need not wait for the disk."""
+        state = self._state
+        if state.role is not RaftRole.FOLLOWER or state.leader_id is None:
+            return None
+        response = AppendEntriesResponse(state.current_term, success=False, is_keepalive=True)
+        return state.message_to(state.leader_id, response)
+
     # The rules for servers (paper, figure 2)
 
     def _leader_state(self) -> LeaderState:

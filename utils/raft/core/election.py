@@ -163,6 +163,8 @@ class Campaign:
         state.set_term_and_vote(state.current_term + 1, state.node_id)
         state.become(RaftRole.CANDIDATE, None, why)
         state.timer.restart_with_new_timeout()
+        state.timer.back_off(state.elections_started)
+        state.elections_started += 1
         excused = self._recovery_ids if excuses else {}
         if excuses:
             self._excuse(state.recovery_id)

@@ -132,6 +132,8 @@ class AppendEntriesResponse(msgspec.Struct, frozen=True, tag=True):
     probe_id: int = 0
     doubt: Doubt = Doubt.NONE
     recovery_id: int = 0
+    # True if this only shows that the follower is alive, while its real responses wait for a slow disk.
+    is_keepalive: bool = False
 
 
 class InstallSnapshotRequest(msgspec.Struct, frozen=True, tag=True):

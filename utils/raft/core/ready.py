@@ -140,3 +140,7 @@ class Ready(msgspec.Struct, frozen=True):
     events: tuple[CoreEvent, ...] = ()
     # A follower's reads that got no read index, or did not reach it, within the minimum election timeout.
     expired_reads: tuple[int, ...] = ()
+
+    @property
+    def needs_disk(self) -> bool:
+        return self.hard_state is not None or bool(self.entries) or self.compaction is not None

@@ -128,6 +128,8 @@ class Replication:
         has_lost_entries = False
         progress.is_active = True
         match response:
+            case AppendEntriesResponse(is_keepalive=True):
+                pass
             case AppendEntriesResponse(success=True):
                 progress.accepted(response.match_index, self._log.base.index)
             case AppendEntriesResponse():

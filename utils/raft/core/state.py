@@ -9,6 +9,8 @@ from utils.raft.core.log import RaftLog
 from utils.raft.core.messages import Body, Doubt, RaftMessage, Response
 from utils.raft.core.ready import CoreEvent, DoubtChanged, HardState, RaftRole, RoleChanged
 
+_DOUBLINGS_MAX = 3
+
 
 class ElectionTimer:
     """Counts the ticks since this node last heard from a leader, voted, or started an election."""
@@ -26,6 +28,10 @@ class ElectionTimer:
         """Draws a new random timeout, which makes repeated split votes unlikely (paper, section 5.2)."""
         self._elapsed = 0
         self._timeout = self._random_ticks(self._election_ticks, 2 * self._election_ticks)
+
+    def back_off(self, failed_elections: int) -> None:
+        """Doubles this timeout for each failed election, because the voters' disks may need longer for a vote."""
+        self._timeout *= 2 ** min(failed_elections, _DOUBLINGS_MAX)
 
     def expire_soon(self) -> None:
         """Makes the timer expire after a short random delay, as if the minimum election timeout had already elapsed."""
@@ -76,6 +82,8 @@ class NodeState:
         self.log = log
         self.timer = timer
         self.role = RaftRole.FOLLOWER
+        # The elections that this node has started since it last had a leader.
+        self.elections_started = 0
         self.leader_id: str | None = None
         # True once the current leader has announced that it responds to ReadIndexRequest.
         self.leader_serves_read_index = False
@@ -141,6 +149,8 @@ class NodeState:
         self.leader_id = leader_id
         self.leader_serves_read_index = False
         self.leader_state = None
+        if leader_id is not None:
+            self.elections_started = 0
         self.events.append(RoleChanged(role=role, term=self.current_term, leader_id=leader_id, why=why))
 
     def become_follower(self, term: int, leader_id: str | None, why: str) -> None:

@@ -6,15 +6,18 @@ from collections.abc import Coroutine
 from typing import Any, Protocol
 
 from utils.pb import raft_pb2, raft_pb2_grpc
-from utils.raft.core.configuration import AddLearner, Change, Remove
+from utils.raft.core.configuration import AddLearner, Change, Remove, majority_of
 from utils.raft.io.service_errors import raft_errors
 from utils.raft.io.servicer import status_to_proto
 from utils.raft.io.status import MemberStatus, RaftStatus, StatusChange
-from utils.rpc.errors import InvalidArgument
+from utils.rpc.errors import FailedPrecondition, InvalidArgument
 from utils.rpc.gate import check_sender
 
 # A WatchNode response includes the terms of this many log entries.
 _LATEST_TERMS = 10
+# A voter may be only briefly late, so a removal that needs it is checked this often before it is refused.
+_REMOVAL_CHECKS = 10
+_REMOVAL_CHECK_INTERVAL_S = 0.2
 
 
 class AdministeredNode(Protocol):
@@ -73,6 +76,7 @@ class RaftAdminServicer(raft_pb2_grpc.RaftAdminServiceServicer):
         return raft_pb2.AddNodeResponse()
 
     async def RemoveNode(self, request: raft_pb2.RemoveNodeRequest, context: Any) -> raft_pb2.RemoveNodeResponse:
+        await self._check_removal(request.node_id)
         await self._change(Remove(request.node_id), context)
         return raft_pb2.RemoveNodeResponse()
 
@@ -112,6 +116,19 @@ class RaftAdminServicer(raft_pb2_grpc.RaftAdminServiceServicer):
                 for change in self._node.changes_after(request.after)
             ],
             latest_terms=self._node.latest_terms(_LATEST_TERMS),
+        )
+
+    async def _check_removal(self, node_id: str) -> None:
+        """A configuration takes effect at once, and without a working majority nobody could undo it."""
+        for _ in range(_REMOVAL_CHECKS):
+            voters = {it.node_id: it for it in self._node.members if it.is_voter and it.node_id != node_id}
+            unavailable = [it.node_id for it in voters.values() if it.is_active is False or it.is_in_doubt]
+            if not unavailable or len(voters) - len(unavailable) >= majority_of(voters):
+                return
+            await asyncio.sleep(_REMOVAL_CHECK_INTERVAL_S)
+        raise FailedPrecondition(
+            f"removing {node_id} would stop the cluster: first repair or remove what is down or recovering "
+            f"({', '.join(unavailable)})"
         )
 
     async def _change(self, change: Change, context: Any) -> None:

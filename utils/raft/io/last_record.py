@@ -8,9 +8,10 @@ import contextlib
 from pathlib import Path
 from typing import Final
 
+from utils.raft.errors import LogDamagedError
 from utils.raft.io.files import Files
 from utils.raft.io.frames import encode_frame, read_frame
-from utils.raft.io.log_file import LogFile, StorageFullError, full_disk
+from utils.raft.io.log_file import LogFile, StorageFullError, full_disk, read_file
 
 _NAME: Final = "last-record"
 
@@ -20,11 +21,13 @@ class LastRecord:
 
     def __init__(self, files: Files, directory: Path) -> None:
         self._path = directory / _NAME
-        exists = bool(files.glob(directory, _NAME))
-        frame = read_frame(files.read(self._path), 0) if exists else None
+        frame = None
+        if files.glob(directory, _NAME):
+            with contextlib.suppress(LogDamagedError):
+                frame = read_frame(read_file(files, self._path), 0)
         # A lower bound for the log's next sequence number at startup. A restore and earlier versions write no file.
         self.next_sequence = 0 if frame is None else frame.sequence
-        self._file = files.open(self._path) if exists else files.create(self._path)
+        self._file = files.create(self._path) if frame is None else files.open(self._path)
         files.sync_directory(directory)
         self._synced_for: LogFile | None = None
 

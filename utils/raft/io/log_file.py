@@ -96,7 +96,7 @@ class LogFile:
         """
         opened = files.open(path)
         try:
-            data = files.read(path)
+            data = read_file(files, path)
             header, start = header_of(path, data)
             found = scan(str(path), data, start, header.first_sequence)
             sequence = header.first_sequence + len(found.frames)
@@ -134,6 +134,16 @@ class LogFile:
         size = self._end + needed + self._space_bytes
         self._file.write(bytes(size - self._size), self._size)
         self._size = size
+
+
+def read_file(files: Files, path: Path, bytes_max: int = -1) -> bytes:
+    """Raises LogDamagedError for a bad sector, and OSError for any other failure."""
+    try:
+        return files.read(path, bytes_max)
+    except OSError as error:
+        if error.errno == errno.EIO:
+            raise LogDamagedError(str(path), 0, f"it cannot be read: {error.strerror}") from error
+        raise
 
 
 def header_of(path: Path, data: bytes) -> tuple[FileHeader, int]:

@@ -16,6 +16,7 @@ from utils.raft.core.replication import CoreLimits
 from utils.raft.errors import MembershipBusyError, RaftError, TransferFailedError
 from utils.raft.io.addresses import Addresses
 from utils.raft.io.admin_servicer import RaftAdminServicer
+from utils.raft.io.disk_health import exit_when_log_is_deleted
 from utils.raft.io.failure import INVARIANT_BROKEN, end_process
 from utils.raft.io.joining import is_initial_voter, join_cluster
 from utils.raft.io.owner import Owner
@@ -56,9 +57,12 @@ class RaftNode:
         directory = Path(config.data_dir) / "raft"
         # A test's own storage may have no directory.
         self._directory = None if storage else directory
-        self._storage = storage or FileStorage(
-            directory, cluster_id=config.cluster_id, node_id=config.node_id, recovers=config.recovers
-        )
+        self._file_storage: FileStorage | None = None
+        if storage is None:
+            storage = self._file_storage = FileStorage(
+                directory, cluster_id=config.cluster_id, node_id=config.node_id, recovers=config.recovers
+            )
+        self._storage = storage
         self._transport = transport or GrpcTransport(
             cluster_id=config.cluster_id, node_id=config.node_id, credentials=credentials
         )
@@ -75,6 +79,7 @@ class RaftNode:
         )
         self._suspicion = Suspicion(self._owner.suspect)
         self._joining: asyncio.Task[None] | None = None
+        self._watching_log: asyncio.Task[None] | None = None
         self._kept_damage: dict[Path, str] = {}
         self._reported_founding_id: int | None = None
 
@@ -100,14 +105,17 @@ class RaftNode:
             self._joining = asyncio.create_task(self._join())
         self._transport.start(self._addresses)
         self._owner.start(stored, is_initial_voter=is_initial)
+        if self._file_storage is not None:
+            self._watching_log = asyncio.create_task(exit_when_log_is_deleted(self._file_storage))
 
     async def stop(self) -> None:
         """Stops the node. A leader first transfers its leadership. Proposals in flight raise OutcomeUnknownError."""
         await self._hand_over()
         self._servicer.stop()
-        if self._joining is not None:
-            self._joining.cancel()
-            await asyncio.gather(self._joining, return_exceptions=True)
+        for task in (self._joining, self._watching_log):
+            if task is not None:
+                task.cancel()
+                await asyncio.gather(task, return_exceptions=True)
         await self._owner.stop()
         await self._suspicion.stop()
         await self._transport.close()
@@ -188,6 +196,7 @@ class RaftNode:
                 is_voter=node_id in configuration.voters,
                 match_index=replication.match_index(node_id) if replication is not None else None,
                 is_active=replication.is_active(node_id) if replication is not None else None,
+                is_in_doubt=replication is not None and bool(replication.recoveries.doubt_of(node_id)),
             )
             for node_id, address in configuration.members.items()
         )
@@ -199,7 +208,7 @@ class RaftNode:
 
     @property
     def status(self) -> RaftStatus:
-        """A node that is stopped, or whose disk is full, reports itself as a follower without a leader."""
+        """A node that is stopped, or whose disk is full or hangs, reports itself as a follower without a leader."""
         return self._owner.status
 
     def changed(self) -> Coroutine[Any, Any, None]:

@@ -34,6 +34,7 @@ from utils.raft.core.replication import CoreLimits
 from utils.raft.errors import MembershipBusyError, NotLeaderError
 from utils.raft.io.addresses import Addresses
 from utils.raft.io.applier import Applier
+from utils.raft.io.disk_health import DiskHealth
 from utils.raft.io.failure import FORMAT_TOO_NEW, INVARIANT_BROKEN, end_process
 from utils.raft.io.proposals import Proposals
 from utils.raft.io.recorder import RaftRecorder
@@ -97,7 +98,9 @@ class Owner:
         self._next_round: asyncio.Handle | None = None
         # This callback schedules a round. The callback is None while the node is not running.
         self._begin_round: Callable[[], asyncio.Handle] | None = None
-        self._is_full = self._is_stopped = False
+        self._is_stopped = False
+        self._disk = DiskHealth(tick_s, self._election_ticks)
+        self._keepalive_tick = 0
         # True once this node has copied data that it had lost. A learner is new, but a removed node counts.
         self.has_replaced_data = False
 
@@ -174,7 +177,7 @@ class Owner:
 
     @property
     def leads(self) -> bool:
-        """True if this node is the leader. Always False while the node is not running or its disk is full."""
+        """True if this node is the leader. Always False while the node is not running or cannot write."""
         return self.core is not None and not self._is_inactive and self.core.role is RaftRole.LEADER
 
     def leading_core(self) -> RaftCore:
@@ -218,16 +221,23 @@ class Owner:
             doubt=core.doubt,
             last_log_term=core.last_term,
             founding_id=core.founding_id,
+            disk_problem=self._disk.problem,
         )
 
     def _round(self, core: RaftCore) -> None:
         self._next_round = None
-        if self._is_full:
+        if self._disk.is_unusable:
             self._recorder.inactive(core)
             return
         try:
             self._tick(core)
+            if self._disk.is_hung:
+                log.warning("the disk hangs, and this node is unavailable until its write completes")
+                self._fail_pending()
+                return
             received = self._take_input(core)
+            if received and self._disk.is_delayed:
+                self._send_keepalive(core)
             ready = core.ready()
             self._recorder.round(core, received, ready, self._ticks)
             if ready is not None:
@@ -244,10 +254,21 @@ class Owner:
 
     def _tick(self, core: RaftCore) -> None:
         for _ in range(self._ticker.passed()):
-            core.tick()
+            if not self._writer.is_idle:
+                self._disk.waited_a_tick()
+            # A vote or a request for votes may be waiting for the disk, so no response to it is overdue yet.
+            if core.role is RaftRole.LEADER or not self._disk.is_delayed:
+                core.tick()
             self._ticks += 1
             if self._ticks % self._election_ticks == 0:
                 self._update_membership(core)
+
+    def _send_keepalive(self, core: RaftCore) -> None:
+        """Sends at most one for each tick, because a leader of an earlier release may respond to it."""
+        message = core.keepalive()
+        if message is not None and self._keepalive_tick != self._ticks:
+            self._keepalive_tick = self._ticks
+            self._transport.send([message])
 
     def _take_input(self, core: RaftCore) -> list[RaftMessage]:
         """Returns the messages that the core has handled."""
@@ -368,12 +389,17 @@ class Owner:
 
     @property
     def _is_inactive(self) -> bool:
-        return self._is_stopped or self._is_full
+        return self._is_stopped or self._disk.is_unusable
 
     def _address_of(self, node_id: str | None) -> str | None:
         return self._addresses.of(node_id) if node_id is not None else None
 
     def _on_written(self, group: Sequence[Ready]) -> None:
+        if self._disk.is_hung:
+            log.info("the disk responds again")
+            self.wake()
+        if any(ready.needs_disk for ready in group):
+            self._disk.write_completed()
         messages = [message for ready in group for message in ready.messages]
         self._recorder.sent(messages)
         self._transport.send(messages)
@@ -383,7 +409,7 @@ class Owner:
 
     def _on_full(self, is_full: bool) -> None:
         """While its disk is full, a node acts as if it were stopped, so that another node becomes the leader."""
-        self._is_full = is_full
+        self._disk.is_full = is_full
         self._recorder.disk(is_full=is_full)
         if is_full:
             self._fail_pending()

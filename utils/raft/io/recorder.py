@@ -9,7 +9,7 @@ import msgspec
 from utils.observe import recording
 from utils.observe.recording import Fields, Happened, NodeState, Received, Sent
 from utils.raft.core.core import RaftCore
-from utils.raft.core.messages import AppendEntriesRequest, Body, RaftMessage, RequestVoteResponse
+from utils.raft.core.messages import AppendEntriesRequest, AppendEntriesResponse, Body, RaftMessage, RequestVoteResponse
 from utils.raft.core.ready import CoreEvent, LogTruncated, RaftRole, Ready, SnapshotInstalled
 from utils.raft.io.entry_summary import summary_of
 
@@ -19,6 +19,7 @@ ENTRIES_MAX: Final = 8
 # An unchanged state is repeated after this time, so that a new recording gets it too.
 REPEAT_S: Final = 0.5
 _NOT_RECORDED: Final = frozenset((
+    "founding_id", "is_keepalive",
     "data", "configuration", "serves_read_index", "doubt", "recovery_index",
     "recovery_id", "candidate_recovery_id", "excused_recovery_id",
 ))  # fmt: skip
@@ -58,7 +59,9 @@ class RaftRecorder:
         if not recording.is_on():
             return
         events: list[recording.Event] = [
-            Received(_name(message.body), _fields(message.body), message.sender) for message in received
+            Received(_name(message.body), _fields(message.body), message.sender)
+            for message in received
+            if not _is_keepalive(message.body)
         ]
         events += filter(None, map(_happened, ready.events if ready else ()))
         if ready is not None and ready.entries and core.role is RaftRole.LEADER:
@@ -79,7 +82,7 @@ class RaftRecorder:
             self._record([Happened("disk full" if is_full else "disk has space")])
 
     def inactive(self, core: RaftCore) -> None:
-        """Records a node that has stopped or whose disk is full. It neither leads nor follows, and no timer runs."""
+        """Records a node that has stopped or cannot write. It neither leads nor follows, and no timer runs."""
         if recording.is_on():
             state = msgspec.structs.replace(
                 self._state(core), role=RaftRole.FOLLOWER.value, leader="", match_index={}, timeout_ms=0, timer_ms=0
@@ -125,6 +128,11 @@ class RaftRecorder:
             event.node = self._node_id
         if events:
             recording.record(*events)
+
+
+def _is_keepalive(body: Body) -> bool:
+    """A keepalive responds to no request, and the lab would show it as a rejection."""
+    return isinstance(body, AppendEntriesResponse) and body.is_keepalive
 
 
 def _sent(message: RaftMessage) -> Sent:

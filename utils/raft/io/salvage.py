@@ -8,7 +8,7 @@ from utils.raft.core.messages import LogBase
 from utils.raft.errors import LogDamagedError
 from utils.raft.io.files import Files
 from utils.raft.io.frames import Frame, read_frame
-from utils.raft.io.log_file import full_disk, header_of
+from utils.raft.io.log_file import full_disk, header_of, read_file
 
 _CAUSE: Final = "cause.txt"
 
@@ -18,8 +18,8 @@ def intact_records(files: Files, paths: Sequence[Path]) -> tuple[LogBase, list[F
     base, sequence = LogBase(), 1
     frames: list[Frame] = []
     for path in paths:
-        data = files.read(path)
         try:
+            data = read_file(files, path)
             header, position = header_of(path, data)
         except LogDamagedError:
             continue
@@ -47,7 +47,11 @@ def keep_damaged(files: Files, directory: Path, number: int, cause: str) -> Path
         files.make_directory(folder)
         write(_CAUSE, cause.encode())
         for path in files.glob(directory, "*.raft"):
-            write(path.name, files.read(path))
+            try:
+                write(path.name, read_file(files, path))
+            except LogDamagedError:
+                # A rescue tool may still read most of the file.
+                files.rename(path, folder / path.name)
     files.sync_directory(folder)
     return folder
 

@@ -126,4 +126,5 @@ def status_to_proto(status: RaftStatus, cluster_id: str, disk_fault: str = "") -
         disk_fault=disk_fault,
         last_log_term=status.last_log_term,
         founding_id=status.founding_id,
+        disk_problem=status.disk_problem,
     )

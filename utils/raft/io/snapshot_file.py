@@ -8,7 +8,7 @@ from utils.raft.core.messages import RaftSnapshot
 from utils.raft.errors import LogDamagedError
 from utils.raft.io.files import Files
 from utils.raft.io.frames import encode_frame, encode_frame_header, read_frame, read_header
-from utils.raft.io.log_file import full_disk
+from utils.raft.io.log_file import full_disk, read_file
 
 # Version 2 added the founding id. A snapshot without one is still written in version 1.
 VERSION = 2
@@ -56,7 +56,7 @@ def write_snapshot(files: Files, path: Path, snapshot: RaftSnapshot, *, cluster_
 
 def read_snapshot(files: Files, path: Path) -> tuple[SnapshotHeader, RaftSnapshot]:
     """Reads a snapshot file. Raises LogDamagedError if it is corrupt, FormatTooNewError if its format is too new."""
-    data = files.read(path)
+    data = read_file(files, path)
     header, start = read_header(path, data, SnapshotHeader, what="a Raft snapshot", known=VERSION)
     state = read_frame(data, start)
     if state is None or state.end != len(data):

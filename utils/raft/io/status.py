@@ -38,6 +38,8 @@ class RaftStatus(msgspec.Struct, frozen=True):
     last_log_term: int = 0
     # Nodes with different ids ignore each other (core/founding.py). It is None until the first entry is committed.
     founding_id: int | None = None
+    # See `DiskHealth.problem`.
+    disk_problem: str = ""
 
 
 class MemberStatus(msgspec.Struct, frozen=True):
@@ -50,6 +52,8 @@ class MemberStatus(msgspec.Struct, frozen=True):
     match_index: int | None = None
     # The member has responded to the leader recently.
     is_active: bool | None = None
+    # The leader knows that the member is recovering its data.
+    is_in_doubt: bool = False
 
 
 class StatusChange(msgspec.Struct, frozen=True):

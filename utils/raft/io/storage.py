@@ -13,6 +13,7 @@ is intact, with a doubt in the hard state, and the core recovers the rest from i
 """
 
 import contextlib
+import errno
 import threading
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -30,7 +31,7 @@ from utils.raft.core.ready import HardState
 from utils.raft.errors import LogDamagedError
 from utils.raft.io.files import File, Files, OsFiles
 from utils.raft.io.last_record import LastRecord
-from utils.raft.io.log_file import HEADER_BYTES_MAX, SPACE_BYTES, VERSION, FileHeader, LogFile, header_of
+from utils.raft.io.log_file import HEADER_BYTES_MAX, SPACE_BYTES, VERSION, FileHeader, LogFile, header_of, read_file
 from utils.raft.io.salvage import intact_records, keep_damaged
 from utils.raft.io.snapshot_file import SnapshotHeader, read_snapshot, write_snapshot
 
@@ -139,6 +140,9 @@ class FileStorage:
         except BlockingIOError:
             raise ConfigError(f"DATA_DIR: {self._directory} is in use by another process") from None
         except OSError as error:
+            # A wrong setting stops the start of the whole shop, which one broken disk must not do.
+            if error.errno in (errno.EIO, errno.EROFS):
+                raise
             raise ConfigError(f"DATA_DIR: {self._directory} cannot be used: {error.strerror}") from None
         try:
             return self._read_or_salvage() if self._recovers else self._read()
@@ -174,11 +178,22 @@ class FileStorage:
     def read_snapshot(self) -> RaftSnapshot:
         with self._snapshot_lock:
             paths = self._snapshot_paths()
+            if not paths and self._snapshot_index:
+                raise LogDamagedError(str(self._directory), 0, "the snapshot was deleted")
             if not paths:
                 return RaftSnapshot()
             header, snapshot = read_snapshot(self._files, paths[-1])
         self._check_owner(paths[-1], header)
         return snapshot
+
+    def check_log_exists(self) -> None:
+        """Raises OSError if the open log file is no longer in the directory. Any thread may call this."""
+        file = self._file
+        if file is None or self._files.glob(self._directory, file.path.name):
+            return
+        # A concurrent compaction removes a file only after it has switched to the next one.
+        if file is self._file:
+            raise FileNotFoundError(f"{file.path} was deleted or moved")
 
     def close(self) -> None:
         for file in (self._file, self._last_record, self._lock):
@@ -307,7 +322,7 @@ class FileStorage:
             self._create(1, LogBase()).close()
             return self._paths(), LogBase()
         for position in reversed(range(len(paths))):
-            header, _ = header_of(paths[position], self._files.read(paths[position], HEADER_BYTES_MAX))
+            header, _ = header_of(paths[position], read_file(self._files, paths[position], HEADER_BYTES_MAX))
             if header.base is not None or header.first_sequence == 1:
                 self._unlink(paths[:position])
                 return paths[position:], header.base or LogBase()

@@ -47,8 +47,7 @@ class LogWriter:
         self._task = asyncio.create_task(self._run())
 
     def put(self, ready: Ready) -> None:
-        needs_disk = ready.hard_state is not None or ready.entries or ready.compaction is not None
-        if needs_disk or not self.is_idle:
+        if ready.needs_disk or not self.is_idle:
             self._outbox.put(ready)
         else:
             self._written((ready,))

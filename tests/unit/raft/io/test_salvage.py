@@ -1,5 +1,6 @@
 """A storage that recovers notices missing data, keeps what is intact, and says how sure it is."""
 
+import errno
 import shutil
 from pathlib import Path
 
@@ -9,6 +10,8 @@ import pytest
 from tests.unit.raft.io.disks import entries, entry, flip_bit, reopened, storage_in
 from utils.raft.core.messages import Doubt, LogBase, RaftSnapshot
 from utils.raft.core.ready import HardState
+from utils.raft.errors import LogDamagedError
+from utils.raft.io.files import OsFiles
 from utils.raft.io.frames import read_frame
 from utils.raft.io.salvage import kept_damage
 from utils.raft.io.storage import FileStorage, LogRecord, StoredState
@@ -158,3 +161,49 @@ def test_an_earlier_version_can_read_the_record_of_a_node_in_doubt(tmp_path: Pat
     data = next(tmp_path.glob("log-*.raft")).read_bytes()
     payload = read_frame(data, read_frame(data, 0).end).payload
     assert msgspec.msgpack.decode(payload, type=LogRecord) == LogRecord(1, "node_2", [entry(1)])
+
+
+class BadSector(OsFiles):
+    def __init__(self, path: Path) -> None:
+        self._path = path
+
+    def read(self, path: Path, bytes_max: int = -1) -> bytes:
+        if path == self._path:
+            raise OSError(errno.EIO, "Input/output error")
+        return super().read(path, bytes_max)
+
+
+@pytest.mark.parametrize("pattern", ["log-*", "snapshot-*", "last-record"])
+def test_an_unreadable_file_is_moved_aside_unless_it_has_no_data(tmp_path: Path, pattern: str) -> None:
+    write_log(tmp_path)
+    storage = recovering(tmp_path)
+    storage.open()
+    storage.save_snapshot(RaftSnapshot(2, 1, b"", b"state"))
+    storage.close()
+    (path,) = tmp_path.glob(pattern)
+    data = path.read_bytes()
+    for _ in range(2):
+        storage = recovering(tmp_path, files=BadSector(path))
+        doubt = storage.open().hard_state.doubt
+        storage.close()
+        kept = [(folder / path.name).read_bytes() for folder in kept_damage(tmp_path)]
+        assert (doubt, kept) == ((Doubt.NONE, []) if pattern == "last-record" else (Doubt.DAMAGED, [data]))
+
+
+def test_a_broken_disk_is_not_reported_as_a_wrong_setting(tmp_path: Path) -> None:
+    class Broken(OsFiles):
+        def make_directory(self, path: Path) -> None:
+            raise OSError(errno.EIO, "Input/output error")
+
+    with pytest.raises(OSError, match="Input/output error"):
+        recovering(tmp_path, files=Broken()).open()
+
+
+def test_a_deleted_snapshot_is_not_taken_for_an_empty_one(tmp_path: Path) -> None:
+    storage = recovering(tmp_path)
+    storage.open()
+    storage.save_snapshot(RaftSnapshot(2, 1, b"", b"state"))
+    storage.close()
+    next(tmp_path.glob("snapshot-*")).unlink()
+    with pytest.raises(LogDamagedError, match="the snapshot was deleted"):
+        storage.read_snapshot()

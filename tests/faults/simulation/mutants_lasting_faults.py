@@ -1,0 +1,67 @@
+"""Mutants of the rules that keep a cluster working while a fault lasts. See mutation.py."""
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from tests.faults.simulation.mutation import mutant
+from utils.raft.core.core import RaftCore
+from utils.raft.core.state import ElectionTimer
+from utils.raft.io import transport
+from utils.raft.io.admin_servicer import RaftAdminServicer
+from utils.raft.io.disk_health import DiskHealth
+from utils.raft.io.files import OsFiles
+from utils.raft.io.storage import FileStorage
+
+_SCENARIO = "tests/unit/raft/scenarios/test_lasting_faults.py::test_"
+_IO = "tests/unit/raft/io/test_"
+_WITHOUT_DNS = f"{_IO}transport.py::test_the_first_vote_request_arrives_while_no_new_connection_can_be_opened"
+
+
+@mutant(killer=f"{_SCENARIO}slow_disks_cause_no_election_and_are_reported_until_they_are_fast_again")
+def sends_no_keepalive(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: the leader steps down whenever its followers wait for their disks."""
+    patch.setattr(RaftCore, "keepalive", lambda _: None)
+
+
+@mutant(killer=f"{_SCENARIO}nodes_with_slow_disks_elect_a_leader")
+def never_waits_longer_for_votes(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: every election times out before a voter has written its vote."""
+    patch.setattr(ElectionTimer, "back_off", lambda *_: None)
+
+
+@mutant(killer=f"{_SCENARIO}a_leader_whose_disk_hangs_gives_way_to_one_that_can_send_a_snapshot")
+def leads_with_a_hung_disk(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: the heartbeats of a leader that can commit nothing prevent an election."""
+    patch.setattr(DiskHealth, "is_hung", property(lambda _: False))
+
+
+@mutant(killer=f"{_SCENARIO}a_removal_that_would_leave_no_working_majority_is_refused")
+def removes_a_voter_that_the_majority_needs(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: naming the wrong node stops the cluster."""
+    patch.setattr(RaftAdminServicer, "_check_removal", lambda *_: asyncio.sleep(0))
+
+
+@mutant(killer=f"{_IO}deleted_log.py::test_a_leader_whose_directory_is_deleted_exits")
+def writes_to_a_deleted_log(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: a node keeps acknowledging entries that no restart will find."""
+    patch.setattr(FileStorage, "check_log_exists", lambda _: None)
+
+
+@mutant(killer=f"{_IO}salvage.py::test_an_unreadable_file_is_moved_aside_unless_it_has_no_data")
+def discards_an_unreadable_file(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: one bad sector costs the whole file, which may have been the last copy."""
+
+    def rename(_: OsFiles, path: Path, new_path: Path) -> None:
+        if new_path.parent != path.parent:
+            path.write_bytes(b"")
+        path.rename(new_path)
+
+    patch.setattr(OsFiles, "rename", rename)
+
+
+@mutant(killer=_WITHOUT_DNS)
+def connects_only_for_a_message(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: two followers have no connection when their leader fails while DNS is down."""
+    patch.setattr(transport.GrpcTransport, "_keep_open", lambda *_: None)
