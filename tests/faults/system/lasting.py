@@ -13,9 +13,10 @@ from tests.faults.system.world.system import Setup
 STALL_S_MAX: Final = 10.0
 # The limit if one node of a cluster is killed, paused or partitioned from everything.
 FAILOVER_S_MAX: Final = 3.0
-_STATUS_AFTER_S: Final = 15.0
-_WATCHED_S: Final = 20.0
-# More elections than this, after the shop should have settled, mean that the leadership flaps.
+# A cell is watched for one period, and for a second one unless the shop has clearly settled.
+_PERIOD_S: Final = STALL_S_MAX
+_SAMPLE_S: Final = 0.25
+# More elections than this in the second period mean that the leadership flaps.
 _LATE_ELECTIONS_MAX: Final = 1
 _ORDER_INTERVAL_S: Final = 1.5
 
@@ -45,37 +46,44 @@ class Cell:
         await asyncio.sleep(shop.rng.uniform(0, 0.03))
         fault, names = self.inject(shop)
         with fault:
-            findings = await asyncio.gather(self._watch_sales(shop), self._read_status(shop, names), _watch_terms(shop))
-        assert not any(findings), "; ".join(filter(None, findings))
+            await self._watch(shop, names)
         await check_guarantees(shop)
 
-    async def _watch_sales(self, shop: Shop) -> str:
+    async def _watch(self, shop: Shop, names: list[str]) -> None:
         began_s = shop.now_s
-        await asyncio.sleep(_WATCHED_S)
+        await asyncio.sleep(_PERIOD_S / 2)
+        elections, status = await asyncio.gather(_count_elections(shop, _PERIOD_S / 2), _status_after(shop, 3))
+        is_selling = shop.customers.longest_stall_s(began_s) <= FAILOVER_S_MAX
+        if elections or not is_selling or not self._is_named(names, status):
+            elections, status = await asyncio.gather(_count_elections(shop, _PERIOD_S), _status_after(shop, 5))
         stall_s = shop.customers.longest_stall_s(began_s)
         shop.events.add("simulator", "MEASURES", longest_stall_s=round(stall_s, 2))
+        findings = []
         if self.must_sell and stall_s > self.stall_s_max:
-            return f"no order completed for {stall_s:.1f} s, and {self.stall_s_max:.0f} are allowed"
-        return ""
-
-    async def _read_status(self, shop: Shop, names: list[str]) -> str:
-        await asyncio.sleep(_STATUS_AFTER_S)
-        status = await shop.status()
-        if self.must_be_named and not any(name in status for name in names):
-            return f"status does not name {' or '.join(names)}: {status!r}"
-        return ""
-
-
-async def _watch_terms(shop: Shop) -> str:
-    await asyncio.sleep(STALL_S_MAX)
-    terms: dict[str, set[int]] = {cluster: set() for cluster in shop.replicated}
-    end_s = shop.now_s + _WATCHED_S - STALL_S_MAX
-    while shop.now_s < end_s:
-        for cluster, seen in terms.items():
-            seen.add(shop.leader(cluster).leading_term)
-        await asyncio.sleep(0.25)
-    for cluster, seen in terms.items():
-        elections = len(seen - {0}) - 1
+            findings.append(f"no order completed for {stall_s:.1f} s, and {self.stall_s_max:.0f} are allowed")
         if elections > _LATE_ELECTIONS_MAX:
-            return f"the leadership of {cluster} flaps: {elections} late elections"
-    return ""
+            findings.append(f"the leadership flaps: {elections} elections in {_PERIOD_S:.0f} s")
+        if not self._is_named(names, status):
+            findings.append(f"status does not name {' or '.join(names)}: {status!r}")
+        assert not findings, "; ".join(findings)
+
+    def _is_named(self, names: list[str], status: str) -> bool:
+        return not self.must_be_named or any(name in status for name in names)
+
+
+async def _status_after(shop: Shop, delay_s: float) -> str:
+    await asyncio.sleep(delay_s)
+    return await shop.status()
+
+
+async def _count_elections(shop: Shop, duration_s: float) -> int:
+    """Returns the highest number of new leaders that a cluster gets in that time."""
+    before = {cluster: shop.leader(cluster).leading_term for cluster in shop.replicated}
+    later_terms: dict[str, set[int]] = {cluster: set() for cluster in before}
+    for _ in range(round(duration_s / _SAMPLE_S)):
+        await asyncio.sleep(_SAMPLE_S)
+        for cluster, terms in later_terms.items():
+            term = shop.leader(cluster).leading_term
+            if term > before[cluster]:
+                terms.add(term)
+    return max(map(len, later_terms.values()))

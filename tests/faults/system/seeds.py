@@ -17,9 +17,10 @@ from tests.faults.system.world.host import Host
 from tests.faults.system.world.network import LinkFault
 from tests.faults.system.world.system import PAYMENT, Setup
 
-_STORM_S: Final = 15.0
+_STORM_S: Final = 12.0
 _FAULT_S_MAX: Final = (0.1, 1.0, 3.0, 7.0)
 _FAILOVERS: Final = 3
+_ORDER_INTERVAL_S: Final = 1.5
 # Small limits bring snapshots, evictions and inquiries into a short run. Each is set in half of the runs.
 _SMALL_LIMITS: Final = {
     "SNAPSHOT_ENTRIES": "20",
@@ -55,7 +56,7 @@ def plan(seed: int) -> tuple[Scenario, Setup]:
 
 async def _play(plot: Scenario, shop: Shop) -> None:
     await until_repaired(shop)
-    shop.customers.start(is_varied=True)
+    shop.customers.start(_ORDER_INTERVAL_S, is_varied=True)
     await plot(shop)
     await check_guarantees(shop)
 
@@ -91,6 +92,7 @@ async def _failovers(shop: Shop) -> None:
         await asyncio.sleep(shop.rng.uniform(1, 3))
         fault = shop.rng.choice((*_CLEAN_FAULTS, partial(faults.isolated, shop)))
         with fault(_victim(shop, shop.replicated)):
+            shop.customers.add_visitor()
             await asyncio.sleep(FAILOVER_S_MAX + 1)
         await until_repaired(shop)
         stall_s = shop.customers.longest_stall_s(since_s=shop.customers.orders[1].placed_at_s)

@@ -12,7 +12,7 @@ from order_executor.consensus_election import ConsensusElection
 from order_executor.leader_epoch import LeaderEpoch
 from order_executor.node import ExecutorNode
 from order_executor.ports import Claimed, Election, OrderQueue, UnfinishedRefund
-from utils.clocks.history import EventHistory
+from utils.clocks.history import DATABASE, PAYMENT, EventHistory
 from utils.domain.order_result import OrderResult
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import Command
@@ -29,6 +29,14 @@ class CrashPoint(enum.StrEnum):
     ONE_TOLD = "one_told"
     ALL_TOLD = "all_told"
     COMPLETED = "completed"
+
+
+# Some crash points lie between the calls to the two participants. Each such point is tested in both call orders.
+ROWS = [
+    (point, first)
+    for point, first in itertools.product(CrashPoint, (DATABASE, PAYMENT))
+    if first == DATABASE or point in (CrashPoint.ONE_PREPARED, CrashPoint.ONE_TOLD)
+]
 
 
 class Trap(ABC):
