@@ -74,7 +74,7 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
     stack.callback(verification.close)
     identities, sealer = Identities(config.order_id_key), Sealer([*config.delivery_key.split(), config.order_id_key])
     billing = Billing(identities, ProviderClient(runtime, config.payment_service), config.cors_origins)
-    queue = BlockingOrderQueue(runtime, config.order_queue, groups)
+    queue = BlockingOrderQueue(runtime, config.order_queue, groups, sealer)
     witnesses = stack.enter_context(closing(CrossCheckClient(runtime, config.order_queue, config.order_id_key)))
     checkout = ShopCheckout(
         identities=identities,

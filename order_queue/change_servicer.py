@@ -11,6 +11,7 @@ from order_queue.node_servicer import NodeServicer, RecordLost, known, now_ms, p
 from order_queue.wakeups import completion_of
 from utils.domain.bill_steps import StepKind, next_step
 from utils.domain.changes.change import Cause, Change, ChangeRefusedError, Role, changed
+from utils.domain.changes.personal_data import Erase, EraseAll
 from utils.domain.order_record import OrderRecord
 from utils.identity.permissions import BACK_OFFICE, OPERATOR, ORCHESTRATOR
 from utils.observe.logging import get_logger
@@ -66,6 +67,10 @@ class ChangingServicer(NodeServicer):
                         log.info("order changed", order_id=order_id, change=change.name, operator=operator)
                     return result
             # The order was evicted after it was read, so the next command must carry its record.
+
+    def _erasure(self) -> Erase:
+        """Returns the most thorough erasure that all nodes are known to support."""
+        return EraseAll() if self._machine.format >= EraseAll.since else Erase()
 
     async def _current(self, order_id: str) -> tuple[OrderRecord, bool]:
         """Returns the order, and whether it comes from PostgreSQL."""

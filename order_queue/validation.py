@@ -31,6 +31,7 @@ from utils.domain.order import (
     UnpaidLimits,
 )
 from utils.domain.order_result import OrderResult
+from utils.domain.personal import is_sealed, personal_fields
 from utils.pb import bill_pb2, order_pb2, order_queue_pb2
 from utils.rpc import convert
 from utils.rpc.errors import InvalidArgument, Unimplemented
@@ -257,7 +258,9 @@ def _storable_field(name: str, value: object) -> None:
     match value:
         case msgspec.Struct():
             for field, inner in msgspec.structs.asdict(value).items():
-                _storable_field(field, inner)
+                # `is_sealed` has its own limit, because a ciphertext is longer than its text.
+                if not (field in personal_fields(type(value)) and isinstance(inner, str) and is_sealed(inner)):
+                    _storable_field(field, inner)
         case dict() | tuple():
             _bounded(name, list(value), 0, _ELEMENTS_MAX)
             for inner in (*value, *(value.values() if isinstance(value, dict) else ())):

@@ -60,6 +60,8 @@ class BackOfficeConfig(SiteConfig):
     trusted_proxies: tuple[str, ...] = variable("TRUSTED_PROXIES", default=())
     # The host:port of the HTTPS proxy whose certificate for BACK_OFFICE_URL is checked.
     tls_proxy: str = variable("TLS_PROXY", default="")
+    # The folder in which the `orders` commands save packing slips. Erasing a customer deletes them.
+    packing_dir: str = variable("PACKING_DIR", default="")
 
     def __post_init__(self) -> None:
         """Raises ConfigError."""

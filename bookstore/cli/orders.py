@@ -138,6 +138,8 @@ def _customers(data_directory: Path, arguments: argparse.Namespace) -> CustomerD
         names_customer = any(getattr(arguments, name, None) for name in ("customer", "contact"))
         if arguments.action in ("pack", "slips", "address", "resend", "note") or names_customer:
             sys.exit(str(error))
+        if any(getattr(arguments, name, None) for name in ("reason", "tracking")):
+            print(f"Warning: your text is stored unencrypted. To encrypt it, {error}.", file=sys.stderr)
         return None
 
 
@@ -176,9 +178,8 @@ def _act(shop: Shop, slips_folder: Path, arguments: argparse.Namespace) -> None:
             if not packing.mark_not_shipped(shop, ids, packing_list=name, operator=operator, on_progress=_show_unsent):
                 print("No shipped order is on this packing list.")
         case "erase" if arguments.contact is None:
-            record = privacy.erase_order(shop, arguments.order_id, operator)
+            record = privacy.erase_order(shop, arguments.order_id, operator, slips_folder)
             _show_erased(OrderOutcome(record.order_id, number=record.number))
-            packing.delete_slips(slips_folder)
         case "erase":
             _erase_customer(shop, arguments.contact, slips_folder, operator)
         case "emails":

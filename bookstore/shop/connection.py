@@ -12,6 +12,7 @@ from utils.cluster.topology import split_addresses
 from utils.db_client.client import DatabaseClient
 from utils.domain.changes.change import Change
 from utils.domain.order_record import OrderRecord
+from utils.domain.personal import with_personal_texts
 from utils.pb import (
     archive_pb2_grpc,
     billing_pb2_grpc,
@@ -34,6 +35,8 @@ from utils.rpc.errors import ServiceError
 from utils.rpc.replicas import ReplicaChannel
 from utils.rpc.shop_convert import order_record_from_proto
 from utils.rpc.transport import Credentials
+from utils.storage.sealed_texts import open_texts, seal_texts
+from utils.storage.sealing import Sealer
 from utils.witnesses import ABSTAINS, problem_of
 
 TIMEOUT_S: Final = 10.0
@@ -46,6 +49,7 @@ _ERRORS: Final = {
     "unavailable": errors.UnavailableError,
     "deadline_exceeded": errors.UnavailableError,
 }
+_UNREADABLE: Final = "(encrypted with a missing key)"
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
 
@@ -71,6 +75,21 @@ def _missing(argument: str) -> Any:
 
 def _stub(kind: Callable[[Any], _T], channel: Any, argument: str) -> _T:
     return kind(channel) if channel else _missing(argument)
+
+
+def _validate(change: Change) -> None:
+    """Makes the checks that the queue cannot make on encrypted texts."""
+    try:
+        change.validate()
+        with_personal_texts(change, _require_no_nul)
+    except ValueError as error:
+        raise errors.InvalidInputError(str(error), code="invalid_argument") from None
+
+
+def _require_no_nul(text: str) -> str:
+    if "\0" in text:
+        raise ValueError("a text must not hold a NUL character")
+    return text
 
 
 class Shop:
@@ -154,13 +173,22 @@ class Shop:
         self, call: Callable[_P, Awaitable[_OrderResponse]], *arguments: _P.args, **options: _P.kwargs
     ) -> OrderRecord:
         """Like `run`, but returns the order in the response."""
-        return order_record_from_proto(self.run(call, *arguments, **options).record)
+        return self.record_of(self.run(call, *arguments, **options).record)
+
+    def record_of(self, message: order_queue_pb2.OrderRecord) -> OrderRecord:
+        """Converts an order from the queue, and decrypts its texts, such as the reason for a refund."""
+        sealer = self.customers.sealer if self.customers else Sealer(())
+        return open_texts(order_record_from_proto(message), sealer, if_unreadable=_UNREADABLE)
 
     def change(self, order_id: str, change: Change, *, operator: str, wait_s: float = 0) -> OrderRecord:
         """Makes a change to an order, and waits up to `wait_s` for the executors' part. Idempotent.
 
-        Raises RefusedError if the order's state does not allow it.
+        The change's personal texts are encrypted if the Shop has `customers`. Raises InvalidInputError, and
+        RefusedError if the order's state does not allow the change.
         """
+        if self.customers:
+            _validate(change)
+            change = seal_texts(change, order_id, self.customers.sealer)
         request = change_pb2.ChangeOrderRequest(
             order_id=order_id,
             change=msgspec.json.encode(change).decode(),

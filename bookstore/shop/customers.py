@@ -19,32 +19,32 @@ class CustomerData:
         """The arguments must equal the orchestrator's ORDER_ID_KEY and DELIVERY_KEY."""
         self._order_id_key = order_id_key
         self.key_fingerprint = fingerprint(order_id_key)
-        self._sealer = Sealer([*delivery_key.split(), order_id_key])
+        self.sealer = Sealer([*delivery_key.split(), order_id_key])
 
     def delivery(self, record: OrderRecord) -> Delivery | None:
         """Returns None if the order has no delivery data, or if the data was encrypted with another key."""
         try:
-            return Delivery.decoded(self._sealer.open(record.delivery, record.order_id))
+            return Delivery.decoded(self.sealer.open(record.delivery, record.order_id))
         except CannotOpenError:
             return None
 
     def sealed(self, delivery: Delivery, order_id: str) -> bytes:
-        return self._sealer.seal(delivery.encoded(), order_id)
+        return self.sealer.seal(delivery.encoded(), order_id)
 
     def note(self, record: OrderRecord) -> str | None:
         """Returns the owner's private note, which may be empty, or None if it was encrypted with another key."""
         try:
-            return self._sealer.open(record.note, _note_owner(record.order_id)).decode() if record.note else ""
+            return self.sealer.open(record.note, _note_owner(record.order_id)).decode() if record.note else ""
         except CannotOpenError:
             return None
 
     def sealed_note(self, text: str, order_id: str) -> bytes:
-        return self._sealer.seal(text.encode(), _note_owner(order_id)) if text else b""
+        return self.sealer.seal(text.encode(), _note_owner(order_id)) if text else b""
 
     def statement(self, record: OrderRecord, withdrawal: Withdrawal) -> Statement | None:
         """Returns None if the statement is erased, or was encrypted with another key."""
         try:
-            return Statement.decoded(self._sealer.open(withdrawal.statement, statement_owner(record.order_id)))
+            return Statement.decoded(self.sealer.open(withdrawal.statement, statement_owner(record.order_id)))
         except CannotOpenError:
             return None
 

@@ -22,6 +22,8 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.convert import queued_order_to_proto, reason_to_proto
 from utils.rpc.mirror import fields_of
 from utils.rpc.shop_convert import order_record_from_proto
+from utils.storage.sealed_texts import open_texts
+from utils.storage.sealing import Sealer
 
 # Under load, the requests for orders' results share messages too, although they belong to no group (groups.py).
 LINGER_S: Final = 0.03
@@ -33,7 +35,14 @@ class BlockingOrderQueue:
     All calls are idempotent, so it is safe if one reaches the cluster more than once.
     """
 
-    def __init__(self, runtime: BlockingRuntime, addresses: Sequence[str], groups: OrderGroups | None = None) -> None:
+    def __init__(
+        self,
+        runtime: BlockingRuntime,
+        addresses: Sequence[str],
+        groups: OrderGroups | None = None,
+        sealer: Sealer | None = None,
+    ) -> None:
+        self._sealer = sealer or Sealer(())
         self._runtime = runtime
         self._groups = groups or OrderGroups()
         channel = runtime.open(ClusterChannel, addresses, linger_s=LINGER_S)
@@ -69,7 +78,7 @@ class BlockingOrderQueue:
             waited_s = await self._groups.wait(order.order_id, "queue")
             return await self._stub.Enqueue(request, timeout=timeout_s - waited_s)
 
-        return order_record_from_proto(self._runtime.run(call()).record)
+        return self._opened(self._runtime.run(call()).record)
 
     def record_rejection(
         self,
@@ -89,7 +98,7 @@ class BlockingOrderQueue:
             risk_score=risk_score,
             story=history,
         )
-        return order_record_from_proto(self._runtime.run(self._stub.RecordRejection(request, timeout=timeout_s)).record)
+        return self._opened(self._runtime.run(self._stub.RecordRejection(request, timeout=timeout_s)).record)
 
     def get_order(
         self,
@@ -114,7 +123,7 @@ class BlockingOrderQueue:
             with_delivery=with_delivery,
         )
         response = self._runtime.run(self._stub.GetOrder(request, timeout=timeout_s))
-        record = order_record_from_proto(response.record)
+        record = self._opened(response.record)
         if response.HasField("orders_ahead"):
             record = msgspec.structs.replace(record, orders_ahead=response.orders_ahead)
         return record
@@ -122,10 +131,13 @@ class BlockingOrderQueue:
     def find_order(self, position: int, *, timeout_s: float) -> OrderRecord:
         """Returns the approved order at this position, with its encrypted data. Raises NotFound."""
         request = customer_pb2.FindOrderRequest(position=position)
-        return order_record_from_proto(self._runtime.run(self._customers.FindOrder(request, timeout=timeout_s)).record)
+        return self._opened(self._runtime.run(self._customers.FindOrder(request, timeout=timeout_s)).record)
 
     def change(self, order_id: str, change: msgspec.Struct, *, timeout_s: float) -> OrderRecord:
         """Makes a customer's change (utils/domain/changes). Raises FailedPrecondition if the order refuses it."""
         text = msgspec.json.encode(change).decode()
         request = change_pb2.ChangeOrderRequest(order_id=order_id, change=text, knows_timelines=True)
-        return order_record_from_proto(self._runtime.run(self._changes.ChangeOrder(request, timeout=timeout_s)).record)
+        return self._opened(self._runtime.run(self._changes.ChangeOrder(request, timeout=timeout_s)).record)
+
+    def _opened(self, message: pb.OrderRecord) -> OrderRecord:
+        return open_texts(order_record_from_proto(message), self._sealer)

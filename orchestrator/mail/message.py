@@ -24,6 +24,7 @@ from utils.domain.order_record import OrderRecord
 from utils.domain.outbox import is_current, withdrawal_of
 from utils.domain.settings import ShopSettings
 from utils.domain.withdrawal import Statement, statement_owner
+from utils.storage.sealed_texts import open_texts
 from utils.storage.sealing import Sealer
 
 # Only a local mail server accepts this sender.
@@ -64,6 +65,7 @@ class Composer:
         mail = record.mails[number]
         if not is_current(record, number):
             raise SkippedError("the order has changed since")
+        record = open_texts(record, self.sealer)
         delivery, statement = _personal_data(record, mail, self.sealer)
         own = delivery and not (statement and statement.is_other_address) and mailbox(delivery.customer.contact)
         customer = own or (statement and mailbox(statement.email)) or None

@@ -178,7 +178,6 @@ def read_checkout(body: Mapping[str, Any], settings: ShopSettings) -> CheckoutDr
         shipping_method=option.name,
         option=option,
         country=country or "",
-        discount_code=checkout.line("discountCode"),
         device_language=checkout.line("deviceLanguage"),
         delivery=Delivery(
             customer=customer,
@@ -190,6 +189,7 @@ def read_checkout(body: Mapping[str, Any], settings: ShopSettings) -> CheckoutDr
             recipient=shipping.line("name"),
             billing_address=None if billing_address == address else billing_address,
             collect=option.collect,
+            discount_code=checkout.line("discountCode"),
         ),
     )
     return CheckoutDraft(request, addresses, tuple(checkout.errors))

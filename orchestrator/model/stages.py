@@ -55,7 +55,6 @@ class CheckoutRequest(msgspec.Struct, frozen=True):
     # The total that the customer saw, or None if the client did not send it.
     shown_total_cents: int | None
     shipping_method: str
-    discount_code: str
     device_language: str
     delivery: Delivery
     # The currency that the customer saw, or empty.
@@ -64,6 +63,10 @@ class CheckoutRequest(msgspec.Struct, frozen=True):
     option: DeliveryOption = DeliveryOption("Standard")
     # The ISO 3166 code of the parcel's destination. Empty for collection, and in a shop without settings.
     country: str = ""
+
+    @property
+    def discount_code(self) -> str:
+        return self.delivery.discount_code
 
 
 class PricedCheckout(msgspec.Struct, HasAmounts, frozen=True):
@@ -101,7 +104,6 @@ class PricedCheckout(msgspec.Struct, HasAmounts, frozen=True):
             instrument=instrument,
             suggested_books=suggested_books,
             risk_score=risk_score,
-            discount_code=self.request.discount_code,
             clock=clock.entries,
             accepted_at_ms=time.time_ns() // 1_000_000,
             customer_hash=self.customer_hash,

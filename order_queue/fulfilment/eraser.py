@@ -10,7 +10,6 @@ from typing import Final
 from order_queue.change_servicer import ChangingServicer
 from order_queue.node_servicer import RecordLost
 from order_queue.records.record_store import STORE_ERRORS
-from utils.domain.changes.personal_data import Erase
 from utils.observe.logging import get_logger
 from utils.rpc.errors import FailedPrecondition, ServiceError
 
@@ -39,4 +38,4 @@ class Eraser(ChangingServicer):
             # The keeper reports a lost record. It must not hold up the erasure of other orders.
             # An order that has changed since it was written to PostgreSQL may need its data again.
             with contextlib.suppress(RecordLost, FailedPrecondition):
-                await self.change(order_id, Erase())
+                await self.change(order_id, self._erasure())

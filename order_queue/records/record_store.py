@@ -47,7 +47,7 @@ _MARKERS: Final = ("derived_index", "copies_index", "ledger_index", "tags_index"
 _CHANGING: Final = (
     "refund", "story", "changed_index", "delivery", "customer_hash", "sent", "erased_index", "mails", "revised_index",
     "terms", "bill", "bill_state", *_DERIVED, "review_reasons", *search.COLUMNS, *_MARKERS,
-    "entries", "ready", "note", "withdrawals", "more_fields",
+    "entries", "ready", "note", "withdrawals", "more_fields", "discount_code",
 )  # fmt: skip
 # These fields of an order are stored in the columns of the same names.
 _ORDER_COLUMNS: Final = (

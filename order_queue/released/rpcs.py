@@ -46,7 +46,7 @@ class ReleasedServicer(BillServicer, CustomerServicer, RefundServicer, Fulfilmen
     async def ErasePersonalData(
         self, request: pb.ErasePersonalDataRequest, context: Any
     ) -> pb.ErasePersonalDataResponse:
-        return pb.ErasePersonalDataResponse(record=await self._message(request, personal_data.Erase(), context))
+        return pb.ErasePersonalDataResponse(record=await self._message(request, self._erasure(), context))
 
     async def SendMailAgain(self, request: pb.SendMailAgainRequest, context: Any) -> pb.SendMailAgainResponse:
         return pb.SendMailAgainResponse(record=await self._message(request, outbox.ResendMail(request.number), context))

@@ -28,6 +28,7 @@ from tests.support.waiting import eventually
 from utils.domain.bill import REVIEW, BillState
 from utils.domain.order import Address
 from utils.domain.order_number import order_number
+from utils.domain.personal import SEALED_PREFIX
 
 __all__ = ["account", "shop", "stripe"]
 
@@ -211,9 +212,13 @@ def test_a_flagged_order_waits_for_the_owner_and_leaves_no_text_once_erased(
         port = shop.system.state.process(POSTGRES).port
         with psycopg.connect(database_url(shop.system.data_directory, port)) as connection:
             rows = connection.execute("SELECT r::text FROM order_records r WHERE order_id = %s", (order_id,)).fetchall()
-        return [text for text in ("looks random", "post.example", "Returned unopened") if text in str(rows)]
+        return [
+            text for text in ("looks random", SEALED_PREFIX, "post.example", "Returned unopened") if text in str(rows)
+        ]
 
-    eventually(lambda: len(stored_texts()) == 3, "PostgreSQL has the order's texts")
+    eventually(
+        lambda: stored_texts() == ["looks random", SEALED_PREFIX], "PostgreSQL has the typed texts only encrypted"
+    )
     assert privacy.erase_customer(library, contact) == [orders.OrderOutcome(order_id)]
     eventually(lambda: not stored_texts(), "PostgreSQL has none of them")
 

@@ -1,9 +1,11 @@
 """End-to-end tests of packing and listing orders and erasing customer data, even when the queue's leader crashes."""
 
+import contextlib
 import csv
 import os
 import re
 import signal
+from collections.abc import Collection
 from pathlib import Path
 
 import httpx
@@ -71,3 +73,52 @@ def test_an_order_is_packed_sent_and_its_customer_erased(
     assert row(system, order_id)[2] > 0
     assert "data is erased" in run(system, "show", order_id)
     eventually(lambda: system.pid(killed) != 0, "the killed node has restarted")
+
+
+def files_with(folder: Path, texts: Collection[str]) -> set[tuple[str, str]]:
+    """Returns each file that contains one of the texts, with that text."""
+    found = set()
+    for directory, _, names in os.walk(folder):
+        for path in filter(Path.is_file, (Path(directory, name) for name in names)):
+            # The running shop replaces files.
+            with contextlib.suppress(FileNotFoundError):
+                content = path.read_bytes()
+                found |= {(str(path.relative_to(folder)), text) for text in texts if text.encode() in content}
+    return found
+
+
+def erase_in_back_office(system: RunningSystem, order_id: str) -> str:
+    with httpx.Client(timeout=120, trust_env=False, follow_redirects=True) as browser:
+
+        def hidden_fields(url: str) -> dict[str, str]:
+            return dict(re.findall(r'name="(csrf_token|form_token|version)" value="(.*?)"', browser.get(url).text))
+
+        link = system.back_office_link()
+        browser.post(link, data=hidden_fields(link) | dict.fromkeys(("password", "repeated"), "correct horse battery"))
+        page = f"{system.back_office}orders/{order_id}"
+        return browser.post(f"{page}/erase", data=hidden_fields(page)).text
+
+
+def test_no_typed_text_is_left_in_the_data_folder_after_an_erasure(system: RunningSystem, http: httpx.Client) -> None:
+    user = {"name": "Philippa Quarrendon", "contact": "philippa.quarrendon@example.com"}
+    billing = {"street": "17 Saltmarsh Wynd", "city": "Lower Quenby", "zip": "YO21 7QZ"}
+    shipping = {"name": "Tobias Wrenfield", "street": "4 Eelpie Staithe", "city": "Upper Quenby", "zip": "YO22 9QX"}
+    extras = {"userComment": "Mind the geese.", "giftMessage": "For your fortieth.", "discountCode": "PIPPA-40TH"}
+    tracking = "https://post.example/parcels/RR98765GB"
+    note = "She rang about her brother."
+    reason = "Her brother has the book already."
+    typed = [*user.values(), *billing.values(), *shipping.values(), *extras.values(), tracking, note, reason]
+    addresses = {"billingAddress": billing | {"country": "GB"}, "shippingAddress": shipping | {"country": "GB"}}
+    body = order_body((TITLE, 1)) | {"user": user} | addresses | extras
+    order_id = http.post("/checkout", json=body).json()["orderId"]
+    run(system, "slips", order_id)
+    run(system, "ship", order_id, "--tracking", tracking)
+    run(system, "note", order_id, note)
+    run(system, "refund", order_id, "--reason", reason)
+    assert http.get(f"/v2/orders/{order_id}").json()["refund"]["reason"] == reason
+    eventually(lambda: row(system, order_id)[0] != b"", "the order is recorded")
+    assert {path for path, _ in files_with(system.data_directory, typed)} == {"packing/slips.html"}
+
+    assert "Erased the customer" in erase_in_back_office(system, order_id)
+    eventually(lambda: row(system, order_id)[:2] == (b"", ""), "the customer is erased from PostgreSQL")
+    assert files_with(system.data_directory, typed) == set()

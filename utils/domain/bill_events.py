@@ -17,7 +17,7 @@ from utils.domain.disputes import Disputed as Disputed  # noqa: PLC0414 - one of
 from utils.domain.money import format_cents
 from utils.domain.order import PaymentMethod, QueuedOrder, Tender
 from utils.domain.order_states import ChangeRefusedError
-from utils.domain.personal import erased
+from utils.domain.personal import Personal, erased
 
 # These limits bound the size of an order's record.
 REFUNDS_MAX: Final = 50
@@ -115,7 +115,7 @@ class Refund(msgspec.Struct, frozen=True, tag="refund"):
 
     key: str = WHOLE
     operator: str = ""
-    reason: str = ""
+    reason: Personal[str] = ""
     restock: bool = False
     copies: dict[str, int] = {}
     amount_cents: int | None = None

@@ -67,6 +67,7 @@ class Delivery(Confidential, frozen=True):
     billing_address: Address | None = None
     # True if the customer collects the books in the shop.
     collect: bool = False
+    discount_code: str = ""
 
     def encoded(self) -> bytes:
         return msgspec.msgpack.encode(self)

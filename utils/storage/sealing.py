@@ -21,10 +21,19 @@ class Sealer:
     def __init__(self, keys: Sequence[str]) -> None:
         """The first key encrypts, and all keys decrypt. A key can be any unguessable string."""
         self._ciphers = [AESGCM(hmac.digest(key.encode(), b"sealing", hashlib.sha256)) for key in keys]
+        self._nonce_keys = [hmac.digest(key.encode(), b"nonces", hashlib.sha256) for key in keys]
 
     def seal(self, data: bytes, owner: str) -> bytes:
         """Encrypts `data` and binds it to `owner`, such as an order id. Decryption requires the same owner."""
-        nonce = secrets.token_bytes(_NONCE_BYTES)
+        return self._seal(data, owner, secrets.token_bytes(_NONCE_BYTES))
+
+    def seal_deterministically(self, data: bytes, owner: str) -> bytes:
+        """Like `seal`, but equal data of one owner has equal ciphertext, because the nonce is a keyed hash of both."""
+        message = hashlib.sha256(owner.encode()).digest() + data
+        nonce = hmac.digest(self._nonce_keys[0], message, hashlib.sha256)[:_NONCE_BYTES]
+        return self._seal(data, owner, nonce)
+
+    def _seal(self, data: bytes, owner: str, nonce: bytes) -> bytes:
         return _VERSION + nonce + self._ciphers[0].encrypt(nonce, data, owner.encode())
 
     def open(self, sealed: bytes, owner: str) -> bytes:

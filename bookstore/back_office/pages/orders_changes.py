@@ -6,13 +6,14 @@ comes back with the current order and the typed values. If the shop's response i
 
 from collections import Counter
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any, Final
 
 from flask import flash, g, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from bookstore.back_office import forms
-from bookstore.back_office.context import operator, record, settings, shop
+from bookstore.back_office.context import config, operator, record, settings, shop
 from bookstore.back_office.display import count, money
 from bookstore.back_office.pages.accounts import parse_day
 from bookstore.back_office.pages.orders import SLIPS_MAX, Order, blueprint, load, new_link, print_slips, show
@@ -331,10 +332,21 @@ def confirm_refunds(order: Order) -> str:
 
 @_change("erase")
 def erase(order: Order) -> str:
+    slips_folder = Path(config().packing_dir) if config().packing_dir else None
+    try:
+        return _erase(order, slips_folder)
+    except OSError as error:
+        raise RefusedError(
+            f"the erasure is incomplete, because the packing slips in {slips_folder} cannot be deleted "
+            f"({error.strerror}). Have them deleted, and then erase any other orders of this customer"
+        ) from error
+
+
+def _erase(order: Order, slips_folder: Path | None) -> str:
     if order.delivery is None:
-        privacy.erase_order(shop(), order.id, operator())
+        privacy.erase_order(shop(), order.id, operator(), slips_folder)
         return f"Erased the customer's data from order {order.number}."
-    outcomes = privacy.erase_customer(shop(), order.delivery.customer.contact, operator=operator())
+    outcomes = privacy.erase_customer(shop(), order.delivery.customer.contact, slips_folder, operator=operator())
     kept = [load(outcome.order_id).number for outcome in outcomes if outcome.error]
     advice = f"the customer's data is still needed for order {', '.join(kept)}. Complete, cancel or refund it first"
     if len(kept) == len(outcomes) and kept:

@@ -143,6 +143,9 @@ def mark_shipped(
         raise RefusedError(f"order {record.number} was collected, so it has no parcel to track")
     if order_id in parcels.unfillable_orders(shop, [record]):
         raise RefusedError(f"order {record.number} cannot be shipped: {parcels.MISSING}")
+    if tracking_url and tracking_url == record.tracking_url:
+        # If the link was stored unencrypted or with another key, the queue would take it for new, and email it again.
+        return record
     return _mark_sent(shop, order_id, operator, name, tracking_url)
 
 
@@ -210,9 +213,12 @@ def _unpack(shop: Shop, record: OrderRecord, operator: str, expected: str) -> Or
 
 def delete_slips(folder: Path, *, older_than_s: float = 0) -> None:
     with _FILES_LOCK:
-        for path in folder.glob("*.html"):
-            if path.stat().st_mtime <= time.time() - older_than_s:
-                path.unlink()
+        # The pattern includes the temporary file of an interrupted write.
+        for path in folder.glob("*.html*"):
+            # Another process may delete the same file.
+            with contextlib.suppress(FileNotFoundError):
+                if not older_than_s or path.stat().st_mtime <= time.time() - older_than_s:
+                    path.unlink()
 
 
 def _save(folder: Path, packing_list: str, slips: parcels.Printout) -> PackingResult:

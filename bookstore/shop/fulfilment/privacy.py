@@ -11,7 +11,7 @@ from bookstore.shop.fulfilment.packing import delete_slips
 from bookstore.shop.sales.orders import OrderFilter, OrderOutcome, get_order, list_orders
 from utils.domain import spelling
 from utils.domain.bill import BillState
-from utils.domain.changes.personal_data import Erase
+from utils.domain.changes.personal_data import Erase, EraseAll
 from utils.domain.order_lists import TO_ERASE_AGAIN
 from utils.domain.order_record import OrderRecord
 from utils.verification.phones import phone_of
@@ -49,25 +49,32 @@ def erase_customer(
         records += (record for record in erased if _has_statement_by(customers, record, contact))
     for record in records:
         try:
-            erase_order(shop, record.order_id, operator)
+            erase_order(shop, record.order_id, operator, slips_folder)
             outcomes.append(OrderOutcome(record.order_id, number=record.number))
         except RefusedError as error:
             outcomes.append(OrderOutcome(record.order_id, error))
         on_progress(outcomes[-1])
+    # An interrupted call may have erased the orders, but not the slips.
     if slips_folder is not None:
         delete_slips(slips_folder)
     return outcomes
 
 
-def erase_order(shop: Shop, order_id: str, operator: str = "owner") -> OrderRecord:
+def erase_order(shop: Shop, order_id: str, operator: str = "owner", slips_folder: Path | None = None) -> OrderRecord:
     """Erases the personal data of one order, with its note, statements, refund reasons, tracking and waiting email.
 
-    Idempotent. Raises RefusedError, which says what to do, if the shop still needs the data.
+    It also deletes all saved packing slips, and raises OSError if it cannot. Idempotent. Raises RefusedError, which
+    says what to do, if the shop still needs the data.
     """
+    order = get_order(shop, order_id).order
+    erasure = EraseAll() if order and order.discount_code else Erase()
     try:
-        return shop.change(order_id, Erase(), operator=operator)
+        record = shop.change(order_id, erasure, operator=operator)
     except RefusedError as error:
         raise _explained(get_order(shop, order_id), error) from error
+    if slips_folder is not None:
+        delete_slips(slips_folder)
+    return record
 
 
 def _has_statement_by(customers: CustomerData, record: OrderRecord, email: str) -> bool:

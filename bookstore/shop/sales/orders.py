@@ -23,7 +23,6 @@ from utils.domain.order_status import Status
 from utils.pb.fulfilment_pb2 import ListOrdersRequest
 from utils.pb.order_queue_pb2 import GetOrderRequest
 from utils.rpc.mirror import struct_from_proto
-from utils.rpc.shop_convert import order_record_from_proto
 
 FULFILMENT_TIMEOUT_S: Final = 15.0
 PAGE_SIZE_MAX: Final = 100
@@ -182,7 +181,7 @@ def find_orders(shop: Shop, wanted: OrderFilter, *, time_zone: str = "", before:
             # The queue's leader is an older version, which lists only oldest first.
             everything = reversed(list_orders(shop, wanted, time_zone))
             return _page([record for record in everything if not before or record.position < before], count)
-        found += filter(matches, map(order_record_from_proto, page.orders))
+        found += filter(matches, map(shop.record_of, page.orders))
         if len(found) > count or not page.next:
             return _page(found, count, compared_to=compared_to, is_last=not page.next)
         if time.monotonic() > deadline:
@@ -208,7 +207,7 @@ def _page(found: list[OrderRecord], count: int, *, compared_to: int = 0, is_last
 
 def _all(shop: Shop, request: ListOrdersRequest) -> Iterator[OrderRecord]:
     for page in shop.pages(shop.fulfilment.ListOrders, request, "after", FULFILMENT_TIMEOUT_S):
-        yield from map(order_record_from_proto, page.orders)
+        yield from map(shop.record_of, page.orders)
 
 
 def _request(shop: Shop, wanted: OrderFilter, time_zone: str) -> ListOrdersRequest:

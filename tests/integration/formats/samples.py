@@ -349,6 +349,7 @@ QUEUE_COMMANDS: Final[dict[str, LoggedCommand]] = {
     "ChangeOrder: FinishRefund": queue.ChangeOrder(
         _ADJUSTED.order_id, money.FinishRefund("REF-2", _HISTORY), 1_767_228_100_000
     ),
+    "ChangeOrder: EraseAll": queue.ChangeOrder(_FIRST, personal_data.EraseAll(), 1_767_228_150_000, "ada"),
 }
 
 _ATTEMPTS = tuple(Attempt(order_id, 3, 1) for order_id in (_FIRST, _SECOND, _THIRD))

@@ -21,7 +21,7 @@ from utils.domain import bill_events
 from utils.domain.changes.customer import CloseWithdrawals, Withdraw
 from utils.domain.changes.fulfilment import Ship, Unship
 from utils.domain.changes.money import FinishRefund, RefundAll
-from utils.domain.changes.personal_data import Erase
+from utils.domain.changes.personal_data import Erase, EraseAll
 from utils.domain.order import PaymentMethod
 from utils.domain.order_record import OrderRecord
 
@@ -176,6 +176,21 @@ async def test_a_row_keeps_the_timeline_and_an_erasure_removes_its_texts(
         await store.write(machine.first_unrecorded(1))
         assert await store.read(order_id) == machine.record(order_id)
         assert ("Ada is ill." in str(rows(postgres)[0]["more_fields"])) == isinstance(change, RefundAll)
+
+
+async def test_an_erasure_removes_the_discount_code_of_an_earlier_release(
+    postgres: PostgresServer, store: RecordStore
+) -> None:
+    machine = words.machine()
+    order = replace(words.order(1), discount_code="ADA-40TH")
+    machine.apply(1, encode(replace(words.enqueue(1), order=order)))
+    machine.apply(2, encode(words.complete(words.approved(1))))
+    machine.apply(3, encode(words.change(order.order_id, RefundAll("Lost.", restock=False))))
+    await store.write(machine.first_unrecorded(1))
+    assert rows(postgres)[0]["discount_code"] == "ADA-40TH"
+    machine.apply(4, encode(words.change(order.order_id, EraseAll())))
+    await store.write(machine.first_unrecorded(1))
+    assert rows(postgres)[0]["discount_code"] == ""
 
 
 async def test_recorded_before_returns_the_last_index_that_is_old_enough(store: RecordStore) -> None:

@@ -28,6 +28,7 @@ from utils.domain.order_record import OrderRecord
 from utils.domain.settings import ShopSettings
 from utils.pb.witness_pb2 import Verdict
 from utils.rpc.errors import Unavailable
+from utils.storage.sealed_texts import open_texts
 from utils.storage.sealing import Sealer
 
 KEY = "the key of this shop, long enough to be a real one"
@@ -110,7 +111,7 @@ class LocalQueue:
     def record(self, number: str) -> OrderRecord:
         record = self.harness.machine.record(self._ids[number])
         assert record is not None
-        return record
+        return open_texts(record, Sealer([KEY]))
 
     def bill(self, number: str) -> Bill:
         bill = self.record(number).bill

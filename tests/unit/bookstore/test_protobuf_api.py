@@ -28,6 +28,8 @@ def shop(queue: LocalQueue) -> Iterator[Shop]:
 
 
 def test_each_result_equals_the_queues_message(shop: Shop, queue: LocalQueue) -> None:
+    # With the key, the results would have the decrypted texts, and the queue's messages the encrypted ones.
+    shop.customers = None
     order_id = queue.record(queue.order(notify=True)).order_id
 
     def message() -> OrderRecord:

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from orchestrator.mail.message import SkippedError
 from tests.support.logos import logo
-from tests.unit.mail.examples import DELIVERY, LINKS, ORDER_ID, SHOP, mail_about, record_of
+from tests.unit.mail.examples import DELIVERY, LINKS, ORDER_ID, SEALER, SHOP, mail_about, record_of
 from tests.unit.mail.histories import (
     CARD,
     COLLECTION,
@@ -27,6 +27,7 @@ from utils.domain.order import Address, Customer, PaymentMethod, Reason
 from utils.domain.order_record import OrderRecord
 from utils.domain.outbox import is_true
 from utils.domain.settings import ShopSettings, Texts
+from utils.storage.sealed_texts import seal_texts
 
 
 def with_contact(contact: str) -> OrderRecord:
@@ -309,7 +310,9 @@ def test_a_message_id_depends_only_on_the_message_and_hides_the_order_id() -> No
 
 def test_the_shipping_message_has_the_tracking_link() -> None:
     link = 'https://post.example/track?a=1&b="><b>'
-    mail = mail_about(replace(record_of(CARD), sent=replace(SENT, tracking_url=link)), MailKind.SHIPPED)
+    record = record_of(CARD)
+    sent = seal_texts(replace(SENT, tracking_url=link), record.order_id, SEALER)
+    mail = mail_about(replace(record, sent=sent), MailKind.SHIPPED)
     assert link in mail.text.splitlines()
     assert html.unescape(re.findall(r'href="([^"]*)"[^>]*>Track your parcel', mail.html)[0]) == link
 

@@ -180,6 +180,7 @@ class FakeQueue(BlockingOrderQueue):
         # The customer's requests go through the real client and the real servicer.
         self._customers, self._runtime = CustomerServiceStub(self.node), SimpleNamespace(run=self._run)
         self._changes = ChangeServiceStub(self.node)
+        self._sealer = Sealer(())
         # Requests run in several threads, and the state machine expects one.
         self._lock = threading.Lock()
         self.calls: list[str] = []

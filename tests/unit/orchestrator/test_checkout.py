@@ -123,7 +123,8 @@ def test_nothing_of_the_card_reaches_the_queue() -> None:
     shop = Shop()
     shop.order(discountCode="SPRING")
     kept = repr(shop.queue.records)
-    assert "SPRING" in kept
+    assert "last_four='1111'" in kept
+    assert "SPRING" not in kept
     assert CARD_NUMBER not in kept
     assert CVV not in kept
     assert "ada@example.com" not in kept

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from utils.domain.ledger import Posting
 from utils.domain.order_record import OrderRecord, TimelineItem
 from utils.domain.order_states import ChangeRefusedError as ChangeRefusedError  # noqa: PLC0414
-from utils.domain.personal import personal_fields
+from utils.domain.personal import is_sealed, personal_fields
 
 
 class Role(enum.Enum):
@@ -49,7 +49,10 @@ class Change(msgspec.Struct, frozen=True, omit_defaults=True):
         raise NotImplementedError
 
     def validate(self) -> None:
-        """Raises ValueError for a malformed field. The leader checks the sizes of all texts and numbers itself."""
+        """Raises ValueError for a malformed field. The leader checks the sizes of all texts and numbers itself.
+
+        The sender calls it before it encrypts the `Personal` texts, and the leader afterwards. See `is_sealed`.
+        """
 
     def check(self, record: OrderRecord) -> None:
         """Raises ChangeRefusedError. Only the leader calls it, so its conditions may differ between versions."""
@@ -93,5 +96,5 @@ def timeline_item(before: OrderRecord, change: Change, cause: Cause) -> Timeline
 def require_text(name: str, value: str, length_max: int = 100) -> None:
     if not value.strip():
         raise ValueError(f"{name} is missing")
-    if len(value) > length_max:
+    if len(value) > length_max and not is_sealed(value):
         raise ValueError(f"{name} must not be longer than {length_max} characters")

@@ -9,7 +9,7 @@ from utils.domain.delivery import TRACKING_URL_LENGTH_MAX, is_tracking
 from utils.domain.lab_orders import is_lab_order
 from utils.domain.order_record import OrderRecord, Ready, Sent, TimelineItem
 from utils.domain.order_states import UNSENT, FulfilmentState, Transition
-from utils.domain.personal import Personal
+from utils.domain.personal import Personal, is_sealed
 from utils.domain.released.disputes import for_handover
 
 
@@ -24,7 +24,7 @@ class Ship(Change, frozen=True, tag="ship"):
 
     def validate(self) -> None:
         require_text("packing_list", self.packing_list)
-        if self.tracking_url and not is_tracking(self.tracking_url):
+        if self.tracking_url and not (is_sealed(self.tracking_url) or is_tracking(self.tracking_url)):
             link = f"an http or https address of at most {TRACKING_URL_LENGTH_MAX} characters"
             raise ValueError(f"tracking_url must be {link}, or a tracking number")
 

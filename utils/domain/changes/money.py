@@ -86,6 +86,8 @@ class EditBill(Change, frozen=True, tag="edit_bill"):
     def validate(self) -> None:
         if isinstance(self.event, bill_events.Received) and self.event.session_id:
             raise ValueError("only the provider can report a payment on its page")
+        if isinstance(self.event, bill_events.Refund) and self.event.reason.strip():
+            require_text("reason", self.event.reason, TEXT_LENGTH_MAX)
 
     def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
         return with_event(record, self.event, cause)

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from utils.domain import bill_events
 from utils.domain.changes.change import Cause, Change, ChangeRefusedError, Role
 from utils.domain.mail import MailKind, MailState
-from utils.domain.order_record import OrderRecord, OrderState
+from utils.domain.order_record import OrderRecord, OrderState, TimelineItem
 from utils.domain.personal import erased
 
 
@@ -96,6 +96,26 @@ class Erase(Change, frozen=True, tag="erase"):
     def logged(self, archived: OrderRecord) -> OrderRecord:
         """Keeps the data out of the log. The order must not look erased already, or PostgreSQL would keep its data."""
         return replace(_erased(archived), erased_index=0)
+
+
+class EraseAll(Erase, frozen=True, tag="erase_all"):
+    """Also erases the unencrypted discount code that releases up to 1.0 stored, even if the rest is erased already."""
+
+    since = 16
+
+    def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
+        after = _without_discount_code(super().apply(record, cause))
+        return record if after == record else replace(after, erased_index=cause.index)
+
+    def item(self, before: OrderRecord) -> TimelineItem:
+        return TimelineItem("erase")
+
+    def logged(self, archived: OrderRecord) -> OrderRecord:
+        return _without_discount_code(super().logged(archived))
+
+
+def _without_discount_code(record: OrderRecord) -> OrderRecord:
+    return replace(record, order=record.order and replace(record.order, discount_code=""))
 
 
 def digest(encrypted: bytes) -> bytes:
