@@ -132,11 +132,14 @@ def _read(arguments: argparse.Namespace, **options: Any) -> BookRows:
 def _clear_rows(shop: Shop, arguments: argparse.Namespace, choices: Choices) -> tuple[BookRows, bool]:
     """Returns the rows, and whether the user had to answer questions. Exits if there is nobody to ask."""
     may_ask = (arguments.strict or not arguments.yes) and sys.stdin.isatty() and sys.stdout.isatty()
-    is_strict, has_asked, currency = arguments.strict or may_ask, False, read_settings(shop).currency
+    is_strict = arguments.strict or may_ask
+    has_asked = False
+    settings = read_settings(shop)
+    read = partial(_read, arguments, currency=settings.currency, locale=settings.locale, time_zone=settings.time_zone)
     recall = None if arguments.forget else partial(imports.read_memory, shop)
     while True:
         try:
-            rows = _read(arguments, choices=choices, currency=currency, recall=recall, is_strict=is_strict)
+            rows = read(choices=choices, recall=recall, is_strict=is_strict)
             is_clear = True
         except UnclearListError as error:
             rows, is_clear = error.guessed, False

@@ -91,12 +91,15 @@ class ImportJob:
         options, file = self.options, io.BytesIO(self.content)
         # A name such as "delivery.csv" tells what the quantities mean.
         file.name = self.name
+        settings = read_settings(self._shop)
         try:
             self.rows = imports.read_list(
                 file,
                 sheet=options.sheet,
                 encoding=options.encoding,
-                currency=read_settings(self._shop).currency,
+                currency=settings.currency,
+                locale=settings.locale,
+                time_zone=settings.time_zone,
                 on_outline=lambda outline: setattr(self, "outline", outline),
                 choices=options.choices,
                 recall=None if options.forget else partial(imports.read_memory, self._shop),

@@ -23,6 +23,7 @@ from bookstore.shop.book_lists.currencies import foreign_currency, shop_currency
 from bookstore.shop.book_lists.headings import Fit, Meaning, currency_of, meaning_of
 from bookstore.shop.book_lists.layouts import DATA, FIELDS, IDENTIFIERS, Layout, field_of, find_layout, is_listed
 from bookstore.shop.book_lists.questions import Answer, Ask, Question, quoted, refuse
+from bookstore.shop.book_lists.remarks import is_for_remarks
 from bookstore.shop.book_lists.statuses import status_question, status_role, with_unused_statuses
 
 # Each of these fields merges the values of all its columns. Any other field uses its first non-empty column.
@@ -70,7 +71,9 @@ def apply_choices(table: FileTable, row: int, headings: Sequence[str], choices: 
         if field_of(role) not in settled
         and (free := [one for one in each if one not in (taken if role in FIELDS else stated)])
     }
-    candidates = _candidates(headings, body, layout, taken.union(*known.values()))
+    # Ignoring notes must not put the books on sale whose note is just "sold".
+    notes = {column for column in left_out if is_for_remarks(column.name)}
+    candidates = _candidates(headings, body, layout, (taken - notes).union(*known.values()))
     has_delivery = any(values_of(column, body) for _, column in candidates.get("received", ()))
     for role, found in candidates.items():
         if field_of(role) not in settled:
@@ -85,6 +88,8 @@ def apply_choices(table: FileTable, row: int, headings: Sequence[str], choices: 
         # Beside the first names, the author's column holds the last names.
         columns["last_name"] = explicit.pop("author", []) or columns.pop("author", [])
     used = {role: each for role, each in (columns | explicit).items() if each}
+    # To choose notes as the status is to ignore their other texts.
+    left_out.update(explicit.get("remarks", ()))
     header = Header(row, headings, used, layout, ignored=left_out, values=by_values)
     for column in (*header.columns.get("price", ()), *header.columns.get("sale_price", ())):
         if objection := _foreign(column):

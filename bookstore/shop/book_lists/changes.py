@@ -121,6 +121,8 @@ class Comparison:
             self.lacks_titles |= not row.title
             lacks = f", which this {self._layout} record lacks" if self._layout else ""
             others = f". The shop has {similar.describe()}" if similar else ""
+            if similar and not row.condition and names.condition_key(similar.details.condition):
+                others += ". If you mean that copy, add its condition or SKU"
             raise MatchError(f"is not in the shop, and a new book needs {' and '.join(missing)}{lacks}{others}")
         assert copies is not None
         _check_stock(copies)

@@ -5,10 +5,15 @@ whether the decoded words fit the alphabet of some language: "Příběhy" is Cze
 """
 
 import contextlib
+import itertools
 import math
 import re
 import unicodedata
+from collections.abc import Iterable
 from typing import Final
+
+from bookstore.shop.book_lists.currencies import shop_currency
+from bookstore.shop.book_lists.shop_locale import shop_language
 
 # The code pages of Windows, DOS (still offered by Excel) and classic Mac OS. On a tie, the earlier code page wins.
 _CODE_PAGES: Final = (
@@ -30,10 +35,28 @@ _SCRIPTS: Final = tuple(map(frozenset, (
 )))  # fmt: skip
 _LANGUAGES: Final = (*_WESTERN, *_OTHER, *_SCRIPTS)
 _NOT_A_WORD: Final = frozenset({"no word"})
+# The Windows code page of each language. All other languages have cp1252.
+_WINDOWS_LANGUAGES: Final = {
+    "cp1250": "bs cs hr hu pl ro sk sl sq", "cp1251": "be bg mk ru sr uk", "cp1253": "el", "cp1254": "az tr",
+    "cp1255": "he", "cp1256": "ar fa ur", "cp1257": "et lt lv",
+}  # fmt: skip
+# Python counts these symbols as characters of a word.
+_NUMERALS: Final = "²³¹ºª¼½¾"
+_LETTER: Final = rf"[^\W\d_{_NUMERALS}]"
 _WORD: Final = re.compile(r"[^\W\d_]*[^\W\d_\x00-\x7f][^\W\d_]*")
-_SYMBOL: Final = re.compile(r"(.?)([^\w\x00-\x7f]|[²³¹ºª¼½¾])(?=(.?))", re.DOTALL)
-_SYMBOLS: Final = frozenset("’“”„«»–—…€©®™°§·№\xa0")
-_OPENING: Final = frozenset("“„«©№§")
+_SYMBOL: Final = re.compile(rf"[^\w\x00-\x7f]|[{_NUMERALS}]")
+# Matches a symbol in a place where people write it. Anywhere else, it is probably a letter of another code page.
+_WELL_PLACED: Final = re.compile(
+    rf"""[’–—…€®™°·\xa0]
+    | (?<!{_LETTER}) [‘‚„‹“”«»©№¡¿•]
+    | [“”«»›´²] (?!{_LETTER})
+    | (?<!{_LETTER}) [£¥¢₪§×÷±†{_NUMERALS}] (?!{_LETTER})
+    | (?<=[a-z]|B) £ (?!{_LETTER})
+    | (?<=\b[nNM]) [ºª]
+    | ´ (?=[st]\b)""",
+    re.VERBOSE,
+)
+_CURRENCY_SIGN: Final = re.compile(r"(?<!\w)[£€¥₪](?= ?\d)|(?<=[\d( ])[£€¥₪](?!\w)")
 # A euro sign in a Windows file turns into one of these letters if the file is decoded with a DOS or Mac code page.
 _GARBLED_EURO: Final = re.compile(r"\d ?[ÇÄА](?!\w)")
 _SAMPLES_MAX: Final = 2_000
@@ -43,28 +66,70 @@ _WRONG_SHARE_MAX: Final = 0.5
 
 
 def guess(data: bytes) -> tuple[str, str] | None:
-    """Returns the code page and the text, or None if no code page fits, or several fit equally well."""
-    found: list[tuple[float, str, str]] = []
+    """Returns the code page and the text, or None if no code page fits, or several fit equally well.
+
+    The sign of the shop's currency counts first, then the code page of the shop's language, and then the words.
+    """
+    texts = {}
     for name in _CODE_PAGES:
         with contextlib.suppress(UnicodeDecodeError):
-            text = data.decode(name)
-            found.append((_cost(text), name, text))
-    best, name, text = min(found, key=lambda each: each[0])
-    if best == math.inf or any(cost == best and other != text for cost, _, other in found):
+            texts[name] = data.decode(name)
+    costs = {name: _cost(text) for name, text in texts.items()}
+    possible = [name for name in texts if costs[name] < math.inf]
+    possible = [name for name in possible if _has_shop_currency(texts[name])] or possible
+    if not possible:
         return None
-    return name, text
+    lowest = min(costs[name] for name in possible)
+    best = [name for name in possible if costs[name] == lowest]
+    usual = _usual_code_page()
+    wins_tie = usual in best and _has_shop_currency(texts[usual])
+    if wins_tie or (usual in possible and _is_flawless(texts[usual], usual)):
+        return usual, texts[usual]
+    if len({texts[name] for name in best}) > 1:
+        return None
+    return best[0], texts[best[0]]
+
+
+def _usual_code_page() -> str:
+    """Returns the code page in which Excel for Windows saves CSV files in the shop's language."""
+    return next((name for name, tags in _WINDOWS_LANGUAGES.items() if shop_language() in tags.split()), "cp1252")
+
+
+def _has_shop_currency(text: str) -> bool:
+    return any(shop_currency().pattern.fullmatch(sign) for sign in set(_CURRENCY_SIGN.findall(text)))
+
+
+def _is_flawless(text: str, code_page: str) -> bool:
+    """Each word may be from another language, as the names of authors are."""
+    alphabets = _WESTERN if code_page == "cp1252" else _LANGUAGES
+    has_odd_word = any(not _fits_any(word, alphabets) for word in _words(text))
+    return not (has_odd_word or _misplaced_symbols(text) or _GARBLED_EURO.search(text))
+
+
+def _fits_any(word: frozenset[str], alphabets: Iterable[frozenset[str]]) -> bool:
+    return any(word <= letters for letters in alphabets)
+
+
+def _words(text: str) -> list[frozenset[str]]:
+    return [_letters(word) for word in _WORD.findall(_WELL_PLACED.sub(" ", text))[:_SAMPLES_MAX]]
+
+
+def _misplaced_symbols(text: str) -> int:
+    symbols = itertools.islice(_SYMBOL.finditer(text), _SAMPLES_MAX)
+    return sum(not _WELL_PLACED.match(text, symbol.start()) for symbol in symbols)
 
 
 def _cost(text: str) -> float:
     """Scores how implausible the decoded text is. Infinity means that the code page is certainly wrong."""
-    words = [_letters(word) for word in _WORD.findall(text)[:_SAMPLES_MAX]]
-    symbols = [symbol for symbol in _SYMBOL.findall(text)[:_SAMPLES_MAX] if not _fits(*symbol)]
-    wrong = len(symbols) + sum(not any(word <= letters for letters in _LANGUAGES) for word in words)
+    words = _words(text)
+    symbols = _misplaced_symbols(text)
+    signs = len(_CURRENCY_SIGN.findall(text)[:_SAMPLES_MAX])
+    wrong = symbols + sum(not _fits_any(word, _LANGUAGES) for word in words)
     wrong += len(_GARBLED_EURO.findall(text)[:_SAMPLES_MAX])
-    if wrong > (len(words) + len(symbols)) * _WRONG_SHARE_MAX:
+    if wrong > (len(words) + symbols + signs) * _WRONG_SHARE_MAX:
         return math.inf
     # Assume one main language, and penalize each word that does not fit it.
-    foreign = {word: 1 if any(word <= letters for letters in _WESTERN) else 1 + _UNCOMMON for word in words}
+    foreign = {word: 1 if _fits_any(word, _WESTERN) else 1 + _UNCOMMON for word in words}
     return _WRONG * wrong + min(
         sum(0 if word <= letters else foreign[word] for word in words) + (0 if letters in _WESTERN else _UNCOMMON)
         for letters in _LANGUAGES
@@ -79,8 +144,3 @@ def _letters(word: str) -> frozenset[str]:
     if len(scripts) > 1 or (has_wrong_case and word.lower() != word.upper()):
         return _NOT_A_WORD
     return letters
-
-
-def _fits(before: str, symbol: str, after: str) -> bool:
-    is_misplaced = (before.isalpha() and symbol in _OPENING) or (symbol == "§" and after.isalpha())
-    return symbol in _SYMBOLS and not is_misplaced

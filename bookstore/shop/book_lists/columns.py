@@ -11,6 +11,7 @@ from bookstore.shop.book_lists.cells import Row
 from bookstore.shop.book_lists.headings import Fit, Meaning, has_phrase, is_certain, meaning_of, words_of
 from bookstore.shop.book_lists.identifiers import is_isbn
 from bookstore.shop.book_lists.layouts import DATA, Layout, has_name, is_listed, listed, name_key, status_of
+from bookstore.shop.book_lists.remarks import is_withdrawing
 from bookstore.shop.errors import InvalidInputError
 from utils.catalogue import load_catalogue
 
@@ -23,6 +24,10 @@ _POSITION: Final = re.compile(r"#(\d{1,4})")
 _PUBLISHED: Final = "published, veroffentlicht, publie, publicado, pubblicato, gepubliceerd"
 _NUMBER: Final = re.compile(r"\D{0,4}\d[\d.,' ]*\D{0,7}")
 _WORD: Final = re.compile(r"[^\W\d_]{2,}")
+_LINK: Final = re.compile(r"://|^www\.|^/\S+/|\w@\w+\.|\.(?:jpe?g|png|gif|webp|avif|tiff?|pdf|html?)\b", re.IGNORECASE)
+# Titles tend to have more words than names do, and fewer than blurbs.
+_NAME_WORDS: Final = 3
+_TITLE_WORDS: Final = 8
 
 
 class Column(msgspec.Struct, frozen=True, gc=False):
@@ -124,7 +129,7 @@ def suggestion(field: str, columns: Iterable[Column], body: Sequence[Row]) -> Co
 
 def suitability(field: str, values: set[str]) -> float:
     if field == "title":
-        return sum(len(_WORD.findall(value)) for value in values if not status_of(value))
+        return sum(map(_title_score, values))
     if field not in ("price", "copies", "received") or not values:
         return bool(values)
     if values == {"0", "1"}:
@@ -134,11 +139,20 @@ def suitability(field: str, values: set[str]) -> float:
     return 0 if share < 0.5 else 0.1 if values <= {"0", "1"} else share
 
 
+def _title_score(value: str) -> float:
+    if status_of(value) or _LINK.search(value):
+        return 0
+    # A slug such as "winter-ferry-paperback" is one word.
+    words = sum(bool(_WORD.search(word)) for word in value.split())
+    is_sentence = words > _NAME_WORDS and value.endswith((".", "…", ">"))
+    return 0.5 if is_sentence or words > _TITLE_WORDS else min(words, _NAME_WORDS + 1)
+
+
 def meaning_of_column(column: Column, body: Sequence[Row]) -> Meaning | None:
     """Returns the meaning of the column's heading. If the heading is ambiguous, the column's values decide."""
     meaning = meaning_of(column.name)
     if meaning and meaning.role == "remarks":
-        return meaning if any(is_listed(value, DATA.withdrawing_remarks) for value in values_of(column, body)) else None
+        return meaning if any(map(is_withdrawing, values_of(column, body))) else None
     if meaning and (meaning.role, meaning.fit) == ("status", Fit.FALLBACK):
         return meaning if any(map(status_of, values_of(column, body))) else None
     if meaning is None or meaning.role not in ("year", "copies", "received", "withdrawn", "in_stock", "id"):

@@ -96,6 +96,11 @@ def has_phrase(words: str, phrases: str) -> bool:
     return _pattern(phrases).search(f"{words} | {_COMPOUND.sub(' ', words)}") is not None
 
 
+def phrases_in(words: str, phrases: str) -> list[str]:
+    """Returns those of the comma-separated phrases that the words contain. The words must come from `words_of`."""
+    return _pattern(phrases).findall(words)
+
+
 @functools.cache
 def _pattern(phrases: str) -> re.Pattern[str]:
     longest_first = sorted(listed(phrases), key=len, reverse=True)

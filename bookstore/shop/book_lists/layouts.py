@@ -97,6 +97,7 @@ class _Flags(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 class _Data(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     withdrawing_remarks: str
+    doubtful_remarks: str
     documents: _Documents
     flags: _Flags
     names: Mapping[str, str]

@@ -22,8 +22,6 @@ class BookIndex:
     def __init__(self, books: Sequence[ShopBook], rows: Sequence[BookRow]) -> None:
         ids = {row.book_id for row in rows if row.book_id}
         self._keys_by_id = {book.book_id: book.key for book in books if ids and book.book_id in ids}
-        # If the list gives conditions, a row without one is taken to mean a new copy. If the list gives no conditions
-        # at all, a row can match a copy in any condition.
         self._states_conditions = any(row.condition for row in rows)
         self.by_key: dict[str, ShopBook] = {}
         self._by_sku: dict[str, ShopBook] = {}
@@ -73,7 +71,9 @@ class BookIndex:
         return next(self._books([*_isbn_keys(row.isbn), *_title_keys(row)]), None)
 
     def _may_be(self, row: BookRow, book: ShopBook) -> bool:
-        if self._states_conditions and not _has_condition(row, book):
+        # A row without a condition means a new copy. A list of scans or sales has no conditions at all, so its row can
+        # also mean a used copy.
+        if not _has_condition(row, book) and (self._states_conditions or _offers_copies(row, book)):
             return False
         return _agree(names.format_key(row.format), names.format_key(book.details.format))
 
@@ -137,6 +137,14 @@ def _fits_author(row: BookRow, book: ShopBook) -> bool:
 
 def _has_condition(row: BookRow, book: ShopBook) -> bool:
     return names.condition_key(row.condition) == names.condition_key(book.details.condition)
+
+
+def _offers_copies(row: BookRow, book: ShopBook) -> bool:
+    """Returns whether the row has a price, a delivery, or more copies than a count of the used book would find."""
+    if row.for_sale is False:
+        return False
+    has_price = row.price_cents is not None and "price_cents" not in row.defaulted
+    return has_price or row.copies_added is not None or (row.copies or 0) > max(book.copies, 1)
 
 
 def _agree(value: str, other: str) -> bool:

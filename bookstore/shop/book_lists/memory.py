@@ -1,5 +1,6 @@
 """Decides which of the owner's choices also apply to a later file with the same header row."""
 
+import functools
 import hashlib
 import re
 import zlib
@@ -7,10 +8,11 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Final
 
 import msgspec
+from babel.dates import get_day_names, get_month_names
 from msgspec.structs import replace
 
 from bookstore.shop.book_lists.cells import Row
-from bookstore.shop.book_lists.choices import NOT_FOR_SALE, QUANTITIES, Choices
+from bookstore.shop.book_lists.choices import QUANTITIES, Choices
 from bookstore.shop.book_lists.columns import (
     VALUES_MAX,
     Column,
@@ -21,7 +23,7 @@ from bookstore.shop.book_lists.columns import (
     named_column,
 )
 from bookstore.shop.book_lists.headings import Fit, meaning_of
-from bookstore.shop.book_lists.layouts import DATA, is_listed, status_of
+from bookstore.shop.book_lists.remarks import hint_examples, is_for_remarks
 from bookstore.shop.book_lists.surroundings import Context
 from bookstore.shop.book_lists.texts import plain
 
@@ -41,10 +43,14 @@ class Memory(msgspec.Struct, frozen=True, omit_defaults=True):
         # A column without a heading at the end of the row may be gone.
         gone = tuple(name for name in self.choices.names if find_heading(headings, name) is None)
         choices, unseen = self.choices.updated(Choices(ignored=gone)), {}
-        for name in self.seen.keys() - gone:
-            checksums = _checksums(named_column(headings, name), body, is_free_text=_FREE_TEXT in self.seen[name])
-            if new := [value for checksum, value in checksums.items() if checksum not in self.seen[name]]:
-                unseen[name] = new
+        # Releases up to 1.0 did not always record the values of notes.
+        notes = filter(is_for_remarks, _unread_columns(choices))
+        for name in {*self.seen, *notes}.difference(gone):
+            seen = self.seen.get(name, frozenset())
+            checksums = _checksums(named_column(headings, name), body, is_free_text=_FREE_TEXT in seen)
+            if new := {value for checksum, value in checksums.items() if checksum not in seen}:
+                unseen[name] = sorted(new)
+        choices = choices.updated(Choices(ignored=tuple(unseen)))
         return replace(choices, ignored=tuple(name for name in choices.ignored if name not in (*gone, *unseen))), unseen
 
     def with_choices(self, choices: Choices, header: Header, body: Sequence[Row], context: Context) -> "Memory":
@@ -56,11 +62,12 @@ class Memory(msgspec.Struct, frozen=True, omit_defaults=True):
             choices = replace(choices, columns=columns, ignored=tuple(others))
         seen = {}
         of_layout = {column for each in layout_columns(header.layout, header.headings).values() for column in each}
-        for name in choices.ignored:
+        for name in _unread_columns(choices):
             column, earlier = named_column(header.headings, name), self.seen.get(name, frozenset())
             # If the owner has ignored a recognised column, its values do not matter.
             meaning = meaning_of_column(column, body)
-            if column not in of_layout and not (meaning and meaning.fit < Fit.UNCLEAR):
+            is_recognised = column in of_layout or (meaning and meaning.fit < Fit.UNCLEAR)
+            if is_for_remarks(column.name) or not is_recognised:
                 seen[name] = earlier.union(_checksums(column, body, is_free_text=_FREE_TEXT in earlier))
                 if len(seen[name]) > VALUES_MAX:
                     seen[name] = earlier.union([_FREE_TEXT], _checksums(column, body, is_free_text=True))
@@ -80,11 +87,31 @@ def memory_key(headings: Collection[str], context: Context) -> str:
 def _checksums(column: Column, body: Sequence[Row], *, is_free_text: bool) -> dict[int, str]:
     """Maps a checksum to each value that may say something about a book's sale."""
     values = {plain(cell).strip() for cell in {row[column.index] if column.index < len(row) else "" for row in body}}
-    if is_free_text or not any(values):
-        short = (value for value in values if len(value) <= 20)
-        values = {
-            each for each in short if status_of(each) == NOT_FOR_SALE or is_listed(each, DATA.withdrawing_remarks)
-        }
-    # Dates, weights and codes change with every file, so they all count as one value. 0 and 1 may be flags.
-    kinds = {"#" if _NUMBER.search(each) and each not in _FLAGS else each.casefold(): each for each in sorted(values)}
+    kinds = hint_examples(values)
+    if any(values) and not is_free_text:
+        kinds |= {_kind(value): value for value in sorted(values)}
     return {zlib.crc32(kind.encode(errors="replace")): value for kind, value in kinds.items()}
+
+
+def _kind(value: str) -> str:
+    """Dates, weights and codes change with every file, so only the words beside them count. 0 and 1 may be flags."""
+    if value in _FLAGS or not _NUMBER.search(value):
+        return value.casefold()
+    words = (word.strip(".,:;()") for word in value.casefold().split())
+    return " ".join(["#", *(word for word in words if word.isalpha() and word not in _date_words())])
+
+
+@functools.cache
+def _date_words() -> frozenset[str]:
+    names = ["am", "pm"]
+    for language in ("en", "de", "fr", "es"):
+        for width in ("wide", "abbreviated"):
+            names += get_month_names(width, locale=language).values()
+            names += get_day_names(width, locale=language).values()
+    return frozenset(name.casefold().rstrip(".") for name in names)
+
+
+def _unread_columns(choices: Choices) -> list[str]:
+    """Returns the columns whose values the owner has declared meaningless, apart from a plain status among notes."""
+    status = choices.columns.get("status", "")
+    return [*choices.ignored, status] if is_for_remarks(status) else list(choices.ignored)

@@ -16,11 +16,13 @@ from bookstore.shop.book_lists.choices import NOT_FOR_SALE
 from bookstore.shop.book_lists.columns import Header
 from bookstore.shop.book_lists.counts import Counts, counts_of
 from bookstore.shop.book_lists.currencies import shop_currency
-from bookstore.shop.book_lists.headings import is_in_cents
-from bookstore.shop.book_lists.layouts import DATA, is_listed, status_of
+from bookstore.shop.book_lists.headings import has_phrase, is_in_cents, words_of
+from bookstore.shop.book_lists.layouts import DATA, status_of
 from bookstore.shop.book_lists.numbers import DecimalMark, read_number, read_price
 from bookstore.shop.book_lists.problems import CellError
 from bookstore.shop.book_lists.records import Entry, Record
+from bookstore.shop.book_lists.remarks import is_withdrawing
+from bookstore.shop.book_lists.shop_locale import shop_today
 from utils.domain.money import format_cents
 from utils.domain.order import QUANTITY_MAX
 
@@ -63,7 +65,7 @@ class OfferReader:
         prices = (column for role in ("price", "sale_price") for column in header.columns.get(role, ()))
         self._in_cents = {column.index for column in prices if is_in_cents(column.name)}
         self._counts = {column.index: counts_of(column.name) for column in header.columns.get("copies", ())}
-        self._today = dt.datetime.now().astimezone().date()
+        self._today = shop_today()
 
     def read(self, record: Record) -> Offer:
         text = "" if record.is_strict else record.text("copies")
@@ -167,8 +169,10 @@ def _statuses(record: Record) -> dict[str, Entry]:
     # this shop.
     locations = () if record.is_strict or "id" in record.cells else record.cells.get("location", ())
     for entry in (*record.cells.get("remarks", ()), *locations):
-        if is_listed(str(entry[1]), DATA.withdrawing_remarks):
+        if is_withdrawing(str(entry[1])):
             statuses.setdefault("not for sale", entry)
+        elif entry in locations and has_phrase(words_of(str(entry[1])), DATA.withdrawing_remarks):
+            record.remark(entry, "may mean that the book is not for sale", "It is read only as a shelf")
     return statuses
 
 

@@ -9,10 +9,19 @@ import msgspec
 from bookstore.shop.book_lists import texts
 from bookstore.shop.book_lists.cells import FileTables, Row
 from bookstore.shop.book_lists.choices import QUANTITIES, Choices
-from bookstore.shop.book_lists.columns import COLUMNS_MAX, VALUES_MAX, Column, Header, filled_columns, selector
+from bookstore.shop.book_lists.columns import (
+    COLUMNS_MAX,
+    VALUES_MAX,
+    Column,
+    Header,
+    filled_columns,
+    selector,
+    values_of,
+)
 from bookstore.shop.book_lists.counts import Counts, counts_of
 from bookstore.shop.book_lists.headers import ROWS_SEARCHED, likely_header
 from bookstore.shop.book_lists.layouts import QUALIFYING, field_of
+from bookstore.shop.book_lists.remarks import hint_examples, hints_in, is_for_remarks, is_withdrawing
 from bookstore.shop.errors import InvalidInputError
 
 # These roles belong to a field, but do not hold its value.
@@ -34,6 +43,8 @@ class OutlineColumn(msgspec.Struct, frozen=True):
     is_open: bool = False
     # The values that an earlier answer about this column did not cover.
     new_values: tuple[str, ...] = ()
+    # For an open column, the values that may mean "not for sale" or "used". Of many, there is one of each kind.
+    doubtful_values: tuple[str, ...] = ()
 
     @property
     def has_few_values(self) -> bool:
@@ -41,8 +52,11 @@ class OutlineColumn(msgspec.Struct, frozen=True):
 
     @property
     def listing(self) -> str:
-        """All distinct values, or the first few of many."""
-        return _joined(self.values) if self.has_few_values else f"{_joined(self.values[:5])} and many more"
+        """All distinct values, or the first few of many and the doubtful ones."""
+        if self.has_few_values:
+            return _joined(self.values)
+        doubtful = " · ".join(self.doubtful_values)
+        return f"{_joined(self.values[:5])} and many more" + (doubtful and f", including {doubtful}")
 
     @property
     def news(self) -> str:
@@ -92,6 +106,8 @@ def describe(header: Header, body: Sequence[Row], unseen: Mapping[str, Sequence[
         if not any(values) and index not in fields:
             continue
         name, column = selector(header.headings, index), Column(index, heading or f"#{index + 1}")
+        if _has_unread_remarks(header, column, body):
+            del fields[index]
         is_open, new = index not in fields and column not in header.ignored, unseen.get(name, ())
         if column in header.values:
             meanings = header.values[column]
@@ -99,10 +115,24 @@ def describe(header: Header, body: Sequence[Row], unseen: Mapping[str, Sequence[
             is_open = bool(new) or len(values) > VALUES_MAX
         field = fields.get(index, "") if header.columns else None
         example = _joined([value for value in values if value][:3])
-        columns.append(
-            OutlineColumn(name, heading, example, field, values, is_open, tuple(new[:VALUES_MAX]) if is_open else ())
-        )
+        new_values = tuple(new[:VALUES_MAX]) if is_open else ()
+        doubtful = _doubtful_values(column, values, body) if is_open else ()
+        columns.append(OutlineColumn(name, heading, example, field, values, is_open, new_values, doubtful))
     return columns
+
+
+def _has_unread_remarks(header: Header, column: Column, body: Sequence[Row]) -> bool:
+    """One "sold" among notes does not say what the other notes mean."""
+    if column in header.ignored or column not in header.columns.get("remarks", ()):
+        return False
+    return is_for_remarks(column.name) and not all(map(is_withdrawing, values_of(column, body)))
+
+
+def _doubtful_values(column: Column, values: Sequence[str], body: Sequence[Row]) -> tuple[str, ...]:
+    if len(values) <= VALUES_MAX:
+        return tuple(filter(hints_in, values))
+    examples = dict.fromkeys(hint_examples(values_of(column, body)).values())
+    return tuple(texts.shown(example, len(example)) for example in examples)
 
 
 def _distinct(index: int, body: Sequence[Row]) -> tuple[str, ...]:

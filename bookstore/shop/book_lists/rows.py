@@ -361,7 +361,8 @@ def _is_total(row: Row, header: Header) -> bool:
 
 
 def _header_notes(header: Header, outline: Iterable[OutlineColumn]) -> list[str]:
-    unused = [column.heading for column in outline if column.heading and not column.field]
+    partly_used = [column.name for column in header.columns.get("remarks", ())]
+    unused = [each.heading for each in outline if each.heading not in ("", *partly_used) and not each.field]
     notes = [f"These columns are not used: {', '.join(unused)}."] if unused else []
     if any(header.headings) and not any(map(meaning_of, header.headings)):
         notes.append(f"Row {header.row} is read as the header, and not as a book.")

@@ -23,6 +23,7 @@ from bookstore.shop.book_lists.memory import Memory, Recall
 from bookstore.shop.book_lists.outline import Outline, outline_of
 from bookstore.shop.book_lists.problems import RowProblem
 from bookstore.shop.book_lists.rows import BookRow, BookRows, read_rows
+from bookstore.shop.book_lists.shop_locale import shop_in
 from bookstore.shop.book_lists.tables import read_tables
 from bookstore.shop.books import catalogue, catalogue_cache, totals
 from bookstore.shop.books.levels import Level
@@ -121,6 +122,8 @@ def read_list(
     choices: Choices | None = None,
     recall: Recall | None = None,
     is_strict: bool = False,
+    locale: str = "en",
+    time_zone: str = "",
 ) -> BookRows:
     """Parses a CSV, TSV, Excel, JSON or ONIX file. Raises InvalidInputError if the file as a whole is unusable.
 
@@ -129,8 +132,10 @@ def read_list(
     `columns` maps a field to the header to use, and `defaults` maps a field to the text for its empty cells. `currency`
     must be the shop's: `read_settings(shop).currency`. `on_outline` receives the file's sheets and columns, even if
     the columns are then refused as unclear. `rows.read_rows` explains the other arguments.
+
+    The shop's `locale` suggests the encoding, and its `time_zone` decides which dated prices apply today.
     """
-    with prices_in(currency):
+    with prices_in(currency), shop_in(locale, time_zone):
         tables = read_tables(file, encoding)
         if on_outline:
             on_outline(outline_of(tables, sheet))

@@ -83,7 +83,7 @@ def test_a_book_that_an_earlier_version_gave_a_longer_title_still_matches(key: s
         ([SOLARIS.with_details(format="Hardcover")], {"format": "Paperback"}, None),
         ([SOLARIS.with_details(format="Hardcover")], {"format": "hardback"}, SOLARIS),
         ([USED], {"condition": "New"}, None),
-        ([USED], {}, USED),
+        ([USED], {}, None),
         ([SOLARIS, USED], {}, SOLARIS),
         ([SOLARIS, USED], {"condition": "Used - Good"}, USED),
         ([SOLARIS, USED], {"sku": "u1", "condition": "Poor"}, USED),
@@ -97,6 +97,26 @@ def test_a_different_sku_condition_or_format_is_a_different_item(
 ) -> None:
     (change,) = Comparison([BookRow(2, "Solaris", "", ISBN, 300, 2, **cells)], shop).changes
     assert (change.before and change.before.key, change.after.title) == (matched and matched.key, "Solaris")
+
+
+def test_a_delivery_of_new_books_leaves_a_used_copy_alone() -> None:
+    delivery = BookRow(2, "Solaris", isbn=ISBN, price_cents=1_800, copies_added=5)
+    (change,) = Comparison([delivery], [USED.with_details(sku="")]).changes
+    new = change.after
+    assert (change.before, new.details.condition, new.price_cents, new.copies) == (None, "", 1_800, 5)
+
+
+@pytest.mark.parametrize("cells", [{"copies_added": 1}, {"copies": 6}, {"price_cents": 1_800}])
+def test_a_row_that_would_offer_a_used_copy_as_new_needs_its_condition(cells: dict[str, Any]) -> None:
+    compared = Comparison([BookRow(2, isbn=ISBN, **cells)], [USED])
+    assert compared.changes == []
+    assert "If you mean that copy, add its condition or SKU" in compared.problems[0].message
+
+
+@pytest.mark.parametrize("cells", [{"copies": 0}, {"for_sale": False, "price_cents": 300}])
+def test_a_list_without_conditions_can_take_a_used_copy_off_sale(cells: dict[str, Any]) -> None:
+    (change,) = Comparison([BookRow(2, isbn=ISBN, **cells)], [USED]).changes
+    assert change.before == USED
 
 
 def test_only_one_row_can_give_its_sku_to_a_book_without_one() -> None:

@@ -137,7 +137,8 @@ TEXTS = [f"by {chr(97 + number)}" for number in range(VALUES_MAX + 1)]
     ("first", "later", "new"),
     [
         (["oui"], ["oui", "cave"], "cave"), (["oui"], ["oui", ""], ""), (["1"], ["0"], "0"), (["0"], ["15"], "15"),
-        (TEXTS, ["by me", "withdrawn"], "withdrawn"),
+        (TEXTS, ["by me", "withdrawn"], "withdrawn"), (["12 Dec"], ["to Ann 12 Dec"], "to Ann 12 Dec"),
+        (TEXTS, ["by me", "reserved for Ann"], "reserved for Ann"), (TEXTS, ["Second-hand"], "Second-hand"),
     ],
 )  # fmt: skip
 def test_a_new_kind_of_value_in_an_ignored_column_is_asked_about_once(
@@ -151,7 +152,13 @@ def test_a_new_kind_of_value_in_an_ignored_column_is_asked_about_once(
 
 @pytest.mark.parametrize(
     ("first", "later"),
-    [(["2026-01-03"], ["2026-02-11"]), (["oui", "cave"], ["OUI"]), (TEXTS, ["by me"]), (["a"], [""])],
+    [
+        (["2026-01-03"], ["2026-02-11"]),
+        (["12 Dec"], ["3 Jan"]),
+        (["oui", "cave"], ["OUI"]),
+        (TEXTS, ["by me"]),
+        (["a"], [""]),
+    ],
 )
 def test_dates_and_free_text_in_an_ignored_column_may_change(owner: Owner, first: list[str], later: list[str]) -> None:
     owner.read(*column(*first), ignored=("Vitrine",))
@@ -161,6 +168,47 @@ def test_dates_and_free_text_in_an_ignored_column_may_change(owner: Owner, first
 def test_ignored_notes_still_withdraw_a_book_that_is_later_marked_as_sold(owner: Owner) -> None:
     owner.read(*column(*TEXTS, heading="Notes"), ignored=("Notes",))
     assert values(owner.read(*column("SOLD", heading="Notes")), "for_sale") == [(False,)]
+
+
+def test_one_sold_book_does_not_explain_the_other_notes(owner: Owner) -> None:
+    meanings = dict.fromkeys(("sold", "sold 12 Dec", "reserved for Ann"), NOT_FOR_SALE) | {"second-hand": USED}
+    lines = column(*meanings, heading="Notes")
+    assert owner.asked(*lines) == {"Notes": tuple(meanings)}
+    found = owner.read(*lines, values={"Notes": meanings})
+    assert values(found, "for_sale", "condition") == [(False, "")] * 3 + [(None, "Used")]
+
+
+@pytest.mark.parametrize("answer", [{"ignored": ("Notes",)}, {"columns": {"status": "Notes"}}])
+def test_an_answer_about_notes_covers_only_the_notes_that_were_shown(owner: Owner, answer: dict[str, Any]) -> None:
+    lines = column("sold", "signed", heading="Notes")
+    assert values(owner.read(*lines, **answer), "for_sale") == [(False,), (None,)]
+    assert values(owner.read(*lines), "for_sale") == [(False,), (None,)]
+    assert owner.asked(*lines, "Sedge,8,reserved for Ann") == {"Notes": ("reserved for Ann",)}
+
+
+def test_a_question_about_free_text_shows_the_doubtful_values(owner: Owner) -> None:
+    (notes,) = owner.unclear(*column(*TEXTS, "reserved for Ann", "reserved for Bob")).open_columns()
+    assert notes.listing.endswith("and many more, including reserved for Ann")
+
+
+def test_a_shelf_that_may_be_a_reservation_is_pointed_out(owner: Owner) -> None:
+    (note,) = owner.read(*column("B2", "reserved for Ann", heading="Shelf")).notes
+    assert "“reserved for Ann” may mean that the book is not for sale" in note
+
+
+@pytest.mark.parametrize(
+    "other",
+    [
+        "https://covers.example/media/large/{}.jpg",
+        "front cover of {}.png",
+        "books-fiction-paperback-{}",
+        "A quiet tale of a {}.",
+        "Two sisters wait all night by the {} for a brother who never comes",
+    ],
+)
+def test_titles_are_offered_before_links_and_blurbs(owner: Owner, other: str) -> None:
+    lines = (f"{other.format('ferry')},7.99,Winter Ferry", f"{other.format('lock')},12.50,The Last Lock")
+    assert owner.unclear(*lines).questions[0].answers()[0].columns == {"title": "#3"}
 
 
 def test_a_column_that_was_empty_is_asked_about_when_it_has_data(owner: Owner) -> None:

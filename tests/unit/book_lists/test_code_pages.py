@@ -1,8 +1,12 @@
 """The importer infers a short book list's code page from the words in it, but does not guess if several would fit."""
 
+import io
+
 import pytest
 
 from bookstore.shop.book_lists.code_pages import guess
+from bookstore.shop.books.imports import read_list
+from tests.unit.book_lists.reading import values
 
 LISTS = {
     "Emily Brontë": ("cp1252",),
@@ -28,3 +32,29 @@ def test_the_code_page_is_guessed_from_the_words(text: str, code_page: str) -> N
 def test_an_ambiguous_code_page_is_not_guessed() -> None:
     """The byte 0x89 is ë in DOS code pages and â in Mac Roman."""
     assert guess(b"Bront\x89") is None
+
+
+WESTERN_TITLES = (
+    "Winter Ferry", "‘Salem’s Lot’ – a novel…", "¿Qué? ¡Sí!", "9½ Weeks • 5 × 8", "„Faust“ Nº 5", "Brontë",
+    "Nesbø García Molière Muñoz",
+)  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    ("title", "price", "code_page", "currency", "locale"),
+    [
+        *((title, "£7.99", "cp1252", "GBP", "en-GB") for title in WESTERN_TITLES),
+        *((title, "7.99", "cp1252", "USD", "en") for title in WESTERN_TITLES),
+        ("Winter Ferry", "£7.99", "cp850", "GBP", "en-GB"),
+        ("Les Misérables", "£7.99", "mac_roman", "GBP", "en-GB"),
+        ("Winter Ferry", "¥799", "cp1252", "JPY", "en"),
+        ("Łódź", "7.99", "cp1250", "GBP", "en-GB"),
+        ("Čapek", "7.99", "cp1250", "CZK", "cs"),
+        ("Petőfi", "7.99 €", "cp1250", "EUR", "hu-HU"),
+    ],
+)
+def test_the_shops_currency_and_language_count_first(
+    title: str, price: str, code_page: str, currency: str, locale: str
+) -> None:
+    file = io.BytesIO(f"Title,Price,Qty\r\n{title},{price},3\r\n".encode(code_page))
+    assert values(read_list(file, currency=currency, locale=locale), "title", "price_cents") == [(title, 799)]

@@ -3,12 +3,16 @@
 import io
 import re
 import tracemalloc
+from datetime import UTC, datetime
 from decimal import Decimal
+from unittest import mock
 
 import pytest
 
+from bookstore.shop.book_lists import shop_locale
 from bookstore.shop.book_lists.onix import message as onix
 from bookstore.shop.book_lists.tables import BrokenCell, Cell, FileTables, read_tables
+from bookstore.shop.books.imports import read_list
 from bookstore.shop.errors import InvalidInputError
 from tests.unit.book_lists import reading
 
@@ -301,3 +305,13 @@ def test_the_confirmation_does_not_admit_an_expired_price() -> None:
     found = reading.read(feed, columns={"price": "Price with or without tax"})
     assert [row.price_cents for row in found.rows] == [700]
     assert "“5 EUR” has expired" in found.problems[0].message
+
+
+@pytest.mark.parametrize(("time_zone", "cents"), [("Europe/London", 1_200), ("Asia/Tokyo", 900)])
+def test_a_dated_price_follows_the_shops_calendar(time_zone: str, cents: int) -> None:
+    prices = supply(dated("12", "15", "20300317"), dated("9", "14", "20300318"))
+    table = "Type,SKU,Name,Published,In stock?,Regular price,Sale price,Date sale price starts\n"
+    table += "simple,k,Kelp,1,1,12,9,2030-03-18"
+    with mock.patch.object(shop_locale, "datetime", now=datetime(2030, 3, 17, 18, tzinfo=UTC).astimezone):
+        for text in (message(tag("Product", KELP, prices)), table):
+            assert read_list(io.BytesIO(text.encode()), time_zone=time_zone).rows[0].price_cents == cents

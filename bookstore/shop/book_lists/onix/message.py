@@ -1,6 +1,5 @@
 """Streams an ONIX 3 message into a table that has one row for each product."""
 
-import datetime as dt
 import re
 from collections.abc import Iterable, Iterator
 from typing import Final
@@ -14,6 +13,7 @@ from bookstore.shop.book_lists.currencies import shop_currency
 from bookstore.shop.book_lists.encodings import decoded_chunks
 from bookstore.shop.book_lists.onix import product, supply
 from bookstore.shop.book_lists.onix.tags import reference_name, text
+from bookstore.shop.book_lists.shop_locale import shop_today
 from bookstore.shop.errors import InvalidInputError
 
 COLUMNS: Final = (
@@ -102,7 +102,7 @@ class _Table:
         self.rows: list[list[Cell]] = [[*COLUMNS, _ANY_PRICE]]
         self.has_price_without_tax = False
         self._header = Element("Header")
-        self._today = f"{dt.datetime.now().astimezone():%Y%m%d}"
+        self._today = f"{shop_today():%Y%m%d}"
         self._tests = self._without_stock = self._with_stock = self._with_several_prices = 0
 
     def add(self, record: Element) -> None:
