@@ -246,7 +246,7 @@ def show_withdrawals(record: OrderRecord, customers: CustomerData | None, time_z
                 say(f"    comment: {statement.comment}")
         else:
             print(f"    the statement is {'encrypted with another key' if one.statement else 'erased'}")
-    if due_ms := refund_by_ms(record):
+    if due_ms := refund_by_ms(record, time_zone):
         hold = "" if record.is_sent else "the order is held; "
         print(f"  {hold}the 14 days for a refund end on {local_time(due_ms, time_zone)[:10]}")
 

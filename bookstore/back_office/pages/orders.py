@@ -92,7 +92,11 @@ class Order:
         self.has_slip = self.delivery is not None and not parcels.why_no_slip(record)
         self.can_be_readdressed = record.fulfilment in UNSENT and bool(self.delivery and not self.delivery.collect)
         self.holds = [notice for notice in (self.bill or Bill()).open_notices if notice.key != REVIEW]
-        self.withdrawals, self.refund_by_ms = withdrawals.unsettled(record), withdrawals.refund_by_ms(record)
+        self.withdrawals = withdrawals.unsettled(record)
+
+    @property
+    def refund_by_ms(self) -> int:
+        return withdrawals.refund_by_ms(self.record, display_settings().time_zone)
 
     @property
     def is_for_collection(self) -> bool:
@@ -190,7 +194,14 @@ def index() -> str:
     rows = [Order(record) for record in page.orders]
     counted = results(start_listing(*_COUNTED), _COUNT_WAIT_S)
     return render_template(
-        "orders/index.html", views=_VIEWS, counted=counted, view=view, query=query, page=page, rows=rows
+        "orders/index.html",
+        views=_VIEWS,
+        counted=counted,
+        view=view,
+        query=query,
+        page=page,
+        rows=rows,
+        page_size=PAGE_SIZE,
     )
 
 

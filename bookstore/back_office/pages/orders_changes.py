@@ -13,7 +13,7 @@ from flask import flash, g, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from bookstore.back_office import forms
-from bookstore.back_office.context import config, operator, record, settings, shop
+from bookstore.back_office.context import config, display_settings, operator, record, settings, shop
 from bookstore.back_office.display import count, money
 from bookstore.back_office.pages.accounts import parse_day
 from bookstore.back_office.pages.orders import SLIPS_MAX, Order, blueprint, load, new_link, print_slips, show
@@ -155,8 +155,12 @@ def ship(order: Order) -> str:
     link = forms.text("tracking_url")
     if order.record.is_sent and not link:
         raise InvalidInputError("enter the tracking number or link", argument="tracking_url")
-    packing.mark_shipped(shop(), order.id, operator=operator(), tracking_url=link)
+    packing.mark_shipped(shop(), order.id, operator=operator(), tracking_url=link, packing_list=_new_packing_list())
     return _packed(order, link)
+
+
+def _new_packing_list() -> str:
+    return packing.new_packing_list(display_settings().time_zone)
 
 
 def _packed(order: Order, link: str = "") -> str:
@@ -181,7 +185,7 @@ def unship(order: Order) -> str:
 
 @_change("ready")
 def mark_ready(order: Order) -> str:
-    collection.mark_ready(shop(), order.id, operator=operator(), packing_list=packing.new_packing_list())
+    collection.mark_ready(shop(), order.id, operator=operator(), packing_list=_new_packing_list())
     return _packed(order)
 
 
@@ -193,7 +197,7 @@ def mark_not_ready(order: Order) -> str:
 
 @_change("collected")
 def mark_collected(order: Order) -> str:
-    tender, name = _tender() if order.due_cents else None, packing.new_packing_list()
+    tender, name = _tender() if order.due_cents else None, _new_packing_list()
     collection.mark_collected(shop(), order.id, operator=operator(), packing_list=name, tender=tender)
     payment = f", with a payment of {money(order.due_cents, order.currency)}" if tender else ""
     return f"Marked order {order.number} as collected{payment}."
@@ -211,7 +215,7 @@ def ship_many() -> ResponseReturnValue:
     if not 0 < len(order_ids := request.form.getlist("order")) <= SLIPS_MAX:
         raise InvalidInputError(f"choose from 1 to {SLIPS_MAX} orders")
     unfillable = parcels.unfillable_orders(shop(), [load(order_id).record for order_id in order_ids])
-    name, marked = packing.new_packing_list(), Counter[str]()
+    name, marked = _new_packing_list(), Counter[str]()
     # Each order is read again, because it can change while the earlier ones are marked.
     for order in map(load, order_ids):
         field, link = f"tracking_url_{order.id}", new_link(order)

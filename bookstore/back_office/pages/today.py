@@ -77,7 +77,7 @@ def index() -> str:
         chart=parts["sales"] and _Chart(parts["sales"]),
         summary=_summary,
         is_overdue=order_facts.is_overdue,
-        refund_by_ms=withdrawals.refund_by_ms,
+        refund_by_ms=_refund_by_ms,
         late_minutes=reports.MAIL_LATE_AFTER_S // 60,
     )
 
@@ -110,9 +110,13 @@ def _alerts(*pages: orders.OrderPage | None) -> list[tuple[OrderRecord, list[str
     # The page shows only the first few, so the withdrawal with the nearest deadline leads.
     by_urgency = sorted(
         records.values(),
-        key=lambda record: (withdrawals.refund_by_ms(record) or math.inf, not record.has_withdrawal_notice),
+        key=lambda record: (_refund_by_ms(record) or math.inf, not record.has_withdrawal_notice),
     )
     return [(record, order_facts.problems(record, with_commands=False)) for record in by_urgency]
+
+
+def _refund_by_ms(record: OrderRecord) -> int:
+    return withdrawals.refund_by_ms(record, display_settings().time_zone)
 
 
 def _summary(record: OrderRecord) -> str:

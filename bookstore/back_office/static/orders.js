@@ -8,15 +8,15 @@ if (printButton) {
 
 const selectAll = document.getElementById("select-all");
 if (selectAll) {
-  const boxes = [...selectAll.form.querySelectorAll("[name=order]")];
+  const boxes = () => [...selectAll.form.querySelectorAll("[name=order]")];
   const update = () => {
-    selectAll.form.querySelector("button").disabled = !boxes.some((box) => box.checked);
-    selectAll.textContent = boxes.every((box) => box.checked) ? "Select none" : "Select all";
+    selectAll.form.querySelector("button").disabled = !boxes().some((box) => box.checked);
+    selectAll.textContent = boxes().every((box) => box.checked) ? "Select none" : "Select all";
   };
   selectAll.hidden = false;
   selectAll.addEventListener("click", () => {
-    const checked = !boxes.every((box) => box.checked);
-    for (const box of boxes) box.checked = checked;
+    const checked = !boxes().every((box) => box.checked);
+    for (const box of boxes()) box.checked = checked;
     update();
   });
   selectAll.form.addEventListener("change", update);

@@ -12,7 +12,6 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Sequence
-from datetime import datetime
 from pathlib import Path
 from typing import Final
 
@@ -30,6 +29,7 @@ from bookstore.shop.sales.orders import (
     iter_matching,
     iter_orders,
 )
+from bookstore.shop.sales.reports import today
 from utils.domain.bill import BillState
 from utils.domain.changes.fulfilment import Ship, Unship
 from utils.domain.delivery import TRACKING_URL_LENGTH_MAX, is_tracking, is_tracking_url
@@ -66,7 +66,7 @@ def pack(
     If the process crashes before `deliver` returns, the next call resumes the packing list, so no slips are lost.
     """
     customers = shop.require_customers()
-    with _open_packing_list(folder) as (name, is_resumed):
+    with _open_packing_list(folder, settings.time_zone if settings else "") as (name, is_resumed):
         notes = [f"Resumed the interrupted packing list {name}. Discard any earlier printout."] if is_resumed else []
         waiting = {record.order_id: record for record in orders_to_pack(shop)}
         blocked, unfillable = _blocked_orders(shop), parcels.unfillable_orders(shop, waiting.values())
@@ -170,8 +170,8 @@ def tracking_label(text: str) -> str:
     return "tracking link" if is_tracking_url(text) else "tracking number"
 
 
-def new_packing_list() -> str:
-    return f"{datetime.now().astimezone():%Y-%m-%d}-{secrets.token_hex(3)}"
+def new_packing_list(time_zone: str = "") -> str:
+    return f"{today(time_zone)}-{secrets.token_hex(3)}"
 
 
 def mark_not_shipped(
@@ -247,7 +247,7 @@ def _blocked_orders(shop: Shop) -> dict[str, str]:
 
 
 @contextlib.contextmanager
-def _open_packing_list(folder: Path) -> Iterator[tuple[str, bool]]:
+def _open_packing_list(folder: Path, time_zone: str = "") -> Iterator[tuple[str, bool]]:
     """Opens a new packing list or resumes an unfinished one, and yields (name, is_resumed).
 
     If the `with` block fails, the list stays unfinished, and the next call resumes it.
@@ -260,7 +260,7 @@ def _open_packing_list(folder: Path) -> Iterator[tuple[str, bool]]:
             raise RefusedError("Orders are already being packed here: wait until that has finished.") from None
         marker = folder / "unfinished"
         if not (is_resumed := marker.exists()):
-            write_durably(marker, new_packing_list())
+            write_durably(marker, new_packing_list(time_zone))
         yield marker.read_text(), is_resumed
         marker.unlink()
         sync_directory(folder)

@@ -3,13 +3,14 @@
 from typing import Final
 
 from bookstore.shop.connection import Shop
+from bookstore.shop.sales.order_facts import day_start_ms, local_datetime
 from utils.domain.changes.customer import CloseWithdrawals
 from utils.domain.order_record import OrderRecord
 from utils.domain.order_status import Problem, has_problem
 from utils.domain.withdrawal import Withdrawal
 
 # Article 13(1) of the Consumer Rights Directive.
-_REFUND_WITHIN_MS: Final = 14 * 86_400_000
+_REFUND_WITHIN_DAYS: Final = 14
 
 
 def unsettled(record: OrderRecord) -> tuple[Withdrawal, ...]:
@@ -19,9 +20,13 @@ def unsettled(record: OrderRecord) -> tuple[Withdrawal, ...]:
     return record.open_withdrawals
 
 
-def refund_by_ms(record: OrderRecord) -> int:
-    """Returns the time by which the oldest open, verified withdrawal must be refunded, or 0 if there is none."""
-    return next((one.at_ms + _REFUND_WITHIN_MS for one in unsettled(record) if one.is_verified), 0)
+def refund_by_ms(record: OrderRecord, time_zone: str = "") -> int:
+    """Returns the end of the last calendar day to refund the oldest open, verified withdrawal, or else 0."""
+    oldest = next((one for one in unsettled(record) if one.is_verified), None)
+    if oldest is None:
+        return 0
+    withdrawn_on = local_datetime(oldest.at_ms, time_zone).date()
+    return day_start_ms(withdrawn_on, time_zone, days_later=_REFUND_WITHIN_DAYS + 1) - 1
 
 
 def close_withdrawals(shop: Shop, order_id: str, count: int, *, operator: str) -> OrderRecord:

@@ -32,8 +32,8 @@ def confirm(office: LocalOffice, question: Page) -> Page:
     return office.submit(question, button)
 
 
-def withdraw(office: LocalOffice, number: str, *, is_verified: bool = True, key: str = "a") -> str:
+def withdraw(office: LocalOffice, number: str, *, is_verified: bool = True, key: str = "a", at_ms: int = NOW_MS) -> str:
     order_id = office.queue.record(number).order_id
     sealed = Sealer([KEY]).seal(STATEMENT.encoded(), statement_owner(order_id))
-    office.queue.harness.commit(words.change(order_id, Withdraw(is_verified, key, sealed), NOW_MS))
+    office.queue.harness.commit(words.change(order_id, Withdraw(is_verified, key, sealed), at_ms))
     return number

@@ -235,6 +235,6 @@ def test_a_search_for_a_name_says_how_far_it_looked_and_continues(
     old, reached, new = (office.queue.order(delivery=delivery) for delivery in (GRACE, ADA, GRACE))
     page = office.submit(office.get("/office/orders"), "Search", q="grace")
     assert (listed(page), f"searched back to order {reached}." in page.text) == ([new], True)
-    page = office.get(re.findall(r'href="([^"]+)">Search older orders', page.html)[0].replace("&amp;", "&"))
+    page = office.get(re.findall(r'href="([^"]+)" id="search-older"', page.html)[0].replace("&amp;", "&"))
     assert (listed(page), "Search older" in page.text) == ([old], False)
     assert listed(office.get("/office/orders", q=old)) == [old]

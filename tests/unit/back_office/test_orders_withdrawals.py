@@ -1,12 +1,16 @@
 """A customer's withdrawal, as the owner sees it in the back office and in the terminal."""
 
+from datetime import datetime
+
 import pytest
 from msgspec.structs import replace
 
 from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.back_office.order_pages import opened, press, withdraw
+from tests.unit.bookstore.example_settings import store
 from tests.unit.bookstore.local_queue import ADA
 from utils.domain.bill_events import Refund
+from utils.domain.settings import ShopSettings
 
 
 def test_a_withdrawal_leads_today_and_holds_the_order_until_it_is_dealt_with(office: LocalOffice) -> None:
@@ -115,3 +119,19 @@ def test_a_withdrawn_order_stays_listed_while_the_shop_keeps_its_delivery(
     else:
         office.submit(page, "Mark as dealt with")
     assert number not in queue.output("list", "--attention")
+
+
+@pytest.mark.parametrize(
+    ("withdrawn", "last_day"), [("2030-03-21 23:30+01:00", "2030-04-04"), ("2030-10-21 00:30+02:00", "2030-11-04")]
+)
+def test_the_14_days_are_calendar_days_when_the_clocks_change(
+    office: LocalOffice, withdrawn: str, last_day: str
+) -> None:
+    office.queue.settings = ShopSettings(time_zone="Europe/Berlin")
+    store(office.shop, office.queue.settings)
+    at_ms = int(datetime.fromisoformat(withdrawn).timestamp()) * 1_000
+    number = withdraw(office, office.queue.paid_order(), at_ms=at_ms)
+    assert f"end on {last_day}" in office.queue.output("show", number)
+    shown = f"4 {datetime.fromisoformat(last_day):%b %Y}"
+    assert f"Refund it by {shown}." in office.get("/office/").text
+    assert f"until {shown}" in opened(office, number).text
