@@ -8,17 +8,13 @@ import msgspec
 
 from bookstore.shop.connection import TIMEOUT_S
 from bookstore.shop.errors import NotFoundError, RefusedError, UnavailableError
+from utils.verification.events import STEPS
 
 _RETRIED: Final = "The shop could not reserve both the copies and the payment, and retried."
 # The keys are "<event>" or "<host> <event>". docs/learn/clocks.md lists the events.
 _SENTENCES: Final = {
     "received": "The shop received the order.",
-    "A": "A: the items were checked.",
-    "B": "B: the customer's details were checked.",
-    "C": "C: the payment method was checked.",
-    "D": "D: the customer was checked for fraud.",
-    "E": "E: the payment method was checked for fraud.",
-    "F": "F: books were suggested.",
+    **{event.value: f"{event}: {step.in_history}." for event, step in STEPS.items()},
     "enqueued": "The shop accepted the order.",
     "rejection recorded": "The shop rejected the order.",
     "prepare": "The shop requested the copies and the payment.",

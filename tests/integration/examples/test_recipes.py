@@ -16,6 +16,7 @@ from bookstore.cli.nodes import addressed_nodes
 from tests.support.recipes import ROOT, edited_files
 
 SHOW_THE_SEVENTH_CHECK = """
+from bookstore.shop.sales import order_history
 from lab import verification_steps
 from orchestrator.status.history import event_text
 from utils.clocks.history import HistoryEvent
@@ -24,6 +25,7 @@ from utils.verification.events import CLOCK_OF, OWNER, SERVICES
 print([CLOCK_OF["F"][service] for service in SERVICES])
 print(event_text(HistoryEvent(host=OWNER["G"], name="G", clock=CLOCK_OF["G"])))
 print(verification_steps.script())
+print(order_history._SENTENCES["G"])
 """
 
 
@@ -41,6 +43,7 @@ def test_a_seventh_check_is_shown_everywhere_once_it_is_declared(tmp_path: Path)
     command = [sys.executable, "-c", SHOW_THE_SEVENTH_CHECK]
     output = subprocess.check_output(command, cwd=tmp_path, env=environment, text=True)
     assert output.splitlines()[:2] == ["[4, 2, 1]", "G: street checked"]
+    assert "G: the street was checked." in output
     assert '"G": "the street is checked"' in output
     assert '["received", "A", "B", "D", "C", "E", "G", "F"]' in output
 
