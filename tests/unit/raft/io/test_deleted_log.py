@@ -5,6 +5,8 @@ import shutil
 from pathlib import Path
 from unittest import mock
 
+import pytest
+
 from tests.support.waiting import eventually_async
 from utils.raft.config import RaftConfig
 from utils.raft.io.failure import DISK_FAILED
@@ -19,6 +21,8 @@ async def test_a_leader_whose_directory_is_deleted_exits(tmp_path: Path, exits: 
         await eventually_async(lambda: node.status.ready, "the node leads")
         assert exits.empty()
         shutil.rmtree(tmp_path / "raft")
+        with pytest.raises(FileNotFoundError, match="was deleted or moved"):
+            node._storage.check_log_exists()
         await eventually_async(exits.qsize, "the node exits")
         assert exits.get_nowait() == (DISK_FAILED, "the log cannot be written")
     finally:

@@ -195,8 +195,10 @@ async def test_the_first_vote_request_arrives_while_no_new_connection_can_be_ope
     async with _served(_servicer(inbox)) as port, _transport(port) as transport:
         transport._open("node_2")
         await pause(transport, 10_001)
-        await eventually_async(lambda: inbox.heard_from, "the idle node connects")
+        # Timers fire in order, so the transport's overdue one fires before this one.
+        await asyncio.sleep(0.001)
         await pause(transport, 1_000)
+        assert transport._links["node_2"]._connection is not None
         [closed_port] = reserve_ports(1)
         monkeypatch.setattr(module, "open_channel", lambda *_: open_channel(f"127.0.0.1:{closed_port}"))
         transport.send([_message(1)])
