@@ -9,8 +9,9 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/*
 ENV SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt
 WORKDIR /app
-COPY pyproject.toml uv.lock docker/uv.txt ./
+COPY docker/uv.txt ./
 RUN python3 -m venv /opt/uv && /opt/uv/bin/pip install --no-cache-dir --require-hashes --requirement uv.txt
+COPY pyproject.toml uv.lock ./
 RUN /opt/uv/bin/uv sync --quiet --locked --no-cache --only-install-package py-rattler --python /usr/bin/python3
 COPY deploy/caddy.py ./
 RUN .venv/bin/python caddy.py /opt/caddy && ln -s /opt/caddy/bin/caddy /usr/bin/
@@ -31,6 +32,8 @@ COPY --from=program /opt/caddy/caddy /usr/local/bin/
 COPY --from=program /opt/caddy/info /usr/local/share/caddy
 COPY docker/check-served-certificate.sh /usr/local/bin/
 COPY docker/Caddyfile /etc/caddy/Caddyfile
+# COPY keeps the host's file modes, which depend on its umask.
+RUN chmod -R a+rX /usr/local/bin/check-served-certificate.sh /etc/caddy
 USER bookstore
 VOLUME /data
 ENV XDG_DATA_HOME=/data XDG_CONFIG_HOME=/tmp

@@ -6,6 +6,8 @@ RUN apt-get update \
     && useradd --system --uid 10001 bookstore \
     && install --directory --owner=bookstore /data
 COPY etcd.sh /usr/local/bin/
+# COPY keeps the host's file modes, which depend on its umask.
+RUN chmod a+rx /usr/local/bin/etcd.sh
 USER bookstore
 VOLUME /data
 ENV ETCD_DATA_DIR=/data/etcd ETCD_LOG_LEVEL=warn ETCD_LISTEN_METRICS_URLS=http://127.0.0.1:2381 \

@@ -7,6 +7,8 @@ RUN apt-get update \
 COPY frontend/nginx.conf /etc/nginx/nginx.conf
 COPY docker/frontend.sh /usr/local/bin/
 COPY frontend/page /srv/page
+# COPY keeps the host's file modes, which depend on its umask.
+RUN chmod -R a+rX /etc/nginx/nginx.conf /usr/local/bin/frontend.sh /srv/page
 USER bookstore
 EXPOSE 80
 # On SIGQUIT, nginx finishes the requests in flight. On SIGTERM it would drop them.

@@ -8,6 +8,8 @@ RUN groupadd --system --gid 102 postgres \
     && rm -rf /var/lib/apt/lists/* /var/lib/postgresql/17 \
     && install --directory --owner=postgres --mode=0700 /data
 COPY docker/postgres.sh /usr/local/bin/postgres.sh
+# COPY keeps the host's file modes, which depend on its umask.
+RUN chmod a+rx /usr/local/bin/postgres.sh
 ENV PATH=/usr/lib/postgresql/17/bin:$PATH
 USER postgres
 VOLUME /data

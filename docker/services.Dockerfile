@@ -1,24 +1,41 @@
 # The `services` target is the image of the gRPC services, the orchestrator and the load generator; docker-compose.yaml
 # selects the module to run. The `suggestions` target adds sentence-transformers on Debian's CPU build of torch.
-FROM debian:trixie-slim AS uv
+FROM debian:trixie-slim AS builder
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends ca-certificates python3 python3-venv \
     && rm -rf /var/lib/apt/lists/*
 # Use the system's CA bundle, so that uv and the Hugging Face client also trust a proxy's certificate.
 ENV SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt
 WORKDIR /app
-COPY pyproject.toml uv.lock docker/uv.txt ./
+
+# Later stages take only uv and these two lists, so editing pyproject.toml reinstalls nothing unless a package changes.
+FROM builder AS requirements
+COPY docker/uv.txt ./
 RUN python3 -m venv /opt/uv && /opt/uv/bin/pip install --no-cache-dir --require-hashes --requirement uv.txt
+COPY pyproject.toml uv.lock ./
+RUN options="--no-cache --no-default-groups --no-emit-package py-rattler --python /usr/bin/python3" \
+    && /opt/uv/bin/uv export --quiet --locked $options --output-file services.txt \
+    && /opt/uv/bin/uv export --quiet --locked $options --group torch --output-file suggestions.txt
+
+FROM builder AS uv
+COPY --from=requirements /opt/uv/bin/uv /usr/local/bin/
 # Precompile bytecode. Otherwise every start would recompile the packages that it imports.
-ENV UV_PROJECT_ENVIRONMENT=/opt/venv UV_PYTHON_DOWNLOADS=never UV_NO_CACHE=1 UV_COMPILE_BYTECODE=1
+ENV VIRTUAL_ENV=/opt/venv UV_PYTHON_DOWNLOADS=never UV_NO_CACHE=1 UV_COMPILE_BYTECODE=1
 
 FROM uv AS packages
-RUN /opt/uv/bin/uv sync --quiet --locked --no-default-groups --no-install-package py-rattler --python /usr/bin/python3
+COPY --from=requirements /app/services.txt ./
+RUN uv venv --quiet --python /usr/bin/python3 /opt/venv \
+    && uv pip sync --quiet --require-hashes services.txt
 
-# The base image has no root certificates, and calls to generative AI need them.
+# COPY keeps the host's file modes, and a clone that was made under umask 077 would be readable only by root.
+FROM builder AS source
+COPY . .
+RUN chmod -R a+rX /app && python3 -m compileall -q /app
+
+# The base image has no root certificates, and calls to generative AI need them. docker/reload.sh needs watchfiles.
 FROM debian:trixie-slim AS runtime
 RUN apt-get update \
-    && apt-get install --yes --no-install-recommends ca-certificates python3 \
+    && apt-get install --yes --no-install-recommends ca-certificates python3 python3-watchfiles \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --system --uid 10001 bookstore \
     && install --directory --owner=bookstore /data /run/recording
@@ -33,16 +50,16 @@ RUN apt-get update \
     && apt-get install --yes --no-install-recommends fonts-dejavu-core fonts-droid-fallback libfribidi0 \
     && rm -rf /var/lib/apt/lists/*
 COPY --from=packages /opt/venv /opt/venv
-COPY . .
-RUN python3 -m compileall -q /app
-COPY docker/bookstore /usr/local/bin/
+COPY --from=source /app /app
+COPY --from=source /app/docker/bookstore /usr/local/bin/
 # Tells `bookstore secrets` that it must not store a secret in the container.
 ENV BOOKSTORE_IMAGE=on
 USER bookstore
 
 FROM uv AS packages-torch
-RUN /opt/uv/bin/uv venv --quiet --system-site-packages --python /usr/bin/python3 /opt/venv \
-    && /opt/uv/bin/uv sync --quiet --locked --no-default-groups --group torch --no-install-package py-rattler
+COPY --from=requirements /app/suggestions.txt ./
+RUN uv venv --quiet --system-site-packages --python /usr/bin/python3 /opt/venv \
+    && uv pip sync --quiet --require-hashes suggestions.txt
 
 # If the model hub is unreachable, the image has no model. Search then matches words only; orders are unaffected.
 FROM packages AS model
@@ -52,7 +69,7 @@ ARG HF_HUB_DISABLE_XET
 ARG HF_HUB_DOWNLOAD_TIMEOUT
 ARG HF_HUB_ETAG_TIMEOUT
 ENV HF_HOME=/opt/hub
-COPY suggestions/__init__.py suggestions/encoder.py suggestions/model.py suggestions/
+COPY --from=source /app/suggestions/__init__.py /app/suggestions/encoder.py /app/suggestions/model.py suggestions/
 RUN mkdir /opt/hub \
     && (/opt/venv/bin/python -m suggestions.model $EMBEDDER_MODEL \
         || echo "The image gets no model: build it again with --no-cache.")
@@ -68,7 +85,9 @@ FROM runtime-torch AS suggestions
 ENV HF_HOME=/opt/hub HF_HUB_OFFLINE=1
 COPY --from=packages-torch /opt/venv /opt/venv
 COPY --from=model /opt/hub /opt/hub
-COPY --from=services /app /app
-COPY docker/bookstore /usr/local/bin/
+COPY --from=source /app /app
+COPY --from=source /app/docker/bookstore /usr/local/bin/
+# Torch and the tokenizer would each start a thread for every core of the host, although the container has one CPU.
+ENV OMP_NUM_THREADS=1 RAYON_NUM_THREADS=1
 ENV BOOKSTORE_IMAGE=on
 USER bookstore

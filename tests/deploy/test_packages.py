@@ -34,9 +34,9 @@ def make(target: str, *settings: str) -> subprocess.CompletedProcess[str]:
 
 def test_nothing_is_installed_without_a_hash() -> None:
     lines = [line for path in INSTALLERS for line in path.read_text().splitlines()]
-    by_pip = [line for line in lines if "pip install" in line]
-    by_uv = [line for line in lines if re.search(r"uv\)?\"? sync", line, re.IGNORECASE)]
-    assert len(by_pip) == 3
+    by_pip = [line for line in lines if re.search("pip (install|sync)", line) and "--help" not in line]
+    by_uv = [line for line in lines if re.search(r"uv\)?\"? (sync|export)", line, re.IGNORECASE)]
+    assert len(by_pip) == 6
     assert len(by_uv) == 4
     assert all("--require-hashes" in line for line in by_pip)
     assert all("--locked" in line for line in by_uv)
