@@ -4,6 +4,8 @@
 
 # Hardening and resource limits for every container.
 x-contained: &contained
+  # The images are built here. A registry's image of the same name would be a stranger's.
+  pull_policy: never
   init: true
   restart: unless-stopped
   stop_grace_period: 10s
@@ -18,13 +20,11 @@ x-contained: &contained
     driver: json-file
     options: {max-size: 10m, max-file: "3", mode: non-blocking, max-buffer-size: 4m}
 
+# Only `secrets` builds this image, because BuildKit would export a different image for each service that builds it.
+# Every service that uses the image must therefore depend on `secrets`, directly or not.
 x-service: &service
   <<: *contained
   image: bookstore-services
-  build: &build
-    context: .
-    dockerfile: docker/services.Dockerfile
-    target: services
   mem_limit: 256m
   depends_on: &after-secrets
     secrets:
@@ -46,7 +46,12 @@ x-grpc-service: &grpc-service
     <<: *healthcheck
     test: ["CMD", "timeout", "--signal=KILL", "8", "docker/probe.sh", "8090", "/readyz?full"]
 
+x-log-settings: &log-settings
+  LOG_FORMAT: ${LOG_FORMAT:-json}
+  LOG_LEVEL: ${LOG_LEVEL:-INFO}
+
 x-addresses: &addresses
+  <<: *log-settings
   ORDER_QUEUE: order_queue_1:50054,order_queue_2:50054,order_queue_3:50054
   ORDER_EXECUTOR: ${ORDER_EXECUTOR:-order_executor_1:50051,order_executor_2:50051,order_executor_3:50051}
   DB_NODES: db-node1:50052,db-node2:50052,db-node3:50052
@@ -80,9 +85,9 @@ x-recording: &recording recording:/run/recording
 x-authority: &authority
   <<: *service
   network_mode: none
-  depends_on: {}
   mem_limit: 128m
   environment:
+    <<: *log-settings
     AUTHORITY_DIR: /data
     GRANTED_DIR: /granted
     IDENTITIES: >-
@@ -198,6 +203,10 @@ services:
   # `docker compose run --rm secrets set NAME` stores one of the owner's secrets.
   secrets:
     <<: *service
+    build: &build
+      context: .
+      dockerfile: docker/services.Dockerfile
+      target: services
     entrypoint: docker/make-secrets.sh
     user: root
     # Needed to read the files of the owner's secrets, which belong to a user of the host.
@@ -231,6 +240,9 @@ services:
     # Needed to chown the new volumes to the services' user, and then to switch to that user.
     cap_add: [CHOWN, SETGID, SETUID]
     restart: "no"
+    depends_on:
+      secrets:
+        condition: service_completed_successfully
 
   # Renews the certificates.
   authority:
@@ -433,6 +445,8 @@ services:
       context: .
       dockerfile: docker/frontend.Dockerfile
     mem_limit: 64m
+    # Lets an unprivileged user listen on port 80. Docker sets this by default, but Podman does not.
+    sysctls: {net.ipv4.ip_unprivileged_port_start: "0"}
     environment:
       TRUSTED_PROXIES: ${TRUSTED_PROXIES:-}
     networks: [page]
@@ -521,6 +535,7 @@ services:
   chaos:
     profiles: [chaos]
     image: bookstore-chaos
+    pull_policy: never
     build:
       context: .
       dockerfile: docker/chaos.Dockerfile
@@ -529,12 +544,15 @@ services:
     # The tmpfs volumes count against this limit. Tests fill up to four of them, 128 MiB each, at a time.
     mem_limit: 768m
 
-  # A load generator that orders continuously and logs throughput and latency.
+  # A load generator that keeps buying and restocking sample books. It exits if the shop is live.
   load:
     <<: *service
     profiles: [load]
     command: python -m benchmarks.load orchestrator:5000 --clients ${LOAD_CLIENTS:-8}
-    networks: [page]
+    restart: "no"
+    environment: *addresses
+    volumes: [operator_identity:/run/identity:ro]
+    networks: [page, stock]
     depends_on: *after-orchestrator
 
   # The lab page, a live view of the system. `docker compose logs lab` shows its URL.

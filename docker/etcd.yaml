@@ -4,9 +4,7 @@
 
 x-etcd: &etcd
   image: bookstore-etcd
-  build:
-    context: docker
-    dockerfile: etcd.Dockerfile
+  pull_policy: never
   init: true
   restart: unless-stopped
   stop_grace_period: 10s
@@ -18,9 +16,10 @@ x-etcd: &etcd
   cpus: 1.0
   mem_limit: 512m
   networks: [etcd]
+  # Only the first member builds the image, so the others depend on it.
   depends_on:
-    certificates:
-      condition: service_completed_successfully
+    etcd_1:
+      condition: service_started
   logging:
     driver: json-file
     options: {max-size: 10m, max-file: "3", mode: non-blocking, max-buffer-size: 4m}
@@ -47,6 +46,12 @@ x-node: &node
 services:
   etcd_1:
     <<: *etcd
+    build:
+      context: docker
+      dockerfile: etcd.Dockerfile
+    depends_on:
+      certificates:
+        condition: service_completed_successfully
     environment: {<<: *etcd-environment, NODE_ID: etcd_1}
     volumes: [etcd_1:/data, etcd_1_identity:/run/identity:ro]
   etcd_2:

@@ -8,6 +8,7 @@ x-trusted: &trusted
 services:
   caddy:
     image: bookstore-caddy
+    pull_policy: never
     build:
       context: .
       dockerfile: docker/caddy.Dockerfile
@@ -23,6 +24,8 @@ services:
     pids_limit: 128
     cpus: 1.0
     mem_limit: 256m
+    # Lets an unprivileged user listen on ports 80 and 443. Docker sets this by default, but Podman does not.
+    sysctls: {net.ipv4.ip_unprivileged_port_start: "0"}
     environment:
       SHOP_DOMAIN: ${SHOP_DOMAIN:?set it to the shop's domain, as in docker/https.env}
       ACME_CA: ${ACME_CA:-https://acme-v02.api.letsencrypt.org/directory}

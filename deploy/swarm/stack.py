@@ -15,13 +15,13 @@ Spec = dict[str, Any]
 
 _COPIED: Final = (
     "command", "environment", "networks", "healthcheck", "init", "read_only", "cap_drop", "stop_grace_period",
-    "logging", "user",
+    "logging", "user", "sysctls",
 )  # fmt: skip
 # These Compose settings are not copied as is. Each is either translated, or dropped because Swarm does not need it. For
 # security_opt, see docs/operate/swarm.md.
 _TRANSLATED: Final = (
     "image", "tmpfs", "volumes", "ports", "cpus", "mem_limit", "pids_limit", "restart", "build", "depends_on",
-    "security_opt",
+    "security_opt", "pull_policy",
 )  # fmt: skip
 _NODE: Final = re.compile(r"\D+(\d+)")
 # The paths at which Compose mounts the volumes that hold secrets. The stack uses Swarm secrets instead.

@@ -36,6 +36,8 @@ configMapGenerator:
       - DATA_DIR=/data
   - name: settings
     literals:
+      - LOG_FORMAT=json
+      - LOG_LEVEL=INFO
       - SAMPLE_BOOKS=on
       - EXECUTOR_ELECTION=raft
       - LEADERSHIP_ROTATION=never

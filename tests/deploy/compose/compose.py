@@ -28,9 +28,9 @@ UPGRADE_TIMEOUT_S = 1_500
 # The second Compose file limits the size of the volumes, so that a test can fill a volume without filling the host's
 # disk.
 FILES = ("docker-compose.yaml", "docker/small-volumes.yaml")
-# BuildKit is off because not every Docker engine has it. The tests use gRPC ports 160xx, because the default ports are
-# in the ephemeral range and an outgoing connection could be using one.
-SETTINGS = {"DOCKER_BUILDKIT": "0", "GRPC_PORT_PREFIX": "160", **FIXED_PAYMENT_OUTCOMES}
+# The tests use gRPC ports 160xx, because the default ports are in the ephemeral range and an outgoing connection could
+# be using one.
+SETTINGS = {"GRPC_PORT_PREFIX": "160", **FIXED_PAYMENT_OUTCOMES}
 
 
 class Compose:

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from benchmarks.drive import TITLES
 from tests.deploy.compose.compose import BUILD_TIMEOUT_S, Compose, docker, docker_logs, is_ready
 from tests.deploy.compose.customers import CLIENTS, DB_NODES, PLENTY, bookstore, checkout, customers, stock
 from tests.support.waiting import eventually
@@ -27,6 +28,12 @@ print(max(abs(a - b) for left, right in zip(ours, theirs, strict=True) for a, b 
 
 def test_an_order_is_approved(compose: Compose) -> None:
     assert checkout("Book A")["status"] == "Order Approved"
+
+
+def test_a_second_build_recreates_no_container(compose: Compose) -> None:
+    before = {service: container["Id"] for service, container in compose.inspect().items()}
+    compose("up", "--build", "--detach", timeout_s=BUILD_TIMEOUT_S)
+    assert {service: container["Id"] for service, container in compose.inspect().items()} == before
 
 
 def test_a_shopkeeper_sells_a_new_book_and_packs_it_from_the_host(
@@ -60,6 +67,11 @@ def test_both_encoders_give_the_same_vectors(compose: Compose) -> None:
     assert float(difference) < 2e-6
 
 
+def test_torch_has_one_thread_for_its_one_cpu(compose: Compose) -> None:
+    threads = compose("exec", "-T", "suggestions", "python", "-c", "import torch; print(torch.get_num_threads())")
+    assert int(threads) == 1
+
+
 SERVICES_BYTES_MAX = 700_000_000
 HAS_TORCH = "import importlib.util; print(importlib.util.find_spec('torch') is not None)"
 
@@ -72,16 +84,20 @@ def test_only_the_suggestions_image_contains_torch(compose: Compose) -> None:
     assert int(docker("image", "inspect", "--format", "{{.Size}}", others["order_queue_1"])) < SERVICES_BYTES_MAX
 
 
-def test_the_load_generator_reports_its_throughput(compose: Compose) -> None:
+def test_the_load_generator_buys_even_if_its_books_were_sold_out(compose: Compose) -> None:
+    for title in TITLES:
+        bookstore("db", "--nodes", DB_NODES, "set", f"stock:{title}", "0")
     load = ("--profile", "load")
     try:
-        compose(*load, "up", "--detach", "--build", "--no-deps", "load", timeout_s=BUILD_TIMEOUT_S)
+        compose(*load, "up", "--detach", "--no-deps", "load")
         container = compose(*load, "ps", "--quiet", "load").strip()
         eventually(lambda: bool(docker("logs", container)), "the load generator reports", 120)
         figures = json.loads(docker("logs", container).splitlines()[0])
     finally:
         compose(*load, "rm", "--stop", "--force", "load")
     assert figures["orders_per_s"] > 0
+    assert figures["approved"] > 0
+    assert figures["rejected"] == 0
     assert figures["errors"] == 0
 
 

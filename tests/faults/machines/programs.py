@@ -48,7 +48,7 @@ def install() -> None:
         asyncio.run(_fetch())
         complete.touch()
     run(ROOT / "docker" / "base-image.sh")
-    run("docker", "build", "--tag", NODE_IMAGE, NODE_FILES, timeout_s=1_800, DOCKER_BUILDKIT="0")
+    run("docker", "build", "--tag", NODE_IMAGE, NODE_FILES, timeout_s=1_800)
     if not run("docker", "images", "--quiet", _PAUSE_IMAGE):
         # A pause container only has to reap children and sleep, which catatonit does.
         _pipe(
