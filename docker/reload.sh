@@ -1,0 +1,21 @@
+#!/bin/sh
+# Runs a service, as in `reload.sh python -m payment`, and restarts it when its source changes (docker/dev.yaml).
+# A service that exits, for example with a syntax error, stays down until the next change.
+set -eu
+if [ "${1:-} ${2:-}" != "python -m" ]; then
+    exec "$@"
+fi
+
+package=${3%%.*}
+case $package in
+bookstore) watched="bookstore orchestrator payment utils" ;;
+*) watched="$package utils" ;;
+esac
+
+# A mounted folder keeps the host's owner and modes.
+unreadable=$(find $watched -name __pycache__ -prune -o -name '.*' -prune -o ! -readable -print -quit)
+if [ -n "$unreadable" ]; then
+    echo "The container's user cannot read $unreadable. See \"Development\" in docs/operate/containers.md." >&2
+    exit 1
+fi
+exec /usr/bin/python3 -P -m watchfiles --target-type command --sigint-timeout 9 "$*" $watched

@@ -1,0 +1,61 @@
+"""Every variant of the Compose project builds each image once, pulls none of ours, and passes the log settings on."""
+
+from collections import Counter
+from typing import Any
+
+import pytest
+import yaml
+
+from deploy.compose_file import ROOT
+
+
+def read(file: str) -> dict[str, Any]:
+    services: dict[str, Any] = yaml.safe_load((ROOT / file).read_text())["services"]
+    return services
+
+
+# The overrides contribute only the services that they add.
+SERVICES = read("docker/etcd.yaml") | read("docker/https.yaml") | read("docker-compose.yaml")
+OURS = {name: service for name, service in SERVICES.items() if service["image"].startswith("bookstore-")}
+NODES = [name for name, service in read("docker-compose.yaml").items() if "NODE_ID" in service.get("environment", {})]
+
+
+def images_built_for(name: str) -> set[str]:
+    """Returns the images that `docker compose up NAME` builds."""
+    service = SERVICES[name]
+    images = {service["image"]} if "build" in service else set()
+    for dependency in service.get("depends_on", ()):
+        images |= images_built_for(dependency)
+    return images
+
+
+def test_each_image_is_built_by_one_service() -> None:
+    builders = Counter(service["image"] for service in OURS.values() if "build" in service)
+    assert builders == {service["image"]: 1 for service in OURS.values()}
+
+
+def test_starting_any_single_service_builds_its_image() -> None:
+    assert [name for name, service in OURS.items() if service["image"] not in images_built_for(name)] == []
+
+
+def test_none_of_our_images_is_pulled() -> None:
+    assert [name for name, service in OURS.items() if service.get("pull_policy") != "never"] == []
+
+
+@pytest.mark.parametrize("name", ["frontend", "caddy"])
+def test_a_web_server_may_listen_on_port_80_without_privileges(name: str) -> None:
+    assert int(SERVICES[name]["sysctls"]["net.ipv4.ip_unprivileged_port_start"]) <= 80
+
+
+def test_the_log_settings_reach_every_node() -> None:
+    for name in (*NODES, "authority"):
+        assert SERVICES[name]["environment"]["LOG_FORMAT"] == "${LOG_FORMAT:-json}"
+        assert SERVICES[name]["environment"]["LOG_LEVEL"] == "${LOG_LEVEL:-INFO}"
+
+
+def test_every_node_reloads_its_source_in_development() -> None:
+    development = read("docker/dev.yaml")
+    for name in NODES:
+        package = SERVICES[name]["command"].removeprefix("python -m ").partition(".")[0]
+        assert f"./{package}:/app/{package}:ro" in development[name]["volumes"]
+        assert development[name]["entrypoint"] == "/app/docker/reload.sh"
