@@ -30,6 +30,7 @@ from utils.raft.consensus import Consensus
 from utils.raft.errors import RaftError
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
+from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
 from utils.two_phase_commit.io.replica import Replica
 from utils.witnesses import VERDICT_TIMEOUT_S, GatedNode, HaltedError, gate_of_store
@@ -59,7 +60,14 @@ class DatabaseNode:
         measures.watch(self.consensus, self.machine)
         self._freshness = Freshness(self.consensus)
         self._server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
-        self._queue = ClusterChannel(config.order_queue) if config.recovery == "on" and config.order_queue else None
+        self._links = Links(
+            self._server,
+            peers=config.peers,
+            callees=(*config.order_queue, *config.order_executor),
+            leader_address=lambda: self.consensus.status.leader_address,
+        )
+        has_witnesses = config.recovery == "on" and config.order_queue
+        self._queue = ClusterChannel(config.order_queue, origin=self._links.origin) if has_witnesses else None
         self._node: Consensus = self.consensus
         confirm_empty = None
         if self._queue is not None:
@@ -78,6 +86,7 @@ class DatabaseNode:
             name=DATABASE,
             executors=config.order_executor,
             in_doubt_s=config.in_doubt_s,
+            origin=self._links.origin,
         )
 
     async def run(self, stopping: asyncio.Event) -> None:
@@ -88,6 +97,7 @@ class DatabaseNode:
         finally:
             if self._queue is not None:
                 await self._queue.close()
+            await self._links.close()
 
     async def _announce_leadership(self) -> None:
         """Has the queue look for this node as soon as it leads. The verdict is left to the gate, which asks again.

@@ -27,6 +27,7 @@ from utils.pb.billing_pb2_grpc import BillServiceStub, ProviderServiceStub
 from utils.pb.servicers import add_servicers
 from utils.raft.consensus import ConsensusNode
 from utils.rpc.cluster import ClusterChannel
+from utils.rpc.links import Links
 from utils.rpc.replicas import ReplicaChannel
 from utils.rpc.server import RpcServer
 from utils.two_phase_commit.decision_log import DecisionLog
@@ -48,19 +49,28 @@ def _elect(config: ExecutorConfig, database: ClusterChannel) -> tuple[Election, 
 
 class ExecutorNode:
     def __init__(self, config: ExecutorConfig) -> None:
-        queue = ClusterChannel(config.order_queue)
+        claim(Path(config.data_dir), "election", "EXECUTOR_ELECTION", config.election, _HOW_TO_SWITCH)
+        self._server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
+        others = config.participants or {}
+        self._links = Links(
+            self._server,
+            peers=config.peers,
+            callees=(*config.order_queue, *config.db_nodes, *config.payment_nodes, *others.values()),
+            leader_address=lambda: self.election.status.leader_address,
+        )
+        connect = partial(ClusterChannel, origin=self._links.origin)
+        queue = connect(config.order_queue)
         # When an order is rejected, the reasons are listed in the same sequence as the participants below. A
         # participant that runs as one process is treated as a one-node cluster, so that calls to it keep reconnecting
         # until their deadline.
         participants = {
-            DATABASE: ClusterChannel(config.db_nodes),
-            PAYMENT: ClusterChannel(config.payment_nodes),
-            **{name: ClusterChannel([address]) for name, address in (config.participants or {}).items()},
+            DATABASE: connect(config.db_nodes),
+            PAYMENT: connect(config.payment_nodes),
+            **{name: connect([address]) for name, address in others.items()},
         }
         # This channel only fails over. The queue repeats a failed step with a backoff, which spares the provider.
-        to_provider = ReplicaChannel(config.payment_nodes, leaves_on_error=True)
+        to_provider = ReplicaChannel(config.payment_nodes, leaves_on_error=True, origin=self._links.origin)
         self._channels: tuple[ReplicaChannel | ClusterChannel, ...] = (queue, to_provider, *participants.values())
-        claim(Path(config.data_dir), "election", "EXECUTOR_ELECTION", config.election, _HOW_TO_SWITCH)
         self.election, self._member = _elect(config, participants[DATABASE])
         clients = {
             name: ParticipantClient(channel, timeout_s=OPERATION_TIMEOUT_S, name=name)
@@ -80,7 +90,6 @@ class ExecutorNode:
         )
         self.executor = Executor(self.election, new_epoch)
         metrics.watch("bookstore.orders.in_flight", lambda: self.executor.orders_in_flight)
-        self._server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
         self._member.add_to(self._server)
         servicer = ExecutorServicer(self.election, self.executor, ArchiveServiceStub(queue))  # type: ignore[arg-type]
         witness = ExecutorWitness(self.election, config.election, participants[PAYMENT], tuple(participants))
@@ -105,5 +114,6 @@ class ExecutorNode:
             await self._member.stop()
             await self._server.stop()
             await asyncio.gather(*(channel.close() for channel in self._channels))
+            await self._links.close()
         for task in done:
             task.result()

@@ -35,6 +35,7 @@ from utils.pb.servicers import add_servicers
 from utils.pb.witness_pb2_grpc import WitnessServiceStub
 from utils.raft.consensus import Consensus, ConsensusNode
 from utils.rpc.cluster import ClusterChannel
+from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
 from utils.witnesses import GatedNode
 
@@ -60,6 +61,12 @@ class QueueNode:
         self._config = config
         self._server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
         self.consensus.add_to(self._server)
+        self._links = Links(
+            self._server,
+            peers=config.peers,
+            callees=(*config.db_nodes, *config.order_executor),
+            leader_address=lambda: self.consensus.status.leader_address,
+        )
         self._witnesses: dict[str, Any] = {}
         self._check = self._add_cross_check() if config.recovery == "on" and config.db_nodes else None
         # Everything that reads or changes orders uses this node, so nothing passes while the witnesses object.
@@ -130,10 +137,13 @@ class QueueNode:
         if self._archive is not None:
             await self._archive.close()
         await asyncio.gather(*(channel.close() for channel in self._witnesses.values()))
+        await self._links.close()
 
     def _add_cross_check(self) -> CrossCheck:
         clusters = {DB_NODE: self._config.db_nodes, ORDER_EXECUTOR: self._config.order_executor}
-        self._witnesses = {store: ClusterChannel(nodes) for store, nodes in clusters.items() if nodes}
+        self._witnesses = {
+            store: ClusterChannel(nodes, origin=self._links.origin) for store, nodes in clusters.items() if nodes
+        }
         stubs = {store: WitnessServiceStub(channel) for store, channel in self._witnesses.items()}
         postgres = MarksStore(self._config.database_url) if self._config.database_url else None
         check = CrossCheck(self.consensus, self.machine, self.claims, self.wakeups, stubs=stubs, postgres=postgres)

@@ -20,6 +20,7 @@ with no_garbage_collection():
     from utils.observe.logging import configure_logging
     from utils.pb.servicers import add_servicers
     from utils.raft.io.failure import DISK_FAILED, INVARIANT_BROKEN, end_process
+    from utils.rpc.detours import Origin
     from utils.rpc.server import RpcServer
     from utils.rpc.service import run_service
     from utils.two_phase_commit.io.journal import JournalledParticipant
@@ -57,7 +58,9 @@ async def _serve_alone(config: PaymentConfig, server: RpcServer, stopping: async
     rebuild = Rebuild(participant, payments, config.gateway)
     is_behind = asyncio.Event()
     add_servicers(server, PaymentServicer(participant, payments, marker.exists, is_behind.set))
-    rebuilding = asyncio.create_task(rebuild.keep_complete(marker, config.order_executor, is_behind))
+    rebuilding = asyncio.create_task(
+        rebuild.keep_complete(marker, config.order_executor, is_behind, Origin(config.node_id))
+    )
     rebuilding.add_done_callback(_exit_if_failed)
     # The rebuild must end before the journal closes.
     stopped = asyncio.create_task(stopping.wait())

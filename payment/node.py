@@ -13,6 +13,7 @@ from utils.cluster.backup_service import BackupServicer
 from utils.cluster.engines import RAFT, consensus_node
 from utils.pb.servicers import add_servicers
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceStub
+from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
 from utils.two_phase_commit.io.replica import Replica
 
@@ -26,8 +27,20 @@ async def serve_node(config: PaymentNodeConfig, server: RpcServer, stopping: asy
         is_behind = asyncio.Event()
         queries = PaymentServicer(participant, participant.payments, lambda: machine.is_rebuilding, is_behind.set)
         add_servicers(server, queries, BackupServicer(participant.capture))
+        links = Links(
+            server, peers=config.peers, callees=config.order_executor, leader_address=lambda: node.status.leader_address
+        )
         replica = Replica(
-            node, server, participant, name=PAYMENT, executors=config.order_executor, in_doubt_s=config.in_doubt_s
+            node,
+            server,
+            participant,
+            name=PAYMENT,
+            executors=config.order_executor,
+            in_doubt_s=config.in_doubt_s,
+            origin=links.origin,
         )
         coordinator = CoordinatorServiceStub(replica.executors)  # type: ignore[arg-type]
-        await replica.run(stopping, partial(participant.keep_complete, coordinator, is_behind))
+        try:
+            await replica.run(stopping, partial(participant.keep_complete, coordinator, is_behind))
+        finally:
+            await links.close()

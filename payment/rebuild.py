@@ -27,6 +27,7 @@ from utils.observe.logging import get_logger
 from utils.pb import two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.convert import instrument_from_proto
+from utils.rpc.detours import Origin
 from utils.rpc.errors import ServiceError
 from utils.rpc.transport import backoff_s
 from utils.storage.durable_files import sync_directory
@@ -114,11 +115,13 @@ class Rebuild(CommitReader):
             lambda commits: participant.ask(lambda: restore(commits, participant.records, payments, gateway))
         )
 
-    async def keep_complete(self, marker: Path, executors: Sequence[str], is_behind: asyncio.Event) -> None:
+    async def keep_complete(
+        self, marker: Path, executors: Sequence[str], is_behind: asyncio.Event, origin: Origin | None = None
+    ) -> None:
         """Rebuilds a marked journal, and rebuilds it again whenever `is_behind` is set. Runs until it is cancelled."""
         while True:
             if await asyncio.to_thread(marker.exists):
-                async with contextlib.aclosing(ClusterChannel(executors)) as channel:
+                async with contextlib.aclosing(ClusterChannel(executors, origin=origin)) as channel:
                     await self.run(two_phase_commit_pb2_grpc.CoordinatorServiceStub(channel))  # type: ignore[arg-type]
                 await asyncio.to_thread(marker.unlink)
                 await asyncio.to_thread(sync_directory, marker.parent)

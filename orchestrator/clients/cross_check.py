@@ -7,9 +7,11 @@ from typing import Any, Final
 
 from orchestrator.model import problems
 from orchestrator.model.readiness import Component
+from utils.identity.permissions import ORCHESTRATOR
 from utils.pb import witness_pb2 as pb, witness_pb2_grpc
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.cluster import ClusterChannel
+from utils.rpc.detours import Origin
 from utils.rpc.errors import ServiceError
 from utils.witnesses import ABSTAINS, VERDICT_TIMEOUT_S, fingerprint
 
@@ -22,7 +24,8 @@ class CrossCheckClient:
 
     def __init__(self, runtime: BlockingRuntime, addresses: Sequence[str], key: str) -> None:
         self._runtime = runtime
-        self._stub: Any = witness_pb2_grpc.CrossCheckServiceStub(runtime.open(ClusterChannel, addresses))  # type: ignore[arg-type]
+        queue = runtime.open(ClusterChannel, addresses, origin=Origin(ORCHESTRATOR))
+        self._stub: Any = witness_pb2_grpc.CrossCheckServiceStub(queue)  # type: ignore[arg-type]
         self._request = pb.CrossCheckRequest(key=fingerprint(key), takes_orders=True)
         self._is_confirmed = self._is_stopped = False
         self._following = runtime.submit(self._follow())

@@ -10,11 +10,13 @@ from orchestrator.model.history import Claim, OrderHistory
 from orchestrator.model.problems import ComponentUnavailable, OrderNotFound
 from utils.clocks.history import ORDER_EXECUTOR, ORDER_QUEUE
 from utils.domain.order_record import OrderState
+from utils.identity.permissions import ORCHESTRATOR
 from utils.pb import story_pb2, story_pb2_grpc
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.convert import history_from_proto
+from utils.rpc.detours import Origin
 from utils.rpc.errors import NotFound, ServiceError
 from utils.rpc.shop_convert import order_record_from_proto
 
@@ -30,8 +32,9 @@ class HistoryClient:
         Although the database is a participant, pass it in `clusters`.
         """
         self._runtime = runtime
+        origin = Origin(ORCHESTRATOR)
         self._others: dict[str, Channel | ClusterChannel] = {
-            **{name: runtime.open(ClusterChannel, addresses) for name, addresses in clusters.items()},
+            **{name: runtime.open(ClusterChannel, addresses, origin=origin) for name, addresses in clusters.items()},
             **{name: runtime.open(Channel, address) for name, address in participants.items()},
         }
         self._queue = self._others.pop(ORDER_QUEUE)

@@ -9,6 +9,7 @@ from orchestrator.clients.groups import OrderGroups
 from utils.clocks.history import EventHistory
 from utils.domain.order import QueuedOrder, Reason, UnpaidLimits
 from utils.domain.order_record import OrderRecord
+from utils.identity.permissions import ORCHESTRATOR
 from utils.pb import (
     change_pb2,
     change_pb2_grpc,
@@ -20,6 +21,7 @@ from utils.pb import (
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.convert import queued_order_to_proto, reason_to_proto
+from utils.rpc.detours import Origin
 from utils.rpc.mirror import fields_of
 from utils.rpc.shop_convert import order_record_from_proto
 from utils.storage.sealed_texts import open_texts
@@ -45,7 +47,7 @@ class BlockingOrderQueue:
         self._sealer = sealer or Sealer(())
         self._runtime = runtime
         self._groups = groups or OrderGroups()
-        channel = runtime.open(ClusterChannel, addresses, linger_s=LINGER_S)
+        channel = runtime.open(ClusterChannel, addresses, linger_s=LINGER_S, origin=Origin(ORCHESTRATOR))
         self._stub: Any = order_queue_pb2_grpc.OrderQueueServiceStub(channel)  # type: ignore[arg-type]
         self._changes: Any = change_pb2_grpc.ChangeServiceStub(channel)  # type: ignore[arg-type]
         self._customers: Any = customer_pb2_grpc.CustomerServiceStub(channel)  # type: ignore[arg-type]

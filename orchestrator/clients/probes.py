@@ -10,8 +10,10 @@ from orchestrator.model.readiness import Component, cluster_component
 from utils.clocks.history import ORDER_QUEUE
 from utils.cluster.node_status import NodeStatus, is_serving, status_or_none
 from utils.cluster.topology import split_addresses
+from utils.identity.permissions import ORCHESTRATOR
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
+from utils.rpc.detours import Origin, Router
 from utils.rpc.errors import ServiceError
 from utils.rpc.replicas import ReplicaChannel
 
@@ -31,7 +33,7 @@ class ReadinessProber:
     ) -> None:
         """`clusters` maps each cluster to its nodes' addresses, and `services` each service to its address setting."""
         self._runtime = runtime
-        self._nodes = {name: [runtime.open(Channel, node) for node in nodes] for name, nodes in clusters.items()}
+        self._nodes = {name: _routes(runtime, nodes) for name, nodes in clusters.items()}
         self._services = {name: runtime.open(ReplicaChannel, split_addresses(text)) for name, text in services.items()}
 
     def __call__(self) -> dict[str, Component]:
@@ -43,6 +45,13 @@ class ReadinessProber:
         """Probes only what accepting an order needs, and does not wait for a dead minority."""
         services = {str(name): _service(self._services[name]) for name in REQUIRED}
         return self._runtime.run(_gathered({ORDER_QUEUE: _quorum(self._nodes[ORDER_QUEUE]), **services}))
+
+
+def _routes(runtime: BlockingRuntime, addresses: Sequence[str]) -> list[Any]:
+    """The probes take detours as orders do. Otherwise a load balancer would drop an orchestrator that can sell."""
+    channels = [runtime.open(Channel, address) for address in addresses]
+    router = runtime.open(Router, Origin(ORCHESTRATOR), channels)
+    return [router.to(channel) for channel in channels]
 
 
 async def _gathered(probes: Mapping[str, Awaitable[Component]]) -> dict[str, Component]:

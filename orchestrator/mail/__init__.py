@@ -11,9 +11,11 @@ from orchestrator.mail.smtp_url import is_off, parse_smtp_url
 from orchestrator.order_links import OrderLinks
 from utils.domain.settings import ShopSettings
 from utils.domain.withdrawal import Statement
+from utils.identity.permissions import ORCHESTRATOR
 from utils.pb.outbox_pb2_grpc import OutboxServiceStub
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.cluster import ClusterChannel
+from utils.rpc.detours import Origin
 from utils.storage.sealing import Sealer
 
 if TYPE_CHECKING:
@@ -66,7 +68,8 @@ def start_mailer(
     ORDER_ID_KEY. Without it, the queue could guess the password from the hash of `smtp_url`, and no order is linked.
     """
     account = hmac.new(key.encode(), f"mail account\0{smtp_url}".encode(), "sha256").hexdigest()[:32]
-    outbox = Outbox(OutboxServiceStub(runtime.open(ClusterChannel, queue_addresses)), account)  # type: ignore[arg-type]
+    queue = runtime.open(ClusterChannel, queue_addresses, origin=Origin(ORCHESTRATOR))
+    outbox = Outbox(OutboxServiceStub(queue), account)  # type: ignore[arg-type]
 
     if not smtp_url:
         return MailTasks(runtime, [no_server.keep_reporting(outbox, settings, no_server.NO_SERVER)])

@@ -33,6 +33,8 @@ SAME: Final = "the same service"
 
 _VERIFICATION_SERVICES = (TRANSACTION_VERIFICATION, FRAUD_DETECTION, SUGGESTIONS)
 _OWNER = (OPERATOR, BACK_OFFICE)
+_RELAYS = (ORDER_QUEUE, ORDER_EXECUTOR, DB_NODE, *PARTICIPANTS)
+_RELAYED = (ORCHESTRATOR, *_RELAYS)
 
 # For each method of each gRPC service, this table lists the allowed callers.
 TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
@@ -166,6 +168,13 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
         "RecordDecisions": (ORDER_EXECUTOR,),
         "ReadDecisions": (ORDER_EXECUTOR,),
     },
+    # Detours around faulty links. The callee checks each forwarded call with `may_relay`.
+    "bookstore.v1.LinkService": {
+        "Ping": (*_RELAYED, *_OWNER),
+        "Forward": _RELAYED,
+        "ServeForwarded": _RELAYS,
+        "CheckLinks": _OWNER,
+    },
     # Every process serves these gRPC services. Permission to open a multiplexed stream does not cover the calls on it:
     # each call is checked separately.
     "bookstore.v1.MultiplexService": {"Exchange": SERVICES},
@@ -185,3 +194,15 @@ def may_call(caller: Identity, callee: Identity, method: str) -> bool:
     service, _, name = rest.partition("/")
     callers = TABLE.get(service, {}).get(name, ())
     return caller.service in callers or (SAME in callers and caller.service == callee.service)
+
+
+def may_relay(relay: Identity, caller: Identity, callee: Identity, method: str) -> bool:
+    """Whether `relay` may make this call in the name of `caller`.
+
+    A peer of the caller has the same permissions anyway, and a peer of the callee could serve the call as its leader.
+    Nobody speaks for the owner or within a cluster, and a call has only one relay.
+    """
+    is_peer = relay.service in (caller.service, callee.service)
+    is_between_services = caller.service in _RELAYED and caller.service != callee.service
+    is_nested = method in ("/bookstore.v1.LinkService/Forward", "/bookstore.v1.LinkService/ServeForwarded")
+    return is_peer and is_between_services and not is_nested and may_call(caller, callee, method)

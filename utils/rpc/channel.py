@@ -33,6 +33,8 @@ from utils.rpc.transport import Credentials, open_channel, own_credentials
 # Small writes to a paused (SIGSTOP) or partitioned peer keep succeeding, so only unanswered pings reveal the failure.
 PING_INTERVAL_S = 0.5
 SILENCE_S_MAX = 1.5
+# A ping that takes longer is late. The peer does no work for it, so the link may be faulty (utils.rpc.detours).
+LATE_S = 0.2
 # A failover uses streams that were idle. Without pings, it would wait for the silence of each dead one in turn.
 _IDLE_PING_INTERVAL_S = 5.0
 # gRPC backs off for up to 2 minutes while a name does not resolve, and no option limits that. So a channel that keeps
@@ -67,13 +69,20 @@ class Channel(StubChannel):
     more calls share a message.
     """
 
-    def __init__(self, address: str, credentials: Credentials | None = None, *, linger_s: float = 0.0) -> None:
+    def __init__(
+        self,
+        address: str,
+        credentials: Credentials | None = None,
+        *,
+        linger_s: float = 0.0,
+        pings_when_idle: bool = True,
+    ) -> None:
         self.address = address
         self._linger_s = linger_s
         self._credentials = credentials or own_credentials()
         self._draining: set[asyncio.Task[None]] = set()
         self._stream: _Stream | None = None
-        self._contact = _Contact()
+        self._contact = _Contact(pings_when_idle=pings_when_idle)
         self._closed = False
         self._open()
 
@@ -103,6 +112,10 @@ class Channel(StubChannel):
         """Checks in the background whether the peer responds. The result appears in `failed_at`."""
         if not self._closed:
             self._live_stream().ping()
+
+    def when_late(self, callback: Callable[[], None]) -> None:
+        """Calls `callback` whenever a ping that accompanies calls has no response after LATE_S."""
+        self._contact.on_late = callback
 
     async def drain(self) -> None:
         """Refuses new calls, and waits for the calls in flight. The channel must still be closed."""
@@ -166,9 +179,11 @@ async def _drain_and_close(stream: "_Stream | None", grpc_channel: grpc.aio.Chan
 
 @dataclass
 class _Contact:
-    """What the successive streams of a channel have learned about the peer."""
+    """How the successive streams of a channel watch the peer, and what they have learned about it."""
 
     failed_at: float | None = None
+    pings_when_idle: bool = True
+    on_late: Callable[[], None] | None = None
 
 
 class _Stream:
@@ -188,6 +203,9 @@ class _Stream:
         # True if a call or a ping was sent after the peer's last message.
         self._is_unanswered = False
         self._is_watched = asyncio.Event()
+        # The number of the latest ping of `_watch`, and the timer that its response cancels.
+        self._ping_number = 1
+        self._late: asyncio.TimerHandle | None = None
         self._is_peer_stopping = False
         # True once the peer has responded, which counts the stream as an open connection.
         self._is_open = False
@@ -300,6 +318,8 @@ class _Stream:
             self._last_response_at, self._is_unanswered = self._loop.time(), False
             if not self._is_peer_stopping:
                 self._contact.failed_at = None
+            if self._late is not None and batch.pong == self._ping_number:
+                self._late.cancel()
             for outcome in batch.outcomes:
                 future = self._pending.pop(outcome.id, None)
                 if future is None or future.done():
@@ -320,8 +340,10 @@ class _Stream:
 
     async def _watch(self) -> None:
         loop = self._loop
-        for number in itertools.count(1):
+        while True:
             idle_ping = loop.call_later(_IDLE_PING_INTERVAL_S, self.ping)
+            if not self._contact.pings_when_idle:
+                idle_ping.cancel()
             await self._is_watched.wait()
             idle_ping.cancel()
             woken_at = loop.time()
@@ -335,4 +357,7 @@ class _Stream:
             if loop.time() - self._last_response_at > SILENCE_S_MAX:
                 self.fell_silent = True
                 raise Unavailable(f"silent for {SILENCE_S_MAX} s")
-            self._outbox.put(multiplex_pb2.CallBatch(ping=number))
+            self._ping_number += 1
+            self._outbox.put(multiplex_pb2.CallBatch(ping=self._ping_number))
+            if self._contact.on_late is not None:
+                self._late = loop.call_later(LATE_S, self._contact.on_late)

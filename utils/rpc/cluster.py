@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from utils.rpc.channel import Channel, StubChannel
+from utils.rpc.detours import Origin, Router
 from utils.rpc.errors import DeadlineExceeded, NotLeader, ServiceError, Unauthenticated, Unavailable
 from utils.rpc.transport import Credentials, backoff_s
 
@@ -17,13 +18,19 @@ class ClusterChannel(StubChannel):
     """
 
     def __init__(
-        self, addresses: Sequence[str], credentials: Credentials | None = None, *, linger_s: float = 0.0
+        self,
+        addresses: Sequence[str],
+        credentials: Credentials | None = None,
+        *,
+        linger_s: float = 0.0,
+        origin: Origin | None = None,
     ) -> None:
-        """See `Channel` for `linger_s`."""
+        """See `Channel` for `linger_s`. With an `origin`, calls take a detour around a faulty link."""
         if not addresses:
             raise ValueError("a cluster has at least one address")
         self._open = partial(Channel, credentials=credentials, linger_s=linger_s)
         self._channels = {address: self._open(address) for address in addresses}
+        self._router = Router(origin, self._channels.values())
         self._target = addresses[0]
 
     async def call(self, method: str, request: bytes, *, timeout_s: float) -> bytes:
@@ -38,7 +45,7 @@ class ClusterChannel(StubChannel):
             target = self._target
             leader = ""
             try:
-                return await self._channels[target].call(method, request, timeout_s=remaining)
+                return await self._router.to(self._channels[target]).call(method, request, timeout_s=remaining)
             except DeadlineExceeded:
                 self._switch_target(target)
                 if not attempt:
@@ -62,6 +69,7 @@ class ClusterChannel(StubChannel):
         raise Unavailable(f"no leader served {method} within {timeout_s:.3f} s: {error.message}", **error.metadata)
 
     async def close(self) -> None:
+        await self._router.close()
         await asyncio.gather(*(channel.close() for channel in self._channels.values()))
 
     # This alias lets contextlib.aclosing close the channel.

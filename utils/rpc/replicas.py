@@ -18,6 +18,7 @@ from collections.abc import Collection, Sequence
 
 from utils.observe.logging import get_logger
 from utils.rpc.channel import Channel, StubChannel
+from utils.rpc.detours import Origin, Router
 from utils.rpc.errors import DeadlineExceeded, Unavailable, Unreachable
 from utils.rpc.transport import Credentials
 
@@ -42,11 +43,12 @@ class ReplicaChannel(StubChannel):
         *,
         leaves_on_error: bool = False,
         linger_s: float = 0.0,
+        origin: Origin | None = None,
     ) -> None:
         """An entry is host:port, or dns:///name:port if every IP address of the name is a replica.
 
         With `leaves_on_error`, later calls also move on after Unavailable or a timeout. Use it if one replica can lose
-        a dependency that the others still reach. See `Channel` for `linger_s`.
+        a dependency that the others still reach. See `Channel` for `linger_s`, and `Router` for `origin`.
         """
         if not addresses:
             raise ValueError("a service has at least one address")
@@ -61,6 +63,7 @@ class ReplicaChannel(StubChannel):
         }
         self._unresolvable: set[str] = set()
         self._channels: dict[str, Channel] = {}
+        self._router = Router(origin, self._channels.values())
         self._current: Channel | None = None
         # Set once there is a replica, or the first lookup has failed.
         self._looked_up = asyncio.Event()
@@ -78,7 +81,7 @@ class ReplicaChannel(StubChannel):
         tried: set[Channel] = set()
         while True:
             try:
-                return await channel.call(method, request, timeout_s=deadline - loop.time())
+                return await self._router.to(channel).call(method, request, timeout_s=deadline - loop.time())
             except Unreachable:
                 tried.add(channel)
                 self._has_failure.set()
@@ -134,6 +137,7 @@ class ReplicaChannel(StubChannel):
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
+        await self._router.close()
         await asyncio.gather(*(channel.close() for channel in (*self._channels.values(), *self._retiring)))
 
     # This alias lets contextlib.aclosing close the channel.
@@ -202,6 +206,7 @@ class ReplicaChannel(StubChannel):
                 self._looked_up.set()
 
     async def _retire(self, channel: Channel) -> None:
+        await self._router.forget(channel)
         await channel.drain()
         await channel.close()
         self._retiring.discard(channel)

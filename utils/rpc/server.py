@@ -12,6 +12,7 @@ from grpc_reflection.v1alpha import reflection
 
 from utils.config import ConfigError, from_environment
 from utils.identity.certificate import Certificate
+from utils.identity.spiffe import Identity
 from utils.observe import tracing
 from utils.observe.counters import count, counters, problems
 from utils.observe.logging import get_logger
@@ -45,6 +46,8 @@ class RpcServer:
     def __init__(self, bind_address: str, *, node_id: str, credentials: Credentials | None = None) -> None:
         """Raises ConfigError if the certificate belongs to another node."""
         credentials = credentials or own_credentials()
+        self.node_id = node_id
+        self.credentials = credentials
         self._identity = credentials.identity
         if self._identity is not None and self._identity.node_id != node_id:
             raise ConfigError(f"the certificate in TLS_DIR is for {self._identity.uri}, and this process is {node_id}")
@@ -127,6 +130,10 @@ class RpcServer:
     async def _respond(self, method: str, data: bytes, caller: Certificate | None, timeout_s: float) -> bytes:
         """Takes and returns serialized messages. Raises ServiceError."""
         check_caller(self._identity, caller, method)
+        return await self.dispatch(method, data, caller.identity if caller is not None else None, timeout_s)
+
+    async def dispatch(self, method: str, data: bytes, identity: Identity | None, timeout_s: float) -> bytes:
+        """Runs a call that is already authorised. Raises ServiceError."""
         handler = self._handlers.get(method)
         if handler is None:
             raise errors.Unimplemented(f"{method} is not served here")
@@ -134,7 +141,6 @@ class RpcServer:
             request = handler.request_deserializer(data)
         except Exception as error:
             raise errors.InvalidArgument(f"{method}: the request cannot be decoded") from error
-        identity = caller.identity if caller is not None else None
         response: bytes = handler.response_serializer(
             await run_unary(method, handler.unary_unary, request, timeout_s, identity)
         )

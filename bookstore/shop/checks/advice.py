@@ -6,7 +6,7 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from bookstore.shop.checks import clusters, dates, witnesses
+from bookstore.shop.checks import clusters, dates, links, witnesses
 from bookstore.shop.checks.clusters import FormatCommand, plain_command
 from utils.domain.order_number import order_number
 from utils.pb.order_queue_pb2 import GetOrderRequest, ListPendingOrdersRequest
@@ -37,6 +37,7 @@ async def advise(
 ) -> list[Advice]:
     """`addresses` has the nodes of each cluster, by its name in `bookstore cluster`. Returns within a few seconds."""
     checks = [_about_cluster(name, nodes, command, credentials) for name, nodes in addresses.items() if nodes]
+    checks.append(_about_links(addresses, credentials))
     async with contextlib.AsyncExitStack() as stack:
         if queue := addresses.get("order_queue"):
             channel = await stack.enter_async_context(contextlib.aclosing(ClusterChannel(queue, credentials)))
@@ -57,6 +58,10 @@ async def _about_cluster(
         # The nodes do not use Raft, or run an earlier version that only an operator may ask.
         return []
     return [Advice(text, name, state.has_lost_majority) for text in clusters.advice(state, command)]
+
+
+async def _about_links(addresses: Mapping[str, Sequence[str]], credentials: Credentials | None) -> list[Advice]:
+    return [Advice(text) for text in await links.faulty_links(addresses, credentials)]
 
 
 async def _about_witnesses(channel: Any, command: FormatCommand) -> list[Advice]:

@@ -42,6 +42,7 @@ def warnings(queue: LocalQueue) -> list[str]:
     with (
         mock.patch.object(advice, "ClusterChannel", return_value=queue.harness),
         mock.patch.object(advice, "_about_cluster", return_value=[]),
+        mock.patch.object(advice, "_about_links", return_value=[]),
         mock.patch.object(advice, "_about_witnesses", return_value=[]),
     ):
         return [it.text for it in asyncio.run(advice.advise({"order_queue": ["127.0.0.1:1"]}))]

@@ -82,6 +82,7 @@ async def test_each_call_to_a_participant_has_five_seconds(tmp_path: Path, monke
     monkeypatch.setattr(ClusterChannel, "call", call := mock.AsyncMock(return_value=b""))
     # A gRPC server that is never run keeps its port, and prints an error when Python exits.
     monkeypatch.setattr("order_executor.node.RpcServer", mock.Mock())
+    monkeypatch.setattr("order_executor.node.Links", mock.Mock())
     node = ExecutorNode(from_environment(ExecutorConfig, ENVIRONMENT | {"DATA_DIR": str(tmp_path)}))
     for participant in node.executor._new_epoch(1)._participants.values():
         await participant.prepare([], 0)

@@ -7,6 +7,7 @@ from utils.cluster.backup_service import BackupServicer
 from utils.cluster.topology import PARTICIPANTS
 from utils.config import variable
 from utils.rpc.cluster import ClusterChannel
+from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
 from utils.two_phase_commit.io.inquiry import InDoubtInquiry
 from utils.two_phase_commit.io.journal import JournalledParticipant
@@ -39,7 +40,8 @@ async def serve_participant(
     ParticipantServicer(participant, name).add_to(server)
     captures = JournalCaptures(participant)
     BackupServicer(captures.take).add_to(server)
-    executors = ClusterChannel(config.order_executor)
+    links = Links(server, peers={}, callees=config.order_executor)
+    executors = ClusterChannel(config.order_executor, origin=links.origin)
     inquiry = InDoubtInquiry(executors, participant, in_doubt_s=config.in_doubt_s, name=name)
     try:
         async with asyncio.TaskGroup() as tasks:
@@ -51,5 +53,6 @@ async def serve_participant(
     finally:
         await server.stop()
         await executors.close()
+        await links.close()
         await participant.close()
         captures.close()

@@ -16,6 +16,7 @@ from utils.clocks.history import EventHistory
 from utils.raft.consensus import Consensus, ConsensusNode
 from utils.raft.io.service_errors import raft_errors
 from utils.rpc.cluster import ClusterChannel
+from utils.rpc.detours import Origin
 from utils.rpc.server import RpcServer
 from utils.two_phase_commit.io.inquiry import InDoubtInquiry
 from utils.two_phase_commit.io.participant_service import LocalParticipant, ParticipantServicer
@@ -83,6 +84,7 @@ class Replica:
         name: str,
         executors: Sequence[str],
         in_doubt_s: float,
+        origin: Origin | None = None,
     ) -> None:
         """`name` identifies the participant in the lab's recording.
 
@@ -92,7 +94,7 @@ class Replica:
         self._server = server
         node.add_to(server)
         ParticipantServicer(participant, name, lambda: node.status.leader_id == node.status.node_id).add_to(server)
-        self.executors = ClusterChannel(executors) if executors else None
+        self.executors = ClusterChannel(executors, origin=origin) if executors else None
         self._parts = [lambda: server.report_health(lambda: node.status.leader_id is not None, node.changed)]
         if self.executors is not None:
             self._parts.append(InDoubtInquiry(self.executors, participant, in_doubt_s=in_doubt_s, name=name).run)

@@ -1,0 +1,106 @@
+"""Finds the links between running nodes that are dead, silent or slow.
+
+A link is blamed only if both of its ends respond promptly to this process while it fails. So a node that is down or
+short of CPU time does not look like a network fault.
+"""
+
+import asyncio
+import contextlib
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import chain
+from typing import Any, Final, NamedTuple
+
+from babel.lists import format_list
+
+from utils.pb import links_pb2 as pb
+from utils.pb.links_pb2_grpc import LinkServiceStub
+from utils.rpc.channel import LATE_S, Channel
+from utils.rpc.detours import responds
+from utils.rpc.errors import ServiceError
+from utils.rpc.transport import Credentials
+
+_TIMEOUT_S: Final = 2.0
+
+
+class _Node(NamedTuple):
+    channel: Channel
+    report: pb.CheckLinksResponse
+
+    @property
+    def addresses(self) -> set[str]:
+        return {self.channel.address, self.report.address}
+
+
+async def faulty_links(clusters: Mapping[str, Sequence[str]], credentials: Credentials | None = None) -> list[str]:
+    """`clusters` has the addresses of each cluster's nodes. Returns full sentences, within a few seconds."""
+    async with contextlib.AsyncExitStack() as stack:
+        channels = [Channel(address, credentials) for address in chain.from_iterable(clusters.values())]
+        for channel in channels:
+            stack.push_async_callback(channel.close)
+        reports = await asyncio.gather(*map(_check, channels))
+        nodes = [_Node(channel, report) for channel, report in zip(channels, reports, strict=True) if report.node_id]
+        confirmed = await asyncio.gather(*(_unreachable_from(node, nodes) for node in nodes))
+    callees_of: dict[str, set[str]] = defaultdict(set)
+    for node, callees in zip(nodes, confirmed, strict=True):
+        callees_of[node.report.node_id].update(callees)
+        # The orchestrator serves no gRPC, so only its callees can report its links.
+        for caller in node.report.detoured_callers:
+            callees_of[caller].add(node.report.node_id)
+    return _sentences(callees_of)
+
+
+async def _check(channel: Any, suspects: Iterable[str] = ()) -> pb.CheckLinksResponse:
+    """The response is empty if the node is down, or runs an earlier release."""
+    stub: Any = LinkServiceStub(channel)
+    try:
+        report: pb.CheckLinksResponse = await stub.CheckLinks(
+            pb.CheckLinksRequest(suspects=suspects), timeout=_TIMEOUT_S
+        )
+    except ServiceError:
+        return pb.CheckLinksResponse()
+    return report
+
+
+async def _unreachable_from(caller: _Node, nodes: Sequence[_Node]) -> list[str]:
+    """Has the caller try its late links again, and returns the names of the nodes that it still cannot reach."""
+    suspects: dict[str, _Node] = {}
+    for node in nodes:
+        suspects |= {address: node for address in caller.report.unreachable if address in node.addresses}
+    if not suspects:
+        return []
+    async with asyncio.TaskGroup() as tasks:
+        check = tasks.create_task(_check(caller.channel, suspects))
+        caller_is_prompt = tasks.create_task(_is_prompt_during(check, caller))
+        is_prompt = {address: tasks.create_task(_is_prompt_during(check, node)) for address, node in suspects.items()}
+    if not caller_is_prompt.result():
+        return []
+    return [suspects[address].report.node_id for address in check.result().unreachable if is_prompt[address].result()]
+
+
+async def _is_prompt_during(check: asyncio.Task[Any], node: _Node) -> bool:
+    while await responds(node.channel, LATE_S / 2):
+        if check.done():
+            return True
+        await asyncio.wait([check], timeout=LATE_S / 2)
+    return False
+
+
+def _sentences(callees_of: Mapping[str, set[str]]) -> list[str]:
+    """Names each link once. A node with several faulty links gets one sentence, because it is the likely cause."""
+    others: dict[str, set[str]] = defaultdict(set)
+    for caller, callees in callees_of.items():
+        for callee in callees:
+            others[caller].add(callee)
+            others[callee].add(caller)
+    sentences = []
+    while any(others.values()):
+        node = max(sorted(others), key=lambda name: len(others[name]))
+        far_ends = sorted(others.pop(node))
+        for far_end in far_ends:
+            others[far_end].discard(node)
+        sentences.append(
+            f"The network from {node} to {format_list(far_ends, locale='en_GB')} is down or slow, although these "
+            "processes run. Orders may wait unless another node reaches both ends. Check firewalls, routes and DNS."
+        )
+    return sentences

@@ -1,0 +1,123 @@
+"""LinkService: a node relays calls for others (utils.rpc.detours), and checks its own links for `status`."""
+
+import asyncio
+import contextlib
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, Final
+
+from utils.identity.permissions import may_relay
+from utils.identity.spiffe import Identity
+from utils.pb import links_pb2 as pb
+from utils.pb.links_pb2_grpc import LinkServiceServicer, LinkServiceStub
+from utils.pb.multiplex_pb2 import Outcome
+from utils.pb.servicers import add_servicers
+from utils.rpc.channel import LATE_S, Channel
+from utils.rpc.detours import COMPARE_INTERVAL_S, Origin, responds
+from utils.rpc.errors import InvalidArgument, PermissionDenied, ServiceError, to_status
+from utils.rpc.server import RpcServer
+
+# A link is faulty if none of this many pings returns within LATE_S.
+_PINGS_OF_A_SUSPECT: Final = 5
+_DETOUR_KEPT_S: Final = 3 * COMPARE_INTERVAL_S
+_NAME_LENGTH_MAX: Final = 128
+
+
+class Links(LinkServiceServicer):
+    """One node's links to its peers and to the services that it calls. It connects to no other address."""
+
+    def __init__(
+        self,
+        server: RpcServer,
+        *,
+        peers: Mapping[str, str],
+        callees: Iterable[str],
+        leader_address: Callable[[], str | None] = lambda: None,
+    ) -> None:
+        """`peers` has the address of each node of this cluster, but may lack a leader that has joined later."""
+        self._server = server
+        self._address = peers.get(server.node_id, "")
+        others = [address for address in peers.values() if address != self._address]
+        self._configured = list(dict.fromkeys([*others, *callees]))
+        self._leader_address = leader_address
+        self._channels: dict[str, Channel] = {}
+        # When each caller last said that it takes a detour to this node.
+        self._detoured_at: dict[str, float] = {}
+        self.origin = Origin(server.node_id, [self._channel(address) for address in others])
+        add_servicers(server, self)
+
+    async def close(self) -> None:
+        await asyncio.gather(*(channel.close() for channel in self._channels.values()))
+
+    async def Ping(self, request: pb.PingRequest, context: Any) -> pb.PingResponse:
+        if request.detoured_caller:
+            self._expire_detours()
+            name = context.caller.node_id if context.caller else request.detoured_caller[:_NAME_LENGTH_MAX]
+            self._detoured_at[name] = asyncio.get_running_loop().time()
+        return pb.PingResponse()
+
+    async def Forward(self, request: pb.ForwardRequest, context: Any) -> Outcome:
+        self._check_known(request.address)
+        caller = context.caller.uri if context.caller else ""
+        forwarded = pb.ServeForwardedRequest(caller=caller, method=request.method, request=request.request)
+        stub: Any = LinkServiceStub(self._channel(request.address))  # type: ignore[arg-type]
+        outcome: Outcome = await stub.ServeForwarded(forwarded, timeout=context.time_remaining())
+        return outcome
+
+    async def ServeForwarded(self, request: pb.ServeForwardedRequest, context: Any) -> Outcome:
+        try:
+            caller = self._authorised_caller(request, context.caller)
+            response = await self._server.dispatch(request.method, request.request, caller, context.time_remaining())
+        except ServiceError as error:
+            return Outcome(status=to_status(error).SerializeToString())
+        return Outcome(response=response)
+
+    async def CheckLinks(self, request: pb.CheckLinksRequest, context: Any) -> pb.CheckLinksResponse:
+        addresses = list(dict.fromkeys(request.suspects)) or self._configured
+        for address in addresses:
+            self._check_known(address)
+        check = self._responds_eventually if request.suspects else self._responds_now
+        results = await asyncio.gather(*map(check, addresses))
+        self._expire_detours()
+        return pb.CheckLinksResponse(
+            node_id=self._server.node_id,
+            address=self._address,
+            unreachable=[address for address, works in zip(addresses, results, strict=True) if not works],
+            detoured_callers=list(self._detoured_at),
+        )
+
+    def _authorised_caller(self, request: pb.ServeForwardedRequest, relay: Identity | None) -> Identity | None:
+        """Returns None without TLS. Raises InvalidArgument or PermissionDenied."""
+        own = self._server.credentials.identity
+        if own is None:
+            return None
+        try:
+            caller = Identity.from_uri(request.caller)
+        except ValueError as error:
+            raise InvalidArgument(str(error)) from None
+        if relay is None or not may_relay(relay, caller, own, request.method):
+            raise PermissionDenied(f"{caller.uri} may not call {request.method} of {own.uri} through this relay")
+        return caller
+
+    def _check_known(self, address: str) -> None:
+        if address not in self._configured and address != self._leader_address():
+            raise InvalidArgument(f"{self._server.node_id} has no link to {address}")
+
+    def _channel(self, address: str) -> Channel:
+        if address not in self._channels:
+            self._channels[address] = Channel(address, self._server.credentials, pings_when_idle=False)
+        return self._channels[address]
+
+    async def _responds_now(self, address: str) -> bool:
+        return await responds(self._channel(address), LATE_S)
+
+    async def _responds_eventually(self, address: str) -> bool:
+        """Uses a new connection, because the idle one may lead to a process that has been replaced."""
+        async with contextlib.aclosing(Channel(address, self._server.credentials)) as channel:
+            for _ in range(_PINGS_OF_A_SUSPECT):
+                if await responds(channel, LATE_S):
+                    return True
+        return False
+
+    def _expire_detours(self) -> None:
+        oldest = asyncio.get_running_loop().time() - _DETOUR_KEPT_S
+        self._detoured_at = {name: at for name, at in self._detoured_at.items() if at > oldest}
