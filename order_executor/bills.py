@@ -19,6 +19,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from order_executor.failing_steps import FailingSteps
 from order_executor.retry_policy import OPERATION_TIMEOUT_S, REFUND_POLL_WAIT_S, until_answered
 from utils.clocks.history import DATABASE, PAYMENT
 from utils.domain.bill_events import BillEvent, NotOpened, Restocked
@@ -50,11 +51,18 @@ _Answer = pb.ReportBillResponse | ServiceError
 
 class Bills:
     def __init__(
-        self, queue: Any, provider: Any, participants: Mapping[str, Participant], *, events_interval_s: float
+        self,
+        queue: Any,
+        provider: Any,
+        participants: Mapping[str, Participant],
+        *,
+        events_interval_s: float,
+        failing: FailingSteps | None = None,
     ) -> None:
         """`queue` is a stub of BillService, and `provider` is a stub of ProviderService."""
         self._queue = queue
         self._provider = provider
+        self._failing = failing or FailingSteps()
         self._participants = participants
         self._events_interval_s = events_interval_s
 
@@ -110,12 +118,21 @@ class Bills:
             copies = next(refund.copies for refund in record.bill.refunds if refund.refund_id == refund_id)
             items = tuple(replace(item, quantity=copies[item.title]) for item in whole.items if item.title in copies)
             part = replace(whole, items=items, refund_id=refund_id)
-        await self._participants[DATABASE].compensate(part)
+        await self._undo(DATABASE, part)
         # Other participants can undo only a whole order.
         if record.payment is not PaymentState.PAID:
             for name in self._participants.keys() - {DATABASE, PAYMENT}:
-                await self._participants[name].compensate(whole)
+                await self._undo(name, whole)
         return Restocked(refund_id)
+
+    async def _undo(self, participant: str, compensation: Compensation) -> None:
+        step = f"undo at {participant}"
+        try:
+            await self._participants[participant].compensate(compensation)
+        except ServiceError as error:
+            self._failing.failed(compensation.order_id, step, error)
+            raise
+        self._failing.succeeded(compensation.order_id, step)
 
     async def _report(self, report: pb.ReportBillRequest) -> _Answer:
         """Retries until the queue responds. Returns the queue's response or its refusal."""

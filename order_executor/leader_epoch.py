@@ -12,6 +12,7 @@ from dataclasses import dataclass
 
 import msgspec
 
+from order_executor.failing_steps import FailingSteps
 from order_executor.order_clock import OrderClock
 from order_executor.ports import BackgroundWork, Claimed, Election, OrderQueue
 from order_executor.recorder import record_decision
@@ -65,6 +66,11 @@ class _Order:
         return Transaction(attempt, self.position, order.items, *payment, clock, order.customer_hash)
 
 
+def _step_name(action: Action) -> str:
+    name = type(action).__name__
+    return f"{name} to {action.participant}" if isinstance(action, actions.SendPrepare | actions.SendDecision) else name
+
+
 class LeaderEpoch:
     def __init__(
         self,
@@ -76,10 +82,14 @@ class LeaderEpoch:
         in_flight_max: int,
         rotate_after: int | None = None,
         bills: BackgroundWork | None = None,
+        failing: FailingSteps | None = None,
     ) -> None:
         """The leadership is transferred after `rotate_after` orders, or never if it is None."""
         self.epoch = epoch
         self.is_handing_over = False
+        self.failing = failing or FailingSteps()
+        # Another leader may have completed the steps of this node's previous epoch.
+        self.failing.clear()
         self._election = election
         self._decisions = election.decisions
         self._queue = queue
@@ -130,7 +140,7 @@ class LeaderEpoch:
                 self._take(decision.order_id, decision.position, None, pack_clock(last_clock(decision.story)))
             if not self._is_retiring:
                 self._polling = tasks.create_task(self._poll())
-            tasks.create_task(Refunds(self._queue, self._participants, tasks).run())
+            tasks.create_task(Refunds(self._queue, self._participants, tasks, self.failing).run())
             if self._bills is not None:
                 tasks.create_task(self._bills.run(self.epoch))
             # Even after polling has stopped, the leader keeps processing the orders it holds until the epoch ends.
@@ -243,6 +253,7 @@ class LeaderEpoch:
             self._undecided.discard(coordinator.order_id)
         if coordinator.is_finished:
             del self._orders[coordinator.order_id]
+            self.failing.forget(coordinator.order_id)
             if not self._orders:
                 self._is_empty.set()
         if len(self._undecided) < self._in_flight_max and len(self._orders) < HELD_FACTOR * self._in_flight_max:
@@ -268,7 +279,12 @@ class LeaderEpoch:
             if is_worth_a_line(tries):
                 fields = order.coordinator.attempt.log_fields | {"participant": getattr(action, "participant", None)}
                 log.warning("a step failed", step=type(action).__name__, **fields, tries=tries, error=str(error))
+            if not order.coordinator.is_finished:
+                self.failing.failed(order.coordinator.order_id, _step_name(action), error)
             following = order.coordinator.failed(action)
+        else:
+            if order.coordinator.order_id in self.failing:
+                self.failing.succeeded(order.coordinator.order_id, _step_name(action))
         self._perform(order, following)
 
     async def _propose(self, decision: OrderDecision) -> OrderDecision | None:

@@ -10,6 +10,7 @@ from order_executor.bully.fenced_log_client import FencedLogClient
 from order_executor.config import ExecutorConfig
 from order_executor.consensus_election import ConsensusElection
 from order_executor.executor import Executor
+from order_executor.failing_steps import FailingSteps
 from order_executor.leader_epoch import LeaderEpoch
 from order_executor.ports import Election
 from order_executor.queue_client import OrderQueueClient
@@ -77,7 +78,9 @@ class ExecutorNode:
             for name, channel in participants.items()
         }
         provider = ProviderServiceStub(to_provider)  # type: ignore[arg-type]
-        bills = Bills(BillServiceStub(queue), provider, clients, events_interval_s=config.provider_events_interval_s)  # type: ignore[arg-type]
+        failing = FailingSteps()
+        billing = BillServiceStub(queue)  # type: ignore[arg-type]
+        bills = Bills(billing, provider, clients, events_interval_s=config.provider_events_interval_s, failing=failing)
         gate = gate_of_store(queue, ORDER_EXECUTOR) if config.recovery == "on" else None
         new_epoch = partial(
             LeaderEpoch,
@@ -87,6 +90,7 @@ class ExecutorNode:
             in_flight_max=config.in_flight_max,
             rotate_after=rotate_after(config.leadership_rotation),
             bills=bills,
+            failing=failing,
         )
         self.executor = Executor(self.election, new_epoch)
         metrics.watch("bookstore.orders.in_flight", lambda: self.executor.orders_in_flight)

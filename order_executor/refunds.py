@@ -12,6 +12,7 @@ from functools import partial
 
 import msgspec
 
+from order_executor.failing_steps import FailingSteps
 from order_executor.ports import OrderQueue, UnfinishedRefund
 from order_executor.retry_policy import REFUND_POLL_WAIT_S, until_answered
 from utils.clocks.history import DATABASE, PAYMENT, last_clock, pack_clock, unpack_clock
@@ -26,11 +27,18 @@ REFUNDS_MAX = 1_000
 
 
 class Refunds:
-    def __init__(self, queue: OrderQueue, participants: Mapping[str, Participant], tasks: asyncio.TaskGroup) -> None:
+    def __init__(
+        self,
+        queue: OrderQueue,
+        participants: Mapping[str, Participant],
+        tasks: asyncio.TaskGroup,
+        failing: FailingSteps,
+    ) -> None:
         """Refunds run in `tasks`, so they are cancelled when the leader's epoch ends."""
         self._queue = queue
         self._participants = participants
         self._tasks = tasks
+        self._failing = failing
         self._held: set[str] = set()
         self._has_room = asyncio.Event()
 
@@ -57,16 +65,20 @@ class Refunds:
     async def _carry_out(self, refund: UnfinishedRefund) -> None:
         compensation, order_id = refund.compensation, refund.compensation.order_id
         refunded = await until_answered(
-            "refund", partial(self._participants[PAYMENT].compensate, compensation), order_id=order_id
+            "refund",
+            partial(self._participants[PAYMENT].compensate, compensation),
+            order_id=order_id,
+            failing=self._failing,
         )
         code, history = refunded.refund_code, refunded.story
         for name, participant in self._participants.items():
             if name != PAYMENT and (name != DATABASE or refund.restock):
                 compensation = msgspec.structs.replace(compensation, clock=pack_clock(last_clock(history)))
                 undo = partial(participant.compensate, compensation)
-                history += (await until_answered(f"undo at {name}", undo, order_id=order_id)).story
+                undone = await until_answered(f"undo at {name}", undo, order_id=order_id, failing=self._failing)
+                history += undone.story
         complete = partial(self._queue.complete_refund, order_id, code, history)
-        await until_answered("complete the refund", complete, order_id=order_id)
+        await until_answered("complete the refund", complete, order_id=order_id, failing=self._failing)
         log.info("refunded", order_id=order_id, refund_code=code, restocked=refund.restock)
         self._held.discard(order_id)
         self._has_room.set()

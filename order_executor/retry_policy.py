@@ -8,6 +8,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
+from order_executor.failing_steps import FailingSteps
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.rpc.errors import DeadlineExceeded, ResourceExhausted, ServiceError, Unavailable
@@ -30,20 +31,28 @@ PAUSE_S_MAX = 1.0
 _Response = TypeVar("_Response")
 
 
-async def until_answered(step: str, call: Callable[[], Awaitable[_Response]], *, order_id: str = "") -> _Response:
+async def until_answered(
+    step: str, call: Callable[[], Awaitable[_Response]], *, order_id: str = "", failing: FailingSteps | None = None
+) -> _Response:
     """Retries `call` with backoff until it succeeds. If `order_id` is given, a non-transient error raises an alarm."""
     tries = 0
     while True:
         try:
-            return await call()
+            response = await call()
         except ServiceError as error:
             tries += 1
+            if failing is not None:
+                failing.failed(order_id, step, error)
             fields = {"step": step, "order_id": order_id, "tries": tries, "error": str(error)}
             if order_id and not isinstance(error, Unavailable | DeadlineExceeded | ResourceExhausted):
                 count("executor.alarms")
                 log.error("alarm: a step failed with a non-transient error", **fields)  # noqa: TRY400 - no traceback needed
             elif is_worth_a_line(tries):
                 log.warning("a step failed", **fields)
+        else:
+            if failing is not None:
+                failing.succeeded(order_id, step)
+            return response
         await asyncio.sleep(backoff_s(tries, PAUSE_S_MAX))
 
 

@@ -48,6 +48,7 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
     ) -> order_executor_pb2.GetExecutorStatusResponse:
         """Returns this node's local view, which may be stale on a follower."""
         status = self._election.status
+        leading = self._executor.leading
         return order_executor_pb2.GetExecutorStatusResponse(
             node_id=status.node_id,
             is_leader=status.ready,
@@ -55,6 +56,7 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
             leader_id=status.leader_id or "",
             orders_in_flight=self._executor.orders_in_flight,
             orders_finished=self._election.decisions.finished_count,
+            problems=leading.failing.report() if leading is not None else (),
         )
 
     async def GetStory(self, request: story_pb2.GetStoryRequest, context: Any) -> story_pb2.GetStoryResponse:

@@ -122,7 +122,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     },
     # Participants call these methods to resolve transactions that are in doubt, and to rebuild a lost journal.
     "bookstore.v1.CoordinatorService": {"Resolve": (DB_NODE, *PARTICIPANTS), "ListCommits": (PAYMENT,)},
-    "bookstore.v1.OrderExecutorService": {"GetExecutorStatus": (ORCHESTRATOR, OPERATOR, LAB)},
+    "bookstore.v1.OrderExecutorService": {"GetExecutorStatus": (ORCHESTRATOR, *_OWNER, LAB)},
     "bookstore.v1.PaymentService": {"GetPayment": (OPERATOR, LAB), "ListCaptures": (OPERATOR,)},
     "bookstore.v1.DatabaseService": {
         "Read": (ORCHESTRATOR, OPERATOR, BACK_OFFICE),

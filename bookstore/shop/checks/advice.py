@@ -8,7 +8,10 @@ from typing import Any, Final, NamedTuple
 
 from bookstore.shop.checks import clusters, dates, links, witnesses
 from bookstore.shop.checks.clusters import FormatCommand, plain_command
+from utils.cluster.node_status import ask_each
 from utils.domain.order_number import order_number
+from utils.pb.order_executor_pb2 import GetExecutorStatusRequest
+from utils.pb.order_executor_pb2_grpc import OrderExecutorServiceStub
 from utils.pb.order_queue_pb2 import GetOrderRequest, ListPendingOrdersRequest
 from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
 from utils.pb.witness_pb2_grpc import CrossCheckServiceStub
@@ -46,6 +49,7 @@ async def advise(
                 _about_pending_orders(channel),
                 _about_dates(channel, command),
             ]
+        checks.append(_about_failing_steps(addresses.get("order_executor", ()), credentials))
         return [advice for found in await asyncio.gather(*checks) for advice in found]
 
 
@@ -90,6 +94,17 @@ async def _about_pending_orders(channel: Any) -> list[Advice]:
         f"database and the payment service all work. If they do, search their logs for {oldest.order_id}."
     )
     return [Advice(text)]
+
+
+async def _about_failing_steps(executors: Sequence[str], credentials: Credentials | None) -> list[Advice]:
+    def ask(node: Any) -> Any:
+        return OrderExecutorServiceStub(node).GetExecutorStatus(GetExecutorStatusRequest(), timeout=TIMEOUT_S)
+
+    statuses = [it for it in await ask_each(executors, ask, credentials) if not isinstance(it, ServiceError)]
+    if not statuses:
+        return []
+    leader = max(statuses, key=lambda status: (status.epoch, status.is_leader))
+    return [Advice(text) for text in leader.problems]
 
 
 async def _about_dates(channel: Any, command: FormatCommand) -> list[Advice]:
