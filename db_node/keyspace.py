@@ -110,6 +110,8 @@ class Keyspace:
         self._position_of = position_of
         # Callers must not modify this dictionary.
         self.stored = stored
+        # How often any key was ever written. Keys are never deleted, so only a loss of data lowers this number.
+        self.writes = sum(each.version for each in stored.values())
         self._keys = SortedList(stored)
         # The keys whose value or reservations have changed since the last call of `take_changed`.
         self._changed: dict[str, None] = {}
@@ -313,6 +315,7 @@ class Keyspace:
         self._changed[key] = None
         version = self.stored.get(key, _UNWRITTEN).version + 1
         self.stored[key] = Stored(value, version, history)
+        self.writes += 1
         return Written(version)
 
 

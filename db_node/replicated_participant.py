@@ -5,16 +5,20 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from db_node.database_machine import Command, DatabaseMachine, OrderedCopies, Prepare, Restock, encode
-from db_node.keyspace import Quantities, Refusal
+from db_node.keyspace import Quantities, Refusal, RefusalReason
+from db_node.witness import precedes_accepted_loss
 from utils.clocks.history import EventHistory
 from utils.db_client.keys import stock_key
 from utils.domain.order import PricedItem
+from utils.observe.logging import get_logger
 from utils.raft.consensus import Consensus
 from utils.rpc.errors import FailedPrecondition
 from utils.two_phase_commit.io.participant_service import Inventory
 from utils.two_phase_commit.io.replica import ReplicatedRecords
 from utils.two_phase_commit.messages import Attempt, Compensated, Compensation, Transaction, Vote
 from utils.two_phase_commit.participant import MemoryRecords
+
+log = get_logger()
 
 
 class ReplicatedParticipant(ReplicatedRecords[Quantities], Inventory):
@@ -39,9 +43,14 @@ class ReplicatedParticipant(ReplicatedRecords[Quantities], Inventory):
             compensation.order_id, compensation.position, quantities, compensation.clock, compensation.refund_id
         )
         result: EventHistory | Refusal = await self._propose(restock)
-        if isinstance(result, Refusal):
-            raise FailedPrecondition(result.message, reason=result.reason)
-        return Compensated(story=result)
+        if not isinstance(result, Refusal):
+            return Compensated(story=result)
+        is_unknown = result.reason in (RefusalReason.NOT_COMMITTED, RefusalReason.KEY_UNKNOWN)
+        if is_unknown and precedes_accepted_loss(self._machine, compensation.position):
+            # This stock was never reduced for the order, so adding its copies could oversell them.
+            log.warning("no copies were restocked, because the sale was lost", order_id=compensation.order_id)
+            return Compensated()
+        raise FailedPrecondition(result.message, reason=result.reason)
 
     def reserved_titles(self, order_id: str) -> Sequence[str]:
         record = self.records.get(order_id)

@@ -5,9 +5,12 @@ from collections.abc import Callable
 from itertools import count
 from typing import Any, Final
 
+import msgspec
+
 from db_node.database_machine import Command, DatabaseMachine, OrderedCopies, Prepare, Seed, Transact, encode
 from db_node.keyspace import Operation, Refusal
 from db_node.remembered_requests import RequestId
+from utils.identity.permissions import DB_NODE
 from utils.pb import witness_pb2 as pb, witness_pb2_grpc
 from utils.raft.consensus import Consensus
 from utils.raft.io.service_errors import raft_errors
@@ -16,6 +19,13 @@ from utils.two_phase_commit.convert import attempt_from_proto
 from utils.witnesses import WITNESS_TIMEOUT_S, known_order
 
 IDENTITY_KEY: Final = "identity:1"
+
+
+def precedes_accepted_loss(machine: DatabaseMachine, position: int) -> bool:
+    """Whether the order at `position` was placed before the owner last accepted a loss of the database."""
+    identity = machine.keyspace.get(IDENTITY_KEY)
+    accepted: dict[str, int] = msgspec.json.decode(str(identity.value)).get("accepted", {}) if identity else {}
+    return 0 < position <= accepted.get(DB_NODE, 0)
 
 
 class DatabaseWitness(witness_pb2_grpc.WitnessServiceServicer):
@@ -38,6 +48,7 @@ class DatabaseWitness(witness_pb2_grpc.WitnessServiceServicer):
             identity=str(identity.value) if identity else "",
             database_index=machine.changes.revision,
             last_applied=self._node.status.last_applied,
+            writes=machine.keyspace.writes,
             is_empty=not machine.keyspace.stored,
         )
 

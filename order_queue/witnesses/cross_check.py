@@ -7,6 +7,7 @@ at the start of a term, and no order costs anything. A round also runs every few
 |---|---|
 | is slow or down | continues after WITNESS_TIMEOUT_S, and is compared when it returns. Its earlier findings stay. |
 | is the database, and the whole queue has just started | waits, because nothing else may have seen the queue before |
+| is the database, and PostgreSQL is down too | waits under a new leader, because only they know of a recovery |
 | is down at what looks like a first start | waits |
 | runs an earlier version | continues without it |
 """
@@ -131,10 +132,7 @@ class CrossCheck:
         if DB_NODE in heard or rules.identity_of(heard).version > self.identity.version:
             self.identity = rules.identity_of(heard)
         findings += rules.about_key(self.identity, self.key)
-        must_wait = (self._is_starting and DB_NODE in unreachable) or (
-            DB_NODE in heard and bool(unreachable) and rules.is_first_start(heard, self.machine)
-        )
-        is_open = not findings and not must_wait
+        is_open = not findings and not self._must_wait(heard, unreachable)
         if is_open and DB_NODE in heard:
             try:
                 await self.store(self._updated(heard), heard)
@@ -184,20 +182,27 @@ class CrossCheck:
     async def store(self, identity: Identity, heard: Heard, interrupted: Sequence[pb.KnownOrder] = ()) -> None:
         """Stores the identity if it has changed, and the marks. Raises ServiceError or one of STORE_ERRORS."""
         database = heard[DB_NODE]
-        if is_new := identity != rules.identity_in(heard, DB_NODE):
+        if identity != rules.identity_in(heard, DB_NODE):
             identity = replace(identity, version=identity.version + 1)
-        text = msgspec.json.encode(identity).decode()
-        if is_new:
+            text = msgspec.json.encode(identity).decode()
             request = pb.SettleRequest(identity=text, replaces=database.identity, interrupted=interrupted)
             await self.stubs[DB_NODE].Settle(request, timeout=WITNESS_TIMEOUT_S)
         self.identity = identity
         if self.postgres is not None and (old := heard.get(POSTGRES)) is not None:
             # A node that has restored a snapshot does not know its latest command.
             queue_index = self.machine.last_command or old.queue_index
-            database_index = database.database_index or (old.database_index if old.identity == text else 0)
+            is_current = rules.identity_in(heard, POSTGRES) == identity
+            database_index = database.database_index or (old.database_index if is_current else 0)
+            text = rules.with_note(identity, database.writes)
             if (text, queue_index, database_index) != (old.identity, old.queue_index, old.database_index):
                 async with asyncio.timeout(WITNESS_TIMEOUT_S):
                     await self.postgres.write_marks(text, identity.version, queue_index, database_index)
+
+    def _must_wait(self, heard: Heard, unreachable: Sequence[str]) -> bool:
+        if DB_NODE in unreachable:
+            may_be_recovering = self.is_stopped() and not rules.postgres_knows_shop(heard)
+            return self._is_starting or may_be_recovering
+        return DB_NODE in heard and bool(unreachable) and rules.is_first_start(heard, self.machine)
 
     def _updated(self, heard: Heard) -> Identity:
         identity = self.identity

@@ -7,6 +7,7 @@ approved order is chosen before the marks are read, and the queue's state is com
 from collections.abc import Iterator, Mapping
 
 import msgspec
+from msgspec.structs import asdict
 
 from order_queue.shop_machine import ShopMachine
 from utils.domain.order_number import order_number
@@ -35,6 +36,27 @@ class Identity(msgspec.Struct, frozen=True):
     accepted: dict[str, int] = {}
     # True from the start of the queue's `cluster recover` until its loss is accepted.
     is_queue_recovering: bool = False
+
+
+class _Note(msgspec.Struct):
+    """PostgreSQL keeps this in the identity's JSON. Release 1.0 overwrites that, and so leaves no outdated note."""
+
+    database_writes: int = 0
+
+
+def with_note(identity: Identity, database_writes: int) -> str:
+    """Returns PostgreSQL's copy of the identity."""
+    return msgspec.json.encode(asdict(identity) | asdict(_Note(database_writes))).decode()
+
+
+def noted_writes(postgres: Marks) -> int:
+    return msgspec.json.decode(postgres.identity or "{}", type=_Note).database_writes
+
+
+def postgres_knows_shop(heard: Heard) -> bool:
+    """Whether PostgreSQL has responded with the shop's identity. It then knows of any recovery of the queue."""
+    own = identity_in(heard, POSTGRES)
+    return own.version > 0 and own.shop_id == identity_of(heard).shop_id
 
 
 def identity_in(heard: Heard, store: str) -> Identity:
@@ -87,8 +109,11 @@ def about_database(heard: Heard) -> Iterator[Finding]:
     if marks.is_behind:
         yield Finding(store=DB_NODE, witness=ORDER_QUEUE, cause=f"{lost}, but the order queue has sold its books.")
     # An accepted loss raises the version, which outdates PostgreSQL's mark.
-    mark = heard[POSTGRES].database_index if witnessed.version and witnessed.version == own.version else 0
-    if witnessed.version > own.version or mark > (marks.database_index or marks.last_applied):
+    noted = heard[POSTGRES] if witnessed.version and witnessed.version == own.version else Marks()
+    lacks_entries = noted.database_index > (marks.database_index or marks.last_applied)
+    # Elections, also those of Bully, add entries to an old copy before it is compared.
+    lacks_writes = 0 < marks.writes < noted_writes(noted)
+    if witnessed.version > own.version or lacks_entries or lacks_writes:
         yield Finding(store=DB_NODE, witness=POSTGRES, cause=f"{lost}, but PostgreSQL knows that it had more.")
 
 
@@ -117,9 +142,11 @@ def _about_queue(heard: Heard, queue: ShopMachine, last_applied: int) -> Iterato
         reached = max(marks.queue_index, identity_in(heard, store).accepted.get(ORDER_QUEUE, 0))
         if reached > last_command or marks.finished_below > last_applied + 1:
             yield Finding(store=ORDER_QUEUE, witness=store, cause=f"{lost}, but {NAMES[store]} knows that it had more.")
-    if identity_in(heard, DB_NODE).is_queue_recovering:
-        cause = "The order queue may have lost its latest orders, because a majority of its nodes lost their data."
-        yield Finding(store=ORDER_QUEUE, witness=DB_NODE, cause=cause)
+    for store in (DB_NODE, POSTGRES):
+        copy = identity_in(heard, store)
+        if copy.is_queue_recovering and copy.version == identity.version:
+            cause = "The order queue may have lost its latest orders, because a majority of its nodes lost their data."
+            yield Finding(store=ORDER_QUEUE, witness=store, cause=cause)
 
 
 def _about_executors(heard: Heard) -> Iterator[Finding]:

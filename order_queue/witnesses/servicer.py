@@ -16,11 +16,12 @@ from order_queue.witnesses.cross_check import CrossCheck
 from order_queue.witnesses.rules import Heard
 from utils.domain.order_number import order_number
 from utils.domain.order_record import OrderRecord
-from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, ORDER_QUEUE
+from utils.identity import spiffe
+from utils.identity.permissions import DB_NODE, ORCHESTRATOR, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.observe.logging import get_logger
 from utils.pb import witness_pb2 as pb, witness_pb2_grpc
 from utils.raft.io.service_errors import raft_errors
-from utils.rpc.errors import FailedPrecondition, InvalidArgument, Unavailable
+from utils.rpc.errors import FailedPrecondition, InvalidArgument, PermissionDenied, Unavailable
 from utils.two_phase_commit.convert import attempt_from_proto
 from utils.witnesses import ACCEPTABLE, KEY, POSTGRES, names
 
@@ -33,7 +34,8 @@ _PAGE: Final = 100
 _PENDING_MAX: Final = 1_024
 _MISSING: Final = {
     DB_NODE: "The database lacks its latest changes of books, prices, stock and settings, and the stock of the latest "
-    "orders was not deducted. Check the settings, import the books that are missing, and count the stock.",
+    "orders was not deducted. Check the settings, import the books that are missing, and count the stock. "
+    "If you cancel an earlier order, count its books again, because their copies may not return by themselves.",
     ORDER_EXECUTOR: "The executors' old decisions are lost. A completed order does not need them.",
     KEY: "The shop now has a new key. The addresses of earlier orders cannot be read unless DELIVERY_KEY encrypted "
     "them, their links no longer work, and a repeated checkout is a new order. Copy an old backup now, because the "
@@ -47,6 +49,7 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
         self._machine = check.machine
 
     async def CrossCheck(self, request: pb.CrossCheckRequest, context: Any) -> pb.Verdict:
+        _check_claim(request, context.caller)
         check, status = self._check, self._check.node.status
         if request.without_leader and status.leader_id is None:
             heard, unreachable = await check.collect()
@@ -67,7 +70,7 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
     async def AnnounceQueueLoss(
         self, request: pb.AnnounceQueueLossRequest, context: Any
     ) -> pb.AnnounceQueueLossResponse:
-        """The database stores the announcement, so it holds for any next leader, and if the command is killed."""
+        """The database and PostgreSQL each store the announcement, so it holds for any next leader that hears one."""
         heard, unreachable = await self._check.collect()
         if unreachable:
             raise FailedPrecondition(f"{names(unreachable)} must work first, so that no order number is used twice")
@@ -76,6 +79,7 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
             identity = msgspec.json.encode(replace(rules.identity_in(heard, DB_NODE), is_queue_recovering=True))
             settle = pb.SettleRequest(identity=identity.decode(), replaces=heard[DB_NODE].identity)
             await self._check.stubs[DB_NODE].Settle(settle, timeout=RAFT_TIMEOUT_S)
+        await self._announce_to_postgres(heard)
         return pb.AnnounceQueueLossResponse()
 
     async def AcceptStoreLoss(self, request: pb.AcceptStoreLossRequest, context: Any) -> pb.AcceptStoreLossResponse:
@@ -91,6 +95,18 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
         log.warning("the owner has accepted a loss", stores=list(request.stores), missing=missing)
         return pb.AcceptStoreLossResponse(missing=missing)
 
+    async def _announce_to_postgres(self, heard: Heard) -> None:
+        postgres = self._check.postgres
+        if postgres is None or not rules.postgres_knows_shop(heard):
+            return
+        marks = heard[POSTGRES]
+        identity = replace(rules.identity_in(heard, POSTGRES), is_queue_recovering=True)
+        text = rules.with_note(identity, rules.noted_writes(marks))
+        try:
+            await postgres.write_marks(text, identity.version, marks.queue_index, marks.database_index)
+        except STORE_ERRORS as error:
+            raise Unavailable(f"PostgreSQL is unavailable: {error}") from None
+
     async def _accept(self, stores: Collection[str]) -> list[str]:
         """The identity is stored last, so the shop stays stopped if a step fails."""
         check = self._check
@@ -102,6 +118,9 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
             raise FailedPrecondition(f"{names(unheard)} must run in this version, so that no number is used twice")
         if KEY in stores and not check.key:
             raise FailedPrecondition("the orchestrator must run, because the shop adopts its key")
+        if DB_NODE in stores and not rules.postgres_knows_shop(heard):
+            # No store is left that would know of a recovery of the queue, so numbers are skipped in any case.
+            stores = {*stores, ORDER_QUEUE}
         missing = await self._recover_queue(heard) if ORDER_QUEUE in stores else []
         interrupted = self._interrupted(heard)
         if ORDER_EXECUTOR in stores:
@@ -180,6 +199,12 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
 
     async def _propose(self, command: commands.Resume | commands.Adopt) -> None:
         await self._check.node.propose(log_format.encode(command), timeout_s=RAFT_TIMEOUT_S)
+
+
+def _check_claim(request: pb.CrossCheckRequest, caller: spiffe.Identity | None) -> None:
+    """With `takes_orders` and a wrong key, any caller could stop the shop. `caller` is None without TLS."""
+    if request.takes_orders and caller is not None and caller.service != ORCHESTRATOR:
+        raise PermissionDenied(f"{caller.uri} takes no orders: only the orchestrator may set takes_orders")
 
 
 def _numbers(orders: Collection[pb.KnownOrder]) -> str:

@@ -1,5 +1,6 @@
 """The stores' real state machines and witnesses in memory, with a real PostgreSQL."""
 
+import contextlib
 from collections.abc import AsyncIterator
 from functools import partial
 from typing import Any
@@ -8,7 +9,7 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
-from db_node.database_machine import DatabaseMachine, Decide, OrderedCopies, Prepare, Seed, encode
+from db_node.database_machine import DatabaseMachine, Decide, OrderedCopies, Prepare, RaiseEpoch, Seed, encode
 from db_node.witness import DatabaseWitness
 from order_executor.consensus_election import ConsensusElection
 from order_executor.witness import ExecutorWitness
@@ -23,8 +24,9 @@ from tests.support.postgres import PostgresServer
 from tests.unit.db_node.fake_consensus import FakeConsensus
 from tests.unit.order_queue import words
 from utils.domain.order import PaymentMethod
+from utils.identity.spiffe import Identity
 from utils.pb import witness_pb2 as pb
-from utils.rpc.errors import FailedPrecondition, ServiceError, Unavailable, Unimplemented
+from utils.rpc.errors import FailedPrecondition, PermissionDenied, ServiceError, Unavailable, Unimplemented
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import DecisionLog, RecordDecision
 from utils.two_phase_commit.messages import Attempt, Decision
@@ -288,7 +290,64 @@ async def test_an_announced_loss_leaves_a_lost_database_unchanged(stores: Stores
     await stores.sell(1)
     stores.lose(DATABASE)
     await stores.announce()
-    assert (stores.primary.commands, await stores.lost()) == ([], [DATABASE])
+    assert (stores.primary.commands, await stores.lost()) == ([], [QUEUE, DATABASE])
+    with pytest.raises(FailedPrecondition, match="may have lost its latest orders"):
+        await stores.accept(DATABASE)
+    await stores.accept(QUEUE, DATABASE)
+    assert await stores.sell(2) > SKIPPED_INDEXES
+
+
+@pytest.mark.parametrize("has_postgresql", [True, False])
+async def test_an_announced_loss_holds_while_the_database_is_unreachable(stores: Stores, has_postgresql: bool) -> None:
+    await stores.sell(1)
+    await stores.announce()
+    # The survivor has not restarted, and wins the election.
+    stores.queue.consensus.become()
+    stores.failing = {DATABASE: Unavailable("down")}
+    with contextlib.nullcontext() if has_postgresql else postgresql_down():
+        assert not (await stores.verdict()).is_open
+
+
+async def test_a_new_leader_needs_only_one_of_the_database_and_postgresql_and_only_once(stores: Stores) -> None:
+    stores.queue.consensus.become()
+    stores.failing = {DATABASE: Unavailable("down")}
+    assert (await stores.verdict()).is_open
+    with postgresql_down():
+        assert (await stores.verdict()).is_open
+
+
+async def test_without_postgresql_a_lost_database_cannot_hide_an_announced_loss(stores: Stores) -> None:
+    await stores.sell(1)
+    unwitnessed = (await stores.propose(words.enqueue(2))).record.position
+    stores.lose(QUEUE, keeping=2)
+    stores.lose(DATABASE)
+    stores.check.postgres = None
+    await stores.announce()
+    await stores.accept(DATABASE)
+    assert await stores.sell(3) > unwitnessed
+
+
+async def test_bully_elections_do_not_hide_an_older_copy_of_the_database(stores: Stores) -> None:
+    await stores.write(Seed({"price:Book A": 999}))
+    await stores.verdict()
+    stores.database.restore(stores.database.snapshot())
+    assert await stores.lost() == []
+    stores.lose(DATABASE, keeping=2)
+    await stores.write(RaiseEpoch(0, "order_executor_3", "restarted"))
+    assert await stores.lost() == [DATABASE]
+    await stores.accept(DATABASE)
+    assert await stores.lost() == []
+
+
+async def test_no_other_service_can_claim_to_take_orders(stores: Stores) -> None:
+    async def stops_the_shop(service: str) -> bool:
+        context = mock.Mock(caller=Identity(service, service))
+        with contextlib.suppress(PermissionDenied):
+            await stores.servicer.CrossCheck(pb.CrossCheckRequest(key="second", takes_orders=True), context)
+        return stores.check.is_stopped()
+
+    assert not await stops_the_shop("back_office")
+    assert await stops_the_shop("orchestrator")
 
 
 async def test_without_the_queue_only_a_store_with_data_continues() -> None:

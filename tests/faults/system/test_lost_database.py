@@ -1,0 +1,51 @@
+"""What the owner sees when the whole database returns to an older copy, or a refund cannot complete."""
+
+import asyncio
+
+from db_node.keyspace import COPIES_MAX
+from tests.faults.system import faults
+from tests.faults.system.run import simulate
+from tests.faults.system.shop import Shop
+from tests.faults.system.world.system import DATABASE, QUEUE
+from utils.pb.witness_pb2 import AcceptStoreLossRequest
+from utils.pb.witness_pb2_grpc import CrossCheckServiceStub
+
+STOCK = "stock:plenty"
+
+
+def test_an_order_that_the_database_has_lost_can_be_cancelled() -> None:
+    async def scenario(shop: Shop) -> None:
+        shop.events.expected_alarms.add("alarm: a store has lost data")
+        nodes = shop.clusters[DATABASE]
+        before = await shop.database.read(STOCK, timeout_s=5)
+        images = [node.disk.image() for node in nodes]
+        order = await shop.customers.buy()
+        with faults.together(map(faults.dead, nodes)):
+            for node, image in zip(nodes, images, strict=True):
+                node.disk.restore(image)
+        await asyncio.sleep(3)
+        assert "The database has lost its latest changes" in await shop.status()
+        async with shop.stub(CrossCheckServiceStub, QUEUE) as queue:
+            await queue.AcceptStoreLoss(AcceptStoreLossRequest(stores=[DATABASE]), timeout=10)
+        async with shop.within(10, "the refund completes"):
+            await shop.customers.refund(order)
+        assert await shop.database.read(STOCK, timeout_s=5) == before
+        assert await shop.status() == ""
+
+    simulate(scenario)
+
+
+def test_status_names_a_step_for_as_long_as_it_fails() -> None:
+    async def scenario(shop: Shop) -> None:
+        shop.events.expected_alarms.add("alarm: a step failed with a non-transient error")
+        order = await shop.customers.buy()
+        await shop.database.write(STOCK, COPIES_MAX, timeout_s=5)
+        refund = asyncio.create_task(shop.customers.refund(order))
+        await asyncio.sleep(4)
+        warning = f'Order {order.order_id} waits, because the step "undo at database" keeps failing: {STOCK} would be'
+        assert warning in await shop.status()
+        await shop.database.write(STOCK, 1, timeout_s=5)
+        await refund
+        assert await shop.status() == ""
+
+    simulate(scenario)
