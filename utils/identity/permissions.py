@@ -35,6 +35,9 @@ _VERIFICATION_SERVICES = (TRANSACTION_VERIFICATION, FRAUD_DETECTION, SUGGESTIONS
 _OWNER = (OPERATOR, BACK_OFFICE)
 _RELAYS = (ORDER_QUEUE, ORDER_EXECUTOR, DB_NODE, *PARTICIPANTS)
 _RELAYED = (ORCHESTRATOR, *_RELAYS)
+_RELAYED_WITHIN_A_CLUSTER = ("/bookstore.v1.BullyService/Tell", "/bookstore.v1.LinkService/Ping")
+# A call has only one relay.
+_HOPS = ("/bookstore.v1.LinkService/Forward", "/bookstore.v1.LinkService/ServeForwarded")
 
 # For each method of each gRPC service, this table lists the allowed callers.
 TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
@@ -200,9 +203,10 @@ def may_relay(relay: Identity, caller: Identity, callee: Identity, method: str) 
     """Whether `relay` may make this call in the name of `caller`.
 
     A peer of the caller has the same permissions anyway, and a peer of the callee could serve the call as its leader.
-    Nobody speaks for the owner or within a cluster, and a call has only one relay.
+    Nobody speaks for the owner. Within a cluster, only Bully's messages are relayed, on which no decision relies.
     """
-    is_peer = relay.service in (caller.service, callee.service)
-    is_between_services = caller.service in _RELAYED and caller.service != callee.service
-    is_nested = method in ("/bookstore.v1.LinkService/Forward", "/bookstore.v1.LinkService/ServeForwarded")
-    return is_peer and is_between_services and not is_nested and may_call(caller, callee, method)
+    if relay.service not in (caller.service, callee.service) or caller.service not in _RELAYED:
+        return False
+    if caller.service == callee.service and method not in _RELAYED_WITHIN_A_CLUSTER:
+        return False
+    return method not in _HOPS and may_call(caller, callee, method)

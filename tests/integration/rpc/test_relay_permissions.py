@@ -56,6 +56,7 @@ async def test_the_callee_authorises_the_original_caller(tmp_path: Path) -> None
         ("order_executor", "order_executor", "ParticipantService/Decide", True),
         ("order_queue", "order_executor", "ParticipantService/Decide", False),
         ("db_node", "operator", "DatabaseService/Write", False),
+        ("db_node", "db_node", "BullyService/Tell", True),
         ("db_node", "db_node", "raft.RaftAdminService/Join", False),
         ("db_node", "order_executor", "LinkService/Forward", False),
     ],
