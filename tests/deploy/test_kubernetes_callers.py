@@ -48,8 +48,8 @@ SERVED |= dict.fromkeys(
     ("bookstore.v1.IntrospectionService", "grpc.health.v1.Health", "grpc.reflection.v1alpha.ServerReflection"),
     _GRPC_SERVICES,
 )
-# A multiplexed stream only carries calls that the table allows by themselves.
-_CARRIER = "bookstore.v1.MultiplexService"
+# These services only carry calls, or check links, that the table allows by themselves.
+_CARRIERS = {"bookstore.v1.MultiplexService", "bookstore.v1.LinkService"}
 _POSTGRES_CLIENTS = ("order-queue", "suggestions", "operator", "backups")
 # These connections do not use gRPC, so the table of permitted gRPC callers does not list them.
 _WITHOUT_GRPC = {
@@ -60,7 +60,7 @@ _FOR_OTHER_PODS = "acme-challenge"
 
 
 def allowed_by_the_table() -> set[tuple[str, str]]:
-    assert SERVED.keys() | {_CARRIER} == permissions.TABLE.keys()
+    assert SERVED.keys() | _CARRIERS == permissions.TABLE.keys()
     pairs = set()
     for service, callees in SERVED.items():
         for callers in permissions.TABLE[service].values():
