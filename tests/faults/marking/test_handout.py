@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import msgspec
+import psutil
 import pytest
 
 from tests.faults.marking.handout.__main__ import build
@@ -20,12 +21,14 @@ def handout(tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("course") / "handout"
     build(folder)
     (folder.parent / "packages").mkdir()
-    (folder.parent / "packages/msgspec").symlink_to(Path(msgspec.__file__).parent)
+    for package in (msgspec, psutil):
+        assert f"{package.__name__}==" in (folder / "requirements.txt").read_text()
+        (folder.parent / "packages" / package.__name__).symlink_to(Path(package.__file__).parent)
     return folder
 
 
 def marked(handout: Path, *arguments: str | Path) -> dict:
-    """Runs the handout's marker with no package but the one that it installs."""
+    """Runs the handout's marker with no package but those that it installs."""
     command = [sys.executable, "-S", "-m", "tests.faults.marking", *arguments, "--json"]
     environment = os.environ | {"PYTHONPATH": str(handout.parent / "packages")}
     result = subprocess.run(command, cwd=handout, env=environment, capture_output=True, text=True, check=False)

@@ -1,4 +1,8 @@
-"""Marks a file in a child process, which is killed if the student's code hangs where no line counter can stop it."""
+"""Marks a file in a child process, which is killed if the student's code hangs where no line counter can stop it.
+
+The limits apply to the child's own time, in which it computes or sleeps. Waiting for a CPU does not count, so a busy
+machine gives the same verdict as an idle one.
+"""
 
 import ctypes
 import multiprocessing
@@ -9,6 +13,8 @@ from pathlib import Path
 from typing import Any, cast
 from unittest import mock
 
+import psutil
+
 from tests.faults.marking.verdict import Verdict
 
 # This limits one call, which takes a solution less than a millisecond.
@@ -16,6 +22,30 @@ RUNNING_S_MAX = 20.0
 # This stops code that is slow in every call, or that hangs between calls. Marking takes at most two minutes.
 TOTAL_S_MAX = 600.0
 _SAMPLE_S = 0.05
+
+
+class _OwnTime:
+    """The time that a process uses. Sleep counts because a deadlock uses no CPU."""
+
+    def __init__(self, pid: int | None) -> None:
+        self._process = psutil.Process(pid)
+        self._cpu_s = 0.0
+
+    def sample(self) -> float:
+        """Returns the seconds since the last sample."""
+        try:
+            times = self._process.cpu_times()
+            status = self._process.status()
+        except psutil.NoSuchProcess:
+            return 0.0
+        cpu_s = times.user + times.system
+        computed_s = cpu_s - self._cpu_s
+        self._cpu_s = cpu_s
+        # macOS reports a sleeping process as running, so there only its unchanged CPU time shows the sleep.
+        sleeps_on_macos = psutil.MACOS and status == psutil.STATUS_RUNNING and not computed_s
+        if status == psutil.STATUS_SLEEPING or sleeps_on_macos:
+            return max(computed_s, _SAMPLE_S)
+        return computed_s
 
 
 def mark_in_child(
@@ -36,12 +66,16 @@ def mark_in_child(
     with sender, mock.patch.dict(os.environ, PYTHONHASHSEED="0"):
         child.start()
     try:
+        own_time = _OwnTime(child.pid)
         running_s = total_s = 0.0
         while not results.poll(_SAMPLE_S):
-            running_s = running_s + _SAMPLE_S if (line := running_line.value) else 0.0
+            used_s = own_time.sample()
+            line = running_line.value
+            running_s = running_s + used_s if line else 0.0
+            total_s += used_s
             if running_s > running_s_max:
                 return Verdict(0, "termination", f"{path.name}, line {line}: still running after {running_s_max:g} s")
-            if (total_s := total_s + _SAMPLE_S) > total_s_max:
+            if total_s > total_s_max:
                 return Verdict(0, "termination", f"{path.name} is still being marked after {total_s_max:g} s")
         return cast("Verdict", results.recv())
     except EOFError:

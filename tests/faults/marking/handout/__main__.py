@@ -27,7 +27,7 @@ def build(folder: Path) -> None:
         shutil.copytree(tree, folder / tree.relative_to(ROOT), ignore=shutil.ignore_patterns("__pycache__"))
     for name in ("README.md", "Makefile"):
         shutil.copy(Path(__file__).with_name(name), folder)
-    (folder / "requirements.txt").write_text(_locked("msgspec"), encoding="utf-8")
+    (folder / "requirements.txt").write_text(_locked("msgspec") + _locked("psutil"), encoding="utf-8")
     pending, seen = list(_ENTRY_POINTS), set()
     while pending:
         if (module := pending.pop()) not in seen and (path := _file_of(module)):
