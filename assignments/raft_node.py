@@ -50,6 +50,11 @@ These must hold in a calm period. Heartbeats every 50 ms and election timeouts o
     economy                 A node sends another at most 500 messages in each second. When the properties above are
                             met, the group is left idle for 2 s, in which the limit is 100 messages in all.
 
+In the last stage, some runs end with one node that receives nothing but a RequestVote that it has refused, every 50 ms.
+
+    election timer          The refusals do not keep that node from starting an election. A node may restart its
+                            election timer when its term rises, but not merely because it was asked for a vote.
+
 THE RULES
 
 - The design is yours. A new leader may append a no-op entry, and may send entries singly or in batches, immediately
@@ -60,7 +65,8 @@ THE RULES
 
 If a property breaks, the marker prints a short run that breaks it, and saves that run for a browser. There, `2:a` is an
 entry of term 2 with the command "a", and `2:-` is a no-op. What you `print` appears only in the steps of that run. The
-marker tries the same few thousand runs every time, so a pass is good evidence, but no proof.
+marker tries the same few thousand runs every time, so a pass is good evidence, but no proof. If it can tell at
+which step a node went wrong, it marks that step as WRONG.
 """
 
 from typing import Any, Literal, NamedTuple, Protocol

@@ -36,7 +36,7 @@ def main() -> int:
         print(f"PASSED: every property holds in all {verdict.states:,} states.")
     else:
         for number, step in enumerate(verdict.steps, start=1):
-            print(f"{number:3}. {step}")
+            print(f"{'>' if number == verdict.wrong_step else ' '}{number:3}. {step}")
         print(f'FAILED "{verdict.property}": {verdict.message}.')
         if verdict.hint:
             print(verdict.hint)

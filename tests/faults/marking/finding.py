@@ -2,10 +2,18 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from tests.faults.marking.verdict import StageVerdict
 from tests.faults.model.invariants import Fault
 from tests.support.handout import Handout
+
+
+class Misstep(NamedTuple):
+    """The step of a counterexample at which the student's code went wrong. The first step has the number 1."""
+
+    number: int
+    what: str
 
 
 @dataclass(frozen=True)
@@ -18,3 +26,4 @@ class Finding:
     clusters: Mapping[str, Sequence[str]] = field(default_factory=dict)
     stages: tuple[StageVerdict, ...] = ()
     hint: str | None = None
+    misstep: Misstep | None = None

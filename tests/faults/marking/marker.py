@@ -5,9 +5,12 @@ import importlib
 import random
 from pathlib import Path
 
-from tests.faults.marking.finding import Finding
+import msgspec
+
+from tests.faults.marking.finding import Finding, Misstep
 from tests.faults.marking.submission import Broken, Submission
 from tests.faults.marking.verdict import Verdict
+from tests.support.handout import Handout
 
 
 def mark(assignment: str, path: Path, recording: Path, running_line: ctypes.c_int, stage: str | None = None) -> Verdict:
@@ -26,8 +29,19 @@ def mark(assignment: str, path: Path, recording: Path, running_line: ctypes.c_in
     if finding.fault is None:
         return Verdict(finding.states, stages=finding.stages)
     assert finding.handout is not None
+    hint = finding.hint
+    if finding.misstep:
+        _point_out(finding.misstep, finding.handout)
+        pointer = f"Your code goes wrong in step {finding.misstep.number}: {finding.misstep.what}."
+        hint = f"{hint} {pointer}" if hint else pointer
     steps = tuple(step.text for step in finding.handout.steps)
     ending = f'The property "{finding.fault.guarantee}" is broken: {finding.fault.what}.'
-    finding.handout.tell(f"{ending} {finding.hint}" if finding.hint else ending)
+    finding.handout.tell(f"{ending} {hint}" if hint else ending)
     finding.handout.write(recording, finding.clusters, "A counterexample", f"Your code: {path.name}", module.THEORY)
-    return Verdict(finding.states, *finding.fault, steps, str(recording.resolve()), finding.stages, finding.hint)
+    wrong_step = finding.misstep.number if finding.misstep else None
+    return Verdict(finding.states, *finding.fault, steps, str(recording.resolve()), finding.stages, hint, wrong_step)
+
+
+def _point_out(misstep: Misstep, handout: Handout) -> None:
+    step = handout.steps[misstep.number - 1]
+    handout.steps[misstep.number - 1] = msgspec.structs.replace(step, text=f"{step.text} WRONG: {misstep.what}.")

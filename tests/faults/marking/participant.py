@@ -4,8 +4,9 @@ from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from tests.faults.marking.finding import Finding
+from tests.faults.marking.finding import Finding, Misstep
 from tests.faults.marking.participant_instance import RESTART, Call, Instance
+from tests.faults.marking.participant_missteps import Obligations
 from tests.faults.marking.submission import Broken, Submission
 from tests.faults.model.coordinator import ModelCoordinator
 from tests.faults.model.decision_log import ModelLog
@@ -74,7 +75,23 @@ def _shortest(worlds: Sequence[World], *, checks_liveness: bool) -> Finding:
     if shortest is None:
         return Finding(states)
     world, example = shortest
-    return Finding(states, example.fault, *_drawn(world, example.moves))
+    handout, clusters = _drawn(world, example.moves)
+    return Finding(states, example.fault, handout, clusters, misstep=_first_misstep(world, example.moves))
+
+
+def _first_misstep(world: World, moves: Sequence[Move]) -> Misstep | None:
+    instances = {name: student.new_instance() for name, student in world._parts.participants.items()}
+    obligations = {name: Obligations(instance) for name, instance in instances.items()}
+    # The first step is the introduction.
+    for number, move in enumerate(moves, start=2):
+        name = str(move.step.actor)
+        if name in instances:
+            call, _ = _call_for(world.message(move.step.message))
+            instances[name].narrate(call)
+            mistake = obligations[name].broken_by(call)
+            if mistake:
+                return Misstep(number, f"{name} {mistake}")
+    return None
 
 
 def _drawn(world: World, moves: Sequence[Move]) -> tuple[Handout, dict[str, list[str]]]:

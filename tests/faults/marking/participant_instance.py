@@ -46,6 +46,10 @@ class Instance:
     """Every method but `narrate` raises Broken if the student's code fails."""
 
     def __init__(self, submission: Submission, *, is_declined: bool, is_copy: bool) -> None:
+        self.is_declined = is_declined
+        # These two describe the latest call of `narrate`, as `resource_calls` does.
+        self.result: Any = None
+        self.has_failed = False
         self._submission = submission
         self._disk: dict[str, Any] = {}
         self._resource = _Resource(is_declined=is_declined, is_copy=is_copy)
@@ -59,6 +63,10 @@ class Instance:
     @property
     def done(self) -> int:
         return self._resource._done
+
+    @property
+    def resource_calls(self) -> list[str]:
+        return self._resource._calls
 
     def perform(self, call: Call) -> Any:
         submission = self._submission
@@ -74,12 +82,13 @@ class Instance:
         """Performs the call, and returns what it has done in words."""
         self._resource._calls.clear()
         try:
-            result = self.perform(call)
+            self.result = self.perform(call)
             disk = self._submission.run("printing its disk", lambda: repr(self._disk))
         except Broken:
+            self.has_failed = True
             return f"Your {call} fails"
         used = ", ".join(f"resource.{each}" for each in self._resource._calls)
-        returns = f", and returns {result}" if call.method == "prepare" else ""
+        returns = f", and returns {self.result}" if call.method == "prepare" else ""
         return f"Your {call} {f'calls {used}' if used else 'does not use the resource'}{returns}. Now disk = {disk}"
 
     def key(self) -> Hashable:

@@ -7,7 +7,7 @@ from collections.abc import Hashable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
-from tests.faults.marking.finding import Finding
+from tests.faults.marking.finding import Finding, Misstep
 from tests.faults.marking.raft_drawing import Drawing
 from tests.faults.marking.raft_exchanges import Cluster, Rules, Step
 from tests.faults.marking.raft_specification import cases
@@ -49,7 +49,8 @@ def search(submission: Submission) -> Finding:
         return Finding(states)
     names, script, fault = min(failures, key=lambda failure: (len(failure[1]), len(failure[0])))
     hint = None if fault.guarantee in (VALID, NO_EXCEPTION, TERMINATION) else _hint(deviations)
-    return Finding(states, fault, _drawn(names, rules, script), {"node": names}, hint=hint)
+    handout, misstep = _drawn(names, rules, script)
+    return Finding(states, fault, handout, {"node": names}, hint=hint, misstep=misstep)
 
 
 def rules_of(submission: Submission) -> Rules:
@@ -157,13 +158,48 @@ def _after(before: Cluster, step: Step) -> tuple[Cluster, Fault | None]:
     return cluster, None
 
 
-def _drawn(names: tuple[str, ...], rules: Rules, script: tuple[Step, ...]) -> Handout:
+class _ComparedRules:
+    """The student's rules, with a note of each result that differs from a case of the specification."""
+
+    def __init__(self, rules: Rules, handout: Handout) -> None:
+        self.missteps: list[Misstep] = []
+        self._rules = rules
+        self._handout = handout
+        self._expected = {name: dict(_cases()[name]) for name in NAMES}
+
+    def grants_vote(self, voted_for: str | None, log: tuple[int, ...], candidate: str, *last_entry: int) -> bool:
+        arguments = (voted_for, log, candidate, *last_entry)
+        granted = self._rules.grants_vote(*arguments)
+        # In every case of the specification, the candidate is node_2.
+        vote = {None: None, candidate: "node_2"}.get(voted_for, "node_1")
+        self._compare("grants_vote", arguments, granted, case=(vote, log, "node_2", *last_entry))
+        return granted
+
+    def new_commit_index(self, term: int, log: tuple[int, ...], stored: tuple[int, ...], commit_index: int) -> int:
+        arguments = (term, log, stored, commit_index)
+        index = self._rules.new_commit_index(*arguments)
+        self._compare("new_commit_index", arguments, index, case=(term, log, tuple(sorted(stored)), commit_index))
+        return index
+
+    def _compare(self, name: str, arguments: tuple[Any, ...], result: int, case: tuple[Any, ...]) -> None:
+        expected = self._expected[name].get(case, result)
+        if result != expected:
+            shown = tuple(list(each) if isinstance(each, tuple) else each for each in arguments)
+            what = f"{name}{shown} returns {result}, but must return {expected}"
+            # A step is told after its calls.
+            self.missteps.append(Misstep(len(self._handout.steps) + 1, what))
+
+
+def _drawn(names: tuple[str, ...], rules: Rules, script: tuple[Step, ...]) -> tuple[Handout, Misstep | None]:
     drawing = Drawing()
-    cluster = Cluster(names, rules, drawing)
+    compared = _ComparedRules(rules, drawing.handout)
+    cluster = Cluster(names, Rules(compared.grants_vote, compared.new_commit_index), drawing)
     for name in names:
         drawing.show(name, cluster.nodes)
     drawing.tell(f"{len(names)} nodes start with empty logs.")
     with contextlib.suppress(Broken):
         for step in script:
             cluster.perform(step)
-    return drawing.handout
+    # An exception can end the run before its last step is told.
+    told = (misstep for misstep in compared.missteps if misstep.number <= len(drawing.handout.steps))
+    return drawing.handout, next(told, None)

@@ -4,8 +4,11 @@ import ctypes
 import json
 import subprocess
 import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import psutil
 import pytest
 
 from tests.faults.marking import own_work
@@ -14,6 +17,7 @@ from tests.faults.marking.mistakes import MISTAKES, SOLUTIONS, Mistake
 from tests.faults.marking.tasks import ASSIGNMENTS
 from tests.faults.marking.verdict import Verdict
 from tests.faults.marking.watchdog import mark_in_child
+from tests.support.waiting import eventually
 
 NAMES = ("vector_clocks", "raft_rules", "participant")
 # These need a search of most states.
@@ -24,6 +28,16 @@ SLOW = {
     "waits_for_all_but_one",
     "commits_only_the_whole_log",
     "refuses_a_repeated_request",
+}
+# The step that the marker points out, and what it says there. With right clocks, no step is wrong.
+WRONG_STEPS = {
+    "compares_sums": (None, ""),
+    "merge_adds": (4, "the clock of B2 must be {'A': 1, 'B': 2}"),
+    "refuses_every_vote": (3, "grants_vote(None, [], 'node_1', 0, 0) returns False, but must return True"),
+    "commits_older_terms_by_counting": (8, "new_commit_index(3, [1, 3], [2, 0, 1], 0) returns 1, but must return 0"),
+    "aborts_a_higher_attempt": (6, "database releases what it has promised to attempt (9, 2)"),
+    "accepts_an_aborted_attempt": (9, "database holds the resource for an attempt that is already aborted"),
+    "refuses_a_repeated_prepare": (4, "database votes False, although the vote can count"),
 }
 TICK = "return clock | {process: clock.get(process, 0) + 1}"
 ANSWER = "tests.faults.marking.solutions.vector_clocks"
@@ -55,6 +69,10 @@ def test_a_typical_mistake_breaks_its_property(name: str, tmp_path: Path) -> Non
     mistake = MISTAKES[name]
     verdict = marked(mistake.assignment, mistake.write(tmp_path), tmp_path)
     assert verdict.property == mistake.breaks
+    if name in WRONG_STEPS:
+        number, what = WRONG_STEPS[name]
+        assert verdict.wrong_step == number
+        assert number is None or f"WRONG: {what}" in verdict.steps[number - 1]
     if mistake.breaks != "finite state":
         assert f"    {mistake.breaks}" in (ASSIGNMENTS / f"{mistake.assignment}.py").read_text()
     if mistake.breaks not in ("finite state", "specification"):
@@ -207,11 +225,36 @@ def test_faulty_code_in_a_protocol_comes_with_the_run_that_reaches_it(
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("body", "message"),
-    [("sum(iter(int, 1))", "still running after 0.5 s"), ("__import__('os')._exit(0)", "the process ends here")],
+    [
+        ("sum(iter(int, 1))", "still running after 0.5 s"),
+        ("__import__('threading').Event().wait()", "still running after 0.5 s"),
+        ("__import__('os')._exit(0)", "the process ends here"),
+    ],
 )
 def test_code_that_escapes_the_line_counter_is_reported_too(body: str, message: str, tmp_path: Path) -> None:
     path = Mistake("vector_clocks", TICK, body, "").write(tmp_path)
     assert mark_in_child("vector_clocks", path, tmp_path / "run.html", 0.5).message == f"mine.py, line 5: {message}"
+
+
+def test_a_right_file_passes_although_it_gets_no_cpu_for_longer_than_the_limit(tmp_path: Path) -> None:
+    path = tmp_path / "mine.py"
+    pid_file = tmp_path / "pid"
+    pid_file.touch()
+    path.write_text(f"""{(SOLUTIONS / "vector_clocks.py").read_text()}
+import os, pathlib, signal
+pathlib.Path({str(pid_file)!r}).write_text(str(os.getpid()))
+signal.raise_signal(signal.SIGSTOP)
+""")
+    with ThreadPoolExecutor() as pool:
+        marking = pool.submit(mark_in_child, "vector_clocks", path, tmp_path / "run.html", 1)
+        eventually(pid_file.read_text, "the file is loaded")
+        child = psutil.Process(int(pid_file.read_text()))
+        eventually(lambda: child.status() == psutil.STATUS_STOPPED, "the child is stopped")
+        # This pause is what a busy machine does to the child.
+        time.sleep(1.5)
+        assert not marking.done()
+        child.resume()
+    assert marking.result().message is None
 
 
 def test_the_command_prints_only_json_and_writes_the_same_recording_as_any_other_run(tmp_path: Path) -> None:
@@ -232,6 +275,7 @@ def test_the_command_prints_only_json_and_writes_the_same_recording_as_any_other
         "steps": list(verdict.steps),
         "recording": str((tmp_path / "first.html").resolve()),
         "stages": [],
+        "wrong_step": 5,
     }
     assert "hello" in result.stderr
     assert (tmp_path / "first.html").read_bytes() == (tmp_path / "run.html").read_bytes()

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any, NamedTuple, cast
 
-from tests.faults.marking.finding import Finding
+from tests.faults.marking.finding import Finding, Misstep
 from tests.faults.marking.submission import SPECIFICATION, Broken, Submission
 from tests.faults.model.explorer import Search
 from tests.faults.model.invariants import Fault
@@ -60,7 +60,15 @@ def search(submission: Submission) -> Finding:
     if (example := explored.counter_example) is None:
         world.compare_with_specification()
         return Finding(explored.states)
-    return Finding(explored.states, example.fault, _drawn(explorer.steps_to_fault))
+    events = explorer.steps_to_fault
+    return Finding(explored.states, example.fault, _drawn(events), misstep=_first_wrong_clock(events))
+
+
+def _first_wrong_clock(events: tuple[Event, ...]) -> Misstep | None:
+    for number, event in enumerate(events, start=1):
+        if event.clock is not None and Counter(dict(event.clock)) != Counter(event.counts):
+            return Misstep(number, f"the clock of {event.name} must be {event.counts}")
+    return None
 
 
 class _World:

@@ -27,3 +27,5 @@ class Verdict:
     stages: tuple[StageVerdict, ...] = ()
     # Where to look for the cause, if the marker can tell.
     hint: str | None = None
+    # The number of the step at which the code went wrong, from 1, if the marker can tell.
+    wrong_step: int | None = None

@@ -8,11 +8,12 @@ Every stage gets a verdict for each of its properties. The counterexample is a s
 `states` counts the calls. This is random testing and no exhaustive search, but it gives the same verdict every time.
 """
 
-from tests.faults.marking.finding import Finding
+from tests.faults.marking.finding import Finding, Misstep
 from tests.faults.marking.raft_node.campaign import Outcome, play
 from tests.faults.marking.raft_node.drawing import draw
 from tests.faults.marking.raft_node.host import MESSAGES, Program
-from tests.faults.marking.raft_node.narration import narrate
+from tests.faults.marking.raft_node.missteps import WrongCall, first_wrong_call
+from tests.faults.marking.raft_node.narration import Scene, narrate
 from tests.faults.marking.raft_node.shared_state import SharedState
 from tests.faults.marking.raft_node.shrinking import shortest
 from tests.faults.marking.raft_node.stages import STAGES
@@ -38,7 +39,15 @@ def search(submission: Submission, stage: str | None = None, seed: int = 0) -> F
         return Finding(calls, stages=verdicts)
     run = shortest(program, failures)
     assert run.broken
-    return Finding(calls, run.broken.fault, draw(narrate(run)), {"node": run.cluster.nodes}, verdicts)
+    wrong = first_wrong_call(run)
+    scenes = narrate(run, wrong.call if wrong else None)
+    misstep = _misstep(wrong, scenes) if wrong else None
+    return Finding(calls, run.broken.fault, draw(scenes), {"node": run.cluster.nodes}, verdicts, misstep=misstep)
+
+
+def _misstep(wrong: WrongCall, scenes: list[Scene]) -> Misstep:
+    number = next(number for number, scene in enumerate(scenes, start=1) if wrong.call in scene.calls)
+    return Misstep(number, f"{wrong.call.node} {wrong.what}")
 
 
 def _verdict(stage: str, outcome: Outcome) -> StageVerdict:

@@ -22,6 +22,8 @@ class Calm(NamedTuple):
 
     group: tuple[str, ...]
     idles: bool
+    # The group is then one node, and refusals.py runs the period.
+    repeats_refusal: bool = False
 
 
 class CalmPeriod:

@@ -44,7 +44,7 @@ class Envelope:
     deliveries: int = 0
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False)
 class Call:
     """One call of a node. `at_ms` is the time since the start of the calm period, or None before it."""
 

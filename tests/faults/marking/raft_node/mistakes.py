@@ -40,6 +40,8 @@ _NEW_MATCH = "self.match_index = dict.fromkeys(self.peers, 0)"
 _FOLLOW = "self.commit(min(request.leader_commit, last_new))"
 _OWN_TERM = "if self.term_at(index) == self.current_term:"
 _APPEND = "self.log.append(Entry(self.current_term, command))"
+_GRANTS = "if grants:"
+_RESET = "self.reset_election_timer()"
 _SAFETY = "state machine safety"
 
 MISTAKES = {
@@ -150,6 +152,7 @@ MISTAKES = {
     "ignores_commands": Mistake("replication", "progress", {_APPEND: "pass"}),
     # Persistence.
     "does_not_store_its_vote": Mistake("persistence", "persistence", {"self.host.store(voted_for=candidate)": "pass"}),
+    "does_not_read_its_vote": Mistake("persistence", "persistence", {'stored.get("voted_for")': "None"}),
     "does_not_store_a_higher_term": Mistake(
         "persistence", "persistence", {"self.host.store(current_term=term, voted_for=None)": "pass"}
     ),
@@ -171,6 +174,20 @@ MISTAKES = {
     ),
     "backs_up_at_every_rejection": Mistake(
         "unreliable", "no exception", {"elif self.next_index[peer] > self.match_index[peer] + 1:": "else:"}
+    ),
+    "resets_its_timer_at_every_refusal": Mistake(
+        "unreliable", "election timer", {_GRANTS: f"{_RESET}\n        {_GRANTS}"}
+    ),
+    "resets_its_timer_before_comparing_the_logs": Mistake(
+        "unreliable",
+        "election timer",
+        {_GRANTS: f"if request.term == self.current_term and not self.voted_for: {_RESET}\n        {_GRANTS}"},
+    ),
+    "resets_its_ticks_at_a_refusal": Mistake(
+        "unreliable",
+        "election timer",
+        {"RequestVote) -> bool:": "RequestVote) -> bool:\n        self.become(self.state)"},
+        "pipelined",
     ),
     "resets_its_timer_for_a_deposed_leader": Mistake(
         "unreliable", "leader election", {_STALE_REQUEST: f"self.reset_election_timer()\n        {_STALE_REQUEST}"}

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from tests.faults.marking.raft_node.calm import BOUND_MS
 from tests.faults.marking.raft_node.cluster import Call
 from tests.faults.marking.raft_node.host import State
 from tests.faults.marking.raft_node.runs import Run
@@ -22,7 +23,8 @@ class Scene(NamedTuple):
     partitioned: Sequence[str] = ()
 
 
-def narrate(run: Run) -> list[Scene]:
+def narrate(run: Run, wrong: Call | None) -> list[Scene]:
+    """The `wrong` call is never left out."""
     cluster, size = run.cluster, len(run.cluster.nodes)
     starts, later = cluster.calls[:size], cluster.calls[size:]
     nodes = "One node starts with an empty disk." if size == 1 else f"{size} nodes start with empty disks."
@@ -39,22 +41,24 @@ def narrate(run: Run) -> list[Scene]:
                 arrived.add(call.received.serial)
             scenes.append(Scene(_told(call, origin), [call]))
             sent_in |= {envelope.serial: len(scenes) for envelope in call.sent}
-    return [*scenes, *_calm_scenes(run)]
+    return [*scenes, *_calm_scenes(run, wrong)]
 
 
-def _calm_scenes(run: Run) -> Iterator[Scene]:
+def _calm_scenes(run: Run, wrong: Call | None) -> Iterator[Scene]:
     if run.calm is None:
         return
     cluster, group = run.cluster, run.calm.group
     outside = [name for name in cluster.nodes if name not in group]
     partition = f" It is partitioned from {listed(outside)}." if outside else ""
     text = f"The calm period begins, and the messages under way are lost. The group is {listed(group)}.{partition}"
+    if run.calm.repeats_refusal:
+        text = f"For {BOUND_MS // 1000} s, {group[0]} receives only copies of the RequestVote that it refused last."
     yield Scene(text, partitioned=outside)
     calls = [call for call in cluster.calls if call.at_ms is not None]
     skipped: list[Call] = []
-    shown = _shown(calls)
+    shown = _shown(calls, 2, 2) if run.calm.repeats_refusal else _shown(calls, _CALM_FIRST, _CALM_LAST)
     for place, call in enumerate(calls):
-        if place not in shown:
+        if place not in shown and call is not wrong:
             skipped.append(call)
             continue
         gap = f"({len(skipped)} {'call is' if len(skipped) == 1 else 'calls are'} left out.) " if skipped else ""
@@ -64,13 +68,13 @@ def _calm_scenes(run: Run) -> Iterator[Scene]:
     yield Scene(f"The run ends at {cluster.calm_ms:.0f} ms. {' '.join(states)}")
 
 
-def _shown(calls: Sequence[Call]) -> set[int]:
+def _shown(calls: Sequence[Call], at_start: int, at_end: int) -> set[int]:
     """Leaves out ticks, and at the start also whatever has been told before, such as a second heartbeat."""
     telling = [place for place, call in enumerate(calls) if call.method != "on_timer" or not call.is_silent]
     first: dict[str, int] = {}
     for place in telling:
         first.setdefault(_told(calls[place]), place)
-    return {*list(first.values())[:_CALM_FIRST], *telling[-_CALM_LAST:], len(calls) - 1}
+    return {*list(first.values())[:at_start], *telling[-at_end:], len(calls) - 1}
 
 
 def _state_text(state: State, timers: dict[str, float]) -> str:

@@ -9,6 +9,7 @@ from tests.faults.marking.raft_node.adversary import Adversary
 from tests.faults.marking.raft_node.calm import Calm, CalmPeriod
 from tests.faults.marking.raft_node.cluster import Cluster, Step
 from tests.faults.marking.raft_node.host import Program
+from tests.faults.marking.raft_node.refusals import Refusals, last_to_refuse
 from tests.faults.marking.raft_node.stages import Stage
 from tests.faults.marking.submission import Broken
 
@@ -35,7 +36,9 @@ def improvise(program: Program, stage: Stage, seed: int, *, ends_calmly: bool) -
         adversary.play(chance.randint(0, 3) if ends_calmly else chance.randint(2, 7 if stage.proposes else 3))
         if ends_calmly:
             run.calm = Calm(adversary.calm_group(), idles=chance.random() < (0.03 if stage.proposes else 0.2))
-            CalmPeriod(run.cluster, run.calm, seed).run()
+        elif stage.reorders and (name := last_to_refuse(run.cluster)):
+            run.calm = Calm((name,), idles=False, repeats_refusal=True)
+        _play_ending(run)
     return run
 
 
@@ -50,10 +53,16 @@ def replay(program: Program, original: Run, steps: Sequence[Step], *, substitute
         run.cluster.start(run.seed)
         for step in steps:
             run.cluster.perform(_with_substitute(step, run.cluster) if substitutes else step)
-        if original.calm:
-            run.calm = original.calm
-            CalmPeriod(run.cluster, run.calm, run.seed).run()
+        run.calm = original.calm
+        _play_ending(run)
     return run
+
+
+def _play_ending(run: Run) -> None:
+    if run.calm and run.calm.repeats_refusal:
+        Refusals(run.cluster, run.calm.group[0]).run()
+    elif run.calm:
+        CalmPeriod(run.cluster, run.calm, run.seed).run()
 
 
 def _with_substitute(step: Step, cluster: Cluster) -> Step:

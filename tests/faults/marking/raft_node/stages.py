@@ -21,6 +21,7 @@ class Stage(NamedTuple):
             "stable leader",
             *(["progress"] if self.proposes else []),
             "economy",
+            *(["election timer"] if self.reorders else []),
         )
 
 
@@ -38,6 +39,6 @@ STAGES = {
         Stage("elections", 25_000),
         Stage("replication", 70_000, proposes=True),
         Stage("persistence", 35_000, proposes=True, restarts=True),
-        Stage("unreliable", 60_000, proposes=True, restarts=True, reorders=True),
+        Stage("unreliable", 63_000, proposes=True, restarts=True, reorders=True),
     )
 }

@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 
 from tests.faults.marking.marker import mark
-from tests.faults.marking.raft_node import calm, campaign, host, moves
+from tests.faults.marking.raft_node import calm, campaign, host, missteps, moves, refusals, runs
 from tests.faults.marking.raft_node.mistakes import MISTAKES, write_solution
 from tests.faults.marking.raft_node.shared_state import SharedState
 from tests.faults.marking.raft_node.stages import STAGES
-from tests.faults.marking.submission import Submission
+from tests.faults.marking.submission import Broken, Submission
 from tests.faults.marking.verdict import Verdict
 
 ROOT = Path(__file__).parents[4]
@@ -30,6 +30,27 @@ QUICK = {
     "changes_a_command",
     "does_not_store_its_vote",
     "commits_older_terms_by_counting",
+    "resets_its_ticks_at_a_refusal",
+}
+# What the marker says about the wrong step, in every run that fails.
+DIAGNOSES = {
+    "votes_twice": "votes a second time",
+    "forgets_its_vote_at_a_heartbeat": "forgets its vote",
+    "keeps_its_vote_in_a_new_term": "keeps the vote of an earlier term",
+    "counts_votes_of_older_terms": "with the votes of only",
+    "votes_for_any_log": "whose log is less up to date",
+    "ignores_prev_log_term": "although it has no entry",
+    "follows_a_leader_of_an_older_term": "accepts AppendEntries of an older term",
+    "keeps_conflicting_entries": "does not have it at that index",
+    "keeps_the_entries_after_a_conflict": "keeps the entries that follow a conflict",
+    "truncates_after_prev_log_index": "does not conflict with the request",
+    "commits_beyond_the_last_new_entry": "commits entry",
+    "reports_its_whole_log_as_matching": "acknowledges entry",
+    "takes_its_own_length_for_match_index": "which only",
+    "commits_older_terms_by_counting": "by counting its copies",
+    "does_not_store_as_follower": "changes log and sends a message",
+    "does_not_read_its_vote": "does not read voted_for",
+    "resets_its_timer_for_a_deposed_leader": "restarts a timer for AppendEntries of an older term",
 }
 START = "self.commit_index = self.last_applied = 0"
 VOTE = "self.host.send(candidate, RequestVoteResponse(self.current_term, grants))"
@@ -100,6 +121,26 @@ def test_a_typical_mistake_fails_several_runs(name, tmp_path):
     failures = campaign.play(program, SharedState(program), STAGES[mistake.stage], seed=0).failures
     assert len(failures) >= 3
     assert mistake.breaks in {run.broken.fault.guarantee for run in failures}
+    for run in failures if name in DIAGNOSES else ():
+        assert DIAGNOSES[name] in missteps.first_wrong_call(run).what
+
+
+@pytest.mark.parametrize("design", ["plain", "pipelined", *DESIGNS])
+def test_no_step_of_a_correct_design_is_called_wrong(design, tmp_path):
+    path = write_solution(tmp_path, DESIGNS[design]) if design in DESIGNS else write_solution(tmp_path, {}, design)
+    program = host.Program(Submission(path, ctypes.c_int()))
+    for seed in range(30):
+        run = runs.improvise(program, STAGES["unreliable"], seed, ends_calmly=seed % 5 == 0)
+        assert run.broken is None
+        run.broken = Broken("leader election", "for a reason that no step shows")
+        assert missteps.first_wrong_call(run) is None
+
+
+def test_resetting_the_election_timer_at_a_refused_vote_fails_at_that_step(tmp_path):
+    verdict = marked(MISTAKES["resets_its_timer_at_every_refusal"].write(tmp_path), "unreliable")
+    assert verdict.property == "election timer"
+    step = verdict.steps[verdict.wrong_step - 1]
+    assert re.search(r"starts 'election'.*vote_granted=False.*WRONG: node_. postpones its own election", step)
 
 
 @pytest.mark.parametrize(
@@ -140,7 +181,8 @@ def test_the_counterexample_shows_the_nodes_messages_state_and_output(tmp_path, 
         (
             f"{voter} receives RequestVote (term=1, last_log_index=0, last_log_term=0) from {candidate}. "
             f"It sets current_term=1, voted_for={candidate}; stores current_term, voted_for=None; "
-            f"sends RequestVoteResponse (term=1, vote_granted=True) to {candidate}. It prints: not stored"
+            f"sends RequestVoteResponse (term=1, vote_granted=True) to {candidate}. It prints: not stored "
+            f"WRONG: {voter} changes voted_for and sends a message, but does not store the new value."
         ),
         f"{voter} crashes, and restarts with role=follower, current_term=1, voted_for=None, log=[], commit_index=0.",
     )
@@ -238,6 +280,7 @@ def test_the_task_states_every_stage_property_and_bound():
         f"after {calm.DELAY_MS_MIN} to {calm.DELAY_MS_MAX} ms",
         f"at most {calm.MESSAGES_PER_S_MAX} messages in each second",
         f"idle for {calm.IDLE_MS // 1000} s, in which the limit is {calm.IDLE_MESSAGES_MAX} messages",
+        f"has refused, every {refusals.REPEAT_MS} ms",
         f"after at least {host.DELAY_MS_MIN} ms",
         f"send {host.MESSAGES_PER_CALL_MAX} messages",
         f"a log has {moves.ENTRIES_MAX} entries",
