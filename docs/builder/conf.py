@@ -5,7 +5,13 @@ from docs.builder.pages import PROJECT, ROOT
 project = "Bookstore"
 release = PROJECT["project"]["version"]
 root_doc = "README"
-extensions = ["myst_parser", "sphinx.ext.autodoc", "sphinxcontrib.mermaid", "docs.builder.source_links"]
+extensions = [
+    "myst_parser",
+    "sphinx.ext.autodoc",
+    "sphinx_copybutton",
+    "sphinxcontrib.mermaid",
+    "docs.builder.source_links",
+]
 
 # These settings make a page read as it does on GitHub.
 myst_heading_anchors = 6
@@ -18,6 +24,9 @@ suppress_warnings = ["misc.highlighting_failure"]
 # The reader's browser loads Mermaid from a CDN. Everything else works offline.
 mermaid_version = "11.16.0"
 mermaid_height = "auto"
+
+# A copied command has no prompt, output or comment. An interactive zsh would take a comment for arguments.
+copybutton_exclude = ".gp, .go, .gp ~ .c1"
 
 autodoc_member_order = "bysource"
 maximum_signature_line_length = 80

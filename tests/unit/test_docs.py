@@ -6,6 +6,7 @@ import sys
 from textwrap import indent
 
 import pytest
+import yaml
 
 from docs.builder import python, source_links, variables
 from docs.builder.pages import HOME, INDEX, PROJECT, ROOT, navigation, read, written_pages
@@ -74,6 +75,18 @@ def test_each_requirement_names_a_test_that_exists():
         assert tests, f"requirement {number} names no test"
         for path, name in tests:
             assert f"def {name}(" in (ROOT / path).read_text(), f"{path} has no {name}"
+
+
+def test_the_architecture_diagram_has_the_ports_of_compose_and_a_protocol_on_each_arrow():
+    diagram = read(HOME).partition("```mermaid")[2].partition("```")[0]
+    services = yaml.safe_load(read("docker-compose.yaml"))["services"]
+    shown = re.findall(r"\[\(?(\w+)[^]]*<br/>:500(\d\d)(?:\W500(\d\d))?", diagram)
+    assert len(shown) == 6
+    for package, first, last in shown:
+        ports = [service["ports"] for name, service in services.items() if name.replace("-", "_").startswith(package)]
+        published = re.findall(r"500}(\d\d):", str(ports[:3]))
+        assert (first, last or first) == (published[0], published[-1]), package
+    assert set(re.findall(r"(?:-->|<-\.)\|?(\w*)", diagram)) == {"REST", "gRPC", "SQL"}
 
 
 def test_the_readme_has_at_most_900_words():

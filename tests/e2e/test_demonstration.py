@@ -1,0 +1,34 @@
+"""The demonstration's commands show what its page says."""
+
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from bookstore.testing.running import RunningSystem
+from docs.builder.pages import ROOT, read
+
+# The scenes need a shop of their own, with untouched stock and a text log.
+pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]
+
+PAGE = read("docs/learn/demonstration.md")
+
+
+def output_of(script: str, shop: RunningSystem) -> str:
+    script = script.replace("localhost:8081", shop.orchestrator_url)
+    script = script.replace("build/demo", str(shop.data_directory))
+    script = script.replace(".venv/bin/python", sys.executable)
+    return subprocess.check_output(["bash", "-ec", script], cwd=ROOT, text=True)
+
+
+def test_each_scene_shows_what_the_page_quotes(tmp_path: Path) -> None:
+    (functions, _), *scenes = re.findall(r"```sh\n(.*?)```(.*?)\n## ", PAGE, re.DOTALL)
+    with RunningSystem(tmp_path, {"LOG_FORMAT": "text"}) as shop:
+        outputs = [output_of(functions + commands, shop) for commands, _ in scenes]
+    for output, (_, explanation) in zip(outputs, scenes, strict=True):
+        assert [quote for quote in re.findall(r"`(.*?)`", explanation) if quote not in output] == [], output
+    assert [output.count("Order Approved") for output in outputs] == [1, 0, 3, 1, 1]
+    assert "vote=" not in outputs[1]
+    assert len(set(re.findall(r"role=leader term=(\d+)", outputs[4]))) > 1
