@@ -77,8 +77,11 @@ async def _status_after(shop: Shop, delay_s: float) -> str:
 
 
 async def _count_elections(shop: Shop, duration_s: float) -> int:
-    """Returns the highest number of new leaders that a cluster gets in that time."""
-    before = {cluster: shop.leader(cluster).leading_term for cluster in shop.replicated}
+    """Returns the highest number of new leaders that a Raft cluster gets in that time.
+
+    Bully is exempt. It has no majorities, so the leaders on the two sides of a faulty link alternate by design.
+    """
+    before = {cluster: shop.leader(cluster).leading_term for cluster in shop.raft_clusters}
     later_terms: dict[str, set[int]] = {cluster: set() for cluster in before}
     for _ in range(round(duration_s / _SAMPLE_S)):
         await asyncio.sleep(_SAMPLE_S)

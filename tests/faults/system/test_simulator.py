@@ -1,10 +1,23 @@
-"""The simulator replays a seed exactly."""
+"""The simulator replays a seed exactly, and each of its checks can fail."""
 
+import asyncio
 import os
 import subprocess
 import sys
+from dataclasses import replace
 
+import pytest
+
+from tests.faults.mutants.mutants import MUTANTS
+from tests.faults.system import faults
 from tests.faults.system.campaign import Job
+from tests.faults.system.guarantees import check_guarantees
+from tests.faults.system.lasting import Cell, Injection
+from tests.faults.system.run import Scenario, simulate
+from tests.faults.system.shop import Shop
+from tests.faults.system.table import CELLS
+from tests.faults.system.world.system import PAYMENT, Setup
+from utils.domain.order import BRAND_TEST_DECLINED
 
 
 def test_the_printed_command_replays_a_seed_to_the_microsecond() -> None:
@@ -16,3 +29,78 @@ def test_the_printed_command_replays_a_seed_to_the_microsecond() -> None:
     replay = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     assert f"with trace {report.trace}:" in replay.stdout
     assert "FAULT" in replay.stdout
+
+
+async def a_blackout(shop: Shop) -> None:
+    with faults.together(map(faults.silent, shop.nodes)):
+        pass
+    await check_guarantees(shop)
+
+
+async def a_declined_card(shop: Shop) -> None:
+    await shop.customers.buy(card=BRAND_TEST_DECLINED)
+    await check_guarantees(shop)
+
+
+async def a_customer_who_ordered_for_another_amount(shop: Shop) -> None:
+    shop.customers.orders[0].request.order.items[0].unit_price_cents += 1
+    shop.customers.orders[0].request.order.amount_cents += 1
+    await check_guarantees(shop)
+
+
+async def an_outage_of_payment(shop: Shop) -> None:
+    with faults.dead(shop.leader(PAYMENT)):
+        shop.customers.add_visitor()
+        await asyncio.sleep(6)
+    await check_guarantees(shop)
+
+
+async def an_eviction(shop: Shop) -> None:
+    for _ in range(3):
+        await shop.customers.buy()
+    await asyncio.sleep(3)
+    await check_guarantees(shop)
+
+
+@pytest.mark.slow
+def test_a_log_that_is_never_synced_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("tests.faults.simulation.disk.SimulatedFile.sync_data", lambda _: None)
+    with pytest.raises(AssertionError, match=r"guarantee 1|lost data"):
+        simulate(a_blackout)
+
+
+@pytest.mark.slow
+def test_a_payment_of_another_amount_is_found() -> None:
+    with pytest.raises(AssertionError, match="guarantee 3"):
+        simulate(a_customer_who_ordered_for_another_amount)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("mutant", "scenario", "finding"),
+    [
+        ("a_hold_is_never_released", a_declined_card, "guarantee 2"),
+        ("rejects_on_a_transient_fault", an_outage_of_payment, "guarantee 4"),
+        ("runs_an_evicted_order_again", an_eviction, "guarantee 5"),
+    ],
+)
+def test_a_broken_guarantee_is_found(
+    mutant: str, scenario: Scenario, finding: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    next(it for it in MUTANTS if it.name == mutant).apply(monkeypatch)
+    with pytest.raises(AssertionError, match=finding):
+        simulate(scenario, Setup(environment={"QUEUE_REMEMBERED_MAX": "1"}))
+
+
+@pytest.mark.slow
+def test_a_cell_fails_if_the_shop_stalls() -> None:
+    cell = replace(CELLS["raft/node/payment.leader/dead"], must_sell=True)
+    with pytest.raises(AssertionError, match="no order completed"):
+        simulate(cell.play)
+
+
+@pytest.mark.slow
+def test_a_cell_fails_if_leaders_keep_changing_or_status_is_silent() -> None:
+    cell = Cell("no fault", lambda _: Injection(faults.together([]), ["db-node1"]))
+    with pytest.raises(AssertionError, match=r"the leadership flaps.*status does not name db-node1"):
+        simulate(cell.play, Setup(environment={"LEADERSHIP_ROTATION": "every:1"}))

@@ -103,7 +103,8 @@ class Disk:
         """Cuts every file to half its length."""
         self.files.write_back()
         for name, data in self.files.contents().items():
-            self.files.replace(name, data[: len(data) // 2])
+            # A log ends with preallocated zeros, whose loss would be no fault.
+            self.files.replace(name, data[: len(data.rstrip(b"\0")) // 2])
         for path, content in self._other_files().items():
             path.write_bytes(content[: len(content) // 2])
 
