@@ -11,11 +11,18 @@ from tests.faults.system.world.host import Host
 from tests.faults.system.world.network import DNS, LinkFault
 from tests.faults.system.world.postgres import POSTGRES
 from tests.faults.system.world.system import System
+from utils.cluster import topology
 
 Fault = AbstractContextManager[None]
 HostFault = Callable[[Host], Fault]
 SLOW_DISK_S: Final = 0.5
-LOST_JOURNAL: Final = "alarm: the journal was lost"
+# Until a single payment process has rebuilt its lost journal, it refuses the commits and refunds of earlier orders.
+_ALARMS_AFTER_LOST_JOURNAL: Final = (
+    "alarm: the journal was lost",
+    "alarm: a decision contradicts this participant's record",
+    "alarm: the order cannot be completed",
+    "alarm: a step failed with a non-transient error",
+)
 # A slow process gets the CPU only briefly, like a throttled container.
 _THROTTLED_S: Final = 0.4
 _RUNNING_S: Final = 0.01
@@ -146,7 +153,8 @@ def disk_full(host: Host) -> Iterator[None]:
 @_host_fault
 def disk_deleted(host: Host) -> Iterator[None]:
     """The data directory is deleted while the process runs."""
-    host.events.expected_alarms.add(LOST_JOURNAL)
+    if host.name == topology.PAYMENT:
+        host.events.expected_alarms.update(_ALARMS_AFTER_LOST_JOURNAL)
     host.disk.delete()
     yield
 

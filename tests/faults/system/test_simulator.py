@@ -51,7 +51,7 @@ async def a_customer_who_ordered_for_another_amount(shop: Shop) -> None:
 async def an_outage_of_payment(shop: Shop) -> None:
     with faults.dead(shop.leader(PAYMENT)):
         shop.customers.add_visitor()
-        await asyncio.sleep(6)
+        await asyncio.sleep(17)
     await check_guarantees(shop)
 
 

@@ -23,6 +23,8 @@ _RESTART_US: Final = (300_000, 1_500_000)
 # A supervisor sends SIGKILL this long after SIGTERM.
 _STOP_TIMEOUT_US: Final = 10_000_000
 _DISK_ERRORS: Final = (OSError, ConfigError, StorageFullError, JournalDamagedError, sqlite3.Error)
+# An executor restarts on purpose if its leadership resumes within one term (order_executor/executor.py).
+_DELIBERATE_RESTART: Final = "cannot be led again"
 
 
 def address_of(name: str) -> str:
@@ -113,6 +115,7 @@ class Host:
             await self._main(process.stopping)
         except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 a real process would end too
             self.events.add(self.name, "CRASHES", error=repr(error))
-            if not (self.disk.has_failed and isinstance(error, _DISK_ERRORS)):
+            is_from_disk = self.disk.has_failed and isinstance(error, _DISK_ERRORS)
+            if not is_from_disk and _DELIBERATE_RESTART not in str(error):
                 self.events.fail(f"{self.name} crashed: {error!r}\n{traceback.format_exc()}")
         self.kill()
