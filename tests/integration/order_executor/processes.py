@@ -4,34 +4,31 @@ import asyncio
 import contextlib
 import os
 import sys
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator
 from pathlib import Path
 
 Process = asyncio.subprocess.Process
 
 
-async def start_executor(
-    environment: dict[str, str], directory: Path, command: Sequence[str] = ("order_executor",)
-) -> Process:
+async def start_executor(environment: dict[str, str], directory: Path) -> Process:
     with (directory / f"{environment['NODE_ID']}.log").open("ab") as log:
         return await asyncio.create_subprocess_exec(
-            sys.executable, "-m", *command, env={**os.environ, **environment}, stderr=log
+            sys.executable, "-m", "order_executor", env={**os.environ, **environment}, stderr=log
         )
 
 
 @contextlib.asynccontextmanager
 async def executor_processes(
-    environments: dict[str, dict[str, str]], directory: Path, command: Sequence[str] = ("order_executor",)
+    environments: dict[str, dict[str, str]], directory: Path
 ) -> AsyncIterator[dict[str, Process]]:
-    """Runs `python -m <command>` once for each environment.
+    """Runs `python -m order_executor` once for each environment.
 
-    On exit, sends SIGTERM to the processes that are still running and expects them to shut down. If a process exits
-    earlier, a test can call `start_executor` to replace it.
+    On exit, sends SIGTERM to the processes that are still running and expects them to shut down.
     """
     processes: dict[str, Process] = {}
     try:
         for node_id, environment in environments.items():
-            processes[node_id] = await start_executor(environment, directory, command)
+            processes[node_id] = await start_executor(environment, directory)
         yield processes
         running = [process for process in processes.values() if process.returncode is None]
         for process in running:
