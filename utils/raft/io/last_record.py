@@ -21,13 +21,16 @@ class LastRecord:
 
     def __init__(self, files: Files, directory: Path) -> None:
         self._path = directory / _NAME
-        frame = None
+        content = b""
         if files.glob(directory, _NAME):
             with contextlib.suppress(LogDamagedError):
-                frame = read_frame(read_file(files, self._path), 0)
+                content = read_file(files, self._path)
+        frame = read_frame(content, 0)
+        # The frame lies in one sector. A power cut may leave the file empty or zeroed, but cannot tear it.
+        self.is_damaged = frame is None and any(content)
         # A lower bound for the log's next sequence number at startup. A restore and earlier versions write no file.
         self.next_sequence = 0 if frame is None else frame.sequence
-        self._file = files.create(self._path) if frame is None else files.open(self._path)
+        self._file = files.open(self._path) if content else files.create(self._path)
         files.sync_directory(directory)
         self._synced_for: LogFile | None = None
 

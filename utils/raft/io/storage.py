@@ -263,22 +263,23 @@ class FileStorage:
         if base.index > self._snapshot_index:
             raise LogDamagedError(str(self._directory), 0, f"the snapshot of the entries up to {base.index} is missing")
         if self._last_record is not None:
-            self._check_end(self._last_record.next_sequence, base, entries, is_torn=is_torn)
+            self._check_end(self._last_record, base, entries, is_torn=is_torn)
         if not continues_from(snapshot, base, entries):
             log.warning("the snapshot replaces the log", index=self._snapshot_index, entries=len(entries))
             base, entries = LogBase(snapshot.last_included_index, snapshot.last_included_term), []
             self.begin_log(base, None, entries)
         return StoredState(self._hard_state, snapshot, base, tuple(entries))
 
-    def _check_end(self, next_sequence: int, base: LogBase, entries: Sequence[LogEntry], *, is_torn: bool) -> None:
+    def _check_end(self, last_record: LastRecord, base: LogBase, entries: Sequence[LogEntry], *, is_torn: bool) -> None:
         """Raises LogDamagedError if records are known to be missing. Sets the doubt if some may be."""
         file, stored = self._file, self._hard_state
         assert file is not None
-        if file.sequence < next_sequence:
+        may_be_cut = is_torn or not file.has_padding
+        if file.sequence < last_record.next_sequence or (may_be_cut and last_record.is_damaged):
             raise LogDamagedError(str(file.path), file.bytes_used, f"record {file.sequence} is broken or missing")
         if file.sequence == 1:
             self._hard_state = HardState(doubt=Doubt.EMPTY)
-        if is_torn or not file.has_padding:
+        if may_be_cut:
             # A record that was corrupted after its acknowledgement looks like one that a power cut has torn.
             doubt = max(self._hard_state.doubt, Doubt.UNCONFIRMED)
             self.begin_log(base, replace(stored, doubt=doubt), entries)

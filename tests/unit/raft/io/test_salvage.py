@@ -207,3 +207,12 @@ def test_a_deleted_snapshot_is_not_taken_for_an_empty_one(tmp_path: Path) -> Non
     next(tmp_path.glob("snapshot-*")).unlink()
     with pytest.raises(LogDamagedError, match="the snapshot was deleted"):
         storage.read_snapshot()
+
+
+def test_a_shortened_log_is_damaged_also_if_the_count_of_its_records_was_cut_too(tmp_path: Path) -> None:
+    path, ends = write_log(tmp_path)
+    count = tmp_path / "last-record"
+    cut(path, ends[2] + 3)
+    cut(count, count.stat().st_size // 2)
+    assert recovered(tmp_path).hard_state.doubt is Doubt.DAMAGED
+    assert kept_damage(tmp_path)
