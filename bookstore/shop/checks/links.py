@@ -1,4 +1,4 @@
-"""Finds the links between running nodes that are dead, silent or slow.
+"""Finds the links between running nodes that are dead, silent or slow, and the nodes that are slow themselves.
 
 A link is blamed only if both of its ends respond promptly to this process while it fails. So a node that is down or
 short of CPU time does not look like a network fault.
@@ -21,6 +21,8 @@ from utils.rpc.errors import ServiceError
 from utils.rpc.transport import Credentials
 
 _TIMEOUT_S: Final = 2.0
+# Any process is late now and then, so only a series of late responses is reported.
+_LATE_PINGS_MIN: Final = 4
 
 
 class _Node(NamedTuple):
@@ -40,14 +42,36 @@ async def faulty_links(clusters: Mapping[str, Sequence[str]], credentials: Crede
             stack.push_async_callback(channel.close)
         reports = await asyncio.gather(*map(_check, channels))
         nodes = [_Node(channel, report) for channel, report in zip(channels, reports, strict=True) if report.node_id]
-        confirmed = await asyncio.gather(*(_unreachable_from(node, nodes) for node in nodes))
+        confirming = asyncio.gather(*(_unreachable_from(node, nodes) for node in nodes))
+        confirmed, slow = await asyncio.gather(confirming, _slow_nodes(nodes))
     callees_of: dict[str, set[str]] = defaultdict(set)
     for node, callees in zip(nodes, confirmed, strict=True):
         callees_of[node.report.node_id].update(callees)
         # The orchestrator serves no gRPC, so only its callees can report its links.
         for caller in node.report.detoured_callers:
             callees_of[caller].add(node.report.node_id)
-    return _sentences(callees_of)
+    remedy = "Check its CPU, its memory and its network."
+    return _sentences(callees_of) + [f"{name} responds slowly, which may delay orders. {remedy}" for name in slow]
+
+
+async def _slow_nodes(nodes: Sequence[_Node]) -> list[str]:
+    """Returns the nodes that are late each time while most others are prompt. A busy machine delays them all."""
+    suspects = {node.report.node_id for node in nodes}
+    for _ in range(_LATE_PINGS_MIN):
+        results = await asyncio.gather(*(_is_late(node) for node in nodes))
+        late = {node.report.node_id for node, is_late in zip(nodes, results, strict=True) if is_late}
+        suspects &= late
+        if not suspects or 2 * len(late) >= len(nodes):
+            return []
+    return sorted(suspects)
+
+
+async def _is_late(node: _Node) -> bool:
+    # A throttled process runs in bursts, so a ping right after its last response would find it running.
+    await asyncio.sleep(LATE_S / 5)
+    loop = asyncio.get_running_loop()
+    sent_at = loop.time()
+    return await responds(node.channel, _TIMEOUT_S / 2) and loop.time() - sent_at > LATE_S
 
 
 async def _check(channel: Any, suspects: Iterable[str] = ()) -> pb.CheckLinksResponse:

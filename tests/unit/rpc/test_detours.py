@@ -136,7 +136,7 @@ async def test_a_slow_process_causes_no_detour_and_no_blame_on_the_network(netwo
     with structlog.testing.capture_logs() as logged:
         await latency_after(10, connect(network, "executor1"))
     assert logged == []
-    assert await status() == []
+    assert await status() == ["db1 responds slowly, which may delay orders. Check its CPU, its memory and its network."]
 
 
 async def test_without_any_route_status_says_why_and_the_search_ends_with_the_calls(network: MemoryNetwork) -> None:
