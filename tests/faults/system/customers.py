@@ -14,6 +14,7 @@ from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
 from utils.pb.refund_pb2 import RequestRefundRequest
 from utils.pb.refund_pb2_grpc import RefundServiceStub
 from utils.rpc.cluster import ClusterChannel
+from utils.rpc.detours import Origin
 from utils.rpc.errors import DeadlineExceeded, ResourceExhausted, ServiceError, Unavailable
 
 STOCK: Final = {"plenty": 9_000, "some": 12, "last": 3}
@@ -52,14 +53,12 @@ class Customers:
     def __init__(self, system: System) -> None:
         self._system = system
         self._rng = random.Random(system.rng.random())
-        channel: Any = ClusterChannel(system.addresses(QUEUE))
+        channel: Any = ClusterChannel(system.addresses(QUEUE), origin=Origin(system.orchestrator.name))
         self._queue: Any = OrderQueueServiceStub(channel)
         self._refunds: Any = RefundServiceStub(channel)
         self._arrivals: asyncio.Task[None] | None = None
         self._visits: set[asyncio.Task[None]] = set()
         self.orders: list[Order] = []
-        # The cause of the latest 503 or 504.
-        self.last_error = ""
 
     def start(self, interval_s: float = 1.0, *, is_varied: bool = False) -> None:
         """Keeps ordering. Varied orders compete for the last copies, and some are declined or refunded."""
@@ -162,7 +161,6 @@ class Customers:
             try:
                 return await self._system.orchestrator.spawn(method(request, timeout=_TIMEOUT_S))
             except (Unavailable, DeadlineExceeded, ResourceExhausted) as error:
-                self.last_error = error.message
                 self._system.events.add("customer", "MUST TRY AGAIN", why=error.message)
             except ServiceError as error:
                 raise AssertionError(f"guarantees 1 and 4: a customer got {error.code}: {error.message}") from error

@@ -56,7 +56,7 @@ def _check_reasons(shop: Shop, order: Order) -> None:
     assert order.outcome is not None, f"guarantee 1: {order.order_id} has no outcome"
     is_declined = order.request.order.instrument.brand == BRAND_TEST_DECLINED
     assert not (is_declined and order.is_approved), f"guarantee 3: {order.order_id} is approved with a declined card"
-    true_reasons = set(shop.expected_rejections)
+    true_reasons = set()
     if is_declined:
         true_reasons.add("payment_declined")
     for item in order.request.order.items:

@@ -6,7 +6,6 @@ import contextlib
 import io
 from collections.abc import AsyncIterator, Callable
 from functools import partial
-from pathlib import Path
 from typing import Any, Final
 
 from bookstore.cli import cluster as cluster_command
@@ -14,7 +13,7 @@ from bookstore.launcher.health import PROBE_TIMEOUT_S
 from bookstore.shop.checks.advice import advise
 from tests.faults.system.customers import STOCK, Customers
 from tests.faults.system.world.postgres import POSTGRES
-from tests.faults.system.world.system import DATABASE, QUEUE, Setup, System
+from tests.faults.system.world.system import DATABASE, QUEUE, System
 from utils.cluster.node_status import ask_each, is_serving
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import stock_key
@@ -30,10 +29,10 @@ class CommandFailed(AssertionError):
 
 
 class Shop(System):
-    def __init__(self, seed: int, setup: Setup, root: Path) -> None:
-        super().__init__(seed, setup, root)
-        # A rejection for another reason than stock or the card fails the run, unless its code is here.
-        self.expected_rejections: set[str] = set()
+    """A simulated system with its clients."""
+
+    customers: Customers
+    database: DatabaseClient
 
     async def open(self) -> None:
         """Starts every process, stocks the books, and sells the first one."""
@@ -41,7 +40,8 @@ class Shop(System):
         self.orchestrator.start()
         for node in self.nodes:
             self.loop.schedule(self.rng.randint(0, 300_000), node.start)
-        self.customers = Customers(self)
+        assert self.orchestrator.process is not None
+        self.customers = self.orchestrator.process.context.run(Customers, self)
         self.database = DatabaseClient(self.addresses(DATABASE))
         stock = {stock_key(title): copies for title, copies in STOCK.items()}
         async with self.within(_START_S_MAX, "the new shop sells"):

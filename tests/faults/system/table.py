@@ -17,6 +17,7 @@ from tests.faults.system.world.host import Host
 from tests.faults.system.world.network import LinkFault
 from tests.faults.system.world.postgres import POSTGRES
 from tests.faults.system.world.system import DATABASE, EXECUTORS, PAYMENT, QUEUE, Setup
+from utils.cluster.topology import ORCHESTRATOR
 
 _CLEAN_FAULTS: Final = {"dead": faults.dead, "silent": faults.silent, "hung": faults.hung, "stopped": faults.stopped}
 _PROCESS_FAULTS: Final = _CLEAN_FAULTS | {"slow": faults.slow, "erroring": faults.erroring}
@@ -47,9 +48,13 @@ class _Role:
     rank: int = 0
 
     def __str__(self) -> str:
+        if self.cluster == ORCHESTRATOR:
+            return ORCHESTRATOR
         return f"{self.cluster}.{'follower' if self.rank else 'leader'}"
 
     def host(self, shop: Shop) -> Host:
+        if self.cluster == ORCHESTRATOR:
+            return shop.orchestrator
         return [shop.leader(self.cluster), *shop.followers(self.cluster)][self.rank]
 
 
@@ -107,17 +112,24 @@ def _neighbour_cells(setup: Setup, one: str, other: str) -> Iterator[Cell]:
 
 def _busy_link_cells(one: _Role, other: _Role) -> Iterator[Cell]:
     yield Cell(f"link/{one}-{other}/cut", partial(_link_cut, one, other))
-    for source, target in ((one, other), (other, one)):
-        for kind in LinkFault:
-            yield Cell(f"link/{source}-{target}/{kind}", partial(_on_link, source, target, kind))
+    yield from _one_way_link_cells(one, other)
+    yield from _one_way_link_cells(other, one)
+
+
+def _one_way_link_cells(source: _Role, target: _Role, kinds: Iterable[LinkFault] = LinkFault) -> Iterator[Cell]:
+    for kind in kinds:
+        yield Cell(f"link/{source}-{target}/{kind}", partial(_on_link, source, target, kind))
 
 
 def _idle_link_cell(one: _Role, other: _Role) -> Cell:
     """No order uses this link, so it gets only the complete fault."""
-    return Cell(f"link/{one}-{other}/cut", partial(_link_cut, one, other), must_be_named=False)
+    return Cell(f"link/{one}-{other}/cut", partial(_link_cut, one, other))
 
 
 def _shared_cells() -> Iterator[Cell]:
+    yield from _one_way_link_cells(_Role(ORCHESTRATOR), _Role(QUEUE))
+    # The queue opens no connection to the orchestrator, but sends responses.
+    yield from _one_way_link_cells(_Role(QUEUE), _Role(ORCHESTRATOR), (LinkFault.SLOW, LinkFault.HUNG))
     yield Cell("disk/all/slow", partial(_all_disks_slow, (QUEUE, EXECUTORS, DATABASE, PAYMENT)))
     for kind in (LinkFault.DEAD, LinkFault.SILENT):
         yield Cell(f"dns/all/{kind}", partial(_without_dns, kind), must_be_named=False)

@@ -16,8 +16,8 @@ from tests.faults.system.lasting import Cell, Injection
 from tests.faults.system.run import Scenario, simulate
 from tests.faults.system.shop import Shop
 from tests.faults.system.table import CELLS
-from tests.faults.system.world.system import PAYMENT, Setup
-from utils.domain.order import BRAND_TEST_DECLINED
+from tests.faults.system.world.system import Setup
+from utils.domain.order import BRAND_TEST_DECLINED, Reason
 
 
 def test_the_printed_command_replays_a_seed_to_the_microsecond() -> None:
@@ -48,13 +48,6 @@ async def a_customer_who_ordered_for_another_amount(shop: Shop) -> None:
     await check_guarantees(shop)
 
 
-async def an_outage_of_payment(shop: Shop) -> None:
-    with faults.dead(shop.leader(PAYMENT)):
-        shop.customers.add_visitor()
-        await asyncio.sleep(17)
-    await check_guarantees(shop)
-
-
 async def an_eviction(shop: Shop) -> None:
     for _ in range(3):
         await shop.customers.buy()
@@ -70,6 +63,13 @@ def test_a_log_that_is_never_synced_is_found(monkeypatch: pytest.MonkeyPatch) ->
 
 
 @pytest.mark.slow
+def test_a_rejection_for_an_untrue_reason_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("payment.simulated_gateway._TEST_CARD_DECLINED", Reason("out_of_stock", "Sold out."))
+    with pytest.raises(AssertionError, match="guarantee 4"):
+        simulate(a_declined_card)
+
+
+@pytest.mark.slow
 def test_a_payment_of_another_amount_is_found() -> None:
     with pytest.raises(AssertionError, match="guarantee 3"):
         simulate(a_customer_who_ordered_for_another_amount)
@@ -80,7 +80,6 @@ def test_a_payment_of_another_amount_is_found() -> None:
     ("mutant", "scenario", "finding"),
     [
         ("a_hold_is_never_released", a_declined_card, "guarantee 2"),
-        ("rejects_on_a_transient_fault", an_outage_of_payment, "guarantee 4"),
         ("runs_an_evicted_order_again", an_eviction, "guarantee 5"),
     ],
 )

@@ -1,0 +1,29 @@
+"""The sample of `make sim` that runs with every test suite."""
+
+import pytest
+
+from tests.faults.system import seeds
+from tests.faults.system.run import simulate
+from tests.faults.system.table import CELLS
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        "raft/node/order_queue.leader/silent",
+        "raft/node/db_node.leader/slow",
+        "raft/disk/order_queue.leader/hung",
+        "raft/disk/order_executor.leader/deleted",
+        "raft/disk/db_node.leader/truncated",
+        "raft/disk/db_node.all/slow",
+        "raft/link/order_executor.leader-db_node.leader/cut",
+        "raft/link/orchestrator-order_queue.leader/silent",
+    ],
+)
+def test_a_lasting_fault_does_not_stop_the_shop_and_status_names_it(name: str) -> None:
+    simulate(CELLS[name].play, CELLS[name].setup)
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_the_guarantees_hold_in_each_plot(seed: int) -> None:
+    simulate(*seeds.plan(seed), seed=seed)
