@@ -53,7 +53,7 @@ $(VENV)/.complete: pyproject.toml uv.lock
 		|| UV_VENV_CLEAR=1 "$(UV)" venv --quiet --python "$$(python3 -c 'import sys; print(sys.executable)')" $(VENV)
 	@$(call install_packages)
 	@echo "Installing PostgreSQL..."
-	@$(PYTHON) -m bookstore.launcher.postgres_programs >/dev/null || echo "The next 'make up' tries again."
+	@$(PYTHON) -m bookstore.launcher.postgres_programs --quick >/dev/null || echo "'make up' tries again. A new demonstration also runs without it."
 	@touch $@
 
 up: setup ## Starts the bookstore on http://localhost:8080 and stops it on Ctrl-C

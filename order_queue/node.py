@@ -23,6 +23,7 @@ from order_queue.records.totals import CountingMachine
 from order_queue.released import rpcs
 from order_queue.servicer import OrderQueueServicer
 from order_queue.shop_machine import ShopMachine
+from order_queue.stand_in_marks import StandInMarks
 from order_queue.wakeups import Wakeups
 from order_queue.witnesses.cross_check import CrossCheck
 from order_queue.witnesses.marks_store import MarksStore
@@ -37,6 +38,7 @@ from utils.raft.consensus import Consensus, ConsensusNode
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.links import Links
 from utils.rpc.server import RpcServer
+from utils.storage.postgres_stand_in import StandIn
 from utils.witnesses import GatedNode
 
 log = get_logger()
@@ -59,6 +61,7 @@ class QueueNode:
         self.consensus: ConsensusNode = consensus_node(config.engine, config, self.counting)
         measures.watch(self.consensus, self.machine, self.counting)
         self._config = config
+        self._stand_in = StandIn(config.postgres_stand_in)
         self._server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
         self.consensus.add_to(self._server)
         self._links = Links(
@@ -83,7 +86,11 @@ class QueueNode:
             self._keeper = ArchiveKeeper(self._node, self.machine, self.wakeups, store)
         bounds = Bounds(config.pending_max, config.unrecorded_max)
         shared = (self._node, self.machine, self.claims, self.wakeups, bounds)
-        records: dict[str, Any] = {"archive": self._archive, "keeper": self._keeper}
+        records: dict[str, Any] = {
+            "archive": self._archive,
+            "keeper": self._keeper,
+            "awaits_postgres": self._stand_in.is_active,
+        }
         self._eraser = Eraser(*shared, **records)
         self._outbox = OutboxServicer(*shared, **records)
         shop = rpcs.ReleasedServicer(*shared, **records, read_interval_s=config.bill_read_interval_s)
@@ -145,11 +152,17 @@ class QueueNode:
             store: ClusterChannel(nodes, origin=self._links.origin) for store, nodes in clusters.items() if nodes
         }
         stubs = {store: WitnessServiceStub(channel) for store, channel in self._witnesses.items()}
-        postgres = MarksStore(self._config.database_url) if self._config.database_url else None
+        postgres = self._marks_store()
         check = CrossCheck(self.consensus, self.machine, self.claims, self.wakeups, stubs=stubs, postgres=postgres)
         self.wakeups.is_stopped = check.is_stopped
         add_servicers(self._server, CrossCheckServicer(check))
         return check
+
+    def _marks_store(self) -> MarksStore | None:
+        url = self._config.database_url
+        if not url:
+            return None
+        return StandInMarks(url, self._stand_in) if self._stand_in.folder else MarksStore(url)
 
     async def _follow_leadership(self) -> None:
         """Reports the node as healthy while it knows a leader, and releases all claims when it is not the leader."""

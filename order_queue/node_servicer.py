@@ -2,7 +2,7 @@
 
 import contextlib
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from order_queue import commands, log_format
@@ -45,17 +45,30 @@ class NodeServicer:
         *,
         archive: RecordStore | None,
         keeper: ArchiveKeeper | None = None,
+        awaits_postgres: Callable[[], bool] = lambda: False,
     ) -> None:
-        """`archive` and `keeper` are None if there is no PostgreSQL. The queue then never evicts an order."""
+        """`archive` and `keeper` are None if there is no PostgreSQL. The queue then never evicts an order.
+
+        The same holds while a new demonstration `awaits_postgres`.
+        """
         self._node = node
         self._machine = machine
         self._queue = machine.queue
         self._claims = claims
         self._wakeups = wakeups
         self._bounds = bounds
-        self._archive = archive
-        self._keeper = keeper
+        self._configured_archive = archive
+        self._configured_keeper = keeper
+        self._awaits_postgres = awaits_postgres
         self._outage = Outage()
+
+    @property
+    def _archive(self) -> RecordStore | None:
+        return None if self._awaits_postgres() else self._configured_archive
+
+    @property
+    def _keeper(self) -> ArchiveKeeper | None:
+        return None if self._awaits_postgres() else self._configured_keeper
 
     @property
     def _last_applied(self) -> int:

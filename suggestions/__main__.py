@@ -33,6 +33,7 @@ with no_garbage_collection():
     from utils.pb.servicers import add_servicers
     from utils.rpc.server import RpcServer
     from utils.rpc.service import run_service
+    from utils.storage.postgres_stand_in import StandIn
     from utils.verification.events import SUGGESTIONS
     from utils.verification.peer import VerificationPeer
 
@@ -71,7 +72,8 @@ async def main(stopping: asyncio.Event) -> None:
     async def on_books(has_books: bool) -> None:
         # The service reports healthy while PostgreSQL has the tables. Otherwise, orders get fallback suggestions.
         recommender.is_store_available = has_books
-        await server.set_serving(has_books)
+        # A demonstration that has no PostgreSQL yet is meant to run on the fallbacks.
+        await server.set_serving(has_books or from_environment(StandIn).is_active())
 
     vectoriser = Vectoriser(
         writer,

@@ -7,6 +7,7 @@ import functools
 import os
 import signal
 import sys
+from collections import Counter
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 
@@ -16,11 +17,12 @@ from rich.markup import escape
 from bookstore.cli import hints, warnings
 from bookstore.cli.nodes import Commands
 from bookstore.cli.table import process_table
-from bookstore.launcher import postgres
 from bookstore.launcher.lifecycle import CannotStart, Cause, Plan, claim
+from bookstore.launcher.postgres_arrival import prepare_or_postpone
 from bookstore.launcher.postgres_programs import PostgresError
 from bookstore.launcher.runner import Runner
 from bookstore.launcher.state import SystemState
+from bookstore.launcher.supervisor import Supervised
 from bookstore.launcher.system import POSTGRES, ProcessSpec, recording_file
 from lab.live_shop import CLOSED
 from lab.server import Lab
@@ -49,7 +51,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
         with claim(data_directory, is_empty=arguments.empty, on_free_ports=free, settings_file=file) as plan:
             _say(escape(f"Starting {len(plan.ports)} processes; logs are in {data_directory / 'logs'}"))
             # This may take minutes. It runs before the event loop, so that a signal interrupts it immediately.
-            postgres_spec = postgres.prepare(data_directory, plan.ports[POSTGRES])
+            postgres_spec = prepare_or_postpone(data_directory, plan.ports[POSTGRES])
             asyncio.run(_run(plan, postgres_spec, on_free_ports=free))
     except CannotStart as error:
         sys.exit(_with_advice(error, data_directory))
@@ -130,23 +132,17 @@ async def _report(
 
     Calls `on_live` once the shop is ready and live.
     """
-    processes = runner.supervisor.processes
-    shown_healthy, shown_restarts, was_ready = -1, dict.fromkeys(processes, 0), False
+    processes = {process.name: process for process in runner.supervisor.installed}
+    shown_healthy, shown_restarts, was_ready = -1, Counter[str](), False
     shown_problems: dict[str, str] = {}
     shown_live: bool | None = None
+    awaits_postgres = POSTGRES not in processes
     async for system in runner.states(lab.link):
         lab.changed()
         on_change(system)
-        for name, process in processes.items():
-            if process.restarts > shown_restarts[name]:
-                # Report only the 1st, 2nd, 4th, 8th, ... restart, so that a crash loop does not flood the terminal.
-                shown_restarts[name] = process.restarts * 2 - 1
-                _say(
-                    f"[yellow]{name} exited (status {process.exit_status}), {process.restarts} times so far; restarting"
-                )
-            if process.problem not in ("", shown_problems.get(name)):
-                shown_problems[name] = process.problem
-                _say(escape(process.problem))
+        for process in runner.supervisor.installed:
+            _report_restart(process, shown_restarts)
+            _report_problem(process, shown_problems)
         waiting = [name for name, process in processes.items() if not process.healthy]
         is_starting = shown_healthy < len(processes)
         if (healthy := len(processes) - len(waiting)) > shown_healthy:
@@ -164,3 +160,24 @@ async def _report(
             _say(f"[bold]{CLOSED}" if shown_live else f"Watch it at work, and break it: [bold]{system.lab}[/]")
             if shown_live:
                 on_live(system)
+        # The notice comes last, where the table does not push it off the screen.
+        if was_ready and awaits_postgres:
+            postgres = runner.supervisor.processes[POSTGRES]
+            _report_problem(postgres, shown_problems)
+            if postgres.healthy:
+                awaits_postgres = False
+                _say("[green]PostgreSQL has arrived, and the shop is filling it with its books and orders.")
+
+
+def _report_restart(process: Supervised, shown: Counter[str]) -> None:
+    """Reports only the 1st, 2nd, 4th, 8th, ... restart, so that a crash loop does not flood the terminal."""
+    name = process.name
+    if process.restarts > shown[name]:
+        shown[name] = process.restarts * 2 - 1
+        _say(f"[yellow]{name} exited (status {process.exit_status}), {process.restarts} times so far; restarting")
+
+
+def _report_problem(process: Supervised, shown: dict[str, str]) -> None:
+    if process.problem not in ("", shown.get(process.name)):
+        shown[process.name] = process.problem
+        _say(escape(process.problem))

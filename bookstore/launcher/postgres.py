@@ -14,6 +14,7 @@ from bookstore.launcher.postgres_programs import PostgresError, programs
 from bookstore.launcher.system import HOST, POSTGRES, ProcessSpec, secret
 from utils import portability
 from utils.storage.durable_files import sync_directory, write_durably
+from utils.storage.postgres_stand_in import StandIn
 
 USER = "bookstore"
 DATABASE = "postgres"
@@ -27,15 +28,20 @@ def database_url(data_directory: Path, port: int) -> str:
     return f"postgresql://{USER}:{secret(data_directory, POSTGRES)}@{HOST}:{port}/{DATABASE}"
 
 
-def prepare(data_directory: Path, port: int) -> ProcessSpec:
-    """Runs initdb if needed, and returns how to run the server. Raises PostgresError."""
+def prepare(data_directory: Path, port: int, folder: Path | None = None) -> ProcessSpec:
+    """Runs initdb if needed, and returns how to run the server. Raises PostgresError.
+
+    `folder` has the programs. By default, those are chosen that can read the shop's data.
+    """
     files = data_directory / POSTGRES
     _stop_leftover(files)
+    folder = folder or programs(_major_of_data(files))
     if not (files / "PG_VERSION").exists():
-        _initialise(files, data_directory)
-    _set_password(files, secret(data_directory, POSTGRES))
+        _initialise(folder, files, data_directory)
+    StandIn.of(data_directory).end()
+    _set_password(folder, files, secret(data_directory, POSTGRES))
     command = (
-        *_program("postgres", files),
+        *_program(folder / "postgres", files),
         "-p", str(port),
         "-c", f"listen_addresses={HOST}",
         # Disable the Unix socket, because its file would prevent another user from starting a bookstore.
@@ -47,13 +53,21 @@ def prepare(data_directory: Path, port: int) -> ProcessSpec:
     return ProcessSpec(POSTGRES, command, _environment(), port, "postgres")
 
 
-def _initialise(files: Path, data_directory: Path) -> None:
+def _major_of_data(files: Path) -> int | None:
+    """Returns None if there is no data. If the file is damaged, the server says so later."""
+    try:
+        return int((files / "PG_VERSION").read_text())
+    except (OSError, ValueError):
+        return None
+
+
+def _initialise(folder: Path, files: Path, data_directory: Path) -> None:
     password_file = data_directory / "secrets" / POSTGRES
     secret(data_directory, POSTGRES)
     partial = files.with_suffix(".partial")
     subprocess.run(["rm", "-rf", str(partial)], check=True)
     command = [
-        *_program("initdb", partial),
+        *_program(folder / "initdb", partial),
         "-U", USER,
         "-E", "UTF8",
         "--no-locale",
@@ -70,12 +84,12 @@ def _initialise(files: Path, data_directory: Path) -> None:
     sync_directory(data_directory)
 
 
-def _set_password(files: Path, password: str) -> None:
+def _set_password(folder: Path, files: Path, password: str) -> None:
     """Gives the stopped server a password that has replaced a lost one. If the server is damaged, it says so later."""
     known = files / _PASSWORD_HASH
     if known.exists() and known.read_text() == _hash(password):
         return
-    command = [*_program("postgres", files, "--single"), "-c", "exit_on_error=on", DATABASE]
+    command = [*_program(folder / "postgres", files, "--single"), "-c", "exit_on_error=on", DATABASE]
     statement = SQL("ALTER ROLE {} PASSWORD {}").format(Identifier(USER), password.strip()).as_string().encode()
     outcome = subprocess.run(command, input=statement, env=_environment(), capture_output=True, check=False)
     if not outcome.returncode:
@@ -119,10 +133,10 @@ def _environment() -> dict[str, str]:
     return {"PATH": os.environ.get("PATH", os.defpath), "LC_ALL": "C"}
 
 
-def _program(name: str, files: Path, *mode: str) -> tuple[str, ...]:
+def _program(program: Path, files: Path, *mode: str) -> tuple[str, ...]:
     """Returns the start of a command that runs on `files` as a non-root user. Raises PostgresError."""
     try:
         prefix = portability.not_as_root()
     except PermissionError:
         raise PostgresError("PostgreSQL does not run as root: start the bookstore without sudo") from None
-    return (*prefix, str(programs() / name), *mode, "-D", str(files))
+    return (*prefix, str(program), *mode, "-D", str(files))

@@ -1,26 +1,37 @@
-"""`python -m bookstore.launcher.postgres_programs` downloads PostgreSQL with pgvector and prints its directory.
+"""`python -m bookstore.launcher.postgres_programs [--quick]` prints the folder of PostgreSQL's programs.
 
-The binaries come from conda-forge. The binaries are stored in the virtual environment, or in the user's cache if there
-is none. Set POSTGRES_BIN to use another installation's binaries.
+They are those in POSTGRES_BIN, or else a download from conda-forge, or else those of an installation with pgvector.
+The download is stored in the virtual environment, or in the user's cache if there is none.
 """
 
 import asyncio
+import contextlib
 import fcntl
 import logging
 import os
 import shutil
 import sys
+import threading
 from pathlib import Path
-from typing import Final
+from typing import IO, Final
 
+import httpx
 from platformdirs import user_cache_path
+
+from bookstore.launcher.postgres_installed import MAJORS, installations, major_of
 
 CHANNEL: Final = "conda-forge"
 # The major version is pinned, because another major version of PostgreSQL could not read the existing data.
-PACKAGES: Final = ("postgresql 18.*", "pgvector")
+_MAJOR: Final = 18
+PACKAGES: Final = (f"postgresql {_MAJOR}.*", "pgvector")
 VARIABLE: Final = "POSTGRES_BIN"
-# This timeout allows for a 40 MB download over a slow connection. The rattler library has no timeout of its own.
+# This timeout allows for a 40 MB download over a slow connection.
 FETCH_TIMEOUT_S: Final = 600.0
+# A firewall may drop packets instead of refusing them, so the registry's first response has a shorter timeout.
+RESPONSE_TIMEOUT_S: Final = 30.0
+QUICK_FETCH_TIMEOUT_S: Final = 30.0
+QUICK_RESPONSE_TIMEOUT_S: Final = 3.0
+_LOCK_POLL_S: Final = 0.1
 _IS_VIRTUAL: Final = sys.prefix != sys.base_prefix
 _HOME: Final = (Path(sys.prefix) if _IS_VIRTUAL else user_cache_path("bookstore", appauthor=False)) / "postgresql"
 
@@ -29,54 +40,110 @@ class PostgresError(Exception):
     """PostgreSQL could not be prepared. The message says what to do."""
 
 
-def programs() -> Path:
-    """Returns the folder with `postgres` and `initdb`. The first call fetches them. Raises PostgresError."""
+class NoProgramsError(PostgresError):
+    """No suitable PostgreSQL is installed, and none could be downloaded."""
+
+
+def programs(major: int | None = None, *, is_quick: bool = False) -> Path:
+    """Returns the folder with `postgres` and `initdb`. The first call fetches them. Raises PostgresError.
+
+    `major` is the version that existing data needs. `is_quick` gives up early, for callers that can do without.
+    """
     if chosen := os.environ.get(VARIABLE):
-        for name in ("postgres", "initdb"):
-            if not os.access(Path(chosen, name), os.X_OK):
-                raise PostgresError(f"{VARIABLE} is {Path(chosen)}, and there is no program {name}")
-        return Path(chosen)
+        return _checked(Path(chosen), major)
+    reasons = [f"This shop's data needs PostgreSQL {major}."] if major else []
+    if major in (None, _MAJOR):
+        try:
+            return _downloaded(is_quick=is_quick)
+        except Exception as error:  # noqa: BLE001 - rattler's errors have no common base class
+            cause = " ".join(str(error).split()).rstrip(".")
+            reasons.append(f"PostgreSQL cannot be downloaded from {CHANNEL}: {cause}.")
+    for installed in installations():
+        if major in (None, installed.major):
+            if not installed.problem:
+                return installed.folder
+            reasons.append(f"PostgreSQL {installed.major} in {installed.folder} {installed.problem}.")
+    versions = major or f"{MAJORS[0]} to {MAJORS[-1]}"
+    remedy = f"Install PostgreSQL {versions} with pgvector, or name the folder of its programs in {VARIABLE}."
+    raise NoProgramsError(" ".join([*reasons, remedy]))
+
+
+def _checked(chosen: Path, major: int | None) -> Path:
+    for name in ("postgres", "initdb"):
+        if not os.access(chosen / name, os.X_OK):
+            raise PostgresError(f"{VARIABLE} is {chosen}, and there is no program {name}")
+    if major and major_of(chosen) != major:
+        raise PostgresError(f"This shop's data needs PostgreSQL {major}, which is not in {VARIABLE} ({chosen}).")
+    return chosen
+
+
+def _downloaded(*, is_quick: bool) -> Path:
+    """Raises OSError, or any of rattler's errors."""
     complete = _HOME / "complete"
     if not complete.exists():
+        _require_response(QUICK_RESPONSE_TIMEOUT_S if is_quick else RESPONSE_TIMEOUT_S)
+        timeout_s = QUICK_FETCH_TIMEOUT_S if is_quick else FETCH_TIMEOUT_S
         try:
-            _install(complete)
-        except Exception as error:  # the library's errors have no common base class
-            raise PostgresError(
-                f"PostgreSQL cannot be downloaded from {CHANNEL}: {error}. "
-                f"Try again, or name the folder of your own PostgreSQL 18 (with pgvector) in {VARIABLE}"
-            ) from error
+            asyncio.run(asyncio.wait_for(_install(complete), timeout_s))
+        except TimeoutError:
+            raise TimeoutError(f"the download timed out after {timeout_s:g} s") from None
     return _HOME / "bin"
 
 
-def _install(complete: Path) -> None:
+def _require_response(timeout_s: float) -> None:
+    """Raises TimeoutError if the registry is silent."""
+    import rattler  # noqa: PLC0415 - the images run the command line, but leave this package out
+
+    url = f"{rattler.Channel(CHANNEL).base_url}noarch/repodata_shards.msgpack.zst"
+    # Any other failure is left to rattler, which may know other proxies and certificates.
+    try:
+        client = httpx.Client(timeout=FETCH_TIMEOUT_S)
+    except (ImportError, OSError, ValueError, httpx.InvalidURL):
+        return
+
+    def ask() -> None:
+        with client, contextlib.suppress(httpx.HTTPError):
+            client.head(url)
+
+    # httpx's own timeout would apply to each of the host's addresses, and not to the lookup of its name.
+    request = threading.Thread(target=ask, daemon=True)
+    request.start()
+    request.join(timeout_s)
+    if request.is_alive():
+        raise TimeoutError("it does not respond")
+
+
+async def _install(complete: Path) -> None:
+    import rattler  # noqa: PLC0415
+
     _HOME.parent.mkdir(parents=True, exist_ok=True)
     with _HOME.with_suffix(".lock").open("ab") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if complete.exists():
+        await _acquire(lock)
+        if complete.exists():  # noqa: ASYNC240
             # Another process completed the installation while this one waited for the lock.
             return
         logging.getLogger(__name__).warning("Fetching PostgreSQL from %s (40 MB)...", CHANNEL)
         shutil.rmtree(_HOME, ignore_errors=True)
-        asyncio.run(_fetch())
-        complete.touch()
+        packages = await rattler.solve([CHANNEL], PACKAGES, virtual_packages=rattler.VirtualPackage.detect())
+        await rattler.install(packages, target_prefix=_HOME, show_progress=False)
+        complete.touch()  # noqa: ASYNC240
 
 
-async def _fetch() -> None:
-    """Raises TimeoutError, or any of rattler's errors."""
-    import rattler  # noqa: PLC0415 - the images run the command line, but leave this package out
-
-    try:
-        async with asyncio.timeout(FETCH_TIMEOUT_S):
-            packages = await rattler.solve([CHANNEL], PACKAGES, virtual_packages=rattler.VirtualPackage.detect())
-            await rattler.install(packages, target_prefix=_HOME, show_progress=False)
-    except TimeoutError:
-        raise TimeoutError(f"the download timed out after {FETCH_TIMEOUT_S:g} s") from None
+async def _acquire(lock: IO[bytes]) -> None:
+    """Polls, because a blocking call would outlast the timeout."""
+    while True:
+        with contextlib.suppress(BlockingIOError):
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            return
+        await asyncio.sleep(_LOCK_POLL_S)
 
 
 if __name__ == "__main__":
+    status = 0
     try:
-        print(programs(), flush=True)
-    except PostgresError as cause:
-        raise SystemExit(str(cause)) from None
+        print(programs(is_quick="--quick" in sys.argv), flush=True)
+    except PostgresError as problem:
+        print(problem, file=sys.stderr, flush=True)
+        status = 1
     # Just after a download, rattler's threads can crash the interpreter while it shuts down.
-    os._exit(0)
+    os._exit(status)

@@ -12,6 +12,7 @@ from bookstore.launcher.certificates import call_as, issue_if_enabled, without
 from bookstore.launcher.exit_reason import FormatCommand
 from bookstore.launcher.health import Prober
 from bookstore.launcher.lifecycle import CannotStart, Plan
+from bookstore.launcher.postgres_arrival import arrival
 from bookstore.launcher.supervisor import Supervisor, tail
 from bookstore.launcher.system import BACK_OFFICE, ORCHESTRATOR, PAGE, POSTGRES, ProcessSpec, processes
 
@@ -36,7 +37,7 @@ class Runner:
         self._waits_for_owner = False
         self._backups = LocalBackups(self.data_directory)
         self._needs_backups = self._has_backups = False
-        self._renewing: asyncio.Task[None] | None = None
+        self._tasks: list[asyncio.Task[None]] = []
         database_url = postgres.database_url(self.data_directory, plan.ports[POSTGRES])
         specs = [postgres_spec, *processes(self.data_directory, plan.ports, database_url, plan.own_settings)]
         self._back_office = next((_back_office_url(spec) for spec in specs if spec.name == BACK_OFFICE), "")
@@ -51,12 +52,15 @@ class Runner:
 
     def start(self) -> None:
         if self._certificates:
-            self._renewing = asyncio.create_task(self._certificates.keep_renewing())
+            self._tasks.append(asyncio.create_task(self._certificates.keep_renewing()))
+        if not self.supervisor.processes[POSTGRES].spec.command:
+            self._tasks.append(asyncio.create_task(self._start_postgres_on_arrival()))
         self.supervisor.start()
 
     async def stop(self) -> None:
-        if self._renewing:
-            self._renewing.cancel()
+        for task in self._tasks:
+            task.cancel()
+        await asyncio.gather(*self._tasks, return_exceptions=True)
         await self.supervisor.stop()
         await self._prober.close()
         (self.data_directory / state.STATE_FILE).unlink(missing_ok=True)
@@ -109,9 +113,18 @@ class Runner:
                     raise CannotStart(f"{process.name} cannot start: {reason}")
             yield system
 
+    async def _start_postgres_on_arrival(self) -> None:
+        process = self.supervisor.processes[POSTGRES]
+
+        def show(notice: str) -> None:
+            process.problem = notice
+            self._changed.set()
+
+        self.supervisor.start_late(await arrival(self.data_directory, process.port, show))
+
     def _why_not_ready(self) -> str:
         lines = [f"not ready after {READY_TIMEOUT_S:.0f} s:"]
-        for process in self.supervisor.processes.values():
+        for process in self.supervisor.installed:
             if not process.healthy:
                 log = self.supervisor.log_of(process)
                 lines.append(f"{process.name} is not healthy; the end of {log}:\n{tail(log, 5)}")

@@ -98,16 +98,27 @@ class Supervisor:
         self._next_probes = asyncio.Event()
 
     @property
+    def installed(self) -> list[Supervised]:
+        """The processes that have a command. The others wait for `start_late`."""
+        return [process for process in self.processes.values() if process.spec.command]
+
+    @property
     def all_healthy(self) -> bool:
-        return all(process.healthy for process in self.processes.values())
+        return all(process.healthy for process in self.installed)
 
     def start(self) -> None:
-        """Starts every process. Does not wait until they are healthy."""
+        """Starts every installed process. Does not wait until they are healthy."""
         self._log_directory.mkdir(parents=True, exist_ok=True)
-        for process in self.processes.values():
-            self._tasks.append(asyncio.create_task(self._keep_running(process)))
-            self._tasks.append(asyncio.create_task(self._keep_probing(process)))
+        for process in self.installed:
+            self._supervise(process)
         self._tasks.append(asyncio.create_task(self._keep_rotating_logs()))
+
+    def start_late(self, spec: ProcessSpec) -> None:
+        """Starts a process whose program was not installed at the start."""
+        process = self.processes[spec.name]
+        process.spec = spec
+        process.problem = ""
+        self._supervise(process)
 
     def start_job(self, spec: ProcessSpec) -> None:
         """Keeps one more process running. It serves nothing, so it has no health check and is not in `processes`."""
@@ -125,6 +136,10 @@ class Supervisor:
         first, *others = self.processes.values()
         await asyncio.gather(*(_terminate(process) for process in reversed(others)))
         await _terminate(first)
+
+    def _supervise(self, process: Supervised) -> None:
+        self._tasks.append(asyncio.create_task(self._keep_running(process)))
+        self._tasks.append(asyncio.create_task(self._keep_probing(process)))
 
     async def _keep_running(self, supervised: Supervised) -> None:
         loop = asyncio.get_running_loop()

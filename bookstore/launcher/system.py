@@ -27,6 +27,7 @@ from utils.cluster.topology import (
 )
 from utils.config import from_environment, variable
 from utils.storage.durable_files import sync_directory, write_durably
+from utils.storage.postgres_stand_in import StandIn
 
 PAGE: Final = "frontend"
 POSTGRES: Final = "postgres"
@@ -81,6 +82,7 @@ PORTS: Final = usual_ports()
 @dataclass(frozen=True)
 class ProcessSpec:
     name: str
+    # It is empty while the program is not installed.
     command: tuple[str, ...]
     environment: Mapping[str, str]
     port: int
@@ -176,6 +178,7 @@ def processes(
         "PARTICIPANTS": ",".join(f"{name}={HOST}:{ports[name]}" for name in PARTICIPANTS if name != PAYMENT),
         **{name.upper(): f"{HOST}:{ports[name]}" for name in VERIFICATION_SERVICES},
         "DATABASE_URL": database_url,
+        "POSTGRES_STAND_IN": StandIn.of(data_directory).folder,
         "RECORDING_FILE": str(recording_file(data_directory)),
         "ORDER_ID_KEY": secret(data_directory, "order_id_key"),
         "FRAUD_KEY": secret(data_directory, "fraud_key"),

@@ -18,7 +18,7 @@ from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import billing_pb2 as pb, billing_pb2_grpc
 from utils.rpc.convert import clock_to_proto
-from utils.rpc.errors import NotFound, Unavailable
+from utils.rpc.errors import FailedPrecondition, NotFound, Unavailable
 from utils.rpc.mirror import fields_of, struct_from_proto
 from utils.rpc.shop_convert import order_record_to_proto
 
@@ -48,6 +48,8 @@ class BillServicer(ChangingServicer, billing_pb2_grpc.BillServiceServicer):
 
     async def SetLive(self, request: pb.SetLiveRequest, context: Any) -> pb.SetLiveResponse:
         await self._confirm_leadership(context)
+        if request.live and self._awaits_postgres():
+            raise FailedPrecondition("the shop cannot go live without PostgreSQL: `bookstore status` says what to do")
         if request.live != self._machine.is_live:
             await self._propose(commands.SetLive(request.live), context)
             log.info("the shop is live" if request.live else "the shop is no longer live")

@@ -33,8 +33,9 @@ class Eraser(ChangingServicer):
             await asyncio.sleep(_INTERVAL_S)
 
     async def erase_old(self, after_days: float) -> None:
-        assert self._archive is not None
-        for order_id in await self._archive.erasable(after_days * _DAY_S, _ORDERS_MAX, self._machine.test_below):
+        archive = self._configured_archive
+        assert archive is not None
+        for order_id in await archive.erasable(after_days * _DAY_S, _ORDERS_MAX, self._machine.test_below):
             # The keeper reports a lost record. It must not hold up the erasure of other orders.
             # An order that has changed since it was written to PostgreSQL may need its data again.
             with contextlib.suppress(RecordLost, FailedPrecondition):

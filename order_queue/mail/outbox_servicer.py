@@ -32,7 +32,9 @@ class OutboxServicer(ChangingServicer, outbox_pb2_grpc.OutboxServiceServicer):
         super().__init__(*shared, **options)
         self._schedule: Schedule[Job] = Schedule(self._wakeups, MAIL, lease_s=_LEASE_S, backoff_s_max=_BACKOFF_S_MAX)
         self._status = MailStatus()
-        self._expiry, self._expiry_lock, self._expire_at = MailExpiry(self._machine, self._archive), asyncio.Lock(), 0.0
+        self._expiry = MailExpiry(self._machine, self._configured_archive)
+        self._expiry_lock = asyncio.Lock()
+        self._expire_at = 0.0
 
     async def keep_expiring(self) -> None:
         """Runs on every node, because nobody polls the outbox while there is no working mail server."""

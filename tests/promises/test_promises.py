@@ -26,6 +26,7 @@ from tests.e2e.secrets.marks import card, report, search_all
 from tests.e2e.secrets.shopper import CVV
 from tests.e2e.secrets.tables import tables_of
 from tests.support.impatient import impatient_orchestrator
+from tests.support.needs import skip_without
 from tests.support.shop import WITHOUT_MODEL, bank_transfer_body, captures, leader, stock
 from tests.support.waiting import eventually
 from utils.catalogue import load_catalogue
@@ -34,9 +35,12 @@ from utils.pb.raft_pb2_grpc import RaftAdminServiceStub
 from utils.rpc.channel import Channel
 from utils.rpc.errors import PermissionDenied, ServiceError, Unavailable
 from utils.rpc.transport import CLEAR_TEXT
+from utils.storage.postgres_stand_in import StandIn
 
 pytestmark = pytest.mark.system
 
+CARD_NUMBER = "378282246310005"
+CARD_MARKS = (card("the card's number", CARD_NUMBER), CVV)
 BUYERS = 50
 # The number of titles that have only one copy for the buyers to compete for. `make last-copy` uses 100.
 LAST_COPIES = int(os.environ.get("LAST_COPY_ROUNDS", "3"))
@@ -65,6 +69,13 @@ def paused(system: RunningSystem, *names: str) -> Iterator[None]:
                 os.kill(pid, signal.SIGCONT)
 
 
+def _all_pids(system: RunningSystem) -> dict[str, int]:
+    names = [process.name for process in system.state.processes]
+    if StandIn.of(system.data_directory).is_active():
+        names.remove(POSTGRES)
+    return {name: system.pid(name) for name in names}
+
+
 def test_1_accepted_orders_complete_once_though_every_leader_is_killed(
     system: RunningSystem, http: httpx.Client
 ) -> None:
@@ -89,8 +100,8 @@ def test_1_accepted_orders_complete_once_though_every_process_is_killed(
     log = CustomersLog(system)
     with paused(system, PAYMENT):
         log.order(http, 10)
-        for process in system.state.processes:
-            os.kill(system.pid(process.name), signal.SIGKILL)
+        for pid in _all_pids(system).values():
+            os.kill(pid, signal.SIGKILL)
     log.check(http)
 
 
@@ -101,7 +112,8 @@ def test_1_accepted_orders_survive_a_lost_disk_while_their_only_other_copy_is_un
     intact = leader(system, "order_queue")
     emptied, lagging = (node for node in QUEUE_NODES if node != intact)
     eventually(lambda: all(_is_recovered(system, node) for node in QUEUE_NODES), "all nodes count")
-    pids, supervisor = {process.name: system.pid(process.name) for process in system.state.processes}, system.state.pid
+    pids = _all_pids(system)
+    supervisor = system.state.pid
     with paused(system, PAYMENT, lagging):
         log.order(http, 4)
         # The supervisor must not restart the node before its disk is lost.
@@ -213,19 +225,35 @@ def test_5_the_same_key_gives_the_same_order(system: RunningSystem, http: httpx.
     assert ordered(2).status_code == 422
 
 
-def test_6_no_card_is_left_in_a_log_a_queue_or_on_a_disk(system: RunningSystem, http: httpx.Client) -> None:
-    number, cvv = "378282246310005", CVV.value
-    body = order_body(("Book A", 1), creditCard={"number": number, "expirationDate": expiration(years=2), "cvv": cvv})
-    result = http.post("/checkout", json=body).json()
+def _order_by_card(http: httpx.Client) -> bytes:
+    """Returns the id of an approved order."""
+    details = {"number": CARD_NUMBER, "expirationDate": expiration(years=2), "cvv": CVV.value}
+    result = http.post("/checkout", json=order_body(("Book A", 1), creditCard=details)).json()
     assert result["status"] == "Order Approved"
-    files = [path for path in system.data_directory.rglob("*") if path.is_file()]
-    kept = [(str(path), path.read_bytes()) for path in files]
-    kept += tables_of(database_url(system.data_directory, system.state.process(POSTGRES).port))
+    return str(result["orderId"]).encode()
+
+
+def test_6_no_card_is_left_in_a_log_a_queue_or_on_a_disk(system: RunningSystem, http: httpx.Client) -> None:
+    order_id = _order_by_card(http)
+    kept = []
+    for path in system.data_directory.rglob("*"):
+        # A temporary file may be renamed meanwhile.
+        with suppress(FileNotFoundError):
+            if path.is_file():
+                kept.append((str(path), path.read_bytes()))
     # As a control, the search must find the order id. A match proves that the search reads the places where card data
     # could leak.
-    assert sum(result["orderId"].encode() in data for _, data in kept) > 5
-    marks = (card("the card's number", number), CVV)
-    assert not (found := list(search_all(kept, marks))), report(found)
+    assert sum(order_id in data for _, data in kept) > 5
+    assert not (found := list(search_all(kept, CARD_MARKS))), report(found)
+
+
+def test_6_no_card_is_left_in_postgresql(system: RunningSystem, http: httpx.Client) -> None:
+    if StandIn.of(system.data_directory).is_active():
+        skip_without("postgres", "PostgreSQL with pgvector is not installed, and could not be downloaded")
+    order_id = _order_by_card(http)
+    url = database_url(system.data_directory, system.state.process(POSTGRES).port)
+    eventually(lambda: any(order_id in data for _, data in tables_of(url)), "PostgreSQL has the order", 60)
+    assert not (found := list(search_all(tables_of(url), CARD_MARKS))), report(found)
 
 
 def test_7_services_accept_only_authorised_callers(system: RunningSystem) -> None:

@@ -15,7 +15,8 @@ from typing import Any, TypeVar
 import psutil
 import psycopg
 
-from bookstore.launcher.postgres_programs import programs
+from bookstore.launcher.postgres_programs import NoProgramsError, programs
+from tests.support.needs import skip_without
 from tests.support.waiting import eventually
 from utils import portability
 
@@ -32,12 +33,28 @@ _Server = TypeVar("_Server", bound="PostgresServer")
 
 
 @functools.cache
+def _programs() -> Path | NoProgramsError:
+    """Remembers a failure too, so that only one test waits for the registry."""
+    try:
+        return programs()
+    except NoProgramsError as error:
+        return error
+
+
+def programs_or_skip() -> Path:
+    outcome = _programs()
+    if isinstance(outcome, NoProgramsError):
+        skip_without("postgres", str(outcome))
+    return outcome
+
+
+@functools.cache
 def _empty_cluster() -> Path:
     """Runs initdb once per process. A copy of its result takes a sixth of the CPU time."""
     data = tempfile.mkdtemp(prefix="bookstore-initdb-")
     atexit.register(shutil.rmtree, data, ignore_errors=True)
     options = ("--auth=trust", "--username=bookstore", "--encoding=UTF8", "--no-locale", "--no-sync")
-    command = (*_USER, programs() / "initdb", "-D", data, *options)
+    command = (*_USER, programs_or_skip() / "initdb", "-D", data, *options)
     subprocess.run(command, env=_environment(), stdout=subprocess.DEVNULL, check=True)
     return Path(data)
 
@@ -66,7 +83,7 @@ class PostgresServer:
         with log.open("ab") as output:
             arguments = ("-D", data, "-k", self.directory, *_SETTINGS, *self.settings)
             self._process = subprocess.Popen(
-                (*_USER, *_WITH_PARENT, programs() / "postgres", *arguments),
+                (*_USER, *_WITH_PARENT, programs_or_skip() / "postgres", *arguments),
                 env=_environment(),
                 stdout=output,
                 stderr=output,
@@ -141,7 +158,7 @@ class Standby(PostgresServer):
         self.both_dsn = f"{self.dsn} host={primary.directory},{directory}"
         options = ("--write-recovery-conf", "--checkpoint=fast", "--no-sync", "--no-manifest")
         subprocess.run(
-            (programs() / "pg_basebackup", "-d", primary.dsn, "-D", directory / "data", *options), check=True
+            (programs_or_skip() / "pg_basebackup", "-d", primary.dsn, "-D", directory / "data", *options), check=True
         )
 
     def partition(self) -> None:

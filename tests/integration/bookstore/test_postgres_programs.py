@@ -1,6 +1,5 @@
 """Tests how the PostgreSQL binaries are found and downloaded, and the error messages for failures."""
 
-import os
 import socket
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
@@ -11,11 +10,13 @@ import pytest
 from bookstore.launcher import postgres_programs
 from bookstore.launcher.postgres_programs import PostgresError, programs
 from bookstore.launcher.system import HOST, free_ports
+from tests.support.needs import needs
+from tests.support.postgres import programs_or_skip
 
 
 def test_postgres_bin_selects_the_binaries(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     mine = tmp_path / "meine Programme"
-    mine.symlink_to(programs())
+    mine.symlink_to(programs_or_skip())
     monkeypatch.setenv("POSTGRES_BIN", str(mine))
     assert programs() == mine
 
@@ -26,26 +27,36 @@ def test_a_chosen_folder_without_the_programs_is_named(monkeypatch: pytest.Monke
         programs()
 
 
-def test_the_download_from_an_unresponsive_registry_times_out(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+@pytest.fixture
+def _bare_machine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.delenv("POSTGRES_BIN", raising=False)
     monkeypatch.setattr(postgres_programs, "_HOME", tmp_path / "postgresql")
-    monkeypatch.setattr(postgres_programs, "FETCH_TIMEOUT_S", 0.2)
+    monkeypatch.setattr(postgres_programs, "installations", list)
+
+
+@pytest.mark.usefixtures("_bare_machine")
+def test_the_download_from_an_unresponsive_registry_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(postgres_programs, "QUICK_RESPONSE_TIMEOUT_S", 0.2)
     with socket.create_server((HOST, 0)) as silent:
         monkeypatch.setattr(postgres_programs, "CHANNEL", f"http://{HOST}:{silent.getsockname()[1]}/conda-forge")
-        with pytest.raises(PostgresError, match=r"the download timed out after 0\.2 s\. Try again"):
+        with pytest.raises(PostgresError, match="conda-forge: it does not respond"):
+            programs(is_quick=True)
+        # The registry may also fall silent after its first response.
+        monkeypatch.setattr(postgres_programs, "_require_response", lambda _: None)
+        monkeypatch.setattr(postgres_programs, "FETCH_TIMEOUT_S", 0.2)
+        with pytest.raises(PostgresError, match=r"the download timed out after 0\.2 s"):
             programs()
 
 
-@pytest.mark.skipif(bool(os.environ.get("POSTGRES_BIN")), reason="POSTGRES_BIN says that conda-forge is out of reach")
+@needs("conda-forge", is_there=(postgres_programs._HOME / "complete").exists(), otherwise="conda-forge is out of reach")
+@pytest.mark.usefixtures("_bare_machine")
 def test_a_failed_installation_is_retried_once_for_concurrent_callers(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    monkeypatch.delenv("POSTGRES_BIN", raising=False)
-    monkeypatch.setattr(postgres_programs, "_HOME", tmp_path / "postgresql")
     (closed_port,) = free_ports(["registry"]).values()
     with monkeypatch.context() as offline:
         offline.setattr(postgres_programs, "CHANNEL", f"http://{HOST}:{closed_port}/conda-forge")
-        with pytest.raises(PostgresError, match=r"name the folder of your own PostgreSQL 18 .* in POSTGRES_BIN"):
+        with pytest.raises(PostgresError, match="name the folder of its programs in POSTGRES_BIN"):
             programs()
 
     with ThreadPoolExecutor(2) as both:

@@ -3,6 +3,7 @@
 import contextlib
 from collections.abc import AsyncIterator
 from functools import partial
+from pathlib import Path
 from typing import Any
 from unittest import mock
 
@@ -16,6 +17,7 @@ from order_executor.witness import ExecutorWitness
 from order_queue import commands, log_format
 from order_queue.records.record_store import RecordStore
 from order_queue.shop_machine import ShopMachine
+from order_queue.stand_in_marks import StandInMarks
 from order_queue.witnesses.cross_check import CrossCheck
 from order_queue.witnesses.marks_store import MarksStore
 from order_queue.witnesses.servicer import SKIPPED_INDEXES, CrossCheckServicer
@@ -27,6 +29,7 @@ from utils.domain.order import PaymentMethod
 from utils.identity.spiffe import Identity
 from utils.pb import witness_pb2 as pb
 from utils.rpc.errors import FailedPrecondition, PermissionDenied, ServiceError, Unavailable, Unimplemented
+from utils.storage.postgres_stand_in import StandIn
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.decision_log import DecisionLog, RecordDecision
 from utils.two_phase_commit.messages import Attempt, Decision
@@ -42,8 +45,9 @@ class ExecutorsNode(FakeConsensus):
 
 
 class Stores:
-    def __init__(self, dsn: str) -> None:
-        self.records, self.marks = RecordStore(dsn), MarksStore(dsn)
+    def __init__(self, dsn: str, marks: MarksStore | None = None) -> None:
+        self.records = RecordStore(dsn)
+        self.marks = marks or MarksStore(dsn)
         self.failing: dict[str, ServiceError] = {}
         self.witnesses: dict[str, Any] = {}
         for store in (QUEUE, DATABASE, EXECUTORS):
@@ -253,6 +257,37 @@ async def test_empty_stores_wait_for_every_witness_and_a_finding_outlasts_its_wi
     with postgresql_down():
         assert await stores.lost() == [QUEUE, DATABASE]
     assert not stores.has_books
+
+
+@pytest.fixture
+async def demonstration(postgres: PostgresServer, tmp_path: Path) -> AsyncIterator[Stores]:
+    """A shop that has never had PostgreSQL, and has lost every other store after a sale."""
+    stand_in = StandIn.of(tmp_path)
+    stand_in.announce("It is not installed.")
+    made = Stores(postgres.dsn, StandInMarks(postgres.dsn, stand_in))
+    with postgresql_down():
+        await made.sell(1, steps=3)
+        assert (await made.verdict()).is_open
+        for store in (QUEUE, DATABASE, EXECUTORS):
+            made.lose(store)
+        assert await made.lost() == [QUEUE, DATABASE]
+    yield made
+    await made.marks.close()
+
+
+async def test_a_loss_can_be_accepted_before_postgresql_arrives(demonstration: Stores) -> None:
+    with mock.patch.object(MarksStore, "_query", side_effect=OSError("down")):
+        await demonstration.accept(QUEUE, DATABASE)
+        assert await demonstration.sell(2, steps=3) > SKIPPED_INDEXES
+
+
+async def test_the_arrival_of_an_empty_postgresql_hides_no_loss(demonstration: Stores, tmp_path: Path) -> None:
+    StandIn.of(tmp_path).end()
+    assert await demonstration.lost() == [QUEUE, DATABASE]
+    await demonstration.accept(QUEUE, DATABASE)
+    assert not (tmp_path / "postgres_stand_in/marks.json").exists()
+    demonstration.lose(DATABASE)
+    assert await demonstration.lost() == [DATABASE]
 
 
 async def test_witnesses_of_an_earlier_version_are_left_out(stores: Stores) -> None:

@@ -9,4 +9,4 @@ from bookstore.launcher.system import PORTS, POSTGRES, ProcessSpec
 
 
 def unstarted(folder: Path) -> Runner:
-    return Runner(Plan(folder, PORTS, {}), ProcessSpec(POSTGRES, (), {}, 1, "postgres"), hints.command)
+    return Runner(Plan(folder, PORTS, {}), ProcessSpec(POSTGRES, ("postgres",), {}, 1, "postgres"), hints.command)

@@ -72,7 +72,7 @@ def initialised(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     (tmp_path / "secrets").mkdir()
     (tmp_path / "secrets" / "postgres").write_text("password")
     (tmp_path / "postgres" / postgres._PASSWORD_HASH).write_text(postgres._hash("password"))
-    monkeypatch.setattr(postgres, "programs", Path)
+    monkeypatch.setattr(postgres, "programs", lambda _: Path())
     return tmp_path
 
 

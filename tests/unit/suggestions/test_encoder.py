@@ -1,4 +1,7 @@
-"""The encoder in numpy gives the same values as the published model."""
+"""The encoder in numpy gives the same values as the published model.
+
+Only the image of suggestions has torch, so tests/deploy/compose/test_compose.py compares the two encoders.
+"""
 
 import math
 import sys
@@ -74,14 +77,6 @@ def test_other_weights_are_refused(tmp_path: Path) -> None:
 def test_missing_weights_are_named(tmp_path: Path) -> None:
     with pytest.raises(EncoderError, match=r"model\.safetensors cannot be read"):
         MiniLmEncoder(tmp_path)
-
-
-def test_both_encoders_give_the_same_vectors(encoder: MiniLmEncoder) -> None:
-    pytest.importorskip("sentence_transformers", reason="only the image of suggestions has torch")
-    texts = ["Dune by Frank Herbert. A desert planet.", "naïve café 東京", "", "word " * 300]
-    other = open_encoder("sentence-transformers", model.model_files()).encode(texts)
-    for mine, theirs in zip(encoder.encode(texts), other, strict=True):
-        assert mine == pytest.approx(theirs, abs=2e-6)
 
 
 def test_missing_library_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
