@@ -113,6 +113,13 @@ class Channel(StubChannel):
         if not self._closed:
             self._live_stream().ping()
 
+    def stand_by(self) -> None:
+        """Connects if there is no connection, so that a later call needs no DNS. Until then, nothing else is sent."""
+        if not self._closed and (self._stream is None or self._stream.closed):
+            stream = self._live_stream()
+            stream.is_standing_by = True
+            stream.ping()
+
     def when_late(self, callback: Callable[[], None]) -> None:
         """Calls `callback` whenever a ping that accompanies calls has no response after LATE_S."""
         self._contact.on_late = callback
@@ -211,12 +218,15 @@ class _Stream:
         self._is_open = False
         self.closed = False
         self.fell_silent = False
+        self.is_standing_by = False
         self._task = asyncio.create_task(self._run())
 
     async def call(self, method: str, request: bytes, timeout_s: float) -> bytes:
         call_id = next(self._ids)
         future: asyncio.Future[bytes] = self._loop.create_future()
         self._expect_response()
+        if self.is_standing_by:
+            self._end_standby()
         self._pending[call_id], self._began_at[call_id] = future, self._loop.time()
         batch = multiplex_pb2.CallBatch()
         batch.calls.add(
@@ -256,6 +266,12 @@ class _Stream:
         if not call.done():
             late = DeadlineExceeded(f"{method} at {self._address} did not respond within {timeout_s:.3f} s")
             call.set_exception(late)
+
+    def _end_standby(self) -> None:
+        """The peer may have died unnoticed. Finding that out must take no longer than a new connection would."""
+        self.is_standing_by = False
+        self.ping()
+        self._last_response_at -= SILENCE_S_MAX / 2
 
     def _is_idle(self) -> bool:
         return not self._pending and not self._is_unanswered
@@ -342,7 +358,7 @@ class _Stream:
         loop = self._loop
         while True:
             idle_ping = loop.call_later(_IDLE_PING_INTERVAL_S, self.ping)
-            if not self._contact.pings_when_idle:
+            if self.is_standing_by or not self._contact.pings_when_idle:
                 idle_ping.cancel()
             await self._is_watched.wait()
             idle_ping.cancel()

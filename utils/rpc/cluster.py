@@ -1,10 +1,11 @@
 """A channel to a replicated service. It finds the leader, follows redirects, and retries until the timeout."""
 
 import asyncio
+import ipaddress
 from collections.abc import Sequence
 from functools import partial
 
-from utils.rpc.channel import Channel, StubChannel
+from utils.rpc.channel import REOPEN_S, Channel, StubChannel
 from utils.rpc.detours import Origin, Router
 from utils.rpc.errors import DeadlineExceeded, NotLeader, ServiceError, Unauthenticated, Unavailable
 from utils.rpc.transport import Credentials, backoff_s
@@ -25,13 +26,18 @@ class ClusterChannel(StubChannel):
         linger_s: float = 0.0,
         origin: Origin | None = None,
     ) -> None:
-        """See `Channel` for `linger_s`. With an `origin`, calls take a detour around a faulty link."""
+        """See `Channel` for `linger_s`.
+
+        With an `origin`, calls take a detour around a faulty link, and a failover also works while DNS is down.
+        """
         if not addresses:
             raise ValueError("a cluster has at least one address")
         self._open = partial(Channel, credentials=credentials, linger_s=linger_s)
         self._channels = {address: self._open(address) for address in addresses}
         self._router = Router(origin, self._channels.values())
         self._target = addresses[0]
+        named = [channel for address, channel in self._channels.items() if _needs_dns(address)]
+        self._standing_by = asyncio.create_task(_keep_connected(named)) if origin and named else None
 
     async def call(self, method: str, request: bytes, *, timeout_s: float) -> bytes:
         """Returns the leader's response or raises its error. Raises Unavailable if no leader responds in time."""
@@ -69,6 +75,8 @@ class ClusterChannel(StubChannel):
         raise Unavailable(f"no leader served {method} within {timeout_s:.3f} s: {error.message}", **error.metadata)
 
     async def close(self) -> None:
+        if self._standing_by is not None:
+            self._standing_by.cancel()
         await self._router.close()
         await asyncio.gather(*(channel.close() for channel in self._channels.values()))
 
@@ -86,3 +94,21 @@ class ClusterChannel(StubChannel):
             return
         addresses = list(self._channels)
         self._target = addresses[(addresses.index(failed) + 1) % len(addresses)]
+
+
+def _needs_dns(address: str) -> bool:
+    try:
+        ipaddress.ip_address(address.rpartition(":")[0].strip("[]"))
+    except ValueError:
+        return True
+    return False
+
+
+async def _keep_connected(channels: Sequence[Channel]) -> None:
+    """The first pauses are short, because the nodes usually start at about the same time as this process."""
+    pause_s = REOPEN_S / 10
+    while True:
+        for channel in channels:
+            channel.stand_by()
+        await asyncio.sleep(pause_s)
+        pause_s = min(2 * pause_s, REOPEN_S)
