@@ -24,6 +24,7 @@ with no_garbage_collection():
     from utils.rpc.server import RpcServer
     from utils.rpc.service import run_service
     from utils.two_phase_commit.io.journal import JournalledParticipant
+    from utils.two_phase_commit.io.journal_health import exit_when_deleted
     from utils.two_phase_commit.io.process import serve_participant
     from utils.two_phase_commit.participant import Record
 
@@ -65,9 +66,12 @@ async def _serve_alone(config: PaymentConfig, server: RpcServer, stopping: async
     # The rebuild must end before the journal closes.
     stopped = asyncio.create_task(stopping.wait())
     stopped.add_done_callback(lambda _: rebuilding.cancel())
+    server.report_problem(rebuild.problem)
+    watching = asyncio.create_task(exit_when_deleted(path))
     try:
         await serve_participant(participant, server, config, stopping)
     finally:
+        watching.cancel()
         stopped.cancel()
 
 

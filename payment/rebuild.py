@@ -58,6 +58,13 @@ class CommitReader:
         """`store` runs payment.commits.restore durably. It is retried after a ServiceError."""
         self._store = store
         self._restored = 0
+        self._has_lost_records = False
+
+    def problem(self) -> str:
+        """Continues a sentence that begins with the process's name, or is empty."""
+        if not self._has_lost_records:
+            return ""
+        return "had to rebuild its journal from the orders. Check its disk. This warning ends when you restart it."
 
     async def run(self, coordinator: Any) -> None:
         """Returns once the journal has every committed order. `coordinator` is a stub of CoordinatorService."""
@@ -100,6 +107,7 @@ class CommitReader:
                     log.info("the new journal cannot be compared with the orders yet", error=str(error), tries=tries)
             await asyncio.sleep(backoff_s(tries, _PAUSE_S_MAX))
         if restored and not self._restored:
+            self._has_lost_records = True
             log.error("alarm: the journal was lost, and is being rebuilt from the order records")
         self._restored += restored
         return page  # type: ignore[no-any-return]

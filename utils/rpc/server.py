@@ -56,7 +56,8 @@ class RpcServer:
         self._health = health.aio.HealthServicer()
         self._services: list[str] = []
         self._stopping = asyncio.Event()
-        add_servicers(self, self._health, _Introspection(node_id), _Multiplex(self._respond, self._stopping))
+        self._introspection = _Introspection(node_id)
+        add_servicers(self, self._health, self._introspection, _Multiplex(self._respond, self._stopping))
         self._bind_address = bind_address
         self._is_serving = self._has_fallback = False
         self._probe_port = from_environment(ProbeConfig).port
@@ -115,6 +116,10 @@ class RpcServer:
             await self.set_serving(is_healthy())
             if self._is_serving == is_healthy():
                 await changed()
+
+    def report_problem(self, problem: Callable[[], str]) -> None:
+        """Has IntrospectionService report the text that `problem` returns, unless it is empty."""
+        self._introspection.sources.append(problem)
 
     def stay_ready(self) -> None:
         """Keeps GET /readyz at 200 whatever the health status, for a service with fallbacks for its dependencies."""
@@ -190,9 +195,12 @@ async def _abort(context: Any, error: errors.ServiceError) -> NoReturn:
 class _Introspection(introspection_pb2_grpc.IntrospectionServiceServicer):
     def __init__(self, node_id: str) -> None:
         self._node_id = node_id
+        self.sources: list[Callable[[], str]] = []
 
     async def GetCounters(self, request: Any, context: Any) -> introspection_pb2.GetCountersResponse:
-        return introspection_pb2.GetCountersResponse(node_id=self._node_id, counters=counters(), problems=problems())
+        texts = [source() for source in self.sources]
+        found = [*problems(), *filter(None, texts)]
+        return introspection_pb2.GetCountersResponse(node_id=self._node_id, counters=counters(), problems=found)
 
 
 # A _Respond function takes the method, the request, the caller's certificate and the timeout in seconds.

@@ -10,6 +10,8 @@ from bookstore.shop.checks import clusters, dates, links, witnesses
 from bookstore.shop.checks.clusters import FormatCommand, plain_command
 from utils.cluster.node_status import ask_each
 from utils.domain.order_number import order_number
+from utils.pb.introspection_pb2 import GetCountersRequest
+from utils.pb.introspection_pb2_grpc import IntrospectionServiceStub
 from utils.pb.order_executor_pb2 import GetExecutorStatusRequest
 from utils.pb.order_executor_pb2_grpc import OrderExecutorServiceStub
 from utils.pb.order_queue_pb2 import GetOrderRequest, ListPendingOrdersRequest
@@ -18,6 +20,7 @@ from utils.pb.witness_pb2_grpc import CrossCheckServiceStub
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
 from utils.rpc.transport import Credentials
+from utils.witnesses import POSTGRES
 
 # An order normally completes within a second, and within seconds during a failover.
 PENDING_MINUTES_MAX: Final = 2
@@ -41,6 +44,7 @@ async def advise(
     """`addresses` has the nodes of each cluster, by its name in `bookstore cluster`. Returns within a few seconds."""
     checks = [_about_cluster(name, nodes, command, credentials) for name, nodes in addresses.items() if nodes]
     checks.append(_about_links(addresses, credentials))
+    checks.append(_about_journal(addresses.get("payment", ()), credentials))
     async with contextlib.AsyncExitStack() as stack:
         if queue := addresses.get("order_queue"):
             channel = await stack.enter_async_context(contextlib.aclosing(ClusterChannel(queue, credentials)))
@@ -68,10 +72,27 @@ async def _about_links(addresses: Mapping[str, Sequence[str]], credentials: Cred
     return [Advice(text) for text in await links.faulty_links(addresses, credentials)]
 
 
+async def _about_journal(payment: Sequence[str], credentials: Credentials | None) -> list[Advice]:
+    def ask(node: Any) -> Any:
+        return IntrospectionServiceStub(node).GetCounters(GetCountersRequest(), timeout=TIMEOUT_S)
+
+    found: list[Advice] = []
+    for response in await ask_each(payment, ask, credentials):
+        if not isinstance(response, ServiceError):
+            found += [Advice(f"{response.node_id} {text}") for text in response.problems]
+    return found
+
+
 async def _about_witnesses(channel: Any, command: FormatCommand) -> list[Advice]:
     verdict = await witnesses.ask(CrossCheckServiceStub(channel))
     if waiting := witnesses.why_waiting(verdict):
         return [Advice(waiting)]
+    if verdict.is_open and POSTGRES in verdict.unreachable:
+        text = (
+            "The order queue's leader cannot reach PostgreSQL, so new orders are missing from lists and backups. If "
+            f"PostgreSQL runs, check the network, or try `{command('cluster', 'transfer', 'order_queue')}`."
+        )
+        return [Advice(text)]
     return [Advice(text, needs_owner=True) for text in witnesses.losses(verdict, command)]
 
 

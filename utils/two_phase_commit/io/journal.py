@@ -17,6 +17,7 @@ from utils.rpc.batching import Batcher
 from utils.rpc.errors import ResourceExhausted, ServiceError
 from utils.storage.durable_files import sync_directory
 from utils.storage.formats import FormatTooNewError
+from utils.two_phase_commit.io.journal_health import JournalHealth
 from utils.two_phase_commit.messages import (
     Acknowledgement,
     Attempt,
@@ -193,6 +194,7 @@ class JournalledParticipant(Generic[Work]):
         """
         self._journal = journal
         self._resource_manager = business
+        self.health = JournalHealth()
         # Use the records only inside `ask`.
         self.records = StoredRecords(journal.database, record)
         self._core = ParticipantCore(business, self.records, host=host)
@@ -240,13 +242,24 @@ class JournalledParticipant(Generic[Work]):
 
     async def _run_batch(self, requests: Sequence[Callable[[], Any]]) -> Sequence[Any]:
         try:
-            return await asyncio.get_running_loop().run_in_executor(self._thread, self._run_in_transaction, requests)
+            with self.health.timed():
+                loop = asyncio.get_running_loop()
+                results, has_written = await loop.run_in_executor(self._thread, self._run_and_compare, requests)
+                if has_written:
+                    self.health.has_written()
+                return results
         except ResourceExhausted:
             raise
         except Exception as error:  # noqa: BLE001 - a bug or a disk failure
             # Exit, because later responses could report state that is not durable.
             status = DISK_FAILED if isinstance(error, sqlite3.Error) else INVARIANT_BROKEN
             end_process(status, "the journal cannot be written", error)
+
+    def _run_and_compare(self, requests: Sequence[Callable[[], Any]]) -> tuple[list[Any], bool]:
+        """Returns the results, and whether a row has changed."""
+        changes = self._journal.database.total_changes
+        results = self._run_in_transaction(requests)
+        return results, self._journal.database.total_changes > changes
 
     def _run_in_transaction(self, requests: Sequence[Callable[[], Any]]) -> list[Any]:
         with self._journal.transaction():
