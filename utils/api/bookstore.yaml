@@ -1278,7 +1278,8 @@ components:
                   format: {type: string}
                   condition: {type: string}
         orderId:
-          description: The order that the error is about. Absent if there is none.
+          description: |
+            The order that the error is about, if any. With `order_unconfirmed`, there may be no order with this id.
           $ref: "#/components/schemas/OrderId"
     Attempt:
       type: object
