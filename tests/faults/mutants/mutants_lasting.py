@@ -17,7 +17,8 @@ _DETOURS = "tests/unit/rpc/test_detours.py::test_"
 _RELAYS = "tests/integration/rpc/test_relay_permissions.py::test_the_callee_authorises_the_original_caller"
 _WITNESSES = "tests/integration/order_queue/test_witnesses.py::test_"
 _LOST_DATABASE = "tests/faults/system/test_lost_database.py::test_"
-_CELL = "tests/faults/system/test_services.py::test_the_shop_sells_and_names_the_fault"
+_SERVICES = "tests/faults/system/test_services.py::test_"
+_CELL = f"{_SERVICES}the_shop_sells_and_names_the_fault"
 
 
 @mutant(killer=f"{_DETOURS}calls_go_around_a_faulty_link_until_it_recovers[requests-dead]")
@@ -56,7 +57,7 @@ def relays_to_any_address(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Links, "_check_known", lambda *_: None)
 
 
-@mutant(killer=f"{_CELL}[bully-link]")
+@mutant(killer=f"{_SERVICES}bully_keeps_one_leader_without_a_link_between_its_two_highest_nodes")
 def bully_takes_no_detour(patch: pytest.MonkeyPatch) -> None:
     """Mutant: two executors without a direct link cannot agree on a leader."""
     patch.setattr("order_executor.bully.wire.Origin", lambda _name: None)

@@ -6,7 +6,7 @@ from db_node.keyspace import COPIES_MAX
 from tests.faults.system import faults
 from tests.faults.system.run import simulate
 from tests.faults.system.shop import Shop
-from tests.faults.system.world.system import DATABASE, QUEUE
+from tests.faults.system.world.system import DATABASE, QUEUE, Setup
 from utils.pb.witness_pb2 import AcceptStoreLossRequest
 from utils.pb.witness_pb2_grpc import CrossCheckServiceStub
 
@@ -33,6 +33,27 @@ def test_an_order_that_the_database_has_lost_can_be_cancelled() -> None:
         assert await shop.status() == ""
 
     simulate(scenario)
+
+
+def test_with_bully_an_older_copy_stops_the_shop_until_its_loss_is_accepted() -> None:
+    async def scenario(shop: Shop) -> None:
+        shop.events.expected_alarms.add("alarm: a store has lost data")
+        nodes = shop.clusters[DATABASE]
+        await asyncio.sleep(1)
+        images = [node.disk.image() for node in nodes]
+        await shop.database.write("price:plenty", 999, timeout_s=5)
+        assert await shop.status() == ""
+        with faults.together(map(faults.dead, shop.nodes)):
+            for node, image in zip(nodes, images, strict=True):
+                node.disk.restore(image)
+        await asyncio.sleep(5)
+        assert "The database has lost its latest changes" in await shop.status()
+        async with shop.stub(CrossCheckServiceStub, QUEUE) as queue:
+            await queue.AcceptStoreLoss(AcceptStoreLossRequest(stores=[DATABASE]), timeout=10)
+        async with shop.within(10, "the shop sells"):
+            await shop.customers.buy()
+
+    simulate(scenario, Setup(bully=True))
 
 
 def test_status_names_a_step_for_as_long_as_it_fails() -> None:

@@ -1,12 +1,16 @@
-"""The cells of the table that are the only test of a rule above Raft."""
+"""The lasting faults that are the only test of a rule above Raft."""
+
+import asyncio
 
 import pytest
 
+from tests.faults.system import faults
 from tests.faults.system.run import simulate
+from tests.faults.system.shop import Shop
 from tests.faults.system.table import CELLS
+from tests.faults.system.world.system import EXECUTORS, Setup
 
 NAMES = {
-    "bully-link": "bully/link/order_executor.leader-order_executor.follower/cut",
     "dns": "raft/dns/db_node.leader-hung/dead",
     "deleted-journal": "raft/disk/payment.leader/deleted",
     "slow-journal": "raft/disk/payment.leader/slow",
@@ -19,3 +23,17 @@ NAMES = {
 def test_the_shop_sells_and_names_the_fault(case: str) -> None:
     cell = CELLS[NAMES[case]]
     simulate(cell.play, cell.setup)
+
+
+def test_bully_keeps_one_leader_without_a_link_between_its_two_highest_nodes() -> None:
+    async def scenario(shop: Shop) -> None:
+        *_, second, highest = shop.clusters[EXECUTORS]
+        with faults.partition(shop, highest, [second]):
+            await asyncio.sleep(5)
+            epoch = highest.leading_term
+            await asyncio.sleep(5)
+            await shop.customers.buy()
+            assert highest.leading_term == epoch > 0
+            assert f"from {second.name} to {highest.name}" in await shop.status()
+
+    simulate(scenario, Setup(bully=True))
