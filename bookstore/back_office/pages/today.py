@@ -16,8 +16,10 @@ from bookstore.shop.checks import duties, health, public_certificate
 from bookstore.shop.connection import Shop
 from bookstore.shop.sales import accounts, order_facts, orders, reports, withdrawals
 from utils.cluster.topology import split_addresses
+from utils.config import from_environment
 from utils.domain.order_record import OrderRecord
 from utils.domain.settings import ShopSettings
+from utils.storage.postgres_stand_in import StandIn
 
 blueprint = Blueprint("today", __name__)
 
@@ -67,6 +69,8 @@ def index() -> str:
     parts = results(calls, _WAIT_S)
     if parts["https"]:
         parts["problems"] = [health.Problem("node", parts["https"]), *(parts["problems"] or ())]
+    if notice := from_environment(StandIn).notice():
+        parts["problems"] = [health.Problem("records", notice), *(parts["problems"] or ())]
     return render_template(
         "today/index.html",
         **parts,

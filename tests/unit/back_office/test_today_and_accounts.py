@@ -4,6 +4,7 @@ import re
 import threading
 import time
 from datetime import date
+from pathlib import Path
 from typing import Any, NoReturn
 from unittest import mock
 
@@ -25,6 +26,7 @@ from utils.domain.changes.fulfilment import Pack
 from utils.domain.order import IN_SHOP, BillTerms, PricedItem, Reason
 from utils.domain.settings import OnCollection, ShopSettings
 from utils.rpc.errors import Unavailable
+from utils.storage.postgres_stand_in import StandIn
 
 DAY_MS = 86_400_000
 MARCH = {"first_day": "2030-03-01", "last_day": "2030-03-31"}
@@ -213,3 +215,14 @@ def test_an_order_for_collection_is_to_be_packed_and_then_ready_before_it_is_pai
     for title, flag, number in (("To pack", "--to-pack", to_pack), ("Ready for collection", "--ready", ready)):
         assert f"{title} {number} Ada · Emma and 1 more Unpaid £27.90" in text
         assert [line.split()[1] for line in queue.output("list", flag).splitlines()[1:]] == [number]
+
+
+def test_today_says_why_a_demonstration_has_no_postgresql(
+    office: LocalOffice, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    stand_in = StandIn.of(tmp_path)
+    monkeypatch.setenv("POSTGRES_STAND_IN", stand_in.folder)
+    stand_in.announce("PostgreSQL 15 lacks pgvector.")
+    assert "PostgreSQL 15 lacks pgvector." in office.get("/office/").text
+    stand_in.end()
+    assert "pgvector" not in office.get("/office/").text
