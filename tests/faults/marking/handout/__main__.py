@@ -17,6 +17,8 @@ _WITHHELD = {
     "utils.clocks.vector_clock": "VectorClock",
     "tests.faults.model.participant": "ModelParticipant",
     "tests.faults.model.rules": "RULES",
+    # This table is built with VectorClock. The player needs only the events' names.
+    "utils.verification.events": "CLOCK_OF",
 }
 
 
