@@ -30,6 +30,7 @@ def player_html(saved: Mapping[str, Any] | None = None) -> str:
         '<script type="module">import "lab/main.js";</script>',
     )
     html = _read(PAGE / "index.html").replace("icon.svg", _data_url("image/svg+xml", _read(PAGE / "icon.svg")))
+    html = html.replace("old_browser.js", _data_url("text/javascript", _read(PAGE / "old_browser.js")))
     html = re.sub(r'<link rel="stylesheet" href="(.+?)">', lambda link: f"<style>{_read(PAGE / link[1])}</style>", html)
     return html.replace('<script type="module" src="js/main.js"></script>', "\n".join(scripts))
 

@@ -1,6 +1,8 @@
 // A scanner does not wait for a page to load. Scans and buttons are therefore queued and sent in order, while the field
 // stays ready. The page is never left in between, because that would drop the queue.
 
+import { timeout } from "./timeout.js";
+
 const TIMEOUT_MS = 60_000;
 const BANNERS = "main > .banner:not(#missed, .kept)";
 const form = document.getElementById("scan");
@@ -19,10 +21,10 @@ function newToken() {
 
 function enqueue(task) {
   waiting += 1;
-  form.ariaBusy = "true";
+  form.setAttribute("aria-busy", "true");
   queue = queue.then(task).then(() => {
     waiting -= 1;
-    form.ariaBusy = String(waiting > 0);
+    form.setAttribute("aria-busy", String(waiting > 0));
   });
 }
 
@@ -45,7 +47,7 @@ function show(banners, outcome) {
 async function request(url, fields, what) {
   let message = `${what} was not confirmed. Try again: it will not count twice. If that fails too, reload the page.`;
   try {
-    const response = await fetch(url, { method: fields ? "POST" : "GET", body: fields, signal: AbortSignal.timeout(TIMEOUT_MS) });
+    const response = await fetch(url, { method: fields ? "POST" : "GET", body: fields, signal: timeout(TIMEOUT_MS) });
     const page = new DOMParser().parseFromString(await response.text(), "text/html");
     const outcome = page.getElementById("outcome");
     if (outcome) {
@@ -59,7 +61,9 @@ async function request(url, fields, what) {
   } catch {
     // The network failed, which the message already covers.
   }
-  show([Object.assign(document.createElement("p"), { className: "banner bad", role: "alert", textContent: message })]);
+  const banner = Object.assign(document.createElement("p"), { className: "banner bad", textContent: message });
+  banner.setAttribute("role", "alert");
+  show([banner]);
   return "failed";
 }
 
@@ -119,7 +123,8 @@ window.addEventListener("submit", (event) => {
   event.preventDefault();
   if (pressed.has(submitter)) return;
   pressed.add(submitter);
-  const fields = new URLSearchParams(new FormData(target, submitter));
+  const fields = new URLSearchParams(new FormData(target));
+  if (submitter.name) fields.append(submitter.name, submitter.value);
   const answered = target.closest("#question, .sale") ? unsettled : null;
   if (!submitter.id) code.focus();
   // Only the messages that were in view at the press have been seen.
@@ -140,7 +145,7 @@ document.addEventListener("keydown", (event) => {
   event.preventDefault();
   event.stopPropagation();
   [field.value, code.value] = [scanned[1] || (field === copies ? "1" : ""), scanned[2]];
-  form.requestSubmit();
+  form.querySelector("button").click();
 }, { capture: true });
 
 window.addEventListener("beforeunload", (event) => {

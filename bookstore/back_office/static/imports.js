@@ -1,5 +1,7 @@
 // Follows the progress of an import, and keeps a preview from being applied after its choices were changed.
 
+import { timeout } from "./timeout.js";
+
 const RETRY_MS = 2000;
 
 document.getElementById("mapping")?.addEventListener("input", () => {
@@ -10,7 +12,7 @@ document.getElementById("mapping")?.addEventListener("input", () => {
 // The server holds each request for a moment while the job runs, so this loop needs no pause.
 for (let shown = document.getElementById("progress"); shown; ) {
   try {
-    const response = await fetch(location.href, { redirect: "manual", signal: AbortSignal.timeout(30_000) });
+    const response = await fetch(location.href, { redirect: "manual", signal: timeout(30_000) });
     const next = new DOMParser().parseFromString(await response.text(), "text/html").getElementById("progress");
     if (!next) location.reload();
     else if (next.isEqualNode(shown)) continue;

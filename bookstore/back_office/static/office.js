@@ -10,6 +10,8 @@ document.addEventListener("submit", (event) => {
 document.addEventListener("keydown", (event) => {
   const field = event.target;
   if (event.key !== "Enter" || event.isComposing || !field.form?.querySelector(".enter-guard")) return;
+  // Not every browser stops at the disabled guard. Some press the next button instead.
+  if (field.matches("[type=checkbox], [type=radio]")) event.preventDefault();
   const fields = [...field.form.querySelectorAll("input:enabled:not([type=hidden], [type=checkbox], [type=radio], [type=file])")];
   if (!fields.includes(field)) return;
   event.preventDefault();

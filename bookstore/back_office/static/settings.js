@@ -1,7 +1,9 @@
 // Adds a colour picker to the accent colour. The text field stays, because a picker cannot be empty.
 
 const field = document.querySelector("#accent");
-const picker = Object.assign(document.createElement("input"), { type: "color", ariaLabel: "Pick an accent colour" });
+const picker = document.createElement("input");
+picker.type = "color";
+picker.setAttribute("aria-label", "Pick an accent colour");
 const follow = () => {
   if (/^#[0-9a-f]{6}$/i.test(field.value)) picker.value = field.value;
 };

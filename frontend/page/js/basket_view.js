@@ -36,6 +36,7 @@ export function showBasket() {
     }
   }
   $("basket-empty").hidden = basket.lines.length > 0;
+  $("content").dataset.basket = basket.lines.length ? "filled" : "empty";
 }
 
 function newRow(line) {

@@ -21,7 +21,7 @@ export function startBookPage() {
 
 function linkToLastList(link) {
   const query = new URLSearchParams(read(LAST_LIST_KEY, "sessionStorage") ?? "");
-  if (query.size) {
+  if (query.toString()) {
     link.href = `/?${query}`;
     link.textContent = query.has("q") ? _("Results for “%(text)s”", { text: query.get("q") }) : _("Back to the list");
   }

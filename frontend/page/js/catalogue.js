@@ -35,7 +35,7 @@ export class Catalogue extends EventTarget {
       const filled = [...new FormData(event.target)].filter(([, value]) => value);
       this.open(`/?${new URLSearchParams(filled)}`, { focusKey: document.activeElement.dataset.key });
     });
-    main.addEventListener("change", ({ target }) => target.id === "sort" && target.form.requestSubmit());
+    main.addEventListener("change", ({ target }) => target.id === "sort" && target.form.querySelector("button").click());
     addEventListener("popstate", ({ state }) => {
       // A link to a part of the page, such as the checkout, also adds a history entry.
       if (listQuery() !== this.#query) {

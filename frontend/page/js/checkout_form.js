@@ -10,6 +10,7 @@ import { isDefaultShop, settings, withSettings } from "./settings.js";
 import { post } from "./shop.js";
 import { read, write } from "./storage.js";
 import { deliveryLabel } from "./text.js";
+import { timeout } from "./timeout.js";
 
 // The draft is in sessionStorage, so it ends with the tab. It lets the customer return from the payment page.
 const DRAFT_KEY = "bookstore.draft";
@@ -83,7 +84,7 @@ export class CheckoutForm extends EventTarget {
   // be asked, the checkout itself still finds the mistakes. Card and bank details are not sent.
   async check({ creditCard, bankAccount, ...body }) {
     try {
-      return (await post("/v2/checkout/check", body, { signal: AbortSignal.timeout(CHECK_TIMEOUT_MS) })).reasons;
+      return (await post("/v2/checkout/check", body, { signal: timeout(CHECK_TIMEOUT_MS) })).reasons;
     } catch {
       return body.termsAndConditionsAccepted ? [] : [{ message: _("Accept the terms and conditions to order."), field: "/termsAndConditionsAccepted" }];
     }

@@ -22,6 +22,14 @@ if (section.closest("aside") && matchMedia("(max-width: 64rem)").matches) {
   document.querySelector("main").before(section);
 }
 
+new MutationObserver(hideEmptyLists).observe(section, { childList: true, subtree: true });
+
+function hideEmptyLists() {
+  for (const list of [section, settled]) {
+    list.hidden = !list.querySelector(".earlier-order");
+  }
+}
+
 export function start() {
   addEventListener("hashchange", showLinked);
   // Another tab may have placed an order, also while this page was in the back-forward cache.
@@ -95,7 +103,9 @@ export function showBill({ orderId, ...known }, state) {
   const order = { ...keptOrders().find((kept) => kept.orderId === orderId), orderId, ...known };
   const box = boxOf(order);
   if (!bills.has(box)) {
-    Object.assign(box, { role: "status", tabIndex: -1 }).dataset.cy = "bill";
+    box.setAttribute("role", "status");
+    box.tabIndex = -1;
+    box.dataset.cy = "bill";
     let billState;
     const onState = (current) => {
       const hasNews = current.bill.state !== order.billState || (current.readyAt && !current.collectedAt);
@@ -152,6 +162,8 @@ function boxOf(order) {
     } else {
       settled.before(box);
     }
+    // The caller may focus the box before the observer has run.
+    hideEmptyLists();
   }
   return box;
 }

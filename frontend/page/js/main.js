@@ -26,7 +26,9 @@ if ($("catalogue")) {
   startBookPage();
 }
 
-const notice = Object.assign(element("p", "notice"), { role: "alert", hidden: true });
+const notice = element("p", "notice");
+notice.setAttribute("role", "alert");
+notice.hidden = true;
 $("content").before(notice);
 const showHint = async () => {
   notice.textContent = await configurationHint();

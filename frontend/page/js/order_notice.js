@@ -20,7 +20,8 @@ export function forwardOrderLinks() {
 export function showOrderNotice() {
   const text = element("span");
   const notice = element("section", "order-notice", text, " ", link(_("Go to your order"), "/basket"));
-  Object.assign(notice, { id: "order-notice", ariaLabel: _("Your recent orders") });
+  notice.id = "order-notice";
+  notice.setAttribute("aria-label", _("Your recent orders"));
   $("content").before(notice);
   // The shop's latest response for each order, by its key.
   const states = new Map();

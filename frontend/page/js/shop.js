@@ -1,5 +1,7 @@
 // Calls the orchestrator's REST interface, which utils/api/bookstore.yaml describes.
 
+import { timeout } from "./timeout.js";
+
 const TIMEOUT_MS = 15_000;
 // The timeout of a probe for the orchestrator's address. A firewall may silently drop the request.
 const CONTACT_MS = 5_000;
@@ -101,10 +103,9 @@ async function request(path, { signal, ...options } = {}) {
   let body;
   try {
     origin ||= await (finding ??= findOrigin().finally(() => (finding = null)));
-    const signals = [AbortSignal.timeout(TIMEOUT_MS), ...(signal ? [signal] : [])];
     // A reverse proxy needs to forward only /books, /v2 and /readyz, so the other routes also exist under /v2.
     const prefix = origin === location.origin && !/^\/(books|v2)\b/.test(path) ? "/v2" : "";
-    response = await fetch(origin + prefix + path, { ...options, signal: AbortSignal.any(signals), cache: "no-store" });
+    response = await fetch(origin + prefix + path, { ...options, signal: timeout(TIMEOUT_MS, signal), cache: "no-store" });
     body = await response.json();
   } catch (error) {
     throw new ShopError("unreachable", `No response from the shop: ${error.message}`);
@@ -131,14 +132,14 @@ async function findOrigin() {
 }
 
 async function besideThePage() {
-  const { orchestratorPort } = await (await fetch("/config.json", { signal: AbortSignal.timeout(TIMEOUT_MS) })).json();
+  const { orchestratorPort } = await (await fetch("/config.json", { signal: timeout(TIMEOUT_MS) })).json();
   return `${location.protocol}//${location.hostname}:${orchestratorPort}`;
 }
 
 // Resolves with true if the URL returns JSON that this page may read. In "no-cors" mode, any response counts.
 async function responds(url, options = {}) {
   try {
-    const response = await fetch(url, { ...options, signal: AbortSignal.timeout(CONTACT_MS), cache: "no-store" });
+    const response = await fetch(url, { ...options, signal: timeout(CONTACT_MS), cache: "no-store" });
     // A body that nobody reads would hold its connection until the timeout aborts it.
     await response.blob();
     return response.type === "opaque" || response.headers.get("Content-Type") === "application/json";

@@ -1,6 +1,7 @@
 // Adds the similar books to a page that the server has sent without them, because the suggestions service was slow.
 
 import { enableCards } from "./cards.js";
+import { timeout } from "./timeout.js";
 
 const PAUSES_MS = [500, 1_000, 2_000];
 const TIMEOUT_MS = 15_000;
@@ -23,7 +24,7 @@ export async function completeSimilar(path) {
 
 // Resolves with a page of the storefront as a Document. Rejects unless the server responds with that page.
 export async function fetchPage(path, signal) {
-  const response = await fetch(path, { signal: AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), ...(signal ? [signal] : [])]) });
+  const response = await fetch(path, { signal: timeout(TIMEOUT_MS, signal) });
   if (!response.ok) {
     throw new Error(`The page responded with ${response.status}.`);
   }

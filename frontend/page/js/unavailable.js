@@ -1,6 +1,7 @@
 // Reloads a page that could not be shown, as soon as the shop responds again.
 
 import { _, language } from "./i18n.js";
+import { timeout } from "./timeout.js";
 
 const INTERVAL_MS = 2_000;
 const TIMEOUT_MS = 15_000;
@@ -12,7 +13,7 @@ document.querySelector("main p").textContent = _(
 );
 
 async function probe() {
-  const response = await fetch(location.href, { method: "HEAD", cache: "no-store", signal: AbortSignal.timeout(TIMEOUT_MS) }).catch(() => null);
+  const response = await fetch(location.href, { method: "HEAD", cache: "no-store", signal: timeout(TIMEOUT_MS) }).catch(() => null);
   if (response && response.status < 500 && response.status !== 429) {
     location.reload();
   } else {

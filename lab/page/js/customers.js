@@ -10,7 +10,7 @@ let purchases = [];
 
 export function showCustomers(customers) {
   isStreaming = customers.isStreaming;
-  byId("stream").ariaPressed = String(isStreaming);
+  byId("stream").setAttribute("aria-pressed", String(isStreaming));
   const figures = {
     approved: customers.approved.toLocaleString("en"),
     rejected: customers.rejected.toLocaleString("en"),
@@ -48,7 +48,7 @@ function updateOrder(row, { purchase, ...order }) {
   const state = purchase?.ended_ms || purchase?.state === "lost" ? purchase.state : order.outcome;
   const took = order.ended_ms && order.began_ms ? ` in ${seconds(order.ended_ms - order.began_ms)}` : "";
   const progress = order.isAccepted ? "in the queue" : order.verified ? `verified up to ${order.verified}` : "received";
-  setText(row.lastChild, state ? `${state}${purchase?.reason ? `: ${purchase.reason.split(/(?<=\.) /)[0]}` : took}` : progress);
+  setText(row.lastChild, state ? `${state}${purchase?.reason ? `: ${purchase.reason.replace(/\. .*/s, ".")}` : took}` : progress);
   setData(row.lastChild, { state: state ?? "waiting" });
 }
 

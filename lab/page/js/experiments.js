@@ -176,6 +176,6 @@ function render() {
   setText(view.count, `Step ${place + 1}${isRunning ? "" : ` of ${steps.length}`}`);
   view.unrecorded.hidden = isRecorded(run.first_event) && isRecorded(steps[place].events.at(-1));
   // Unlike `disabled`, this keeps the keyboard focus on the button.
-  view.back.ariaDisabled = place === 0;
-  view.next.ariaDisabled = place === steps.length - 1;
+  view.back.setAttribute("aria-disabled", place === 0);
+  view.next.setAttribute("aria-disabled", place === steps.length - 1);
 }

@@ -30,7 +30,7 @@ export function drawLogs(cluster, names, nodes, frame) {
   table.hidden = !logs.length;
   if (!logs.length) return;
   // The most up-to-date log, as Raft's voters compare them (paper, section 5.4.1).
-  const [best] = logs.toSorted((a, b) => termAt(b, b.last_index) - termAt(a, a.last_index) || b.last_index - a.last_index);
+  const [best] = [...logs].sort((a, b) => termAt(b, b.last_index) - termAt(a, a.last_index) || b.last_index - a.last_index);
   const leader = logs.find((node) => node.role === "leader" && isActive(node) && logs.every((other) => other.term <= node.term));
   const indices = windowOf(logs, best, frame);
   const gap = indices.indexOf(GAP);
@@ -65,7 +65,7 @@ function drawEntry(cell, name, index, best, frame) {
   if (cell.title !== title) cell.title = title;
   setData(cell, {
     // The projector view has room for the first command's name, if it is broken into words.
-    command: (term && contentOf(frame, name, index, term)?.split(/[:;]/)[0].replace(/(?<=[a-z])(?=[A-Z])/g, " ")) || "",
+    command: (term && contentOf(frame, name, index, term)?.split(/[:;]/)[0].replace(/([a-z])([A-Z])/g, "$1 $2")) || "",
     entry: term === null ? "" : index <= node.commit_index ? "committed" : conflicts(node, best, index) ? "conflicting" : "uncommitted",
     colour: term ? term % 6 : "",
     repaired: Boolean(wasReplaced),

@@ -41,7 +41,7 @@ export function drawMessages() {
   if (!isContinued || !shown) keepOnly([]);
   title.hidden = true;
   // Moving messages cannot be reached by keyboard. Pausing or stepping makes them stand still.
-  layer.ariaHidden = String(mode !== "paused");
+  layer.setAttribute("aria-hidden", String(mode !== "paused"));
   if (!shown) return void (previous = {});
   if (!isContinued) previous = { mode, times, number: shown.event.number - 1, checked: shown.event.number };
   if (mode === "paused") drawStill(shown);

@@ -65,7 +65,7 @@ function lastExecutor({ witness, attempt }, recorded) {
 /** An event has more causes than any of its causes has. Among concurrent events, those of an earlier term come first. */
 function inCausalOrder(events) {
   const causes = new Map(events.map((event) => [event, events.filter((other) => relation(other.stored, event.stored) === "before").length]));
-  return events.toSorted((a, b) => causes.get(a) - causes.get(b) || (a.attempt?.epoch ?? 0) - (b.attempt?.epoch ?? 0));
+  return [...events].sort((a, b) => causes.get(a) - causes.get(b) || (a.attempt?.epoch ?? 0) - (b.attempt?.epoch ?? 0));
 }
 
 const isPrepareOf = (event, attempt) => event.event === "prepare" && isSameAttempt(event.attempt, attempt);

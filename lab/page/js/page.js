@@ -48,7 +48,8 @@ export function setRows(list, items, keyOf, makeRow, updateRow) {
 /** Sends a POST request to the lab, and shows any error on the page. */
 export async function post(path, body) {
   try {
-    const response = await fetch(path, { method: "POST", body: body && JSON.stringify(body) });
+    // Under the page's own policy, an older browser may send "Origin: null", which the lab refuses.
+    const response = await fetch(path, { method: "POST", body: body && JSON.stringify(body), referrerPolicy: "strict-origin" });
     showProblem(response.ok ? "" : (await response.json()).error);
   } catch {
     showProblem("The lab is not responding. Open the link that `make up` prints.");

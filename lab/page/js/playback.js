@@ -13,9 +13,9 @@ export function drawPlayback(frame) {
   const { mode, entries, newest } = recording;
   const time = momentOf(frame);
   setText(byId("mode"), { live: "Live.", paused: `Paused at ${time}`, slow: `Slow motion ${time}` }[mode]);
-  for (const [id, itsMode] of [["pause", "paused"], ["replay", "slow"], ["live", "live"]]) byId(id).ariaPressed = String(mode === itsMode);
+  for (const [id, itsMode] of [["pause", "paused"], ["replay", "slow"], ["live", "live"]]) byId(id).setAttribute("aria-pressed", String(mode === itsMode));
   Object.assign(scrubber, { min: entries[0]?.event.number ?? 0, max: newest?.event.number ?? 0, value: frame.number });
-  scrubber.ariaValueText = mode === "live" ? "live" : time;
+  scrubber.setAttribute("aria-valuetext", mode === "live" ? "live" : time);
 }
 
 const pause = () => recording.showAt(recording.shown?.event.number);

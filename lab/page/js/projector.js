@@ -3,11 +3,11 @@
 import { byId } from "./page.js";
 
 const [button, follow] = [byId("projector"), byId("follow")];
-const isOn = () => button.ariaPressed === "true";
+const isOn = () => button.getAttribute("aria-pressed") === "true";
 let wanted = "";
 
 export function setProjector(on) {
-  button.ariaPressed = String(on);
+  button.setAttribute("aria-pressed", String(on));
   follow.options[0].disabled = on;
   follow.value = on ? follow.value || wanted || follow.options[1]?.value : "";
   follow.dispatchEvent(new Event("change", { bubbles: true }));

@@ -6,7 +6,7 @@ import { loadOrder } from "./order_history.js";
 import { byId, make, showProblem } from "./page.js";
 import { recording } from "./recording.js";
 
-const PLACEHOLDER = /(?<=id="saved">)null/;
+const PLACEHOLDER = /(id="saved">)null/;
 // Whoever knows an order's id can ask the shop about the order. The file keeps only the start that the page shows.
 const ORDER_ID = /\b([0-9a-f]{8})[0-9a-f]{24}\b/g;
 
@@ -28,7 +28,7 @@ export async function save() {
     experiment,
     orders: Object.fromEntries(loaded.map(([id, { trace, recorded }]) => [id, { trace: withoutCustomerData(trace), recorded }])),
   });
-  const html = template.replace(PLACEHOLDER, () => json.replace(ORDER_ID, "$1").replaceAll("<", "\\u003c"));
+  const html = template.replace(PLACEHOLDER, (match, tagEnd) => tagEnd + json.replace(ORDER_ID, "$1").replaceAll("<", "\\u003c"));
   const href = URL.createObjectURL(new Blob([html], { type: "text/html" }));
   make("a", { href, download: `lab-${experiment?.name ?? "recording"}.html` }).click();
   URL.revokeObjectURL(href);
