@@ -27,3 +27,7 @@ if (selectAll) {
 document.getElementById("part")?.addEventListener("input", () => {
   document.querySelector("[name=extent][value=part]").checked = true;
 });
+
+// On a phone, the views scroll sideways, and the current one may be out of sight.
+const view = document.querySelector(".tabs [aria-current]");
+if (view) view.parentElement.scrollLeft = view.offsetLeft - (innerWidth - view.offsetWidth) / 2;
