@@ -9,6 +9,7 @@ from orchestrator.mail.moment import Moment
 from orchestrator.model.problems import ComponentUnavailable, NotCancellable, OrderNotFound
 from orchestrator.order_links import OrderLinks
 from orchestrator.order_summary import is_for_collection, summary_of
+from orchestrator.responses import book_response
 from orchestrator.status.cancellation import CancellingLookup
 from orchestrator.status.customer_requests import CustomerRequests
 from orchestrator.storefront.site import Site
@@ -63,6 +64,7 @@ class OrderPages:
         own = self.open(order_id, secret)
         record, entries = own.record, entries_of(own.record)
         is_collection = own.delivery.collect if own.delivery else is_for_collection(record)
+        suggested = record.order.suggested_books if record.order and record.payment.is_standing else ()
         return self._site.page(
             "order.html",
             own=own,
@@ -72,6 +74,7 @@ class OrderPages:
             ],
             summary=summary_of(record, self._site.shop, is_collection=is_collection),
             is_collection=is_collection,
+            suggested=[book_response(book) for book in suggested],
             documents=[
                 (title_of(entry), entry.at_ms, self._links.document_path(order_id, number))
                 for number, entry in enumerate(entries, 1)

@@ -20,6 +20,7 @@ export class BillView {
   #shown = "";
   #note = "";
   #redirectUntil = 0;
+  #leadsToOrderPage = false;
   #isCancelling = false;
   #wantsCancelled = false;
   // Counts the cancellations. A poll that overlaps one may return an older state than the cancellation did.
@@ -39,15 +40,23 @@ export class BillView {
 
   // Goes to the payment page as soon as there is one. Only a click may do this, or the back button would be a trap.
   goToPayment() {
-    // The focus also brings the bill into view.
-    this.#box.focus();
+    this.#box.focus({ preventScroll: true });
+    this.#box.scrollIntoView({ block: "center" });
     this.#redirectUntil = performance.now() + REDIRECT_WITHIN_MS;
     this.#show();
+  }
+
+  // Goes to the order's own page, if this browser knows its path. A card order stays here until it is paid, because the
+  // customer may still want to change it.
+  goToOrderPage() {
+    this.#leadsToOrderPage = Boolean(this.#order.path);
+    this.#leaveIfReady();
   }
 
   // Asks the shop to cancel the order, and resolves with the bill's state. A payment that came first stands.
   async cancel() {
     this.#redirectUntil = 0;
+    this.#leadsToOrderPage = false;
     this.#isCancelling = this.#wantsCancelled = true;
     this.#note = "";
     this.#show();
@@ -113,9 +122,20 @@ export class BillView {
         this.#box.focus();
       }
     }
+    this.#leaveIfReady();
+  }
+
+  #leaveIfReady() {
+    const { bill } = this.#state;
+    const url = paymentUrl(bill);
+    const isPlaced = bill.state === "paid" || (bill.state === "due" && bill.method !== "stripe");
     if (url && performance.now() < this.#redirectUntil) {
       this.#redirectUntil = 0;
       location.assign(url);
+    } else if (isPlaced && this.#leadsToOrderPage) {
+      this.#leadsToOrderPage = false;
+      // The order's page replaces the checkout in the history, so Back does not lead to an empty basket.
+      location.replace(this.#order.path);
     }
   }
 

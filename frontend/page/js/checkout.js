@@ -28,8 +28,14 @@ export class Checkout {
     this.#totals = totals;
     $("checkout-form").addEventListener("submit", (event) => {
       event.preventDefault();
-      this.#press();
+      // A phone's Go key can submit a form that has no submit button.
+      if (!settings.live) {
+        this.#press();
+      }
     });
+    if (settings.live) {
+      $("submit-button").addEventListener("click", () => this.#press());
+    }
     totals.addEventListener("change", () => this.#enableButton());
     this.#setBusy(false);
   }
@@ -272,8 +278,11 @@ export class Checkout {
       if (isPressed) {
         bill.goToPayment();
       }
+      bill.goToOrderPage();
       return;
     }
+    // An order is stored until its outcome has been shown, so this is also true after a reload during the wait.
+    const isNews = isPressed || keptOrders().some(({ key }) => key === order.key);
     // Remove the order's books from the basket before deleting the stored order. Otherwise another tab could order the
     // same books again.
     earlierOrders.applyOutcome(order, state);
@@ -281,7 +290,7 @@ export class Checkout {
     showSuggested(state.suggestedBooks);
     if (state.status === "Order Approved") {
       fill(box, ...approvedParts(order, state));
-      if (isPressed) {
+      if (isNews) {
         keepInSight(box);
       }
     } else {
@@ -345,7 +354,9 @@ function explain(error) {
 
 // Keeps the box in view while the basket above it shrinks and recommendations appear.
 function keepInSight(box) {
-  const observer = new ResizeObserver(() => box.scrollIntoView({ block: "nearest" }));
+  const reveal = () => box.scrollIntoView({ block: "nearest" });
+  reveal();
+  const observer = new ResizeObserver(reveal);
   observer.observe(document.body);
   setTimeout(() => observer.disconnect(), AT_REST_AFTER_MS);
 }

@@ -121,6 +121,10 @@ export function showBill({ orderId, ...known }, state) {
       return billState === "lapsed" && isStillWanted(current.bill) && basket.putBack(orderId, order.lines);
     };
     bills.set(box, new BillView(box, order, state, onState, dismissButton(order)));
+    // Stripe's page sends the customer back with this query.
+    if (new URLSearchParams(location.search).get("order") === orderId) {
+      bills.get(box).goToOrderPage();
+    }
   }
   return bills.get(box);
 }

@@ -40,7 +40,9 @@ export async function showSuggested(suggested) {
 // A recommendation has only an id, a title and an author. This adds the cover and the edition, if they can be loaded.
 async function withDetails(suggested) {
   await books.load(suggested.map((book) => book.bookId));
-  return suggested.map((book) => books.get(book.bookId) ?? book);
+  // An order's page may be opened long after its suggestions were made.
+  const forSale = suggested.filter((book) => books.get(book.bookId) !== null);
+  return forSale.map((book) => books.get(book.bookId) ?? book);
 }
 
 // Fills one of the two panels, and hides the other one if there are books to show.

@@ -16,8 +16,8 @@ from playwright.sync_api import Browser, FilePayload, Page, ViewportSize, expect
 
 from bookstore.testing.running import RunningSystem
 from tests.browser.shop.bookseller import Bookseller
-from tests.browser.shop.visit import open_shop, order, shown_total
-from tests.support.chromium import follow, hook, launched_chromium
+from tests.browser.shop.visit import number_on_order_page, open_shop, order, shown_total
+from tests.support.chromium import follow, launched_chromium
 from tests.support.command import output_of
 from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer
@@ -169,8 +169,8 @@ def _buy(browser: Browser, system: RunningSystem, name: str, basket: dict[str, i
     order(page)
     if by_card:
         page.get_by_role("button", name="Pay", exact=True).click()
-        expect(hook(page, "bill")).to_contain_text(" paid")
-    number = hook(page, "bill").locator("code").first.inner_text()
+        expect(page.locator("#order-state")).to_contain_text(" paid")
+    number = number_on_order_page(page)
     page.context.close()
     return number
 

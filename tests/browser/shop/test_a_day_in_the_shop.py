@@ -17,8 +17,8 @@ from playwright.sync_api import Browser, FilePayload, expect
 
 from bookstore.testing.running import RunningSystem
 from tests.browser.shop.bookseller import MARKUP, PHONE, Bookseller, marked
-from tests.browser.shop.visit import open_shop, order
-from tests.support.chromium import TIMEOUT_MS, follow, hook, needs_chromium
+from tests.browser.shop.visit import number_on_order_page, open_shop, order
+from tests.support.chromium import TIMEOUT_MS, follow, needs_chromium
 from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer
 from tests.support.shop import ONE_NODE, WITHOUT_MODEL
@@ -236,8 +236,8 @@ def buy(
     order(page)
     if by_card:
         page.get_by_role("button", name="Pay", exact=True).click()
-        expect(hook(page, "bill")).to_contain_text(" paid")
-    number = hook(page, "bill").locator("code").first.inner_text()
+        expect(page.locator("#order-state")).to_contain_text(" paid")
+    number = number_on_order_page(page)
     expect(page.locator("[data-typed]")).to_have_count(0)
     page.context.close()
     return number
@@ -281,6 +281,8 @@ def refund_and_erase(owner: Bookseller, number: str) -> None:
     owner.press("Yes, refund £12.50", f"£12.50 for order {number}.")
     owner.reloads_until("Partly refunded")
     owner.sees(f"Reason for the refund {MARKUP}")
+    expect(owner.page.locator("#entries")).to_contain_text("· Stripe")
+    expect(owner.page.locator("#entries")).not_to_contain_text("Stripe · Stripe")
     owner.look("order")
     owner.page.get_by_text("Erase personal data").click()
     owner.press("Erase customer", "The customer's personal data was erased.")

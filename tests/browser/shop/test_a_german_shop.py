@@ -22,7 +22,7 @@ from playwright.sync_api import Browser, FilePayload, Page, expect
 
 from bookstore.testing.running import RunningSystem
 from tests.browser.shop.bookseller import DESKTOP, PHONE, Bookseller
-from tests.browser.shop.visit import defects_of
+from tests.browser.shop.visit import defects_of, number_on_order_page
 from tests.support.chromium import TIMEOUT_MS, hook, needs_chromium, new_page, press, save_screenshot, violations
 from tests.support.command import output_of
 from tests.support.fake_stripe import FakeStripe
@@ -278,7 +278,7 @@ def go_from_a_filtered_list_to_a_withdrawal(shop: OpenShop, browser: Browser) ->
     open_the_order(shop, second, number, email)
     withdraw(shop, second, number, email)
     first.page.reload()
-    expect(hook(first.page, "bill")).to_contain_text("Wir haben Ihren Widerruf erhalten")
+    expect(first.page.locator("#order-state")).to_contain_text("Wir haben Ihren Widerruf erhalten")
     for device in (first, second):
         device.page.context.close()
     assert first.defects + second.defects == []
@@ -335,11 +335,10 @@ def buy(device: Device, email: str) -> str:
     expect(page.locator("#amount")).to_have_text("12.40 EUR")
     expect(page.locator("body")).to_contain_text(re.compile(f"{SETTINGS['name']}, [0-9]"))
     page.get_by_role("button", name="Pay", exact=True).click()
-    bill = hook(page, "bill")
-    expect(bill).to_have_attribute("data-bill", "paid")
-    expect(bill).to_contain_text("12,40 €")
+    expect(page.locator("#order-state")).to_contain_text("12,40 € bezahlt")
+    expect(hook(page, "suggested-books")).to_contain_text("Effi Briest")
     device.look("paid")
-    return bill.locator("code").first.inner_text()
+    return number_on_order_page(page)
 
 
 def open_the_order(shop: OpenShop, device: Device, number: str, email: str) -> None:

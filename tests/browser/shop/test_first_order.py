@@ -14,8 +14,8 @@ from playwright.sync_api import Browser, expect
 
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from bookstore.testing.running import RunningSystem
-from tests.browser.shop.visit import defects_of, open_shop, order
-from tests.support.chromium import TIMEOUT_MS, follow, hook, needs_chromium
+from tests.browser.shop.visit import defects_of, number_on_order_page, open_shop, order
+from tests.support.chromium import TIMEOUT_MS, follow, needs_chromium
 from tests.support.command import output_of
 from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer
@@ -121,9 +121,9 @@ def test_guide_leads_to_a_paid_packed_and_partly_refunded_order(
 
     expect(page.locator("#amount")).to_have_text(case.total_at_stripe)
     page.get_by_role("button", name="Pay", exact=True).click()
-    bill = hook(page, "bill")
+    bill = page.locator("#order-state")
     expect(bill).to_contain_text(f"{case.total} paid")
-    number = bill.locator("code").inner_text()
+    number = number_on_order_page(page)
 
     def mailed(subject: str, to: str = CUSTOMER) -> str:
         return mail.wait_for(to=to, subject=subject, timeout_s=TIMEOUT_MS / 1_000).text
@@ -139,7 +139,7 @@ def test_guide_leads_to_a_paid_packed_and_partly_refunded_order(
     page.reload()
     expect(bill).to_contain_text(f"We have refunded {case.price}.")
     expect(bill).to_contain_text("Your order has been shipped")
-    page.get_by_role("link", name="Continue shopping").click()
+    page.get_by_role("link", name="Lantern Books").click()
     expect(emma.locator(".stock")).to_have_text("Only 4 left")
     assert [(entry.currency, entry.payments, entry.refunds) for entry in stripe.ledger().values()] == [case.ledger]
     for subject, title, total in (

@@ -66,6 +66,12 @@ def expect_approved(page: Page) -> str:
     return success.locator("code").first.inner_text()
 
 
+def number_on_order_page(page: Page) -> str:
+    """Waits until a live shop has gone on to the order's own page, and returns the order number."""
+    expect(page.locator("#order-state")).to_be_visible()
+    return page.get_by_role("heading", level=1).inner_text().split()[-1]
+
+
 def expect_rejected(page: Page, reason: str | re.Pattern[str]) -> None:
     """Expects the page to show a rejected order with this reason."""
     alert = hook(page, "alert-error")

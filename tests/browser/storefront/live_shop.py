@@ -11,7 +11,7 @@ from playwright.sync_api import Browser, Page, expect
 from orchestrator.order_summary import summary_of
 from orchestrator.responses import order_response
 from tests.support.chromium import fake_page, follow, hook, press
-from tests.unit.frontend.fake_orchestrator import ORDER_ID, FakeOrchestrator
+from tests.unit.frontend.fake_orchestrator import ORDER_ID, ORDER_PATH, FakeOrchestrator
 from utils.domain.bill import Bill, Closing
 from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
 from utils.domain.order_record import OrderRecord, OrderState, Ready
@@ -105,3 +105,15 @@ def order_and_come_back(page: Page) -> None:
     page.wait_for_url(PAY_URL)
     page.go_back()
     expect(page.get_by_role("link", name="Pay now")).to_have_attribute("href", PAY_URL)
+
+
+def expect_order_page(page: Page) -> None:
+    page.wait_for_url(f"**{ORDER_PATH}")
+    expect(page.locator("#basket-count")).to_have_text("0")
+
+
+def order_and_open_basket(page: Page) -> None:
+    """Places an order that is not paid by card, and goes from its page to /basket, which lists its bill."""
+    press(page)
+    expect_order_page(page)
+    follow(page.locator(".basket-link"))

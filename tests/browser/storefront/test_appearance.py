@@ -8,7 +8,7 @@ import pytest
 from playwright.sync_api import Browser, Page, Route, expect
 
 from tests.browser.storefront.visit import load, opened
-from tests.support.chromium import hook, needs_chromium, new_page, violations
+from tests.support.chromium import hook, needs_chromium, new_page, press, violations
 from tests.support.logos import logo
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
 from utils.domain.settings import Pause, ShopSettings, Stripe, Texts
@@ -164,6 +164,19 @@ def test_larger_text_is_larger_everywhere_and_fits(browser: Browser, url: str) -
     assert skip_link
     assert skip_link["y"] + skip_link["height"] <= 0
     page.context.close()
+
+
+def test_a_phone_scrolls_to_the_result_also_after_a_reload(page: Page, shop: FakeOrchestrator) -> None:
+    result = hook(page, "alert-success")
+    page.set_viewport_size({"width": 390, "height": 664})
+    press(page)
+    expect(result).to_be_in_viewport()
+    page.evaluate("scrollTo(0, 0)")
+    page.reload()
+    expect(result).to_contain_text("Processing...")
+    shop.may_complete.set()
+    expect(result).to_contain_text("Order completed successfully!")
+    expect(result).to_be_in_viewport(ratio=1)
 
 
 def test_buttons_are_visible_in_forced_colours_mode(page: Page) -> None:

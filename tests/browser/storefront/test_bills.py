@@ -15,8 +15,10 @@ from tests.browser.storefront.live_shop import (
     add,
     billed,
     checkout_page,  # noqa: F401
+    expect_order_page,
     live,  # noqa: F401
     order_and_come_back,
+    order_and_open_basket,
 )
 from tests.support.chromium import hook, needs_chromium, press
 from tests.unit.frontend.fake_orchestrator import ORDER_ID, ORDER_PATH, FakeOrchestrator, refusal
@@ -40,12 +42,11 @@ def test_back_button_and_other_tabs_lead_to_one_bill_until_it_is_paid(
     page.goto(f"{url}?order={ORDER_ID}")
     expect(hook(page, "bill")).to_contain_text("awaiting payment")
     shop.order_states = [PAID]
-    expect(hook(page, "bill")).to_contain_text("£14.90 paid.")
+    expect_order_page(page)
     assert len(shop.posted) == 1
-    page.reload()
+    page.goto(f"{url}basket")
     expect(hook(page, "bill")).to_contain_text("001-041")
     expect(page.get_by_label("Name", exact=True)).to_have_value("")
-    expect(page.get_by_role("link", name="View your order")).to_have_attribute("href", ORDER_PATH)
 
     add(page, url, "book-b")
     expect(hook(page, "bill")).to_contain_text("Thank you!")
@@ -61,7 +62,27 @@ def test_back_button_and_other_tabs_lead_to_one_bill_until_it_is_paid(
 def test_order_whose_response_was_lost_has_its_page_too(page: Page, shop: FakeOrchestrator) -> None:
     shop.hang_up, shop.order_states = 1, [billed("prepayment")]
     press(page)
-    expect(page.get_by_role("link", name="View your order")).to_have_attribute("href", ORDER_PATH)
+    expect_order_page(page)
+    assert len(shop.posted) == 1
+
+
+def test_a_reload_leads_on_to_the_orders_page_and_back_leaves_the_checkout(
+    page: Page, url: str, shop: FakeOrchestrator
+) -> None:
+    shop.order_states = [billed("prepayment")]
+    shop.may_complete.clear()
+    press(page)
+    expect(hook(page, "alert-success")).to_contain_text(ORDER_ID)
+    page.reload()
+    expect(hook(page, "alert-success")).to_contain_text(ORDER_ID)
+    shop.may_complete.set()
+    expect_order_page(page)
+    page.go_back()
+    expect(page).to_have_url(f"{url}healthz")
+    page.goto(f"{url}basket")
+    expect(hook(page, "bill")).to_contain_text("GB82 WEST")
+    expect(hook(page, "submit-button")).to_be_hidden()
+    assert len(shop.posted) == 1
 
 
 def test_other_pages_lead_to_an_open_order_until_its_outcome_was_seen(
@@ -80,7 +101,7 @@ def test_other_pages_lead_to_an_open_order_until_its_outcome_was_seen(
     page.goto(url)
     expect(notice).to_contain_text("The status of your order has changed.")
     notice.get_by_role("link", name="Go to your order").click()
-    expect(hook(page, "bill")).to_contain_text("£14.90 paid.")
+    expect_order_page(page)
     page.goto(url)
     expect(notice).to_have_attribute("hidden", "")
 
@@ -107,7 +128,7 @@ def test_changing_an_order_restores_the_basket_only_if_its_bill_lapsed(
 def test_a_transfer_that_the_customer_cancelled_does_not_refill_the_basket(page: Page, shop: FakeOrchestrator) -> None:
     shop.order_states = [billed("prepayment")]
     page.get_by_label("Bank transfer in advance").check()
-    press(page)
+    order_and_open_basket(page)
     expect(hook(page, "bill")).to_have_attribute("data-bill", "due")
     shop.order_states = [billed("prepayment", closing=Closing.WITHDRAWN, restocked=True, collecting=False)]
     page.reload()

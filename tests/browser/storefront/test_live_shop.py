@@ -18,6 +18,7 @@ from tests.browser.storefront.live_shop import (
     checkout_page,  # noqa: F401
     live,  # noqa: F401
     order_and_come_back,
+    order_and_open_basket,
 )
 from tests.support.chromium import hook, needs_chromium, press, violations
 from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
@@ -115,10 +116,53 @@ def test_clicks_and_edits_during_the_check_do_not_change_the_order(page: Page, s
     with page.expect_request("**/v2/checkout/check"):
         hook(page, "submit-button").dblclick()
     page.get_by_label("Name", exact=True).fill("Someone Else")
-    page.evaluate("document.getElementById('checkout-form').requestSubmit()")
+    hook(page, "submit-button").evaluate("(button) => button.dispatchEvent(new Event('click'))")
     held[0].continue_()
     page.wait_for_url(PAY_URL)
     assert [posted.body["user"]["name"] for posted in shop.posted] == ["Mary Webb"]
+
+
+def test_enter_orders_only_on_the_order_button(page: Page, shop: FakeOrchestrator) -> None:
+    button = hook(page, "submit-button")
+    expect(button).to_be_enabled()
+    for field in ("#street", "#terms"):
+        page.locator(field).press("Enter")
+        assert button.inner_text() == "Order with obligation to pay"
+    page.locator("#street").fill("2 High St")
+    expect(button).to_be_enabled()
+    button.press("Enter")
+    page.wait_for_url(PAY_URL)
+    assert [posted.body["billingAddress"]["street"] for posted in shop.posted] == ["2 High St"]
+
+
+def test_an_old_browser_gets_a_sentence_instead_of_buttons(tab: Page, url: str, shop: FakeOrchestrator) -> None:
+    def as_unknown_property(route: Route) -> None:
+        styles = route.fetch().text()
+        route.fulfill(content_type="text/css", body=styles.replace("accent-color", "unknown-property"))
+
+    shop.settings = replace(SETTINGS, locale="de-DE")
+    sentence = tab.get_by_text("Ihr Browser ist zu alt")
+    tab.goto(f"{url}book/book-a")
+    expect(sentence).to_be_hidden()
+    tab.route("**/style.css", as_unknown_property)
+    tab.reload()
+    expect(sentence).to_be_in_viewport()
+    expect(tab.locator(".buy .add-button")).to_be_hidden()
+
+
+def test_the_length_of_the_stock_text_does_not_move_the_add_button(tab: Page, url: str, shop: FakeOrchestrator) -> None:
+    place_beside = """(offer, text) => {
+        offer.querySelector(".stock").textContent = text;
+        const { x, y } = offer.querySelector(".add-button").getBoundingClientRect();
+        return [x, y];
+    }"""
+    shop.settings = replace(SETTINGS, locale="de-DE")
+    for path, selector in (("", ".offer"), ("book/book-a", ".buy")):
+        tab.goto(url + path)
+        offer = tab.locator(selector).first
+        for width in (390, 1280):
+            tab.set_viewport_size({"width": width, "height": 800})
+            assert offer.evaluate(place_beside, "9 auf Lager") == offer.evaluate(place_beside, "Nur noch 5 auf Lager")
 
 
 def test_basket_mistakes_and_bill_are_translated(page: Page, shop: FakeOrchestrator) -> None:
@@ -131,7 +175,7 @@ def test_basket_mistakes_and_bill_are_translated(page: Page, shop: FakeOrchestra
         expect(hook(page, "alert-error")).to_contain_text(pseudo("Please check your details"))
         assert untranslated(page.locator("main").inner_text(), data) == []
         hook(page, "terms-accepted").check()
-        press(page)
+        order_and_open_basket(page)
         expect(hook(page, "bill")).to_contain_text(pseudo("Your order is awaiting payment"))
         assert untranslated(page.locator("main").inner_text(), data) == []
 
@@ -225,7 +269,7 @@ def test_collection_needs_no_address_and_says_where_and_when(page: Page, shop: F
     page.get_by_label("Pay on collection").check()
     expect(page.get_by_label("Street")).to_be_hidden()
     expect(page.locator(".totals dt")).to_have_text(["Books", "Collection", "Total"])
-    press(page)
+    order_and_open_basket(page)
     expect(hook(page, "bill")).to_contain_text("Please collect them by 1 July 2099, and pay £14.90 in the shop.")
     expect(hook(page, "bill").locator("dd")).to_contain_text("4 Mill Lane")
     body = shop.posted[0].body

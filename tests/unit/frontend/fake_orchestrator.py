@@ -109,6 +109,8 @@ class FakeOrchestrator(FakeCatalogue):
         pages.register_blueprint(cover_images(_no_image, self.cache.book))
         pages.post("/v2/checkout/check")(self.check)
         site = Site(lambda: self.settings)
+        # The real page needs the queue's record. This one has only its frame and scripts.
+        pages.get(ORDER_PATH)(lambda: site.page("order_problem.html", heading="The order's page", text=""))
         for group in (
             catalogue_pages(site, self.cache, self.discovery),
             basket_page(site),
