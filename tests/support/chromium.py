@@ -28,8 +28,8 @@ needs_chromium = needs("chromium", is_there=bool(CHROMIUM), otherwise="neither C
 TIMEOUT_MS: Final = 180_000
 expect.set_options(timeout=TIMEOUT_MS)
 
-_SCREENSHOTS: Final = Path(__file__).resolve().parents[2] / "build" / "screenshots"
-_SAVES_SCREENSHOTS: Final = bool(os.environ.get("SCREENSHOTS"))
+SCREENSHOTS: Final = Path(__file__).resolve().parents[2] / "build" / "screenshots"
+SAVES_SCREENSHOTS: Final = bool(os.environ.get("SCREENSHOTS"))
 
 # Loads a cover only once it is on the screen, because the others take a fifth of a page's CPU time. A screenshot of a
 # whole page needs them, and so does a benchmark. This replaces Playwright's own option, which declares a mouse.
@@ -41,7 +41,7 @@ _LAZY_IMAGES: Final = (
 LOW_CPU_OPTIONS: Final = (
     "--renderer-process-limit=1",
     "--disable-site-isolation-trials",
-    *(() if _SAVES_SCREENSHOTS else (_LAZY_IMAGES,)),
+    *(() if SAVES_SCREENSHOTS else (_LAZY_IMAGES,)),
 )
 
 
@@ -131,9 +131,9 @@ def violations(page: Page, within: str | None = None, *, contrast: bool = True) 
 
 def save_screenshot(shown: Page | Locator, name: str, **options: Any) -> None:
     """Saves a picture for a person to review, if SCREENSHOTS is set. No test reads it."""
-    if _SAVES_SCREENSHOTS:
+    if SAVES_SCREENSHOTS:
         # Hiding the caret needs an inline style, which the pages' Content-Security-Policy reports.
-        shown.screenshot(path=_SCREENSHOTS / f"{name}.png", caret="initial", **options)
+        shown.screenshot(path=SCREENSHOTS / f"{name}.png", caret="initial", **options)
 
 
 def hook(page: Page, name: str) -> Locator:
