@@ -3,4 +3,4 @@
 import { $ } from "./messages.js";
 import { showSuggested } from "./recommendations.js";
 
-showSuggested(JSON.parse($("suggested").textContent));
+showSuggested(JSON.parse($("suggested").dataset.books));
