@@ -2,6 +2,8 @@
 
 import { engineOf, termWord } from "./frames.js";
 import { recording } from "./recording.js";
+// lab/verification_steps.py generates this module.
+import { STEPS, VERIFICATION } from "./verification_steps.js";
 
 export const EXECUTOR = "order_executor";
 export const QUEUE = "order_queue";
@@ -14,17 +16,8 @@ const PREFIXES = { order_queue_: QUEUE, order_executor_: EXECUTOR, "db-node": "d
 /** Returns the host of a process. In the stored history, a cluster counts as one host. */
 export const hostOf = (node) => Object.entries(PREFIXES).find(([prefix]) => node.startsWith(prefix))?.[1] ?? node;
 
-/** The verification steps, as in utils/verification/events.py. */
-export const STEPS = {
-  A: "the items are checked",
-  B: "the user data is checked",
-  C: "the means of payment is checked",
-  D: "the user is checked for fraud",
-  E: "the means of payment is checked for fraud",
-  F: "books are suggested",
-};
-/** The events of a verification, in causal order. */
-export const VERIFICATION = ["received", "A", "B", "D", "C", "E", "F"];
+/** The words for each verification step, and a verification's events in causal order. */
+export { STEPS, VERIFICATION };
 
 const EVENTS = {
   received: "receives the checkout",
