@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 from bookstore.cli import hints
 from bookstore.cli.nodes import addressed_nodes, is_remote
 from bookstore.launcher.state import SystemState
-from bookstore.launcher.system import PAYMENT
+from bookstore.launcher.system import PAYMENT, POSTGRES
 from bookstore.shop.checks import providers
 from bookstore.shop.checks.advice import Advice, advise
 from bookstore.shop.checks.clusters import FormatCommand, plain_command
@@ -23,6 +23,7 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
 from utils.settings import stored
 from utils.storage.formats import FormatTooNewError
+from utils.storage.postgres_stand_in import StandIn
 
 INTERVAL_S: Final = 5.0
 _TIMEOUT_S: Final = 3.0
@@ -83,7 +84,8 @@ async def lasting_advice(
                 shown.append(advice)
                 has_warned = True
                 yield f"Warning: {advice.text}"
-        if has_warned and not found and all(process.healthy for process in system.processes):
+        absent = {POSTGRES} if StandIn.of(data_directory).is_active() else set()
+        if has_warned and not found and all(it.healthy or it.name in absent for it in system.processes):
             has_warned = False
             yield "The problems above are resolved."
         pause_s = min(2 * pause_s, _ADVICE_PAUSE_S_MAX) if pause_s and found == previous else ADVICE_PAUSE_S_MIN
