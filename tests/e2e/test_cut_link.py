@@ -12,7 +12,6 @@ from tests.faults.chaos.processes import Processes
 from tests.support.command import bookstore
 from tests.support.shop import SLOW_HEARTBEATS, WITHOUT_MODEL, leader
 from tests.support.waiting import eventually
-from utils.rpc.transport import CLEAR_TEXT, use_credentials
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow, pytest.mark.timeout(600)]
 
@@ -26,7 +25,15 @@ def sell(client: httpx.Client) -> None:
     eventually(lambda: "Order Approved" in client.post("/checkout", json=body, headers=headers).text, "a sale", WAIT_S)
 
 
-def test_orders_complete_and_status_names_the_cut_link(tmp_path: Path, request: pytest.FixtureRequest) -> None:
+def leader_of(shop: Processes, cluster: str) -> str:
+    call_as(shop.state.tls_dir)
+    try:
+        return leader(shop, cluster)
+    finally:
+        call_as("")
+
+
+def test_orders_complete_and_status_names_the_cut_link(tmp_path: Path) -> None:
     def status() -> str:
         return bookstore(tmp_path, "status").stdout
 
@@ -44,8 +51,6 @@ def test_orders_complete_and_status_names_the_cut_link(tmp_path: Path, request: 
             shop._network.heal()
             eventually(lambda: "The network" not in status(), status, WAIT_S)
 
-        call_as(shop.state.tls_dir)
-        request.addfinalizer(lambda: use_credentials(CLEAR_TEXT))
         sell(client)
-        sell_without_link(leader(shop, "db_node"), leader(shop, "order_executor"))
-        sell_without_link("orchestrator", leader(shop, "order_queue"))
+        sell_without_link(leader_of(shop, "db_node"), leader_of(shop, "order_executor"))
+        sell_without_link("orchestrator", leader_of(shop, "order_queue"))

@@ -16,8 +16,9 @@ from utils.rpc.detours import COMPARE_INTERVAL_S, Origin, responds
 from utils.rpc.errors import InvalidArgument, PermissionDenied, ServiceError, to_status
 from utils.rpc.server import RpcServer
 
-# A link is faulty if none of this many pings returns within LATE_S.
-_PINGS_OF_A_SUSPECT: Final = 5
+# A link works if this many pings in a row each return within LATE_S. A single one may pass between two resets.
+_PINGS: Final = 4
+_SUSPECT_TIMEOUT_S: Final = 1.5
 _DETOUR_KEPT_S: Final = 3 * COMPARE_INTERVAL_S
 _NAME_LENGTH_MAX: Final = 128
 
@@ -108,16 +109,27 @@ class Links(LinkServiceServicer):
         return self._channels[address]
 
     async def _responds_now(self, address: str) -> bool:
-        return await responds(self._channel(address), LATE_S)
+        return await _is_steady(self._channel(address))
 
     async def _responds_eventually(self, address: str) -> bool:
         """Uses a new connection, because the idle one may lead to a process that has been replaced."""
         async with contextlib.aclosing(Channel(address, self._server.credentials)) as channel:
-            for _ in range(_PINGS_OF_A_SUSPECT):
-                if await responds(channel, LATE_S):
-                    return True
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(_SUSPECT_TIMEOUT_S):
+                    # A busy machine delays pings, but it does not reset connections.
+                    while channel.failed_at is None:
+                        if await _is_steady(channel):
+                            return True
+                        await asyncio.sleep(LATE_S / 2)
         return False
 
     def _expire_detours(self) -> None:
         oldest = asyncio.get_running_loop().time() - _DETOUR_KEPT_S
         self._detoured_at = {name: at for name, at in self._detoured_at.items() if at > oldest}
+
+
+async def _is_steady(channel: Channel) -> bool:
+    for _ in range(_PINGS):
+        if not await responds(channel, LATE_S):
+            return False
+    return True

@@ -40,10 +40,13 @@ async def advise(
     addresses: Mapping[str, Sequence[str]],
     command: FormatCommand = plain_command,
     credentials: Credentials | None = None,
+    *,
+    checks_links: bool = True,
 ) -> list[Advice]:
     """`addresses` has the nodes of each cluster, by its name in `bookstore cluster`. Returns within a few seconds."""
     checks = [_about_cluster(name, nodes, command, credentials) for name, nodes in addresses.items() if nodes]
-    checks.append(_about_links(addresses, credentials))
+    if checks_links:
+        checks.append(_about_links(addresses, credentials))
     checks.append(_about_journal(addresses.get("payment", ()), credentials))
     async with contextlib.AsyncExitStack() as stack:
         if queue := addresses.get("order_queue"):

@@ -91,7 +91,8 @@ async def _unreachable_from(caller: _Node, nodes: Sequence[_Node]) -> list[str]:
     suspects: dict[str, _Node] = {}
     for node in nodes:
         suspects |= {address: node for address in caller.report.unreachable if address in node.addresses}
-    if not suspects:
+    # The second check opens new connections, which would only add to the load of a busy machine.
+    if not suspects or not await responds(caller.channel, LATE_S / 2):
         return []
     async with asyncio.TaskGroup() as tasks:
         check = tasks.create_task(_check(caller.channel, suspects))
