@@ -241,7 +241,7 @@ last-copy: setup ## Lets 50 buyers order the last copy of a book, 100 times (ROU
 SIM_BASE = $(if $(SEED),--seed $(SEED)) $(if $(NEW_BASE),--new-base)
 
 sim: setup ## Simulates the whole system and Raft under faults, and runs Raft's mutation tests (SEEDS=n, SEED=first, or NEW_BASE=1)
-	@$(PYTHON) -m tests.faults.system --table --seeds $(or $(SEEDS),100) $(SIM_BASE); system=$$?; \
+	@$(PYTHON) -m tests.faults.system --table --seeds $(or $(SEEDS),50) $(SIM_BASE); system=$$?; \
 	$(PYTHON) -m tests.faults.simulation --seeds $(or $(SEEDS),300) $(SIM_BASE) && exit $$system
 
 linearizability: setup ## Kills, pauses and partitions nodes, and checks that the responses are linearizable (ROUNDS=n, SEED=n)

@@ -17,6 +17,7 @@ from tests.faults.system.table import CELLS
         "raft/disk/db_node.leader/truncated",
         "raft/disk/db_node.all/slow",
         "raft/link/order_executor.leader-db_node.leader/cut",
+        "raft/link/db_node.leader-order_queue.leader/erroring",
         "raft/link/orchestrator-order_queue.leader/silent",
     ],
 )
