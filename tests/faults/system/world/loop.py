@@ -93,7 +93,11 @@ class SystemLoop(SimulatedLoop):
 
     def unhandled_errors(self) -> list[Exception]:
         """Returns the exceptions of the tasks whose result nobody has looked at."""
-        errors = [task.exception() for task in self._tasks if task._log_traceback]
+        failed = [task for task in self._tasks if task._log_traceback]
+        # A process, or the run, may end between a task's failure and the callback that would have handled it.
+        handles = itertools.chain(self._ready, *(process.backlog for process in self._held))
+        awaited = {id(handle.args[0]) for handle in handles if handle.args}
+        errors = [task.exception() for task in failed if id(task) not in awaited]
         return [error for error in errors if isinstance(error, Exception)]
 
     def cancel_all(self) -> None:
