@@ -50,11 +50,16 @@ x-log-settings: &log-settings
   LOG_FORMAT: ${LOG_FORMAT:-json}
   LOG_LEVEL: ${LOG_LEVEL:-INFO}
 
+x-database-client: &database-client
+  DB_NODES: db-node1:50052,db-node2:50052,db-node3:50052
+  # Services authenticate each other. "off" is for teaching (docs/operate/security.md).
+  MUTUAL_TLS: ${MUTUAL_TLS:-on}
+  TLS_DIR: /run/identity
+
 x-addresses: &addresses
-  <<: *log-settings
+  <<: [*log-settings, *database-client]
   ORDER_QUEUE: order_queue_1:50054,order_queue_2:50054,order_queue_3:50054
   ORDER_EXECUTOR: ${ORDER_EXECUTOR:-order_executor_1:50051,order_executor_2:50051,order_executor_3:50051}
-  DB_NODES: db-node1:50052,db-node2:50052,db-node3:50052
   PAYMENT_SERVICE: payment-service:50053
   TRANSACTION_VERIFICATION: transaction_verification:50052
   FRAUD_DETECTION: fraud_detection:50051
@@ -63,9 +68,6 @@ x-addresses: &addresses
   HEALTH_PORT: 8090
   # "off" starts a new shop without the sample books (docs/operate/containers.md).
   SAMPLE_BOOKS: ${SAMPLE_BOOKS:-on}
-  # Services authenticate each other. "off" is for teaching (docs/operate/security.md).
-  MUTUAL_TLS: ${MUTUAL_TLS:-on}
-  TLS_DIR: /run/identity
   # This file exists only while the lab is open, and only for the containers that mount x-recording.
   RECORDING_FILE: /run/recording/events.jsonl
   # Telemetry is exported if either of the next two variables is set (docs/operate/observability.md).
@@ -550,7 +552,7 @@ services:
     profiles: [load]
     command: python -m benchmarks.load orchestrator:5000 --clients ${LOAD_CLIENTS:-8}
     restart: "no"
-    environment: *addresses
+    environment: {<<: [*log-settings, *database-client]}
     volumes: [operator_identity:/run/identity:ro]
     networks: [page, stock]
     depends_on: *after-orchestrator
