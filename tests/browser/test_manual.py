@@ -6,7 +6,7 @@ from playwright.sync_api import Browser, expect
 
 from docs.builder.pages import HOME
 from tests.support.chromium import needs_chromium
-from tests.unit.test_docs import build
+from tests.support.manual import build
 
 pytestmark = needs_chromium
 

@@ -1,8 +1,6 @@
 """The manual is short, names only files and tests that exist, and agrees with the code."""
 
 import re
-import subprocess
-import sys
 from textwrap import indent
 
 import pytest
@@ -10,6 +8,7 @@ import yaml
 
 from docs.builder import python, source_links, variables
 from docs.builder.pages import HOME, INDEX, PROJECT, ROOT, navigation, read, written_pages
+from tests.support.manual import build
 from utils.domain.disputes import DisputeStatus
 from utils.domain.order_states import TRANSITIONS, FulfilmentState, PaymentState
 
@@ -111,12 +110,6 @@ def test_the_booksellers_pages_name_no_source_file():
 def test_only_the_changelog_names_the_commit_of_a_release():
     commits = re.findall(r"\b([0-9a-f]{7})[0-9a-f]*\b", read("CHANGELOG.md"))
     assert [page for page in MARKDOWN if any(commit in read(page) for commit in commits)] == ["CHANGELOG.md"]
-
-
-def build(*arguments):
-    """Sphinx changes the logging of its process, so it gets its own."""
-    program = f"from pathlib import PosixPath; from docs.builder.__main__ import build; exit(not build(*{arguments}))"
-    return subprocess.run([sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True, check=False)
 
 
 @pytest.fixture(scope="module")
