@@ -27,7 +27,7 @@ from bookstore.launcher.system import BACK_OFFICE, DB_NODES, PAYMENT, POSTGRES, 
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body
 from tests.support.command import bookstore
-from tests.support.shop import WITHOUT_MODEL, kept_down, leader, raft_status
+from tests.support.shop import WITHOUT_MODEL, kept_down
 from tests.support.waiting import eventually
 from utils.cluster.topology import nodes_of
 
@@ -378,7 +378,9 @@ def test_unmounted_disks_return_one_at_a_time_and_nothing_is_lost(owner: Owner, 
     nodes = nodes_of(store, 3)
 
     def term() -> int:
-        return raft_status(owner.system, leader(owner.system, store)).term
+        pattern = re.compile(r"leads in term (\d+)")
+        found = eventually(lambda: pattern.search(owner.attempt("cluster", "status", store).stdout), "a node leads")
+        return int(found[1])
 
     def put_back(node: str) -> None:
         with kept_down(owner.system, [node]):
