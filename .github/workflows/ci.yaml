@@ -18,7 +18,7 @@ jobs:
           - {os: ubuntu-24.04, must_run: caddy chromium etcd git-history pebble}
           - {os: macos-15, must_run: chromium git-history loopback-aliases}
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 45
+    timeout-minutes: 75
     env:
       MUST_RUN: ${{ matrix.must_run }}
     steps:
