@@ -291,7 +291,7 @@ def compacts_the_log_before_the_snapshot_is_durable(patch: pytest.MonkeyPatch) -
 
 @mutant(killer=f"{_CALLERS}a_leader_whose_disk_is_full_steps_down")
 def stays_leader_with_a_full_disk(patch: pytest.MonkeyPatch) -> None:
-    """Mutant: a leader that cannot commit keeps sending heartbeats, which prevent the election of another leader."""
+    """Mutant: a leader that cannot commit keeps sending heartbeats, until it mistakes the disk for a hung one."""
     patch.setattr(Owner, "_on_full", lambda *_: None)
 
 

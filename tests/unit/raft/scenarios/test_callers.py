@@ -172,6 +172,7 @@ def test_a_leader_whose_disk_is_full_steps_down() -> None:
     proposals = [stage.propose(full) for _ in range(60)]
     stage.run(5)
     assert not full.leads, "the node with the full disk is still the leader"
+    assert full.raft.status.disk_problem == "is full"
     new = stage.leader(other_than=full)
     written = stage.propose(new)
     stage.run_while(lambda: not written.done())
