@@ -1,6 +1,6 @@
 """Serves the released paths, such as `bookstore.shop.orders`, whose functions take and return protobuf records.
 
-utils/moved.py lists these paths. Each gets the names of its module in `sales` or `fulfilment`, with arguments and
+utils/moved lists these paths. Each gets the names of its module in `sales` or `fulfilment`, with arguments and
 results converted.
 """
 

@@ -153,7 +153,7 @@ def _offered(released: griffe.Module, current: Modules) -> griffe.Module:
             old.public = False
         elif (new := defined.get(name)) is not None and not (old.is_alias or new.is_alias) and new.kind is old.kind:
             offered.members[name] = new
-        # The name has moved or is gone. Only an import shows what the aliases in utils/moved.py give to a program.
+        # The name has moved or is gone. Only an import shows what the aliases in utils/moved give to a program.
         elif hasattr(module := importlib.import_module(released.path), name):
             new = _definition(getattr(module, name), current)
             if new is None or old.is_alias or old.is_attribute:
