@@ -17,7 +17,7 @@ from benchmarks.fraud_behaviours import Behaviours
 from fraud_detection.config import FraudDetectionConfig
 from fraud_detection.detector import Detector
 from fraud_detection.fingerprint import Fingerprints
-from utils.catalogue import load_catalogue
+from shop_rules.catalogue import load_catalogue
 
 USUAL_SEED: Final = 48_611
 PRECISION_MIN: Final = 0.95

@@ -39,11 +39,13 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.sales import accounts, ledger_export
 from bookstore.shop.sales.orders import OrderFilter, find_orders, list_orders
-from order_queue.records.record_store import RecordStore
-from utils.domain.bill import REVIEW, Bill, Closing, Notice
+from order_queue.shop.records.record_store import RecordStore
+from shop_rules.accounts.ledger import entries_of
+from shop_rules.record.bill import REVIEW, Bill, Closing, Notice
+from shop_rules.record.mail import Mail, MailKind
+from shop_rules.record.order_record import OrderRecord, OrderState, Sent
+from shop_rules.settings.schema import ShopSettings
 from utils.domain.delivery import Delivery
-from utils.domain.ledger import entries_of
-from utils.domain.mail import Mail, MailKind
 from utils.domain.order import (
     Address,
     BillTerms,
@@ -54,8 +56,6 @@ from utils.domain.order import (
     QueuedOrder,
     Reason,
 )
-from utils.domain.order_record import OrderRecord, OrderState, Sent
-from utils.domain.settings import ShopSettings
 
 Days = tuple[date, date]
 

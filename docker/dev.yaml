@@ -20,6 +20,7 @@ x-from-source: &from-source
     - ./payment:/app/payment:ro
     - ./suggestions:/app/suggestions:ro
     - ./transaction_verification:/app/transaction_verification:ro
+    - ./shop_rules:/app/shop_rules:ro
     - ./utils:/app/utils:ro
 
 x-reloading: &reloading

@@ -12,9 +12,9 @@ import contextlib
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, Final
 
+from shop_rules.settings import stored
 from utils.db_client.client import DatabaseClient
 from utils.rpc.errors import ServiceError
-from utils.settings import stored
 from utils.storage.formats import FormatTooNewError
 
 POLL_INTERVAL_S: Final = 1.0

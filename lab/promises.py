@@ -10,9 +10,9 @@ from lab.board import Board
 from lab.customers import Customers, Purchase
 from lab.timeline import LAB
 from lab.timing import now_ms
+from shop_rules.accounts.audit import Sale, check_captures
 from utils.db_client.client import DatabaseClient
 from utils.db_client.keys import STOCK_PREFIX, stock_key
-from utils.domain.audit import Sale, check_captures
 from utils.pb import payment_pb2, payment_pb2_grpc
 from utils.rpc.channel import Channel
 from utils.rpc.errors import NotFound, ServiceError

@@ -10,8 +10,8 @@ from flask_cors import CORS
 from werkzeug.exceptions import HTTPException
 
 from orchestrator.model.problems import Problem
-from orchestrator.responses import error_response, json_response, problem_response
 from orchestrator.routes import Routes
+from orchestrator.shop.responses import error_response, json_response, problem_response
 from orchestrator.web.edge import PROBLEM
 from orchestrator.web.origins import OWN_ORIGIN, accept_own_origin, origin_patterns
 from utils.observe import metrics, tracing

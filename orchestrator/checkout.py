@@ -24,8 +24,8 @@ from orchestrator.status.order_lookup import (
 )
 from orchestrator.status.recent_orders import RecentOrders
 from orchestrator.verification import Verdict
+from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.domain.order import QueuedOrder, UnpaidLimits
-from utils.domain.order_record import OrderRecord, OrderState
 from utils.observe.logging import get_logger
 from utils.rpc.errors import NotFound, ResourceExhausted, ServiceError
 from utils.rpc.transport import backoff_s

@@ -9,30 +9,30 @@ from typing import Any, Final
 from flask import Blueprint, Response, g, request
 from msgspec.structs import asdict
 
-from orchestrator import responses
-from orchestrator.billing import Billing
-from orchestrator.catalogue.book_finder import BookFinder
-from orchestrator.catalogue.catalogue_cache import CatalogueCache
-from orchestrator.catalogue.discovery import Discovery
-from orchestrator.catalogue.part import part_of
 from orchestrator.checkout import Ticket
-from orchestrator.checkout_check import check_checkout
 from orchestrator.clients.history import HistoryClient
+from orchestrator.history_responses import clock_response, event_text, trace_response
 from orchestrator.identity import Client
 from orchestrator.model import problems
 from orchestrator.model.history import OrderHistory
 from orchestrator.model.readiness import Component
-from orchestrator.order_links import OrderLinks
-from orchestrator.order_summary import summary_of
-from orchestrator.quotes import quote
-from orchestrator.responses import book_response, json_response
-from orchestrator.shop_checkout import ShopCheckout
-from orchestrator.status.history import clock_response, event_text, trace_response
+from orchestrator.shop import responses
+from orchestrator.shop.billing import Billing
+from orchestrator.shop.catalogue.book_finder import BookFinder
+from orchestrator.shop.catalogue.catalogue_cache import CatalogueCache
+from orchestrator.shop.catalogue.discovery import Discovery
+from orchestrator.shop.catalogue.part import part_of
+from orchestrator.shop.checkout import ShopCheckout
+from orchestrator.shop.checkout_check import check_checkout
+from orchestrator.shop.order_links import OrderLinks
+from orchestrator.shop.order_summary import summary_of
+from orchestrator.shop.quotes import quote
+from orchestrator.shop.responses import book_response, json_response
 from orchestrator.status.shiviz import shiviz_log
 from orchestrator.web.json_body import decode_object
 from orchestrator.web.origins import ALIAS
+from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.domain.order import ORDER_ID
-from utils.domain.order_record import OrderRecord, OrderState
 from utils.observe import tracing
 
 WAIT_S_MAX: Final = 20

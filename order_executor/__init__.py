@@ -1,0 +1,1 @@
+import utils.moved  # noqa: F401 it registers the released module paths

@@ -4,7 +4,6 @@ import asyncio
 from functools import partial
 from pathlib import Path
 
-from order_executor.bills import Bills
 from order_executor.bully.election import BullyElection
 from order_executor.bully.fenced_log_client import FencedLogClient
 from order_executor.config import ExecutorConfig
@@ -17,6 +16,7 @@ from order_executor.queue_client import OrderQueueClient
 from order_executor.retry_policy import OPERATION_TIMEOUT_S
 from order_executor.rotation import rotate_after
 from order_executor.servicer import ExecutorServicer
+from order_executor.shop.bills import Bills
 from order_executor.witness import ExecutorWitness
 from utils.clocks.history import DATABASE, PAYMENT
 from utils.cluster.backup_service import BackupServicer

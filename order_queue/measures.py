@@ -2,9 +2,9 @@
 
 import time
 
-from order_queue.records.totals import CountingMachine, Outcome, outcome_of
-from order_queue.shop_machine import ShopMachine
-from utils.domain.order_record import OrderRecord, OrderState
+from order_queue.shop.machine import ShopMachine
+from order_queue.shop.records.totals import CountingMachine, Outcome, outcome_of
+from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.observe import metrics
 from utils.observe.metrics import Figure
 from utils.raft.consensus import Consensus

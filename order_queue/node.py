@@ -6,28 +6,28 @@ from pathlib import Path
 from typing import Any
 
 from order_queue import measures
-from order_queue.backup.archive_servicer import ArchiveServicer
-from order_queue.backup.backup_servicer import QueueBackupServicer
-from order_queue.change_servicer import ChangeServicer
 from order_queue.claims import Claims
-from order_queue.commands import Bounds
 from order_queue.config import QueueConfig
-from order_queue.fulfilment.eraser import Eraser
 from order_queue.history_servicer import HistoryServicer
-from order_queue.mail.outbox_servicer import OutboxServicer
-from order_queue.records.archive_keeper import ArchiveKeeper
-from order_queue.records.archive_store import ArchiveStore
-from order_queue.records.record_store import RecordStore
-from order_queue.records.recorder import OrderRecorder
-from order_queue.records.totals import CountingMachine
-from order_queue.released import rpcs
 from order_queue.servicer import OrderQueueServicer
-from order_queue.shop_machine import ShopMachine
-from order_queue.stand_in_marks import StandInMarks
-from order_queue.wakeups import Wakeups
+from order_queue.shop.backup.archive_servicer import ArchiveServicer
+from order_queue.shop.backup.backup_servicer import QueueBackupServicer
+from order_queue.shop.change_servicer import ChangeServicer
+from order_queue.shop.commands import Bounds
+from order_queue.shop.fulfilment.eraser import Eraser
+from order_queue.shop.machine import ShopMachine
+from order_queue.shop.mail.outbox_servicer import OutboxServicer
+from order_queue.shop.records.archive_keeper import ArchiveKeeper
+from order_queue.shop.records.archive_store import ArchiveStore
+from order_queue.shop.records.record_store import RecordStore
+from order_queue.shop.records.recorder import OrderRecorder
+from order_queue.shop.records.totals import CountingMachine
+from order_queue.shop.released import rpcs
+from order_queue.shop.wakeups import Wakeups
 from order_queue.witnesses.cross_check import CrossCheck
 from order_queue.witnesses.marks_store import MarksStore
 from order_queue.witnesses.servicer import CrossCheckServicer
+from order_queue.witnesses.stand_in_marks import StandInMarks
 from utils.cluster.engines import claim, consensus_node
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR
 from utils.observe import metrics

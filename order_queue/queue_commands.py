@@ -5,9 +5,9 @@ Each command's tag and field names are part of the on-disk format (docs/referenc
 
 import msgspec
 
+from shop_rules.record.order_record import OrderRecord
 from utils.clocks.history import EventHistory
 from utils.domain.order import QueuedOrder, Reason, UnpaidLimits
-from utils.domain.order_record import OrderRecord
 from utils.domain.order_result import OrderResult
 
 

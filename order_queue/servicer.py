@@ -5,12 +5,14 @@ import contextlib
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
-from order_queue import queue_commands as commands, validation
+from order_queue import queue_commands as commands
 from order_queue.measures import measure
-from order_queue.node_servicer import NodeServicer, known, now_ms, poll_deadline, queue_full, remaining_s
-from order_queue.wakeups import WORK, completion_of
+from order_queue.shop import validation
+from order_queue.shop.node_servicer import NodeServicer, known, now_ms, poll_deadline, queue_full, remaining_s
+from order_queue.shop.wakeups import WORK, completion_of
+from shop_rules.convert import order_record_to_proto
+from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.clocks.history import last_clock
-from utils.domain.order_record import OrderRecord, OrderState
 from utils.observe import recording
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
@@ -18,7 +20,6 @@ from utils.pb import order_queue_pb2 as pb, order_queue_pb2_grpc
 from utils.rpc.convert import clock_to_proto, packed_history_from_proto, queued_order_to_proto
 from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import NotLeader, ResourceExhausted
-from utils.rpc.shop_convert import order_record_to_proto
 
 log = get_logger()
 

@@ -12,9 +12,9 @@ with no_garbage_collection():
     from payment.config import PaymentConfig, PaymentNodeConfig, StripeConfig, read_config
     from payment.node import serve_node
     from payment.payments import JOURNAL_FILE, Charge, Payments, open_journal
-    from payment.provider_servicer import ProviderServicer
     from payment.rebuild import Rebuild, mark_if_new
     from payment.servicer import PaymentServicer
+    from payment.shop.provider_servicer import ProviderServicer
     from utils.clocks.history import PAYMENT
     from utils.config import from_environment
     from utils.observe.logging import configure_logging
@@ -34,7 +34,7 @@ async def main(stopping: asyncio.Event) -> None:
     configure_logging("payment", config.node_id)
     stripe = None
     if (stripe_config := from_environment(StripeConfig)).key:
-        from payment.stripe_provider import StripeProvider  # noqa: PLC0415 - the SDK is large, and most shops lack a key
+        from payment.shop.stripe_provider import StripeProvider  # noqa: PLC0415 - the SDK is large, and most shops lack a key
 
         stripe = StripeProvider(stripe_config)
     server = config.server()

@@ -6,10 +6,10 @@ from typing import Any, Final
 
 import msgspec
 
+from shop_rules.catalogue import CatalogueBook
 from suggestions.book_rows import BookRow, digest_of, row_of, text_of
 from suggestions.encoder import ENGLISH, Model
 from suggestions.postgres import Postgres, TableMissingError
-from utils.catalogue import CatalogueBook
 from utils.domain.spelling import without_accents
 from utils.storage.schema import migrate
 

@@ -7,7 +7,7 @@ from typing import Final
 
 import msgspec
 
-from utils.catalogue import CatalogueBook
+from shop_rules.catalogue import CatalogueBook
 from utils.domain.order import Book
 
 # These limits make the cost of `on_same_subjects` independent of the size of the catalogue.

@@ -6,8 +6,8 @@ from collections.abc import Container, Iterable
 from functools import lru_cache
 from typing import Final
 
+from shop_rules.catalogue.works import names_of_work
 from suggestions.listings import Listing
-from utils.domain.works import names_of_work
 
 # An author's top books keep their rank, up to this many. Any others move to the end of the list.
 BOOKS_BY_AUTHOR_MAX: Final = 2

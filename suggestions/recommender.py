@@ -11,13 +11,13 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final, Literal
 
+from shop_rules.catalogue import placeholders
 from suggestions.book_store import BookStore
 from suggestions.cache import LruCache, ReadThroughCache
 from suggestions.chooser import Chooser
 from suggestions.listings import Listing, Listings
 from suggestions.postgres import StoreUnavailableError
 from suggestions.ranking import arranged
-from utils.catalogue import placeholders
 from utils.domain.order import Book
 from utils.generative_ai.errors import GenerativeAiError
 from utils.observe.logging import get_logger

@@ -10,9 +10,10 @@ from types import SimpleNamespace
 from typing import Any, Final
 
 from benchmarks.processes import running_postgres
-from orchestrator.catalogue.discovery import Discovery
-from orchestrator.model.book_query import BookQuery
-from orchestrator.model.catalogue import Catalogue
+from orchestrator.shop.catalogue.discovery import Discovery
+from orchestrator.shop.index.book_query import BookQuery
+from orchestrator.shop.index.catalogue import Catalogue
+from shop_rules.catalogue import CatalogueBook
 from suggestions.book_rows import text_of
 from suggestions.book_store import BookStore
 from suggestions.book_writer import BookWriter
@@ -22,7 +23,6 @@ from suggestions.query_encoder import QueryEncoder, find_model, open_encoder
 from suggestions.recommender import Recommender
 from suggestions.searcher import Found, Searcher
 from suggestions.vectors import VectorWorker
-from utils.catalogue import CatalogueBook
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.keys import price_key, stock_key
 

@@ -17,7 +17,7 @@ from bookstore.back_office.store import Store
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from bookstore.shop.settings import read_settings
-from utils.domain.settings import DEMONSTRATION, ShopSettings
+from shop_rules.settings.schema import DEMONSTRATION, ShopSettings
 from utils.observe.logging import get_logger
 
 log = get_logger()

@@ -19,16 +19,16 @@ from bookstore.backup.create import BACK_OFFICE, KEYS, ORDER_ID_KEY
 from bookstore.backup.target import Target
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from db_node.database_machine import DatabaseMachine
-from order_queue import commands, log_format
-from order_queue.shop_machine import SNAPSHOT, ShopMachine
+from order_queue.shop import commands, log_format
+from order_queue.shop.machine import SNAPSHOT, ShopMachine
 from order_queue.witnesses import marks_store
+from shop_rules.billing.bill_events import new_bill
+from shop_rules.billing.bill_steps import Step, StepKind, next_step
+from shop_rules.changes.outbox import FinishMail
+from shop_rules.record.mail import MailState
+from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.cluster.topology import NODE_PREFIXES, PARTICIPANTS
 from utils.db_client.keys import OFFICE_TOKENS_PREFIX
-from utils.domain.bill_events import new_bill
-from utils.domain.bill_steps import Step, StepKind, next_step
-from utils.domain.changes.outbox import FinishMail
-from utils.domain.mail import MailState
-from utils.domain.order_record import OrderRecord, OrderState
 from utils.identity.permissions import DB_NODE, ORDER_QUEUE
 from utils.raft.core.founding import FOUNDING_ID_MAX
 from utils.raft.core.messages import LogBase, RaftSnapshot

@@ -14,7 +14,7 @@ from psycopg.sql import SQL, Identifier
 
 from bookstore.backup.archive import Table
 from bookstore.shop.errors import InvalidInputError, UnavailableError
-from order_queue.records import record_store
+from order_queue.shop.records import record_store
 from suggestions import cover_store
 from utils.storage import postgres
 from utils.storage.schema import migrate

@@ -22,8 +22,8 @@ from bookstore.cli.nodes import Commands, add_described, exit_on
 from bookstore.launcher.owner_secrets import OWNER_SECRETS
 from fraud_detection.rules import Suspect, Thresholds, assess
 from fraud_detection.second_opinion import RISK, features
+from shop_rules.catalogue import load_catalogue
 from suggestions.chooser import Chooser
-from utils.catalogue import load_catalogue
 from utils.config import ConfigError, from_environment
 from utils.domain.order import Address, Book, Customer, OrderItem
 from utils.generative_ai.client import GenerativeAi

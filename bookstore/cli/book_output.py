@@ -12,7 +12,7 @@ from bookstore.cli.table import print_table, table_of
 from bookstore.shop.books.catalogue import EDITABLE
 from bookstore.shop.books.levels import Level
 from bookstore.shop.shop_book import Change, ShopBook
-from utils.i18n.money_text import display_amount
+from shop_rules.text.money_text import display_amount
 
 LISTED_MAX: Final = 200
 SHOWN_MAX: Final = 20

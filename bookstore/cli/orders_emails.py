@@ -10,7 +10,7 @@ from bookstore.shop.errors import ShopError
 from bookstore.shop.fulfilment import delivery
 from bookstore.shop.sales import emails, orders
 from bookstore.shop.settings import read_settings
-from utils.domain.order_record import OrderRecord
+from shop_rules.record.order_record import OrderRecord
 
 
 def add_parsers(actions: Commands) -> None:

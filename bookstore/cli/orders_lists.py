@@ -12,9 +12,9 @@ from bookstore.cli.nodes import Commands, write_export
 from bookstore.cli.orders_output import show_list
 from bookstore.shop.connection import Shop
 from bookstore.shop.sales import exports, orders, reports
-from utils.domain.order_record import OrderRecord
-from utils.domain.order_status import Status
-from utils.i18n.money_text import display_amount
+from shop_rules.orders.order_status import Status
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.text.money_text import display_amount
 
 
 def add_parsers(actions: Commands) -> None:

@@ -13,14 +13,14 @@ from bookstore.shop.errors import RefusedError
 from bookstore.shop.owner_money import with_amounts
 from bookstore.shop.sales import bills, orders, refunds
 from bookstore.shop.sales.order_facts import due_cents, money, unshipped_leftovers
-from utils.domain.bill import OWED, RETURNED, BillState, RefundState
-from utils.domain.changes.money import KeepRest
-from utils.domain.ledger import entries_of
+from shop_rules.accounts.ledger import entries_of
+from shop_rules.changes.money import KeepRest
+from shop_rules.orders.order_status import Problem, has_problem
+from shop_rules.record.bill import OWED, RETURNED, BillState, RefundState
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.order_states import FulfilmentState, Transition
 from utils.domain.money import format_cents
 from utils.domain.order import PaymentMethod, Tender
-from utils.domain.order_record import OrderRecord
-from utils.domain.order_states import FulfilmentState, Transition
-from utils.domain.order_status import Problem, has_problem
 
 TENDERS: Final = {tender.name.lower(): tender for tender in Tender}
 _WAIT_S: Final = 30.0

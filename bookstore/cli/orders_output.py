@@ -26,17 +26,17 @@ from bookstore.shop.sales.order_facts import (
 from bookstore.shop.sales.order_timeline import CLOSINGS
 from bookstore.shop.sales.withdrawals import refund_by_ms, unsettled
 from bookstore.shop.settings import read_settings
-from utils.domain.bill import OWED, Bill, BillRefund, BillState, RefundState
-from utils.domain.entries import EntryKind
-from utils.domain.ledger import entries_of, paid_by
+from shop_rules.accounts.ledger import entries_of, paid_by
+from shop_rules.invoices.document import title_of
+from shop_rules.orders.order_status import status_of
+from shop_rules.record.bill import OWED, Bill, BillRefund, BillState, RefundState
+from shop_rules.record.entries import EntryKind
+from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_states import FulfilmentState
+from shop_rules.settings.schema import ShopSettings
+from shop_rules.text import addresses
 from utils.domain.money import CURRENCY_CODE, format_cents
 from utils.domain.order import QueuedOrder
-from utils.domain.order_record import OrderRecord, OrderState
-from utils.domain.order_states import FulfilmentState
-from utils.domain.order_status import status_of
-from utils.domain.settings import ShopSettings
-from utils.i18n import addresses
-from utils.invoices.document import title_of
 
 # Control characters and direction overrides, with which a customer's text could rewrite the screen.
 _CONTROLS: Final = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")

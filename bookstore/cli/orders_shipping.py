@@ -12,8 +12,8 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.fulfilment import collection, delivery, packing
 from bookstore.shop.sales import notes, orders, withdrawals
 from bookstore.shop.sales.order_facts import due_cents, money
+from shop_rules.record.order_states import FulfilmentState
 from utils.domain.order import Address
-from utils.domain.order_states import FulfilmentState
 
 
 def add_parsers(actions: Commands) -> None:

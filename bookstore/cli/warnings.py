@@ -15,13 +15,13 @@ from bookstore.launcher.system import PAYMENT, POSTGRES
 from bookstore.shop.checks import providers
 from bookstore.shop.checks.advice import Advice, advise
 from bookstore.shop.checks.clusters import FormatCommand, plain_command
+from shop_rules.settings import stored
 from utils.db_client.client import DatabaseClient
 from utils.pb.archive_pb2 import CheckArchiveRequest
 from utils.pb.archive_pb2_grpc import ArchiveServiceStub
 from utils.pb.outbox_pb2_grpc import OutboxServiceStub
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
-from utils.settings import stored
 from utils.storage.formats import FormatTooNewError
 from utils.storage.postgres_stand_in import StandIn
 

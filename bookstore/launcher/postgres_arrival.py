@@ -8,7 +8,8 @@
 | has lost the stand-in's folder | the same | does not start |
 
 A live or restored shop has always had PostgreSQL: the queue refuses to go live without it, and a restore writes to it.
-If another store is lost meanwhile, the marks in the stand-in's folder show that (order_queue/stand_in_marks.py).
+If another store is lost meanwhile, the marks in the stand-in's folder show that
+(order_queue/witnesses/stand_in_marks.py).
 """
 
 import asyncio

@@ -8,10 +8,12 @@ import msgspec
 
 from bookstore.shop import errors
 from bookstore.shop.customers import CustomerData
+from shop_rules.changes.change import Change
+from shop_rules.convert import order_record_from_proto
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.sealed_texts import open_texts, seal_texts
 from utils.cluster.topology import split_addresses
 from utils.db_client.client import DatabaseClient
-from utils.domain.changes.change import Change
-from utils.domain.order_record import OrderRecord
 from utils.domain.personal import with_personal_texts
 from utils.pb import (
     archive_pb2_grpc,
@@ -33,9 +35,7 @@ from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
 from utils.rpc.replicas import ReplicaChannel
-from utils.rpc.shop_convert import order_record_from_proto
 from utils.rpc.transport import Credentials
-from utils.storage.sealed_texts import open_texts, seal_texts
 from utils.storage.sealing import Sealer
 from utils.witnesses import ABSTAINS, problem_of
 

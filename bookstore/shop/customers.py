@@ -1,12 +1,12 @@
 """Decrypts and encrypts the customer data in orders."""
 
 from bookstore.shop import customer_matching
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.withdrawal import Statement, Withdrawal, statement_owner
+from shop_rules.text import addresses
 from utils.domain import spelling
 from utils.domain.delivery import Delivery
 from utils.domain.keyed_hashes import customer_hash, keyed_hash
-from utils.domain.order_record import OrderRecord
-from utils.domain.withdrawal import Statement, Withdrawal, statement_owner
-from utils.i18n import addresses
 from utils.storage.sealing import CannotOpenError, Sealer
 from utils.verification.phones import has_phone
 from utils.witnesses import fingerprint

@@ -17,11 +17,12 @@ from bookstore.shop.fulfilment.parcels import Printout
 from bookstore.shop.sales import exports, order_facts
 from bookstore.shop.sales.orders import OrderPage
 from bookstore.shop.sales.refunds import PartialRefund
+from shop_rules import convert as shop_convert
+from shop_rules.orders.order_status import Status, status_of
+from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.domain.lab_orders import is_lab_order
-from utils.domain.order_record import OrderRecord, OrderState
-from utils.domain.order_status import Status, status_of
 from utils.pb import order_pb2, order_queue_pb2 as pb
-from utils.rpc import convert, shop_convert
+from utils.rpc import convert
 
 # `orders` and `order_facts` had these names. The domain's types make them unnecessary.
 _REMOVED: Final = {

@@ -25,12 +25,12 @@ from bookstore.shop.settings_file.problems import problem
 from bookstore.shop.settings_file.reading import read_file
 from bookstore.shop.settings_file.writing import Difference, differences, export_settings
 from bookstore.shop.shop_book import ShopBook
+from shop_rules.settings import stored
+from shop_rules.settings.schema import EVERYWHERE, ShopSettings
 from utils.db_client import keys
 from utils.db_client.client import Operation
-from utils.domain.settings import EVERYWHERE, ShopSettings
 from utils.i18n.translation import ENGLISH, LANGUAGES
 from utils.pb.billing_pb2 import SetLiveRequest
-from utils.settings import stored
 
 __all__ = [
     "SettingsPreview", "apply_settings", "check_settings", "export_settings", "preview_settings", "read_file",

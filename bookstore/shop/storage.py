@@ -11,15 +11,15 @@ import msgspec
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import NotFoundError, RefusedError
 from bookstore.shop.shop_book import Change, ShopBook
-from utils.catalogue import CatalogueBook, load_catalogue
-from utils.catalogue.details import BookDetails, decode, details_of, encode, own_book_id
+from shop_rules.catalogue import CatalogueBook, load_catalogue
+from shop_rules.catalogue.details import BookDetails, decode, details_of, encode, own_book_id
+from shop_rules.settings import stored as stored_settings
+from shop_rules.settings.schema import ShopSettings
 from utils.db_client import keys
 from utils.db_client.client import DatabaseEntry, Operation
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.movements import Cause, MovementKind
-from utils.domain.settings import ShopSettings
 from utils.rpc.errors import FailedPrecondition, PermissionDenied, Unimplemented
-from utils.settings import stored as stored_settings
 from utils.storage.formats import FormatTooNewError
 
 # Every transaction that puts a book on sale or assigns an SKU also updates this key by compare-and-set. This prevents

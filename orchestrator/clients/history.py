@@ -8,8 +8,9 @@ import msgspec
 
 from orchestrator.model.history import Claim, OrderHistory
 from orchestrator.model.problems import ComponentUnavailable, OrderNotFound
+from shop_rules.convert import order_record_from_proto
+from shop_rules.record.order_record import OrderState
 from utils.clocks.history import ORDER_EXECUTOR, ORDER_QUEUE
-from utils.domain.order_record import OrderState
 from utils.identity.permissions import ORCHESTRATOR
 from utils.pb import story_pb2, story_pb2_grpc
 from utils.rpc.blocking import BlockingRuntime
@@ -18,7 +19,6 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.convert import history_from_proto
 from utils.rpc.detours import Origin
 from utils.rpc.errors import NotFound, ServiceError
-from utils.rpc.shop_convert import order_record_from_proto
 
 _TIMEOUT_S: Final = 3.0
 

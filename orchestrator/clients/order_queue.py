@@ -6,9 +6,11 @@ from typing import Any, Final
 import msgspec
 
 from orchestrator.clients.groups import OrderGroups
+from shop_rules.convert import order_record_from_proto
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.sealed_texts import open_texts
 from utils.clocks.history import EventHistory
 from utils.domain.order import QueuedOrder, Reason, UnpaidLimits
-from utils.domain.order_record import OrderRecord
 from utils.identity.permissions import ORCHESTRATOR
 from utils.pb import (
     change_pb2,
@@ -23,8 +25,6 @@ from utils.rpc.cluster import ClusterChannel
 from utils.rpc.convert import queued_order_to_proto, reason_to_proto
 from utils.rpc.detours import Origin
 from utils.rpc.mirror import fields_of
-from utils.rpc.shop_convert import order_record_from_proto
-from utils.storage.sealed_texts import open_texts
 from utils.storage.sealing import Sealer
 
 # Under load, the requests for orders' results share messages too, although they belong to no group (groups.py).
@@ -136,7 +136,7 @@ class BlockingOrderQueue:
         return self._opened(self._runtime.run(self._customers.FindOrder(request, timeout=timeout_s)).record)
 
     def change(self, order_id: str, change: msgspec.Struct, *, timeout_s: float) -> OrderRecord:
-        """Makes a customer's change (utils/domain/changes). Raises FailedPrecondition if the order refuses it."""
+        """Makes a customer's change (shop_rules/changes). Raises FailedPrecondition if the order refuses it."""
         text = msgspec.json.encode(change).decode()
         request = change_pb2.ChangeOrderRequest(order_id=order_id, change=text, knows_timelines=True)
         return self._opened(self._runtime.run(self._changes.ChangeOrder(request, timeout=timeout_s)).record)

@@ -5,8 +5,8 @@ from typing import Final
 
 import msgspec
 
+from shop_rules.record.order_record import OrderRecord
 from utils.clocks.history import DATABASE, PAYMENT, HistoryEvent
-from utils.domain.order_record import OrderRecord
 
 # Maps a participant's event to its vote.
 VOTES: Final = {"prepared": "commit", "declined": "abort", "busy": "busy"}

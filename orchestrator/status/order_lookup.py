@@ -14,8 +14,8 @@ from orchestrator.model.problems import (
     OrderNotFound,
 )
 from orchestrator.status.single_flight import SingleFlight
+from shop_rules.record.order_record import OrderRecord
 from utils.domain.order import ORDER_ID, Reason
-from utils.domain.order_record import OrderRecord
 from utils.observe.logging import get_logger
 from utils.rpc.errors import (
     DeadlineExceeded,

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from concurrent.futures import Future, wait
 
 from orchestrator.model.problems import ComponentUnavailable, KeyReused
-from utils.domain.order_record import OrderRecord
+from shop_rules.record.order_record import OrderRecord
 
 
 class SingleFlight:

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from order_queue.records.archive_store import ArchiveStore
+from order_queue.shop.records.archive_store import ArchiveStore
 from utils.pb.witness_pb2 import KnownOrder, Marks
 
 # The table is no step of the schema, so an earlier version keeps working. It is in no backup: the queue fills it again.

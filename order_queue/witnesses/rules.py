@@ -9,9 +9,9 @@ from collections.abc import Iterator, Mapping
 import msgspec
 from msgspec.structs import asdict
 
-from order_queue.shop_machine import ShopMachine
-from utils.domain.order_number import order_number
-from utils.domain.order_record import OrderRecord, OrderState
+from order_queue.shop.machine import ShopMachine
+from shop_rules.record.order_number import order_number
+from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.pb.witness_pb2 import Finding, KnownOrder, Marks
 from utils.witnesses import KEY, NAMES, POSTGRES

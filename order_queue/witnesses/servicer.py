@@ -7,15 +7,15 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from order_queue import commands, log_format
-from order_queue.completed.open_work import OpenWork
-from order_queue.node_servicer import RAFT_TIMEOUT_S
-from order_queue.records.record_store import STORE_ERRORS
+from order_queue.shop import commands, log_format
+from order_queue.shop.completed.open_work import OpenWork
+from order_queue.shop.node_servicer import RAFT_TIMEOUT_S
+from order_queue.shop.records.record_store import STORE_ERRORS
 from order_queue.witnesses import rules
 from order_queue.witnesses.cross_check import CrossCheck
 from order_queue.witnesses.rules import Heard
-from utils.domain.order_number import order_number
-from utils.domain.order_record import OrderRecord
+from shop_rules.record.order_number import order_number
+from shop_rules.record.order_record import OrderRecord
 from utils.identity import spiffe
 from utils.identity.permissions import DB_NODE, ORCHESTRATOR, ORDER_EXECUTOR, ORDER_QUEUE
 from utils.observe.logging import get_logger

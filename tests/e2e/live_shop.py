@@ -19,10 +19,10 @@ from bookstore.shop.sales import orders, refunds
 from bookstore.shop.shop_book import ShopBook
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body
+from shop_rules.record.bill import Bill, BillState
 from tests.support.fake_stripe import FakeStripe
 from tests.support.shop import WITHOUT_MODEL, stock
 from tests.support.waiting import eventually
-from utils.domain.bill import Bill, BillState
 
 SETTINGS = """
 name = "Quay Books"

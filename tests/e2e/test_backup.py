@@ -24,7 +24,7 @@ from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import order_body, set_stock
 from db_node import stock_history
 from db_node.database_machine import DatabaseMachine
-from order_queue.shop_machine import ShopMachine
+from order_queue.shop.machine import ShopMachine
 from tests.e2e.shop_http import shop_http
 from tests.support.postgres import running_postgres
 from tests.support.waiting import eventually

@@ -7,8 +7,8 @@ import pytest
 
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import RPC_TIMEOUT_S, database_of, order_body, runtime, with_channel
+from shop_rules.catalogue.details import BookDetails, encode, own_book_id
 from tests.support.waiting import eventually
-from utils.catalogue.details import BookDetails, encode, own_book_id
 from utils.db_client.keys import DETAILS_CHANGED, details_key, price_key, stock_key
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system]

@@ -20,6 +20,7 @@ from bookstore.shop.errors import UnavailableError
 from bookstore.shop.sales import orders, refunds
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import set_stock
+from shop_rules.record.bill import BillState
 from tests.e2e.busy_shop import (
     BOOK,
     COPIES,
@@ -41,7 +42,6 @@ from tests.support.shop import captures, leader
 from tests.support.speed import PATIENCE
 from tests.support.waiting import eventually
 from utils.cluster.topology import NODE_PREFIXES
-from utils.domain.bill import BillState
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, pytest.mark.slow]
 

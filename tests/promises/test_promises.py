@@ -20,6 +20,7 @@ from bookstore.launcher.postgres import database_url
 from bookstore.launcher.system import PAYMENT, POSTGRES, QUEUE_NODES
 from bookstore.testing.running import RunningSystem
 from bookstore.testing.shop_client import CLUSTERS, expiration, order_body, runtime, set_stock
+from shop_rules.catalogue import load_catalogue
 from tests.conftest import FIXED_PAYMENT_OUTCOMES
 from tests.e2e.customers_log import CustomersLog
 from tests.e2e.secrets.marks import card, report, search_all
@@ -29,7 +30,6 @@ from tests.support.impatient import impatient_orchestrator
 from tests.support.needs import skip_without
 from tests.support.shop import WITHOUT_MODEL, bank_transfer_body, captures, leader, stock
 from tests.support.waiting import eventually
-from utils.catalogue import load_catalogue
 from utils.pb import raft_pb2
 from utils.pb.raft_pb2_grpc import RaftAdminServiceStub
 from utils.rpc.channel import Channel

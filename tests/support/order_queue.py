@@ -5,18 +5,18 @@ from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
-from order_queue import commands, log_format, validation
-from order_queue.backup.archive_servicer import ArchiveServicer
-from order_queue.change_servicer import ChangeServicer
 from order_queue.claims import Claims
-from order_queue.records.record_store import RecordStore
-from order_queue.released.rpcs import ReleasedServicer
 from order_queue.servicer import OrderQueueServicer
-from order_queue.shop_machine import ShopMachine
-from order_queue.wakeups import Wakeups, WakingMachine
+from order_queue.shop import commands, log_format, validation
+from order_queue.shop.backup.archive_servicer import ArchiveServicer
+from order_queue.shop.change_servicer import ChangeServicer
+from order_queue.shop.machine import ShopMachine
+from order_queue.shop.records.record_store import RecordStore
+from order_queue.shop.released.rpcs import ReleasedServicer
+from order_queue.shop.wakeups import Wakeups, WakingMachine
+from shop_rules.record.order_record import OrderRecord
 from tests.unit.db_node.fake_consensus import FakeConsensus
 from utils.domain.order import QueuedOrder, Reason
-from utils.domain.order_record import OrderRecord
 from utils.domain.order_result import OrderResult
 from utils.pb import order_queue_pb2
 from utils.pb.order_queue_pb2_grpc import add_OrderQueueServiceServicer_to_server

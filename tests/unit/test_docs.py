@@ -8,9 +8,9 @@ import yaml
 
 from docs.builder import python, source_links, variables
 from docs.builder.pages import HOME, INDEX, PROJECT, ROOT, navigation, read, written_pages
+from shop_rules.record.disputes import DisputeStatus
+from shop_rules.record.order_states import TRANSITIONS, FulfilmentState, PaymentState
 from tests.support.manual import build
-from utils.domain.disputes import DisputeStatus
-from utils.domain.order_states import TRANSITIONS, FulfilmentState, PaymentState
 
 FOLDERS = sorted({path.split("/")[0] for path in PROJECT["tool"]["mypy"]["files"]} | {"tests", "docker"})
 PATTERNS = ("*.md", *(f"{folder}/**/*.md" for folder in FOLDERS))

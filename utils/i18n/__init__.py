@@ -1,1 +1,1 @@
-"""Addresses, countries and amounts, as people write them."""
+"""Countries and translations."""

@@ -10,7 +10,14 @@ from babel.messages.pofile import write_po
 from utils.i18n.translation import CATALOGUES, LANGUAGES, catalogue
 
 _ROOT: Final = Path(__file__).parents[2]
-_DIRECTORIES: Final = ("bookstore/shop", "frontend/page", "orchestrator", "transaction_verification", "utils")
+_DIRECTORIES: Final = (
+    "bookstore/shop",
+    "frontend/page",
+    "orchestrator",
+    "shop_rules",
+    "transaction_verification",
+    "utils",
+)
 _JINJA: Final = ("jinja2.ext:babel_extract", {"extensions": "jinja2.ext.i18n", "silent": "false"})
 _EXTRACTORS: Final[dict[str, tuple[str, dict[str, Any]]]] = {
     ".py": ("python", {}),

@@ -29,7 +29,7 @@ from bookstore.shop.books import (
 from bookstore.shop.books.exports import export_books
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError
 from bookstore.shop.shop_book import ShopBook
-from utils.catalogue.attributes import ATTRIBUTES, PER_COPY_FIELDS
+from shop_rules.catalogue.attributes import ATTRIBUTES, PER_COPY_FIELDS
 from utils.domain.order import QUANTITY_MAX
 
 blueprint = Blueprint("books", __name__, url_prefix="/books")

@@ -21,10 +21,10 @@ from bookstore.shop.checks.duties import till_warning
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.sales import accounts, counter, order_facts, owner_orders
 from bookstore.shop.shop_book import ShopBook
-from utils.domain import ledger
+from shop_rules.accounts import ledger
+from shop_rules.record.order_record import OrderRecord
 from utils.domain.movements import MovementKind
 from utils.domain.order import QUANTITY_MAX
-from utils.domain.order_record import OrderRecord
 
 blueprint = Blueprint("counter", __name__, url_prefix="/counter")
 # The recent scans must fit into a cookie of 4 kB, also if every title is in a script that JSON escapes.

@@ -17,15 +17,15 @@ from bookstore.back_office.till import LastSale, Payment, current_till
 from bookstore.shop.books import browsing, levels
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError
 from bookstore.shop.sales import bills, counter, owner_orders, reports
+from shop_rules.accounts.ledger import entries_of, is_simulated, paid_by
+from shop_rules.record.bill import OWED, RETURNED, BillRefund
+from shop_rules.record.entries import EntryKind
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.text.money_text import parse_amount
 from utils.domain import spelling
-from utils.domain.bill import OWED, RETURNED, BillRefund
-from utils.domain.entries import EntryKind
-from utils.domain.ledger import entries_of, is_simulated, paid_by
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.movements import MovementKind
 from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, Tender
-from utils.domain.order_record import OrderRecord
-from utils.i18n.money_text import parse_amount
 
 
 @blueprint.post("/basket")

@@ -23,20 +23,20 @@ from bookstore.shop.sales import bills, emails, notes, order_facts, order_timeli
 from bookstore.shop.sales.order_search import QUERY_LENGTH_MAX, search_orders
 from bookstore.shop.sales.orders import OrderFilter, OrderPage
 from bookstore.shop.sales.refunds import is_charged_back
-from utils.domain.bill import OWED, REVIEW, Bill
-from utils.domain.bookings import Reversal, Settlement
-from utils.domain.disputes import DisputeState
+from shop_rules.accounts.ledger import entries_of, paid_by, refund_tender
+from shop_rules.accounts.sales import sale_of_record
+from shop_rules.billing.bookings import Reversal, Settlement
+from shop_rules.invoices.document import title_of
+from shop_rules.mail.outbox import acknowledgement_of, undelivered
+from shop_rules.orders.order_lists import LISTS, TO_ERASE_AGAIN
+from shop_rules.orders.order_status import needs_attention
+from shop_rules.record.bill import OWED, REVIEW, Bill
+from shop_rules.record.disputes import DisputeState
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.order_states import UNSENT, FulfilmentState, HoldReason, PaymentState, Transition
+from shop_rules.text import addresses
 from utils.domain.lab_orders import is_lab_order
-from utils.domain.ledger import entries_of, paid_by, refund_tender
 from utils.domain.order import ORDER_ID
-from utils.domain.order_lists import LISTS, TO_ERASE_AGAIN
-from utils.domain.order_record import OrderRecord
-from utils.domain.order_states import UNSENT, FulfilmentState, HoldReason, PaymentState, Transition
-from utils.domain.order_status import needs_attention
-from utils.domain.outbox import acknowledgement_of, undelivered
-from utils.domain.sales import sale_of_record
-from utils.i18n import addresses
-from utils.invoices.document import title_of
 from utils.storage.sealing import CannotOpenError, Sealer
 
 blueprint = Blueprint("orders", __name__, url_prefix="/orders")

@@ -20,11 +20,11 @@ from bookstore.back_office.pages.orders import SLIPS_MAX, Order, blueprint, load
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.fulfilment import collection, delivery, packing, parcels, privacy
 from bookstore.shop.sales import bills, emails, notes, refunds, withdrawals
-from utils.domain.bill import RETURNED, REVIEW
-from utils.domain.changes.money import KeepRest
-from utils.domain.ledger import entries_of
+from shop_rules.accounts.ledger import entries_of
+from shop_rules.changes.money import KeepRest
+from shop_rules.record.bill import RETURNED, REVIEW
+from shop_rules.record.order_states import FulfilmentState
 from utils.domain.order import QUANTITY_MAX, TEXT_LENGTH_MAX, Address, Tender
-from utils.domain.order_states import FulfilmentState
 
 # How long a form waits for a refund or a cancellation, which then continues in the background.
 _WAIT_S: Final = 5.0

@@ -18,8 +18,8 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.settings import SettingsPreview
 from bookstore.shop.settings_file import form, values
 from bookstore.shop.settings_file.problems import Problem
+from shop_rules.settings.schema import SETTINGS, OnCollection, Prepayment, Setting, ShopSettings, Stripe, settings_in
 from utils.domain import spelling
-from utils.domain.settings import SETTINGS, OnCollection, Prepayment, Setting, ShopSettings, Stripe, settings_in
 from utils.i18n.countries import CODES, country_name
 from utils.i18n.translation import ENGLISH, LANGUAGES
 

@@ -15,10 +15,10 @@ from bookstore.shop.books import browsing, levels, publishers
 from bookstore.shop.checks import duties, health, public_certificate
 from bookstore.shop.connection import Shop
 from bookstore.shop.sales import accounts, order_facts, orders, reports, withdrawals
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.settings.schema import ShopSettings
 from utils.cluster.topology import split_addresses
 from utils.config import from_environment
-from utils.domain.order_record import OrderRecord
-from utils.domain.settings import ShopSettings
 from utils.storage.postgres_stand_in import StandIn
 
 blueprint = Blueprint("today", __name__)

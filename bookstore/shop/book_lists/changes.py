@@ -10,8 +10,8 @@ from bookstore.shop.book_lists.matching import BookIndex, MatchError, corrected_
 from bookstore.shop.book_lists.problems import RowProblem
 from bookstore.shop.book_lists.rows import BookRow
 from bookstore.shop.shop_book import Change, ShopBook, suffixed_key
-from utils.catalogue.attributes import DETAIL_FIELDS
-from utils.catalogue.details import BookDetails, own_book_id
+from shop_rules.catalogue.attributes import DETAIL_FIELDS
+from shop_rules.catalogue.details import BookDetails, own_book_id
 from utils.domain.lab_orders import is_lab_key
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.movements import MovementKind

@@ -13,7 +13,7 @@ from bookstore.shop.book_lists.identifiers import is_isbn
 from bookstore.shop.book_lists.layouts import DATA, Layout, has_name, is_listed, listed, name_key, status_of
 from bookstore.shop.book_lists.remarks import is_withdrawing
 from bookstore.shop.errors import InvalidInputError
-from utils.catalogue import load_catalogue
+from shop_rules.catalogue import load_catalogue
 
 # A column with more distinct values is free text, and not a status.
 VALUES_MAX: Final = 20

@@ -9,7 +9,7 @@ import msgspec
 
 from bookstore.shop.book_lists.currencies import foreign_currency, shop_currency
 from bookstore.shop.book_lists.layouts import DATA, listed, name_key
-from utils.catalogue.attributes import ATTRIBUTES
+from shop_rules.catalogue.attributes import ATTRIBUTES
 from utils.domain import spelling
 
 _BRACKETED: Final = re.compile(r"[(\[].*?[)\]]")

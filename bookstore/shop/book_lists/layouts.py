@@ -12,7 +12,7 @@ from typing import Final
 
 import msgspec
 
-from utils.catalogue.attributes import TEXT_FIELDS
+from shop_rules.catalogue.attributes import TEXT_FIELDS
 from utils.domain import spelling
 
 # A user can choose a column or give a default for these fields.

@@ -7,7 +7,7 @@ from typing import Final
 from bookstore.shop.book_lists import names
 from bookstore.shop.book_lists.rows import BookRow
 from bookstore.shop.shop_book import ShopBook
-from utils.domain.works import author_key
+from shop_rules.catalogue.works import author_key
 
 _CANDIDATES_NAMED: Final = 10
 

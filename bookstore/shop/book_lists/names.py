@@ -5,7 +5,8 @@ import functools
 import re
 from typing import Final
 
-from utils.domain import spelling, works
+from shop_rules.catalogue import works
+from utils.domain import spelling
 
 # Titles are compared without punctuation, except + and #: C, C++ and C# are different books.
 _PUNCTUATION: Final = re.compile(r"[^\w+#]+")

@@ -8,7 +8,7 @@ from bookstore.shop.book_lists import texts
 from bookstore.shop.book_lists.cells import BrokenCell, Cell, Row
 from bookstore.shop.book_lists.columns import Column, Header
 from bookstore.shop.book_lists.problems import CellError, Notes, RowProblem
-from utils.catalogue.attributes import DETAIL_FIELDS
+from shop_rules.catalogue.attributes import DETAIL_FIELDS
 
 _T = TypeVar("_T")
 

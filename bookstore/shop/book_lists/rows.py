@@ -29,8 +29,9 @@ from bookstore.shop.book_lists.records import Record, RecordMaker
 from bookstore.shop.book_lists.surroundings import check_surroundings, context_of
 from bookstore.shop.book_lists.variants import Variants
 from bookstore.shop.errors import InvalidInputError
-from utils.catalogue.attributes import TEXT_FIELDS, AddedAttributes
-from utils.domain import spelling, works
+from shop_rules.catalogue import works
+from shop_rules.catalogue.attributes import TEXT_FIELDS, AddedAttributes
+from utils.domain import spelling
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import QUANTITY_MAX
 

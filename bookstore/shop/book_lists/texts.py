@@ -12,7 +12,7 @@ import nh3
 
 from bookstore.shop.book_lists.cells import Cell
 from bookstore.shop.book_lists.problems import CellError, TooLongError
-from utils.catalogue.attributes import ATTRIBUTES
+from shop_rules.catalogue.attributes import ATTRIBUTES
 from utils.domain import spelling
 
 SUBJECTS_MAX: Final = 8

@@ -10,7 +10,7 @@ from bookstore.shop.book_lists.columns import Column, Header, texts_of
 from bookstore.shop.book_lists.headings import meaning_of
 from bookstore.shop.book_lists.layouts import is_listed
 from bookstore.shop.book_lists.records import Entry, Record, RecordMaker
-from utils.catalogue.attributes import TEXT_FIELDS
+from shop_rules.catalogue.attributes import TEXT_FIELDS
 
 # A variant inherits its product's value for each of these roles, unless the variant has its own value.
 _INHERITED: Final = ("author", "year", "subjects", "description", *TEXT_FIELDS)

@@ -12,7 +12,8 @@ from bookstore.shop.books import catalogue_cache, lookup
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import NotFoundError
 from bookstore.shop.shop_book import ShopBook
-from utils.domain import spelling, works
+from shop_rules.catalogue import works
+from utils.domain import spelling
 
 LOW_STOCK_COPIES: Final = 2
 # Many scanners append the two or five digits of the small barcode beside the ISBN.

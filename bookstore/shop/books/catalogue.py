@@ -23,8 +23,8 @@ from bookstore.shop.books.stock import StockChange, adjust_stock
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
 from bookstore.shop.shop_book import Change, ShopBook
-from utils.catalogue.attributes import DETAIL_FIELDS, TEXT_FIELDS
-from utils.catalogue.details import BookDetails
+from shop_rules.catalogue.attributes import DETAIL_FIELDS, TEXT_FIELDS
+from shop_rules.catalogue.details import BookDetails
 from utils.domain.movements import MovementKind
 
 __all__ = [

@@ -12,9 +12,9 @@ import msgspec
 from bookstore.shop.books import levels
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.shop_book import ShopBook
-from utils.domain.copies import committed_copies, ordered_copies, taken_copies
+from shop_rules.orders.copies import committed_copies, ordered_copies, taken_copies
+from shop_rules.record.order_record import OrderRecord
 from utils.domain.movements import Movement, MovementKind
-from utils.domain.order_record import OrderRecord
 
 
 class Checkpoint(msgspec.Struct, frozen=True, array_like=True):

@@ -16,14 +16,14 @@ from bookstore.shop import storage
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import ShopError, UnavailableError
 from bookstore.shop.shop_book import ShopBook
+from shop_rules.convert import order_record_from_proto
+from shop_rules.orders.copies import changing_copies, committed_copies
+from shop_rules.orders.order_filter import OrderFilter
+from shop_rules.orders.order_status import status_of
+from shop_rules.record.order_record import OrderRecord
 from utils.db_client import keys
 from utils.db_client.client import DatabaseEntry
-from utils.domain.copies import changing_copies, committed_copies
-from utils.domain.order_filter import OrderFilter
-from utils.domain.order_record import OrderRecord
-from utils.domain.order_status import status_of
 from utils.pb.fulfilment_pb2 import CommittedCopies, ListOrdersRequest, SumCommittedRequest
-from utils.rpc.shop_convert import order_record_from_proto
 
 # A call to a cluster that is down retries for longer than anybody would wait at the counter.
 DISPLAY_TIMEOUT_S: Final = 2.0

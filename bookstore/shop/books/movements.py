@@ -6,10 +6,10 @@ from typing import Final, NamedTuple
 from bookstore.shop.books import checkpoints, levels
 from bookstore.shop.connection import Shop
 from bookstore.shop.shop_book import ShopBook
-from utils.domain.bill import Closing
-from utils.domain.copies import ordered_copies, taken_copies
+from shop_rules.orders.copies import ordered_copies, taken_copies
+from shop_rules.record.bill import Closing
+from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.domain.movements import MovementKind
-from utils.domain.order_record import OrderRecord, OrderState
 
 SHOWN_MAX: Final = 50
 

@@ -8,8 +8,8 @@ from typing import Any, Final, NamedTuple
 
 from bookstore.shop.checks import clusters, dates, links, witnesses
 from bookstore.shop.checks.clusters import FormatCommand, plain_command
+from shop_rules.record.order_number import order_number
 from utils.cluster.node_status import ask_each
-from utils.domain.order_number import order_number
 from utils.pb.introspection_pb2 import GetCountersRequest
 from utils.pb.introspection_pb2_grpc import IntrospectionServiceStub
 from utils.pb.order_executor_pb2 import GetExecutorStatusRequest

@@ -25,10 +25,11 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.errors import UnavailableError
 from bookstore.shop.sales.orders import iter_orders
 from bookstore.shop.settings import read_settings
-from utils.domain import audit as rules, bill_events
-from utils.domain.audit import Broken, Rule, Sale
-from utils.domain.order_record import OrderRecord, OrderState
-from utils.i18n.money_text import display_amount
+from shop_rules.accounts import audit as rules
+from shop_rules.accounts.audit import Broken, Rule, Sale
+from shop_rules.billing import bill_events
+from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.text.money_text import display_amount
 
 _IDS_PER_CALL: Final = 1_000
 

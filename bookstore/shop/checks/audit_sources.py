@@ -8,11 +8,11 @@ import msgspec
 
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import RefusedError, UnavailableError
-from utils.domain.bill_events import BillEvent
+from shop_rules.billing.bill_events import BillEvent
+from shop_rules.convert import event_from_proto
 from utils.pb.billing_pb2 import LedgerLine, ListLedgerRequest, ListProviderEventsRequest
 from utils.pb.payment_pb2 import Capture, ListCapturesRequest, ListCapturesResponse
 from utils.rpc.errors import ServiceError
-from utils.rpc.shop_convert import event_from_proto
 
 # A new shop also rebuilds its journal, which takes a moment.
 REBUILD_WAIT_S: Final = 10.0

@@ -15,12 +15,12 @@ from bookstore.shop.books.catalogue import list_books
 from bookstore.shop.books.levels import Level
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import ShopError
+from shop_rules.accounts import audit as rules
+from shop_rules.orders.copies import changing_copies, committed_copies, taken_copies
+from shop_rules.record.order_record import OrderRecord
 from utils.db_client import keys
 from utils.db_client.client import BookStock
-from utils.domain import audit as rules
-from utils.domain.copies import changing_copies, committed_copies, taken_copies
 from utils.domain.lab_orders import is_lab_key
-from utils.domain.order_record import OrderRecord
 
 # With mutual TLS, a node denies the methods that it does not know.
 _NOT_UPGRADED: Final = ("unimplemented", "permission_denied")

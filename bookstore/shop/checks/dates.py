@@ -6,13 +6,13 @@ from collections.abc import Callable
 from datetime import timedelta
 from typing import Any, Final
 
-from utils.domain.ledger import entries_of
+from shop_rules.accounts.ledger import entries_of
+from shop_rules.convert import order_record_from_proto
 from utils.pb.archive_pb2 import CheckArchiveRequest
 from utils.pb.archive_pb2_grpc import ArchiveServiceStub
 from utils.pb.fulfilment_pb2 import ListOrdersRequest, ListOrdersResponse
 from utils.pb.fulfilment_pb2_grpc import FulfilmentServiceStub
 from utils.rpc.errors import ServiceError
-from utils.rpc.shop_convert import order_record_from_proto
 
 # A date may be this far ahead, because the clocks of two machines differ.
 SKEW: Final = timedelta(minutes=5)

@@ -14,11 +14,11 @@ from bookstore.shop.checks import dates, providers
 from bookstore.shop.checks.advice import Advice, advise
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
-from utils.catalogue.covers import ALL_COVERS
+from shop_rules.catalogue.covers import ALL_COVERS
+from shop_rules.settings.schema import ShopSettings
 from utils.cluster.node_status import ask_each, is_serving
 from utils.cluster.topology import split_addresses
 from utils.config import variable
-from utils.domain.settings import ShopSettings
 from utils.pb.archive_pb2 import AcceptLossRequest, CheckArchiveRequest, CheckArchiveResponse, RecordBackupRequest
 from utils.rpc.errors import ServiceError
 from utils.rpc.replicas import DNS_PREFIX, resolve

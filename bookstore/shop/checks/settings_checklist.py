@@ -11,8 +11,8 @@ from bookstore.shop.checks import health, providers
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import ShopError
 from bookstore.shop.sales import orders
-from utils.domain.mail import MailState
-from utils.domain.settings import DEMONSTRATION, ShopSettings
+from shop_rules.record.mail import MailState
+from shop_rules.settings.schema import DEMONSTRATION, ShopSettings
 from utils.rpc.errors import DeadlineExceeded, Unreachable
 
 _RECENT_ORDERS: Final = 50

@@ -11,12 +11,12 @@ from bookstore.shop.fulfilment import parcels
 from bookstore.shop.sales import bills
 from bookstore.shop.sales.order_facts import due_cents, is_counter_sale, money
 from bookstore.shop.sales.orders import get_order
-from utils.domain.changes.fulfilment import Pack, Ship, Unpack, Unship
-from utils.domain.ledger import entries_of
+from shop_rules.accounts.ledger import entries_of
+from shop_rules.changes.fulfilment import Pack, Ship, Unpack, Unship
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.order_states import FulfilmentState, PaymentState
 from utils.domain.money import format_cents
 from utils.domain.order import Tender
-from utils.domain.order_record import OrderRecord
-from utils.domain.order_states import FulfilmentState, PaymentState
 
 _POSTED: Final = "it is not for collection"
 

@@ -8,15 +8,15 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.sales.orders import get_order
 from bookstore.shop.settings import read_settings
+from shop_rules.changes.change import Change
+from shop_rules.changes.personal_data import CorrectAddress, CorrectContact, digest
+from shop_rules.mail.mailbox import mailbox
+from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.settings.charges import charges_for, options_named, options_serving
 from transaction_verification.rules import check_address, is_contact
 from utils.domain import spelling
-from utils.domain.changes.change import Change
-from utils.domain.changes.personal_data import CorrectAddress, CorrectContact, digest
-from utils.domain.charges import charges_for, options_named, options_serving
 from utils.domain.delivery import ADDRESS_SPELLING, Delivery
-from utils.domain.mailbox import mailbox
 from utils.domain.order import TEXT_LENGTH_MAX, Address, QueuedOrder
-from utils.domain.order_record import OrderRecord, OrderState
 from utils.i18n.countries import country_code
 
 _FIELD_NAMES: Final = {"recipient": "name", "zip": "postal code", "street2": "second address line"}

@@ -30,12 +30,12 @@ from bookstore.shop.sales.orders import (
     iter_orders,
 )
 from bookstore.shop.sales.reports import today
-from utils.domain.bill import BillState
-from utils.domain.changes.fulfilment import Ship, Unship
+from shop_rules.changes.fulfilment import Ship, Unship
+from shop_rules.record.bill import BillState
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.order_states import UNSENT, FulfilmentState, PaymentState
+from shop_rules.settings.schema import ShopSettings
 from utils.domain.delivery import TRACKING_URL_LENGTH_MAX, is_tracking, is_tracking_url
-from utils.domain.order_record import OrderRecord
-from utils.domain.order_states import UNSENT, FulfilmentState, PaymentState
-from utils.domain.settings import ShopSettings
 from utils.storage.durable_files import sync_directory, write_durably
 
 # Slips contain names and addresses in clear text, so they are deleted after a day. `reprint` recreates a slip.

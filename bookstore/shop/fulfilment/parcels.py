@@ -14,16 +14,16 @@ from bookstore.shop.errors import NotConfiguredError, NotFoundError, ShopError
 from bookstore.shop.fulfilment.slips import Parcel, is_gift, render_sheets
 from bookstore.shop.sales.order_facts import due_cents, is_counter_sale
 from bookstore.shop.storage import samples
-from utils.catalogue.details import BookDetails, decode, details_of
+from shop_rules.accounts.ledger import country_of
+from shop_rules.catalogue.details import BookDetails, decode, details_of
+from shop_rules.orders.order_status import status_of
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.order_states import PaymentState
+from shop_rules.settings.schema import ShopSettings
+from shop_rules.text.money_text import display_amount
 from utils.db_client.keys import details_key, stock_key
 from utils.domain.delivery import Delivery
-from utils.domain.ledger import country_of
 from utils.domain.order import IN_SHOP, PaymentMethod
-from utils.domain.order_record import OrderRecord
-from utils.domain.order_states import PaymentState
-from utils.domain.order_status import status_of
-from utils.domain.settings import ShopSettings
-from utils.i18n.money_text import display_amount
 from utils.i18n.translation import _, use_locale
 
 # Two results of `hold_of`.

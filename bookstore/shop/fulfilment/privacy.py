@@ -9,11 +9,11 @@ from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.fulfilment.packing import delete_slips
 from bookstore.shop.sales.orders import OrderFilter, OrderOutcome, get_order, list_orders
+from shop_rules.changes.personal_data import Erase, EraseAll
+from shop_rules.orders.order_lists import TO_ERASE_AGAIN
+from shop_rules.record.bill import BillState
+from shop_rules.record.order_record import OrderRecord
 from utils.domain import spelling
-from utils.domain.bill import BillState
-from utils.domain.changes.personal_data import Erase, EraseAll
-from utils.domain.order_lists import TO_ERASE_AGAIN
-from utils.domain.order_record import OrderRecord
 from utils.verification.phones import phone_of
 
 # Why each kind of open bill needs the customer's data, and what closes it.

@@ -8,16 +8,16 @@ from zoneinfo import ZoneInfo
 from markupsafe import Markup
 from msgspec.structs import replace
 
-from utils.catalogue.details import BookDetails
+from shop_rules.catalogue.details import BookDetails
+from shop_rules.invoices.logo import Logo
+from shop_rules.settings.schema import ShopSettings
+from shop_rules.text.addresses import address_lines
+from shop_rules.text.delivery_names import delivery_label
+from shop_rules.text.display import display_date, display_title
 from utils.domain import spelling
 from utils.domain.delivery import Delivery
 from utils.domain.order import PricedItem, QueuedOrder
-from utils.domain.settings import ShopSettings
 from utils.i18n import translation
-from utils.i18n.addresses import address_lines
-from utils.i18n.delivery_names import delivery_label
-from utils.i18n.display import display_date, display_title
-from utils.invoices.logo import Logo
 
 _TEMPLATES: Final = translation.environment_for("bookstore.shop.fulfilment")
 _TEMPLATES.filters["display_title"] = display_title

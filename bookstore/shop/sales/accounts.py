@@ -14,10 +14,10 @@ import msgspec
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.sales import orders, reports
-from utils.domain.entries import BY_HAND, Entry, EntryKind, EntrySum
+from shop_rules.record.entries import BY_HAND, Entry, EntryKind, EntrySum
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.settings.schema import ShopSettings
 from utils.domain.order import IN_SHOP, PaymentMethod, Tender
-from utils.domain.order_record import OrderRecord
-from utils.domain.settings import ShopSettings
 from utils.i18n.countries import country_name
 from utils.pb.fulfilment_pb2 import ReopenPeriodRequest
 from utils.rpc.mirror import struct_from_proto

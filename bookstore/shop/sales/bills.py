@@ -14,18 +14,19 @@ from bookstore.shop.errors import InvalidInputError, RefusedError
 from bookstore.shop.sales import reports
 from bookstore.shop.sales.order_facts import day_start_ms
 from bookstore.shop.sales.orders import get_order
-from utils.domain import bookings, spelling
-from utils.domain.bill import Bill
-from utils.domain.bill_events import BillRefusedError, Cancel, OwnerRequest, Received, Release, Repaid
-from utils.domain.bookings import Booking, Payment, Reversal, Settlement
-from utils.domain.changes.fulfilment import ReturnUnpaid
-from utils.domain.changes.money import Book, EditBill
-from utils.domain.entries import EntryKind
-from utils.domain.ledger import entries_of
+from shop_rules.accounts.ledger import entries_of
+from shop_rules.billing import bookings
+from shop_rules.billing.bill_events import BillRefusedError, Cancel, OwnerRequest, Received, Release, Repaid
+from shop_rules.billing.bookings import Booking, Payment, Reversal, Settlement
+from shop_rules.changes.fulfilment import ReturnUnpaid
+from shop_rules.changes.money import Book, EditBill
+from shop_rules.record.bill import Bill
+from shop_rules.record.entries import EntryKind
+from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.text.money_text import parse_amount
+from utils.domain import spelling
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import Tender
-from utils.domain.order_record import OrderRecord, OrderState
-from utils.i18n.money_text import parse_amount
 
 
 def record_payment(shop: Shop, order_id: str, amount: str, *, operator: str, wait_s: float = 0) -> OrderRecord:

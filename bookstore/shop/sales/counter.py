@@ -10,12 +10,12 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError, UnavailableError
 from bookstore.shop.sales import accounts, bills, orders, refunds
 from bookstore.shop.sales.owner_orders import WAIT_S
-from utils.domain.bill import RETURNED, BillRefund
-from utils.domain.entries import EntryKind
-from utils.domain.ledger import refund_tender
+from shop_rules.accounts.ledger import refund_tender
+from shop_rules.record.bill import RETURNED, BillRefund
+from shop_rules.record.entries import EntryKind
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.order_states import WITH_CUSTOMER, PaymentState
 from utils.domain.order import ORDER_ID, PaymentMethod, Tender
-from utils.domain.order_record import OrderRecord
-from utils.domain.order_states import WITH_CUSTOMER, PaymentState
 
 SALES_MAX: Final = 10
 _BOOKS_MAX: Final = 10

@@ -6,11 +6,11 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError
 from bookstore.shop.sales import order_timeline
 from bookstore.shop.sales.orders import get_order
-from utils.domain.changes.outbox import ResendMail
-from utils.domain.mailbox import mailbox
-from utils.domain.order_record import OrderRecord
-from utils.domain.outbox import why_not_again, withdrawal_of
-from utils.domain.settings import ShopSettings
+from shop_rules.changes.outbox import ResendMail
+from shop_rules.mail.mailbox import mailbox
+from shop_rules.mail.outbox import why_not_again, withdrawal_of
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.settings.schema import ShopSettings
 
 
 class Email(NamedTuple):

@@ -9,13 +9,13 @@ import msgspec
 
 from bookstore.shop.sales.order_facts import local_time, sandbox_warning
 from bookstore.shop.table_files import delimited, workbook
-from utils.domain.bill import RETURNED
-from utils.domain.entries import EntryKind, standing
-from utils.domain.ledger import entries_of, is_simulated
+from shop_rules.accounts.ledger import entries_of, is_simulated
+from shop_rules.accounts.sales import sale_of_record
+from shop_rules.orders.order_status import status_of
+from shop_rules.record.bill import RETURNED
+from shop_rules.record.entries import EntryKind, standing
+from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.domain.money import format_cents
-from utils.domain.order_record import OrderRecord, OrderState
-from utils.domain.order_status import status_of
-from utils.domain.sales import sale_of_record
 
 _NUMBERS: Final = (
     *("copies", "shipping", "total"),

@@ -1,4 +1,4 @@
-"""Finds invoices and credit notes. utils/invoices renders them."""
+"""Finds invoices and credit notes. shop_rules/invoices renders them."""
 
 from datetime import date
 from typing import Final
@@ -6,9 +6,9 @@ from typing import Final
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
 from bookstore.shop.sales import accounts, orders, reports
-from utils.domain.ledger import entries_of, is_simulated
-from utils.domain.order_record import OrderRecord
-from utils.invoices.document import Document, NoDocumentError, document_of
+from shop_rules.accounts.ledger import entries_of, is_simulated
+from shop_rules.invoices.document import Document, NoDocumentError, document_of
+from shop_rules.record.order_record import OrderRecord
 from utils.storage.sealing import CannotOpenError
 
 # This limit bounds the memory for one page.

@@ -6,10 +6,10 @@ from typing import Final
 from zoneinfo import ZoneInfo
 
 from bookstore.shop import owner_money
-from utils.domain.ledger import country_of
+from shop_rules.accounts.ledger import country_of
+from shop_rules.orders.order_status import Finding, Problem, findings, is_due_before
+from shop_rules.record.order_record import OrderRecord
 from utils.domain.order import IN_SHOP
-from utils.domain.order_record import OrderRecord
-from utils.domain.order_status import Finding, Problem, findings, is_due_before
 
 _SENTENCES: Final = {
     Problem.HELD: "held: {detail}",

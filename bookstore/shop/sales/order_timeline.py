@@ -9,12 +9,12 @@ import msgspec
 from bookstore.shop.owner_money import with_amounts
 from bookstore.shop.sales.accounts import method_label
 from bookstore.shop.sales.order_facts import charge_name, is_counter_sale, money, sandbox_warning
-from utils.domain.bill import OWED, RETURNED, Bill, Closing, RefundState
-from utils.domain.entries import Entry, EntryKind
-from utils.domain.ledger import entries_of
-from utils.domain.mail import MailKind, MailState
-from utils.domain.order_record import OrderRecord, OrderState, TimelineItem
-from utils.domain.timeline import timeline_of
+from shop_rules.accounts.ledger import entries_of
+from shop_rules.orders.timeline import timeline_of
+from shop_rules.record.bill import OWED, RETURNED, Bill, Closing, RefundState
+from shop_rules.record.entries import Entry, EntryKind
+from shop_rules.record.mail import MailKind, MailState
+from shop_rules.record.order_record import OrderRecord, OrderState, TimelineItem
 
 CLOSINGS: Final = {
     Closing.EXPIRED: "the payment page expired",

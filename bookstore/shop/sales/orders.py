@@ -12,14 +12,15 @@ from msgspec.structs import astuple
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, ShopError, UnavailableError
 from bookstore.shop.sales.order_facts import day_start_ms
-from utils.domain import order_filter, spelling
-from utils.domain.bill import BillState
-from utils.domain.entries import document_number
+from shop_rules.orders import order_filter
+from shop_rules.orders.order_lists import LISTS
+from shop_rules.orders.order_status import Status
+from shop_rules.record.bill import BillState
+from shop_rules.record.entries import document_number
+from shop_rules.record.order_number import order_number, position_of
+from shop_rules.record.order_record import OrderRecord
+from utils.domain import spelling
 from utils.domain.order import LABEL_LENGTH_MAX, ORDER_ID
-from utils.domain.order_lists import LISTS
-from utils.domain.order_number import order_number, position_of
-from utils.domain.order_record import OrderRecord
-from utils.domain.order_status import Status
 from utils.pb.fulfilment_pb2 import ListOrdersRequest
 from utils.pb.order_queue_pb2 import GetOrderRequest
 from utils.rpc.mirror import struct_from_proto
@@ -39,7 +40,7 @@ class OrderFilter(msgspec.Struct, frozen=True):
     """An order must match every field that is set. `sent=False` selects the paid orders that are still in the shop.
 
     `state` is compared with `status_of`. `overdue` selects unpaid orders past their deadline. `first_day` and
-    `last_day` are inclusive. `lists` has names from utils/domain/order_lists.py. The released flags `sent`,
+    `last_day` are inclusive. `lists` has names from shop_rules/orders/order_lists.py. The released flags `sent`,
     `attention`, `review`, `mail_waiting`, `to_pack`, `ready` and `withdrawn` each stand for one of them. `document` is
     the exact number of an invoice or a credit note.
 

@@ -27,10 +27,12 @@ from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
 from bookstore.shop.sales import telephone
 from bookstore.shop.settings import read_settings
 from bookstore.shop.shop_book import ShopBook
-from utils.catalogue.order_items import priced_item
+from shop_rules.billing.bill_terms import terms_for
+from shop_rules.catalogue.order_items import priced_item
+from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.settings.charges import charges_for
+from shop_rules.settings.schema import ShopSettings
 from utils.domain.amounts import Amounts
-from utils.domain.bill_terms import terms_for
-from utils.domain.charges import charges_for
 from utils.domain.money import AMOUNT_CENTS_MAX
 from utils.domain.order import (
     IN_SHOP,
@@ -42,8 +44,6 @@ from utils.domain.order import (
     QueuedOrder,
     Tender,
 )
-from utils.domain.order_record import OrderRecord, OrderState
-from utils.domain.settings import ShopSettings
 from utils.pb.order_queue_pb2 import EnqueueRequest, GetOrderRequest
 from utils.rpc.convert import queued_order_to_proto
 

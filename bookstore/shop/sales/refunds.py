@@ -19,18 +19,18 @@ from bookstore.shop.owner_money import with_amounts
 from bookstore.shop.sales.bills import amount_in_currency_of, change_bill, require_bill
 from bookstore.shop.sales.order_facts import money
 from bookstore.shop.sales.orders import get_order
+from shop_rules.accounts.entry_lines import credited_lines
+from shop_rules.accounts.ledger import entries_of
+from shop_rules.accounts.sales import sale_of_record
+from shop_rules.billing.bill_events import Refund, refund_id_of
+from shop_rules.changes.change import Cause, Change, ChangeRefusedError
+from shop_rules.changes.money import EditBill, RefundAll
+from shop_rules.orders.copies import committed_copies
+from shop_rules.record.disputes import DisputeState
+from shop_rules.record.entries import LineKind
+from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.domain import spelling
-from utils.domain.bill_events import Refund, refund_id_of
-from utils.domain.changes.change import Cause, Change, ChangeRefusedError
-from utils.domain.changes.money import EditBill, RefundAll
-from utils.domain.copies import committed_copies
-from utils.domain.disputes import DisputeState
-from utils.domain.entries import LineKind
-from utils.domain.entry_lines import credited_lines
-from utils.domain.ledger import entries_of
 from utils.domain.order import ITEMS_MAX, QUANTITY_MAX, PricedItem
-from utils.domain.order_record import OrderRecord, OrderState
-from utils.domain.sales import sale_of_record
 
 
 class PartialRefund(msgspec.Struct, frozen=True):

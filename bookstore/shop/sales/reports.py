@@ -14,9 +14,9 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, ShopError, UnavailableError
 from bookstore.shop.sales.order_facts import day_start_ms
 from bookstore.shop.sales.orders import FULFILMENT_TIMEOUT_S, PAGE_SIZE_MAX, OrderFilter, check_days, find_orders
-from utils.domain.bill import Bill
-from utils.domain.order_record import OrderRecord
-from utils.domain.sales import Sales
+from shop_rules.accounts.sales import Sales
+from shop_rules.record.bill import Bill
+from shop_rules.record.order_record import OrderRecord
 from utils.pb.fulfilment_pb2 import SumSalesRequest
 from utils.rpc.mirror import struct_from_proto
 

@@ -6,13 +6,13 @@ from typing import Final, NamedTuple
 from msgspec.structs import asdict, replace
 
 from bookstore.shop.errors import InvalidInputError
+from shop_rules.mail.mailbox import mailbox
+from shop_rules.settings.charges import options_named, options_serving
+from shop_rules.settings.schema import DeliveryOption, Prepayment, ShopSettings
 from transaction_verification.rules import check_address, is_contact
 from utils.domain import spelling
-from utils.domain.charges import options_named, options_serving
 from utils.domain.delivery import ADDRESS_SPELLING, Delivery
-from utils.domain.mailbox import mailbox
 from utils.domain.order import IN_SHOP, TEXT_LENGTH_MAX, Address, Confidential, Customer, PaymentMethod
-from utils.domain.settings import DeliveryOption, Prepayment, ShopSettings
 from utils.i18n.countries import country_code
 
 COLLECTION: Final = DeliveryOption("Collection in the shop", collect=True)

@@ -4,10 +4,10 @@ from typing import Final
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.sales.order_facts import day_start_ms, local_datetime
-from utils.domain.changes.customer import CloseWithdrawals
-from utils.domain.order_record import OrderRecord
-from utils.domain.order_status import Problem, has_problem
-from utils.domain.withdrawal import Withdrawal
+from shop_rules.changes.customer import CloseWithdrawals
+from shop_rules.orders.order_status import Problem, has_problem
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.withdrawal import Withdrawal
 
 # Article 13(1) of the Consumer Rights Directive.
 _REFUND_WITHIN_DAYS: Final = 14

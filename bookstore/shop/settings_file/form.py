@@ -13,7 +13,7 @@ import msgspec
 from bookstore.shop.settings_file.problems import Problem, problem
 from bookstore.shop.settings_file.reading import InvalidSettingsError, read_document
 from bookstore.shop.settings_file.writing import as_document, leaves
-from utils.domain.settings import EVERYWHERE, SETTINGS, Publisher, ShopSettings, publisher_key, settings_in
+from shop_rules.settings.schema import EVERYWHERE, SETTINGS, Publisher, ShopSettings, publisher_key, settings_in
 from utils.i18n.countries import country_code, country_name
 
 Fields = Mapping[str, str]

@@ -13,9 +13,8 @@ from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.settings_file import values
 from bookstore.shop.settings_file.problems import Problem, problem, problem_of
 from bookstore.shop.settings_file.table import Parse, Table
-from utils.domain.money import CURRENCY_CODE
-from utils.domain.order import UnpaidLimits
-from utils.domain.settings import (
+from shop_rules.settings import stored
+from shop_rules.settings.schema import (
     EVERYWHERE,
     NEEDED_LIVE,
     DeliveryOption,
@@ -32,8 +31,9 @@ from utils.domain.settings import (
     publisher_key,
     settings_in,
 )
+from utils.domain.money import CURRENCY_CODE
+from utils.domain.order import UnpaidLimits
 from utils.i18n.countries import country_of_address
-from utils.settings import stored
 
 FILE_BYTES_MAX: Final = 4 * 1024 * 1024
 DELIVERY_OPTIONS_MAX: Final = 500

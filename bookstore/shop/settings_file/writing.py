@@ -10,8 +10,8 @@ import tomlkit
 
 from bookstore.shop import owner_money
 from bookstore.shop.settings_file.logo import to_data_url
+from shop_rules.settings.schema import EVERYWHERE, DeliveryOption, ShopSettings, png_size, settings_in
 from utils.domain.money import format_cents
-from utils.domain.settings import EVERYWHERE, DeliveryOption, ShopSettings, png_size, settings_in
 
 
 class Difference(msgspec.Struct, frozen=True):

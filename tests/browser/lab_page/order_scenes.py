@@ -4,13 +4,13 @@ from typing import Any, Final
 
 import msgspec
 
+from orchestrator.history_responses import trace_response
 from orchestrator.model.history import OrderHistory
-from orchestrator.status.history import trace_response
 from order_executor.order_clock import COUNTS_PER_EPOCH
+from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.clocks.history import DATABASE, ORCHESTRATOR, ORDER_EXECUTOR, ORDER_QUEUE, PAYMENT, HistoryEvent
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import Reason
-from utils.domain.order_record import OrderRecord, OrderState
 from utils.verification.events import CAUSAL_ORDER, OWNER
 
 ORDER_ID: Final = "4f1d2c3b-4a59-4877-8695-a4b3c2d1e0f1"

@@ -21,6 +21,7 @@ from PIL import Image, ImageDraw
 from playwright.sync_api import Browser, FilePayload, Page, expect
 
 from bookstore.testing.running import RunningSystem
+from shop_rules.record.order_number import order_number
 from tests.browser.shop.bookseller import DESKTOP, PHONE, Bookseller
 from tests.browser.shop.visit import defects_of, number_on_order_page
 from tests.support.chromium import TIMEOUT_MS, hook, needs_chromium, new_page, press, save_screenshot, violations
@@ -30,7 +31,6 @@ from tests.support.mail_server import MailServer, ReceivedMail
 from tests.support.pseudo_locale import untranslated
 from tests.support.shop import ONE_NODE, WITHOUT_MODEL
 from tests.support.waiting import eventually
-from utils.domain.order_number import order_number
 from utils.i18n.translation import catalogue
 
 pytestmark = [pytest.mark.system, needs_chromium]

@@ -6,6 +6,9 @@ import pytest
 from msgspec.structs import replace
 from playwright.sync_api import Page, expect
 
+from shop_rules.record.bill import Closing
+from shop_rules.record.order_record import Ready
+from shop_rules.settings.schema import Prepayment
 from tests.browser.storefront.live_shop import (
     DUE,
     PAID,
@@ -22,9 +25,6 @@ from tests.browser.storefront.live_shop import (
 )
 from tests.support.chromium import hook, needs_chromium, press
 from tests.unit.frontend.fake_orchestrator import ORDER_ID, ORDER_PATH, FakeOrchestrator, refusal
-from utils.domain.bill import Closing
-from utils.domain.order_record import Ready
-from utils.domain.settings import Prepayment
 
 pytestmark = needs_chromium
 

@@ -6,10 +6,10 @@ import pytest
 from msgspec.structs import replace
 from playwright.sync_api import Page, expect
 
+from shop_rules.settings.schema import DeliveryOption, OnCollection, Prepayment, ShopSettings, Stripe
 from tests.support.chromium import hook, needs_chromium, press, violations
 from tests.support.pseudo_locale import pseudo_locale, untranslated
 from tests.unit.frontend.fake_orchestrator import FakeOrchestrator
-from utils.domain.settings import DeliveryOption, OnCollection, Prepayment, ShopSettings, Stripe
 
 pytestmark = needs_chromium
 

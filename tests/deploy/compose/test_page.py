@@ -10,7 +10,7 @@ import pytest
 from playwright.sync_api import Browser, expect
 
 from frontend.server import PAGE, talks_to
-from orchestrator.storefront.order_forms import BURST
+from orchestrator.shop.storefront.order_forms import BURST
 from tests.browser.shop.visit import defects_of, expect_approved, expect_rejected, open_shop, order
 from tests.deploy.compose.compose import Compose, docker
 from tests.support.chromium import hook, needs_chromium, save_screenshot

@@ -11,9 +11,9 @@ from functools import cached_property
 
 import msgspec
 
+from shop_rules.accounts import audit
 from tests.faults.chaos.evidence import Capture, Evidence
 from tests.faults.chaos.history import APPROVED, PENDING, REJECTED, Exchange, History, PaymentMethod, Route
-from utils.domain import audit
 
 END_S_MAX = 30.0
 

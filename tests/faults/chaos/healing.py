@@ -11,11 +11,11 @@ from typing import Any
 
 import psycopg
 
+from shop_rules.catalogue import load_catalogue
 from tests.faults.chaos.browser import BASKET_BOOKS_MAX, DESCRIPTION_QUERY, TIMEOUT_S, recommendations_path, search_path
 from tests.faults.chaos.history import APPROVED, Exchange, Recorder
 from tests.faults.chaos.shop_client import ShopClient
 from tests.support.speed import PATIENCE
-from utils.catalogue import load_catalogue
 
 POLL_S = 0.5
 _MISSING_FOLLOWERS = re.compile(r"leads (\d+) of (?!\1)\d+ nodes")

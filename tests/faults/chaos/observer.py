@@ -15,11 +15,12 @@ from msgspec.structs import replace
 
 from bookstore.launcher.system import DB_NODES, ORCHESTRATOR, PAYMENT, QUEUE_NODES, VERIFICATION_SERVICES
 from bookstore.testing.shop_client import CLUSTERS
+from shop_rules.settings import stored
+from shop_rules.settings.schema import ShopSettings
 from tests.faults.chaos.evidence import Capture, Evidence, HandOut, Record, StockLevel
 from tests.faults.chaos.machines import Machines
 from tests.support.waiting import eventually
 from utils.db_client.client import DatabaseClient
-from utils.domain.settings import ShopSettings
 from utils.pb import (
     database_pb2,
     database_pb2_grpc,
@@ -34,7 +35,6 @@ from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.channel import Channel
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import NotFound, ServiceError
-from utils.settings import stored
 
 RPC_TIMEOUT_S = 20.0
 LEADER_TIMEOUT_S = 30.0

@@ -20,16 +20,16 @@ from db_node.database_machine import (
 )
 from lab.faults.in_process import Point
 from order_executor.ports import Claimed, ClaimedOrder, LeaderStatus, UnfinishedRefund
-from order_queue import commands
-from order_queue.shop_machine import ShopMachine
+from order_queue.shop import commands
+from order_queue.shop.machine import ShopMachine
 from payment.simulated_gateway import SimulatedGateway
+from shop_rules.changes.money import FinishRefund, RefundAll
+from shop_rules.record.order_record import OrderRecord
 from tests.support.payment import PaymentCore
 from tests.unit.order_queue import words
 from utils.clocks.history import EventHistory
 from utils.db_client.keys import stock_key
-from utils.domain.changes.money import FinishRefund, RefundAll
 from utils.domain.order import QueuedOrder
-from utils.domain.order_record import OrderRecord
 from utils.domain.order_result import OrderResult
 from utils.rpc.errors import Unavailable
 from utils.two_phase_commit.actions import OrderDecision

@@ -17,12 +17,12 @@ from lab.faults.in_process import POINTS, Point
 from order_executor.executor import Executor
 from order_executor.leader_epoch import LeaderEpoch
 from payment.payments import PaymentState
+from shop_rules.record.order_record import OrderRecord, OrderState
 from tests.faults.crashes.services import Database, Log, Payment, Queue, Trap
 from tests.faults.simulation.loop import SimulatedLoop
 from tests.support.waiting import eventually_async
 from utils.db_client.keys import stock_key
 from utils.domain.order import PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
-from utils.domain.order_record import OrderRecord, OrderState
 from utils.two_phase_commit.io.participant_service import Participant
 
 STOCK = {"Book A": 10, "The Last Copy": 1}

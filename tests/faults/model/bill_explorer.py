@@ -2,6 +2,7 @@
 
 import re
 
+from shop_rules.record.bill import BillState
 from tests.faults.model.bill_world import (
     COPIES,
     FAILED,
@@ -22,7 +23,6 @@ from tests.faults.model.bill_world import (
 )
 from tests.faults.model.explorer import CounterExample, Explored
 from tests.faults.model.invariants import Fault
-from utils.domain.bill import BillState
 from utils.domain.order import PaymentMethod
 
 CHARGED_ONCE = "charged at most once"

@@ -6,13 +6,13 @@ from typing import NamedTuple, Protocol, TypeVar
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from shop_rules.billing import bill_events as events
+from shop_rules.billing.bill_steps import Step, StepKind, next_step
+from shop_rules.record.bill import Bill, Closing, DisputeState, RefundState
+from shop_rules.record.order_record import OrderRecord
 from tests.faults.model import bill_explorer as guarantees
 from tests.faults.model.bill_world import BillRules
-from utils.domain import bill_events as events
-from utils.domain.bill import Bill, Closing, DisputeState, RefundState
-from utils.domain.bill_steps import Step, StepKind, next_step
 from utils.domain.order import QueuedOrder
-from utils.domain.order_record import OrderRecord
 
 EventT = TypeVar("EventT", bound=events.BillEvent)
 

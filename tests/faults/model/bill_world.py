@@ -19,11 +19,11 @@ from typing import NamedTuple
 
 import msgspec
 
-from utils.domain import bill_events as events, bill_steps
-from utils.domain.bill import OWED, Bill, BillState, DisputeState, RefundState
-from utils.domain.bill_steps import Step, StepKind
+from shop_rules.billing import bill_events as events, bill_steps
+from shop_rules.billing.bill_steps import Step, StepKind
+from shop_rules.record.bill import OWED, Bill, BillState, DisputeState, RefundState
+from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
-from utils.domain.order_record import OrderRecord, OrderState
 
 # The order has two copies at 2, and delivery costs 1.
 BOOK, COPIES, TOTAL = "book", 2, 5

@@ -5,20 +5,21 @@ from collections.abc import Hashable, Iterator
 from itertools import pairwise
 from typing import NamedTuple
 
+from shop_rules.accounts import audit
+from shop_rules.billing.bill_steps import next_step
+from shop_rules.orders.copies import committed_copies, taken_copies
+from shop_rules.orders.order_lists import LISTS
+from shop_rules.orders.order_status import status_of
+from shop_rules.record import order_states
+from shop_rules.record.disputes import DisputeState
+from shop_rules.record.entries import EntryKind, balance_cents
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.order_states import TRANSITIONS, UNSENT, FulfilmentState, PaymentState
 from tests.faults.model import order_world as world
 from tests.faults.model.explorer import CounterExample, Explored
 from tests.faults.model.invariants import Fault
 from tests.faults.model.order_world import COPIES, Move, OrderRules, OrderScenario, OrderWorld, State
-from utils.domain import audit, order_states
-from utils.domain.bill_steps import next_step
-from utils.domain.copies import committed_copies, taken_copies
-from utils.domain.disputes import DisputeState
-from utils.domain.entries import EntryKind, balance_cents
 from utils.domain.order import PaymentMethod, Tender
-from utils.domain.order_lists import LISTS
-from utils.domain.order_record import OrderRecord
-from utils.domain.order_states import TRANSITIONS, UNSENT, FulfilmentState, PaymentState
-from utils.domain.order_status import status_of
 
 IN_THE_TABLE = "every step is a transition of the table"
 BOOKS_AGREE = "the entries agree with the bill"

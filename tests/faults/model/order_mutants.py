@@ -5,14 +5,14 @@ from typing import NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
+from shop_rules.changes.change import Cause, Change, changed
+from shop_rules.changes.fulfilment import Pack, ReturnUnpaid, Ship
+from shop_rules.changes.money import KeepRest, RefundAll, ReportOnBill
+from shop_rules.orders.order_status import Problem, findings
+from shop_rules.record.disputes import Disputed, DisputeStatus
+from shop_rules.record.order_record import OrderRecord
 from tests.faults.model import order_explorer as guarantees
 from tests.faults.model.order_world import OrderRules
-from utils.domain.changes.change import Cause, Change, changed
-from utils.domain.changes.fulfilment import Pack, ReturnUnpaid, Ship
-from utils.domain.changes.money import KeepRest, RefundAll, ReportOnBill
-from utils.domain.disputes import Disputed, DisputeStatus
-from utils.domain.order_record import OrderRecord
-from utils.domain.order_status import Problem, findings
 
 ChangeT = TypeVar("ChangeT", bound=Change)
 

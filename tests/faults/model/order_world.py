@@ -16,21 +16,23 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from order_queue import commands, log_format
-from order_queue.completed.ledger_state import LedgerState
-from order_queue.shop_machine import ShopMachine
+from order_queue.shop import commands, log_format
+from order_queue.shop.completed.ledger_state import LedgerState
+from order_queue.shop.machine import ShopMachine
+from shop_rules.billing import bill_events as events
+from shop_rules.billing.bill_steps import StepKind, next_step
+from shop_rules.billing.bookings import Payment, Reversal, Settlement
+from shop_rules.changes.change import Cause, Change, ChangeRefusedError, changed
+from shop_rules.changes.customer import CloseWithdrawals, GiveUp, Withdraw
+from shop_rules.changes.fulfilment import Pack, ReturnUnpaid, Ship, Unpack, Unship
+from shop_rules.changes.money import Book, EditBill, KeepRest, RefundAll, ReportOnBill
+from shop_rules.changes.personal_data import Erase
+from shop_rules.orders.order_status import Finding, findings
+from shop_rules.record.bill import OWED, Bill, RefundState
+from shop_rules.record.disputes import Case, Details, Disputed, DisputeState, DisputeStatus
+from shop_rules.record.entries import EntryKind, standing
+from shop_rules.record.order_record import OrderRecord, OrderState
 from tests.support.order_queue import NO_BOUNDS
-from utils.domain import bill_events as events
-from utils.domain.bill import OWED, Bill, RefundState
-from utils.domain.bill_steps import StepKind, next_step
-from utils.domain.bookings import Payment, Reversal, Settlement
-from utils.domain.changes.change import Cause, Change, ChangeRefusedError, changed
-from utils.domain.changes.customer import CloseWithdrawals, GiveUp, Withdraw
-from utils.domain.changes.fulfilment import Pack, ReturnUnpaid, Ship, Unpack, Unship
-from utils.domain.changes.money import Book, EditBill, KeepRest, RefundAll, ReportOnBill
-from utils.domain.changes.personal_data import Erase
-from utils.domain.disputes import Case, Details, Disputed, DisputeState, DisputeStatus
-from utils.domain.entries import EntryKind, standing
 from utils.domain.order import (
     BillTerms,
     PaymentInstrument,
@@ -40,9 +42,7 @@ from utils.domain.order import (
     Reason,
     Tender,
 )
-from utils.domain.order_record import OrderRecord, OrderState
 from utils.domain.order_result import OrderResult
-from utils.domain.order_status import Finding, findings
 
 BOOK, COPIES, PRICE, DELIVERY = "Emma", 2, 1_000, 300
 TOTAL = COPIES * PRICE + DELIVERY

@@ -2,13 +2,13 @@
 
 import pytest
 
+from shop_rules.record.bill import BillState
+from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.released.disputes import for_handover
 from tests.faults.model.order_explorer import EDGES, LONG_ORDERS, ORDER_SCENARIOS, SHORT_ORDERS, Edge, explore_order
 from tests.faults.model.order_mutants import ORDER_MUTANTS
 from tests.faults.model.order_world import OrderScenario
-from utils.domain.bill import BillState
 from utils.domain.order import PaymentMethod
-from utils.domain.order_record import OrderRecord, OrderState
-from utils.domain.released.disputes import for_handover
 
 
 def checked(scenario: OrderScenario) -> set[Edge]:

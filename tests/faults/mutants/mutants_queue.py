@@ -7,13 +7,13 @@ from typing import Any
 import pytest
 
 from order_queue.claims import Claims
-from order_queue.commands import MarkRecorded, encode
 from order_queue.order_heap import OrderHeap
 from order_queue.queue_machine import QueueCore
-from order_queue.records.recorder import BATCH_MAX, OrderRecorder
 from order_queue.servicer import OrderQueueServicer
+from order_queue.shop.commands import MarkRecorded, encode
+from order_queue.shop.records.recorder import BATCH_MAX, OrderRecorder
+from shop_rules.record.order_record import OrderRecord
 from tests.faults.simulation.mutation import mutant
-from utils.domain.order_record import OrderRecord
 from utils.domain.order_result import OrderResult
 
 _CLAIMS = "tests/unit/order_queue/test_claims.py::test_"

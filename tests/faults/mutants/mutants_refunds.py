@@ -8,15 +8,15 @@ import pytest
 from db_node.database_machine import DatabaseMachine, Restock
 from order_executor.ports import UnfinishedRefund
 from order_executor.refunds import Refunds
-from order_queue.change_servicer import ChangingServicer
-from order_queue.commands import Changed, Evicted
-from order_queue.records import record_store
-from order_queue.shop_machine import ShopMachine
+from order_queue.shop.change_servicer import ChangingServicer
+from order_queue.shop.commands import Changed, Evicted
+from order_queue.shop.machine import ShopMachine
+from order_queue.shop.records import record_store
 from payment.payments import Payment, Payments, PaymentState
+from shop_rules.changes.change import Cause
+from shop_rules.changes.money import RefundAll
+from shop_rules.record.order_record import OrderRecord, OrderState
 from tests.faults.simulation.mutation import mutant
-from utils.domain.changes.change import Cause
-from utils.domain.changes.money import RefundAll
-from utils.domain.order_record import OrderRecord, OrderState
 from utils.rpc.errors import Unavailable
 
 _QUEUE = "tests/unit/order_queue/test_refunds.py::test_"

@@ -11,8 +11,8 @@ import msgspec
 from db_node import database_machine as database
 from db_node.database_machine import DatabaseMachine, encode as encode_for_database
 from db_node.remembered_requests import RequestId
-from order_queue import commands as queue, log_format
-from order_queue.shop_machine import ShopMachine
+from order_queue.shop import commands as queue, log_format
+from order_queue.shop.machine import ShopMachine
 from utils.db_client.keys import stock_key
 from utils.domain.order import PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
 from utils.domain.order_result import OrderResult

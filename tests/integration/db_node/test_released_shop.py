@@ -6,10 +6,10 @@ import os
 import sys
 from pathlib import Path
 
+from shop_rules.catalogue.details import own_book_id
 from tests.integration.db_node.database_cluster import NODE_IDS, DatabaseProcesses, database_processes
 from tests.support.command import bookstore
 from tests.support.released import NEW_CODE, released_code
-from utils.catalogue.details import own_book_id
 
 BOOKS = """Title,Author,ISBN,Price,Copies,Year,Subjects,Description
 The Slat Ledger,Mara Quill,9781999900113,12.50,3,2019,harbours; debt,A harbour story.

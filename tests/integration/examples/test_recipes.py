@@ -18,7 +18,7 @@ from tests.support.recipes import ROOT, edited_files
 SHOW_THE_SEVENTH_CHECK = """
 from bookstore.shop.sales import order_history
 from lab import verification_steps
-from orchestrator.status.history import event_text
+from orchestrator.history_responses import event_text
 from utils.clocks.history import HistoryEvent
 from utils.verification.events import CLOCK_OF, OWNER, SERVICES
 

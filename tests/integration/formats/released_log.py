@@ -5,20 +5,20 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from order_queue import commands, log_format
-from order_queue.released import commands as old
-from order_queue.shop_machine import ShopMachine
+from order_queue.shop import commands, log_format
+from order_queue.shop.machine import ShopMachine
+from order_queue.shop.released import commands as old
+from shop_rules.billing import bill_events as events, bookings
+from shop_rules.changes.fulfilment import Pack, Ship
+from shop_rules.changes.money import EditBill, RefundAll, ReportOnBill
+from shop_rules.changes.personal_data import digest
+from shop_rules.record.bill import Bill, DisputeState, RefundState
+from shop_rules.record.disputes import Case
+from shop_rules.record.mail import MailState
+from shop_rules.record.order_record import OrderRecord, Ready, Sent
+from shop_rules.record.withdrawal import Withdrawal
 from tests.unit.order_queue import words
-from utils.domain import bill_events as events, bookings
-from utils.domain.bill import Bill, DisputeState, RefundState
-from utils.domain.changes.fulfilment import Pack, Ship
-from utils.domain.changes.money import EditBill, RefundAll, ReportOnBill
-from utils.domain.changes.personal_data import digest
-from utils.domain.disputes import Case
-from utils.domain.mail import MailState
 from utils.domain.order import PaymentMethod, Reason, Seller, Tender
-from utils.domain.order_record import OrderRecord, Ready, Sent
-from utils.domain.withdrawal import Withdrawal
 
 _BOUNDS = commands.Bounds(10**6, 10**6)
 _METHODS = (PaymentMethod.STRIPE, PaymentMethod.STRIPE, PaymentMethod.PREPAYMENT, PaymentMethod.ON_COLLECTION)

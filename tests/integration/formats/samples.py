@@ -12,23 +12,37 @@ from msgspec.structs import replace
 from db_node import database_machine as database
 from db_node.keyspace import Operation
 from db_node.remembered_requests import RequestId
-from order_queue import commands as queue
-from order_queue.log_format import LoggedCommand
+from order_queue.shop import commands as queue
+from order_queue.shop.log_format import LoggedCommand
 from payment import payment_machine as payment
 from payment.commits import Commit, Commits
 from payment.payments import Charge, Payment, PaymentState
 from payment.simulated_gateway import SimulatedGateway
-from utils.catalogue.details import BookDetails
+from shop_rules.billing import bill_events, bookings
+from shop_rules.catalogue.details import BookDetails
+from shop_rules.changes import customer, fulfilment, money, outbox, personal_data
+from shop_rules.changes.change import Change
+from shop_rules.changes.personal_data import digest
+from shop_rules.record.bill import DisputeState, RefundState
+from shop_rules.record.disputes import Case, Details
+from shop_rules.record.mail import MailState
+from shop_rules.record.order_record import OrderRecord, OrderState, Ready, Sent
+from shop_rules.record.withdrawal import Withdrawal
+from shop_rules.settings.schema import (
+    DeliveryOption,
+    Notice as ShopNotice,
+    OnCollection,
+    Pause,
+    Prepayment,
+    Publisher,
+    ShopSettings,
+    Stripe,
+    Tax,
+    Texts,
+)
 from utils.clocks.history import ORDER_EXECUTOR, ORDER_QUEUE, PAYMENT, HistoryEvent, pack, pack_clock
 from utils.clocks.vector_clock import VectorClock
-from utils.domain import bill_events, bookings
 from utils.domain.amounts import AmountLine
-from utils.domain.bill import DisputeState, RefundState
-from utils.domain.changes import customer, fulfilment, money, outbox, personal_data
-from utils.domain.changes.change import Change
-from utils.domain.changes.personal_data import digest
-from utils.domain.disputes import Case, Details
-from utils.domain.mail import MailState
 from utils.domain.movements import Cause, MovementKind
 from utils.domain.order import (
     BillTerms,
@@ -43,21 +57,7 @@ from utils.domain.order import (
     Tender,
     UnpaidLimits,
 )
-from utils.domain.order_record import OrderRecord, OrderState, Ready, Sent
 from utils.domain.order_result import OrderResult
-from utils.domain.settings import (
-    DeliveryOption,
-    Notice as ShopNotice,
-    OnCollection,
-    Pause,
-    Prepayment,
-    Publisher,
-    ShopSettings,
-    Stripe,
-    Tax,
-    Texts,
-)
-from utils.domain.withdrawal import Withdrawal
 from utils.etcd.layout import EtcdLeader, SnapshotPointer
 from utils.raft.core.configuration import Configuration
 from utils.raft.core.messages import EntryKind, LogEntry, RaftSnapshot

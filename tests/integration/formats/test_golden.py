@@ -9,17 +9,17 @@ import pytest
 from msgspec.structs import replace
 
 from db_node.database_machine import Command as DatabaseCommand
-from order_queue.commands import ChangeOrder
-from order_queue.log_format import LoggedCommand as QueueCommand
-from order_queue.shop_machine import SNAPSHOT as QUEUE_SNAPSHOT
+from order_queue.shop.commands import ChangeOrder
+from order_queue.shop.log_format import LoggedCommand as QueueCommand
+from order_queue.shop.machine import SNAPSHOT as QUEUE_SNAPSHOT
 from payment.simulated_gateway import SimulatedGateway
+from shop_rules import changes
+from shop_rules.catalogue.details import VERSION, decode
+from shop_rules.record.order_record import OrderRecord
 from tests.integration.formats import samples
 from tests.integration.formats.written import CLUSTER_ID, COMMANDS, GOLDEN, MACHINES, NODE_ID, applied, read, written
 from tests.support.payment import PaymentCore
-from utils.catalogue.details import VERSION, decode
 from utils.db_client.keys import DETAILS_PREFIX
-from utils.domain import changes
-from utils.domain.order_record import OrderRecord
 from utils.etcd.layout import CommandBatch, Layout, View
 from utils.pb import etcd_pb2 as pb
 from utils.raft.core.messages import LogBase, RaftSnapshot

@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from order_queue.shop_machine import ShopMachine
+from order_queue.shop.machine import ShopMachine
 from tests.integration.formats.released_log import ReleasedLog
 from tests.support.released import released_code
 

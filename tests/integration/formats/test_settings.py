@@ -5,10 +5,10 @@ import json
 import pytest
 from msgspec.structs import replace
 
+from shop_rules.settings.schema import DeliveryOption, Notice, Pause, ShopSettings, Tax, Texts
+from shop_rules.settings.stored import HEADER_KEY, VERSION, decode, encode
 from tests.integration.formats.samples import SHOP_SETTINGS as SAMPLE, SHOP_SETTINGS_BY_VERSION
 from tests.integration.formats.written import GOLDEN
-from utils.domain.settings import DeliveryOption, Notice, Pause, ShopSettings, Tax, Texts
-from utils.settings.stored import HEADER_KEY, VERSION, decode, encode
 from utils.storage.formats import FormatTooNewError
 
 

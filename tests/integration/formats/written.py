@@ -11,18 +11,19 @@ import msgspec
 import psycopg
 
 from db_node.database_machine import COMMAND, SNAPSHOT as DATABASE_SNAPSHOT, DatabaseMachine
-from order_queue.commands import COMMAND as QUEUE_COMMAND
-from order_queue.records import record_store
-from order_queue.shop_machine import SNAPSHOT as QUEUE_SNAPSHOT, ShopMachine
+from order_queue.shop.commands import COMMAND as QUEUE_COMMAND
+from order_queue.shop.machine import SNAPSHOT as QUEUE_SNAPSHOT, ShopMachine
+from order_queue.shop.records import record_store
 from payment import payments
 from payment.payment_machine import COMMAND as PAYMENT_COMMAND, SNAPSHOT as PAYMENT_SNAPSHOT, PaymentMachine
 from payment.simulated_gateway import SimulatedGateway
+from shop_rules.catalogue import details
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.settings import stored
 from suggestions import book_writer, cover_store
 from tests.integration.formats import samples
 from tests.support.payment import PaymentCore
-from utils.catalogue import details
 from utils.db_client.keys import details_key
-from utils.domain.order_record import OrderRecord
 from utils.etcd.layout import VERSION as ETCD_LAYOUT, Layout
 from utils.raft.core.messages import LogBase
 from utils.raft.io import log_file, snapshot_file
@@ -30,7 +31,6 @@ from utils.raft.io.files import OsFiles
 from utils.raft.io.log_file import FileHeader, LogFile
 from utils.raft.io.snapshot_file import write_snapshot
 from utils.raft.io.storage import LogRecord
-from utils.settings import stored
 from utils.storage.formats import Format
 from utils.two_phase_commit.decision_log import (
     COMMANDS as DECISION_COMMANDS,

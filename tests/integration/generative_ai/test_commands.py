@@ -12,9 +12,9 @@ import pytest
 from bookstore.cli.warnings import current_warnings
 from bookstore.launcher.state import ProcessState, SystemState
 from fraud_detection.second_opinion import RISK
+from shop_rules.catalogue import load_catalogue
 from tests.integration.generative_ai.real_client import KEY, client
 from tests.support.fake_generative_ai import FakeGenerativeAi, in_turn, refuses_the_key, says
-from utils.catalogue import load_catalogue
 from utils.generative_ai.errors import GenerativeAiError
 from utils.rpc.server import RpcServer
 

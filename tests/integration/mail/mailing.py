@@ -6,19 +6,19 @@ from contextlib import asynccontextmanager, closing
 
 from msgspec.structs import replace
 
-from orchestrator.mail import start_mailer
+from orchestrator.shop.mail import start_mailer
+from shop_rules.convert import order_record_from_proto
+from shop_rules.record.order_record import OrderState
+from shop_rules.settings.schema import ShopSettings
 from tests.integration.order_queue.queue_cluster import NODE_IDS, TIMEOUT_S, LocalQueue
 from tests.support.waiting import eventually_async
 from tests.unit.mail.examples import DELIVERY, SEALER, SHOP, order_of
 from tests.unit.order_queue.harness import approved
 from tests.unit.order_queue.words import fingerprint, order_id
 from utils.domain.order import Customer, PaymentMethod
-from utils.domain.order_record import OrderState
-from utils.domain.settings import ShopSettings
 from utils.pb import order_queue_pb2 as pb
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.convert import queued_order_to_proto
-from utils.rpc.shop_convert import order_record_from_proto
 
 # Without an address of its own, the shop writes only to customers.
 QUIET_SHOP = replace(SHOP, email="")

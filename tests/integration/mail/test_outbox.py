@@ -7,8 +7,8 @@ import pytest
 import structlog
 from structlog.testing import LogCapture
 
-from orchestrator.mail import mailer, monitor, smtp
-from orchestrator.mail.message import message_id
+from orchestrator.shop.mail import mailer, monitor, smtp
+from orchestrator.shop.mail.message import message_id
 from tests.integration.mail.mailing import mailing, outbox_becomes, sell
 from tests.integration.order_queue.queue_cluster import NODE_IDS, TIMEOUT_S, LocalQueue, local_queue
 from tests.support.mail_server import MailFault, MailServer

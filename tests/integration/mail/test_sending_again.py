@@ -7,7 +7,7 @@ from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.fulfilment import delivery
 from bookstore.shop.sales import emails
-from orchestrator.mail.message import message_id
+from orchestrator.shop.mail.message import message_id
 from tests.integration.mail.mailing import mailing, outbox_becomes, sell
 from tests.integration.order_queue.queue_cluster import NODE_IDS, local_queue
 from tests.support.mail_server import MailServer

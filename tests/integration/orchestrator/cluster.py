@@ -6,8 +6,10 @@ import threading
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+from shop_rules.catalogue import load_catalogue
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.settings import stored
 from tests.support.order_queue import MemoryQueue
-from utils.catalogue import load_catalogue
 from utils.db_client.keys import (
     DETAILS_CHANGED,
     DETAILS_PREFIX,
@@ -16,7 +18,6 @@ from utils.db_client.keys import (
     price_key,
     stock_key,
 )
-from utils.domain.order_record import OrderRecord
 from utils.pb import (
     database_pb2 as db,
     database_pb2_grpc,
@@ -37,7 +38,6 @@ from utils.pb import (
 from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.errors import NotFound, Unavailable
 from utils.rpc.server import RpcServer
-from utils.settings import stored
 
 BOOK = order_pb2.Book(book_id="book-c", title="Book C", author="C. Author")
 

@@ -2,9 +2,9 @@
 
 from typing import Any
 
-from order_queue.backup.archive_servicer import ArchiveServicer
-from order_queue.records.archive_keeper import ArchiveKeeper
-from order_queue.records.archive_store import ArchiveStore
+from order_queue.shop.backup.archive_servicer import ArchiveServicer
+from order_queue.shop.records.archive_keeper import ArchiveKeeper
+from order_queue.shop.records.archive_store import ArchiveStore
 from tests.support.postgres import PostgresServer
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context, Harness

@@ -7,11 +7,11 @@ from collections.abc import AsyncIterator
 import pytest
 from structlog.testing import capture_logs
 
-from order_queue.backup.archive_servicer import ArchiveServicer
-from order_queue.commands import SetLive
-from order_queue.records.archive_keeper import ArchiveKeeper
-from order_queue.records.archive_store import ArchiveStore
-from order_queue.records.recorder import OrderRecorder
+from order_queue.shop.backup.archive_servicer import ArchiveServicer
+from order_queue.shop.commands import SetLive
+from order_queue.shop.records.archive_keeper import ArchiveKeeper
+from order_queue.shop.records.archive_store import ArchiveStore
+from order_queue.shop.records.recorder import OrderRecorder
 from tests.integration.order_queue.archiving_queue import Queue
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async

@@ -9,19 +9,19 @@ from msgspec.structs import replace
 
 from bookstore.backup import tables
 from bookstore.backup.archive import Table
-from order_queue.fulfilment import listing_servicer
-from order_queue.fulfilment.listing_servicer import ListingServicer
-from order_queue.records import record_search
-from order_queue.records.archive_keeper import ArchiveKeeper
-from order_queue.records.archive_store import ArchiveStore
-from order_queue.records.record_store import RecordStore
+from order_queue.shop.fulfilment import listing_servicer
+from order_queue.shop.fulfilment.listing_servicer import ListingServicer
+from order_queue.shop.records import record_search
+from order_queue.shop.records.archive_keeper import ArchiveKeeper
+from order_queue.shop.records.archive_store import ArchiveStore
+from order_queue.shop.records.record_store import RecordStore
+from shop_rules.billing import bill_events as events
+from shop_rules.changes.fulfilment import Ship
+from shop_rules.orders.order_filter import OrderFilter
 from tests.support.order_queue import Context, MemoryQueue
 from tests.support.postgres import PostgresServer
 from tests.unit.order_queue import words
-from utils.domain import bill_events as events
-from utils.domain.changes.fulfilment import Ship
 from utils.domain.order import PaymentMethod, PricedItem
-from utils.domain.order_filter import OrderFilter
 from utils.pb import fulfilment_pb2 as pb
 from utils.rpc.errors import Unavailable
 

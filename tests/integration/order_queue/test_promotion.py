@@ -7,21 +7,21 @@ from collections.abc import AsyncIterator
 import pytest
 from structlog.testing import capture_logs
 
-from order_queue.change_servicer import ChangeServicer
-from order_queue.commands import ChangeOrder, Enqueue
-from order_queue.fulfilment.eraser import Eraser
-from order_queue.node_servicer import RecordLost
-from order_queue.records.archive_keeper import ArchiveKeeper
-from order_queue.records.record_store import RecordStore
-from order_queue.records.recorder import OrderRecorder
+from order_queue.shop.change_servicer import ChangeServicer
+from order_queue.shop.commands import ChangeOrder, Enqueue
+from order_queue.shop.fulfilment.eraser import Eraser
+from order_queue.shop.node_servicer import RecordLost
+from order_queue.shop.records.archive_keeper import ArchiveKeeper
+from order_queue.shop.records.record_store import RecordStore
+from order_queue.shop.records.recorder import OrderRecorder
+from shop_rules.changes.fulfilment import Ship
+from shop_rules.changes.money import FinishRefund
+from shop_rules.changes.personal_data import Erase
 from tests.integration.order_queue.archiving_queue import Queue
 from tests.support.postgres import Standby, running_postgres, running_standby
 from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words
 from tests.unit.order_queue.words import BOUNDS, order_id
-from utils.domain.changes.fulfilment import Ship
-from utils.domain.changes.money import FinishRefund
-from utils.domain.changes.personal_data import Erase
 from utils.rpc.errors import Unavailable
 
 

@@ -11,19 +11,19 @@ from msgspec.structs import replace
 from psycopg.rows import dict_row
 from psycopg.types.range import Range
 
-from order_queue.commands import ChangeOrder, Command, Enqueue, encode
-from order_queue.records import record_store
-from order_queue.records.record_store import OrderFilter, RecordStore
+from order_queue.shop.commands import ChangeOrder, Command, Enqueue, encode
+from order_queue.shop.records import record_store
+from order_queue.shop.records.record_store import OrderFilter, RecordStore
+from shop_rules.billing import bill_events
+from shop_rules.changes.customer import CloseWithdrawals, Withdraw
+from shop_rules.changes.fulfilment import Ship, Unship
+from shop_rules.changes.money import FinishRefund, RefundAll
+from shop_rules.changes.personal_data import Erase, EraseAll
+from shop_rules.record.order_record import OrderRecord
 from tests.support.postgres import PostgresServer
 from tests.unit.order_queue import words
 from utils.clocks.history import unpack
-from utils.domain import bill_events
-from utils.domain.changes.customer import CloseWithdrawals, Withdraw
-from utils.domain.changes.fulfilment import Ship, Unship
-from utils.domain.changes.money import FinishRefund, RefundAll
-from utils.domain.changes.personal_data import Erase, EraseAll
 from utils.domain.order import PaymentMethod
-from utils.domain.order_record import OrderRecord
 
 
 @pytest.fixture

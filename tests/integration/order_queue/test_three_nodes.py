@@ -13,7 +13,7 @@ import pytest
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
 from order_queue.node import QueueNode
-from order_queue.wakeups import WORK, completion_of
+from order_queue.shop.wakeups import WORK, completion_of
 from tests.integration.order_queue.queue_cluster import (
     NODE_IDS,
     TIMEOUT_S,
@@ -137,9 +137,9 @@ async def test_no_order_or_refund_waits_for_a_silent_postgresql_even_under_a_new
     tmp_path: Path, postgres: PostgresServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # Any call that waited for PostgreSQL would now wait for ever.
-    monkeypatch.setattr("order_queue.records.record_store.TIMEOUT_S", 3_600)
+    monkeypatch.setattr("order_queue.shop.records.record_store.TIMEOUT_S", 3_600)
     monkeypatch.setattr("utils.storage.postgres.CONNECT_TIMEOUT_S", 3_600)
-    monkeypatch.setattr("order_queue.records.archive_keeper.CHECK_INTERVAL_S", 0.01)
+    monkeypatch.setattr("order_queue.shop.records.archive_keeper.CHECK_INTERVAL_S", 0.01)
     async with local_queue(tmp_path, postgres.dsn) as queue:
         await queue.client.enqueue(1)
         await queue.client.complete(approved(1))

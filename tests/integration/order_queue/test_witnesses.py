@@ -14,13 +14,13 @@ from db_node.database_machine import DatabaseMachine, Decide, OrderedCopies, Pre
 from db_node.witness import DatabaseWitness
 from order_executor.consensus_election import ConsensusElection
 from order_executor.witness import ExecutorWitness
-from order_queue import commands, log_format
-from order_queue.records.record_store import RecordStore
-from order_queue.shop_machine import ShopMachine
-from order_queue.stand_in_marks import StandInMarks
+from order_queue.shop import commands, log_format
+from order_queue.shop.machine import ShopMachine
+from order_queue.shop.records.record_store import RecordStore
 from order_queue.witnesses.cross_check import CrossCheck
 from order_queue.witnesses.marks_store import MarksStore
 from order_queue.witnesses.servicer import SKIPPED_INDEXES, CrossCheckServicer
+from order_queue.witnesses.stand_in_marks import StandInMarks
 from tests.support.order_queue import Context, MemoryQueue
 from tests.support.postgres import PostgresServer
 from tests.unit.db_node.fake_consensus import FakeConsensus

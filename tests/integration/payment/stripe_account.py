@@ -6,10 +6,10 @@ from collections.abc import AsyncIterator, Iterator
 import pytest
 
 from payment.config import StripeConfig
-from payment.provider import BilledOrder
-from payment.stripe_provider import StripeProvider
+from payment.shop.provider import BilledOrder
+from payment.shop.stripe_provider import StripeProvider
+from shop_rules.billing.bill_events import new_bill
 from tests.support.fake_stripe import FakeStripe
-from utils.domain.bill_events import new_bill
 from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, QueuedOrder
 
 MINUTE_S, HOUR_S, DAY_S = 60, 3_600, 86_400

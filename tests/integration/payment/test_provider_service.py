@@ -10,23 +10,23 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.launcher.owner_secrets import STRIPE_SECRET_KEY
-from payment import provider_servicer, sandbox_check
 from payment.config import StripeConfig
-from payment.provider import ManualProvider
-from payment.provider_servicer import ProviderServicer
+from payment.shop import provider_servicer, sandbox_check
+from payment.shop.provider import ManualProvider
+from payment.shop.provider_servicer import ProviderServicer
+from shop_rules.billing.bill_events import BillEvent, Expired, Opened
+from shop_rules.billing.bill_steps import Step, StepKind
+from shop_rules.convert import event_from_proto, order_record_to_proto
+from shop_rules.record.bill import Bill, BillRefund, RefundState
+from shop_rules.record.order_record import OrderRecord, OrderState
 from tests.integration.payment.payment_process import payment_process
 from tests.support.fake_stripe import FakeStripe
 from tests.unit.two_phase_commit_participant.builders import attempt, commit, order_id, transaction
-from utils.domain.bill import Bill, BillRefund, RefundState
-from utils.domain.bill_events import BillEvent, Expired, Opened
-from utils.domain.bill_steps import Step, StepKind
 from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
-from utils.domain.order_record import OrderRecord, OrderState
 from utils.pb import billing_pb2 as pb
 from utils.rpc.convert import payment_method_to_proto
 from utils.rpc.errors import InvalidArgument, Unavailable
 from utils.rpc.mirror import fields_of
-from utils.rpc.shop_convert import event_from_proto, order_record_to_proto
 from utils.two_phase_commit.messages import VoteKind
 
 REFUND = BillRefund("a" * 32, 500)

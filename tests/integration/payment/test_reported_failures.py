@@ -13,11 +13,14 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from orchestrator.responses import order_response
-from order_executor.bills import Bills
-from order_queue.bills.bill_servicer import BillServicer
-from payment.provider_servicer import ProviderServicer
-from payment.stripe_provider import StripeProvider
+from orchestrator.shop.responses import order_response
+from order_executor.shop.bills import Bills
+from order_queue.shop.bills.bill_servicer import BillServicer
+from payment.shop.provider_servicer import ProviderServicer
+from payment.shop.stripe_provider import StripeProvider
+from shop_rules.billing import bill_events as events
+from shop_rules.record.bill import Bill, BillState, RefundState
+from shop_rules.settings.schema import ShopSettings
 from tests.integration.payment.stripe_account import provider, stripe
 from tests.support.fake_stripe import FakeStripe, Fault
 from tests.support.order_queue import stub_of
@@ -25,9 +28,6 @@ from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words
 from tests.unit.order_queue.billing import FIRST, Peer, Queue
 from utils.clocks.history import DATABASE
-from utils.domain import bill_events as events
-from utils.domain.bill import Bill, BillState, RefundState
-from utils.domain.settings import ShopSettings
 
 __all__ = ["provider", "stripe"]
 

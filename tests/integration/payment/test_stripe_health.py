@@ -5,13 +5,13 @@ from types import SimpleNamespace
 import pytest
 from structlog.testing import capture_logs
 
-from payment import stripe_health
-from payment.provider import Cause, Unusable
-from payment.provider_servicer import ProviderServicer
-from payment.stripe_health import Forbidden, StripeHealth
-from payment.stripe_provider import StripeProvider
+from payment.shop import stripe_health
+from payment.shop.provider import Cause, Unusable
+from payment.shop.provider_servicer import ProviderServicer
+from payment.shop.stripe_health import Forbidden, StripeHealth
+from payment.shop.stripe_provider import StripeProvider
+from shop_rules.billing.bill_events import NotOpened, Opened
 from tests.integration.payment.stripe_account import DAY_S, new_order, provider, stripe
-from utils.domain.bill_events import NotOpened, Opened
 from utils.domain.order import PaymentMethod
 from utils.pb import billing_pb2 as pb
 from utils.rpc.convert import payment_method_to_proto

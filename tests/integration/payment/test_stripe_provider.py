@@ -11,14 +11,11 @@ import stripe as sdk
 from msgspec.structs import replace
 from structlog.testing import capture_logs
 
-from payment import stripe_health, stripe_objects, stripe_provider
 from payment.config import StripeConfig
-from payment.provider import BilledOrder
-from payment.stripe_provider import StripeProvider
-from tests.integration.payment.stripe_account import DAY_S, HOUR_S, MINUTE_S, RETURN_URL, new_order, provider
-from tests.support.fake_stripe import FakeStripe, Fault
-from utils.domain.bill import BillRefund, RefundState
-from utils.domain.bill_events import (
+from payment.shop import stripe_health, stripe_objects, stripe_provider
+from payment.shop.provider import BilledOrder
+from payment.shop.stripe_provider import StripeProvider
+from shop_rules.billing.bill_events import (
     Expired,
     NotOpened,
     Received,
@@ -27,7 +24,10 @@ from utils.domain.bill_events import (
     Report,
     apply,
 )
-from utils.domain.disputes import Case, Disputed, DisputeState
+from shop_rules.record.bill import BillRefund, RefundState
+from shop_rules.record.disputes import Case, Disputed, DisputeState
+from tests.integration.payment.stripe_account import DAY_S, HOUR_S, MINUTE_S, RETURN_URL, new_order, provider
+from tests.support.fake_stripe import FakeStripe, Fault
 from utils.rpc.errors import Unavailable
 
 __all__ = ["provider"]

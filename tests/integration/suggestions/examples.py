@@ -2,16 +2,16 @@
 
 import msgspec
 
-from order_queue.records.record_store import RecordStore
+from order_queue.shop.records.record_store import RecordStore
+from shop_rules.catalogue import CatalogueBook, load_catalogue
+from shop_rules.record.order_record import OrderRecord, OrderState
 from suggestions.book_rows import text_of
 from suggestions.book_store import BookStore
 from suggestions.book_writer import BookWriter
 from suggestions.encoder import DIMENSIONS
 from tests.support.postgres import PostgresServer
 from tests.unit.order_queue import words
-from utils.catalogue import CatalogueBook, load_catalogue
 from utils.domain.order import PricedItem
-from utils.domain.order_record import OrderRecord, OrderState
 
 BOOKS = load_catalogue()[:4]
 A, B, C, D = BOOKS

@@ -3,13 +3,13 @@
 import psycopg
 import pytest
 
-from order_queue.records.record_store import STEPS
+from order_queue.shop.records.record_store import STEPS
+from shop_rules.record.order_record import OrderRecord, OrderState
 from suggestions import book_store as module
 from suggestions.book_store import BookStore
 from tests.integration.suggestions.examples import ADA, BOB, completed, write
 from tests.support.postgres import PostgresServer
 from tests.unit.order_queue import words
-from utils.domain.order_record import OrderRecord, OrderState
 
 
 def rejected_by_verification(number: int) -> OrderRecord:

@@ -7,15 +7,15 @@ from typing import Any
 from bookstore.testing.shop_client import order_body
 from fraud_detection.rules import OrderFacts
 from orchestrator.clients.verification import Service, VerificationClient
-from orchestrator.model.schemas import parse_checkout
 from orchestrator.model.stages import PricedCheckout
+from orchestrator.shop.schemas import parse_checkout
 from orchestrator.verification import Verification
+from shop_rules.catalogue import load_catalogue
 from suggestions.chooser import Chooser
 from tests.integration.generative_ai.real_client import client
 from tests.integration.verification.services import VerificationServices
 from tests.support.fake_generative_ai import FakeGenerativeAi, hangs
 from tests.support.waiting import eventually
-from utils.catalogue import load_catalogue
 from utils.domain.order import OrderItem, PricedItem
 from utils.generative_ai.client import GenerativeAi
 from utils.pb import fraud_detection_pb2, suggestions_pb2, transaction_verification_pb2

@@ -6,9 +6,9 @@ from typing import Any
 from msgspec.structs import replace
 
 from bookstore.testing.shop_client import order_body
-from orchestrator.model.schemas import parse_checkout
+from orchestrator.shop.schemas import parse_checkout
+from shop_rules.settings.schema import DeliveryOption, Prepayment, ShopSettings
 from tests.integration.verification.checkouts import Shop, order
-from utils.domain.settings import DeliveryOption, Prepayment, ShopSettings
 from utils.rpc.blocking import BlockingRuntime
 
 SETTINGS = ShopSettings(

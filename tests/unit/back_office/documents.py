@@ -6,11 +6,11 @@ from typing import Any
 from msgspec.structs import replace
 
 from bookstore.shop.sales import bills
+from shop_rules.billing.bill_terms import EDITION
+from shop_rules.changes.personal_data import Erase
 from tests.unit.back_office.local_office import LocalOffice, Page
 from tests.unit.bookstore.local_queue import NOW_MS
 from tests.unit.order_queue import words
-from utils.domain.bill_terms import EDITION
-from utils.domain.changes.personal_data import Erase
 from utils.domain.order import BillTerms, Seller
 
 SELLER = Seller("Moor Books\n2 Fell Road", "shop@moor.example", "GB 123 4567 89", "en-GB", "Asia/Tokyo")

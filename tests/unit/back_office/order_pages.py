@@ -3,11 +3,11 @@
 import re
 from typing import Any
 
+from shop_rules.changes.customer import Withdraw
+from shop_rules.record.withdrawal import Statement, statement_owner
 from tests.unit.back_office.local_office import LocalOffice, Page
 from tests.unit.bookstore.local_queue import KEY, NOW_MS
 from tests.unit.order_queue import words
-from utils.domain.changes.customer import Withdraw
-from utils.domain.withdrawal import Statement, statement_owner
 from utils.storage.sealing import Sealer
 
 STALE = "This order has changed since you opened the page, so nothing was done."

@@ -5,11 +5,11 @@ from typing import Any
 from unittest import mock
 
 from bookstore.shop.sales import owner_orders
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.settings.schema import Prepayment, ShopSettings, Tax
 from tests.unit.back_office.local_office import LocalOffice, Page
 from tests.unit.bookstore.stocking import HOBBIT
 from utils.db_client.keys import stock_key
-from utils.domain.order_record import OrderRecord
-from utils.domain.settings import Prepayment, ShopSettings, Tax
 
 LIVE = ShopSettings(prepayment=Prepayment("Ada", account="123"), tax=Tax("25", {"US": "0"}))
 

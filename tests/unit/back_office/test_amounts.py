@@ -6,11 +6,11 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.shop.owner_money import with_amounts
+from shop_rules.billing import bill_events as events
+from shop_rules.record.bill import DisputeState
 from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.back_office.selling import LIVE
 from tests.unit.bookstore.example_settings import store
-from utils.domain import bill_events as events
-from utils.domain.bill import DisputeState
 
 
 def test_notices_problems_refusals_and_the_history_follow_the_locale(office: LocalOffice) -> None:

@@ -13,18 +13,18 @@ from bookstore.back_office.till import current_till
 from bookstore.shop.books import catalogue
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.sales import bills, counter, refunds
+from shop_rules.billing import bill_events as events
+from shop_rules.catalogue.details import own_book_id
+from shop_rules.record.bill import DisputeState, RefundState
+from shop_rules.record.order_number import order_number
+from shop_rules.settings.schema import ShopSettings
 from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.back_office.selling import LIVE, copies, scan, sell, website_sells_first
 from tests.unit.bookstore.example_settings import store
 from tests.unit.bookstore.local_database import lose_response
 from tests.unit.bookstore.local_executors import LocalExecutors
 from tests.unit.bookstore.stocking import HOBBIT, add
-from utils.catalogue.details import own_book_id
-from utils.domain import bill_events as events
-from utils.domain.bill import DisputeState, RefundState
 from utils.domain.order import ITEMS_MAX, PricedItem, Tender
-from utils.domain.order_number import order_number
-from utils.domain.settings import ShopSettings
 from utils.rpc.errors import Unavailable
 
 COUNTER = "/office/counter"

@@ -6,17 +6,18 @@ from unittest import mock
 import pytest
 
 from bookstore.shop.errors import RefusedError
-from order_queue import commands
-from order_queue.commands import ChangeOrder
+from order_queue.shop import commands
+from order_queue.shop.commands import ChangeOrder
+from shop_rules.accounts import audit
+from shop_rules.billing import bill_events as events
+from shop_rules.changes.fulfilment import Pack, Ship
+from shop_rules.changes.money import ReportOnBill
+from shop_rules.record.bill import RefundState
+from shop_rules.record.disputes import Case, DisputeState
 from tests.unit.back_office.documents import NEW, lines
 from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.back_office.order_pages import opened
 from tests.unit.bookstore.local_queue import NOW_MS
-from utils.domain import audit, bill_events as events
-from utils.domain.bill import RefundState
-from utils.domain.changes.fulfilment import Pack, Ship
-from utils.domain.changes.money import ReportOnBill
-from utils.domain.disputes import Case, DisputeState
 
 
 def everything_about(office: LocalOffice, number: str) -> tuple[str, str]:

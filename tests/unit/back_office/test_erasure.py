@@ -9,13 +9,13 @@ from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.fulfilment import packing
 from bookstore.shop.sales import orders, refunds
+from shop_rules.changes.fulfilment import Ship
+from shop_rules.changes.personal_data import Erase
+from shop_rules.record.mail import MailKind
 from tests.unit.back_office.local_office import LocalOffice, local_office
 from tests.unit.back_office.order_pages import opened, press
 from tests.unit.order_queue import words
-from utils.domain.changes.fulfilment import Ship
-from utils.domain.changes.personal_data import Erase
 from utils.domain.delivery import TRACKING_URL_LENGTH_MAX
-from utils.domain.mail import MailKind
 from utils.domain.order import TEXT_LENGTH_MAX
 
 

@@ -14,9 +14,9 @@ from structlog.testing import capture_logs
 
 from bookstore.back_office import activity, context, forms
 from bookstore.shop.errors import InvalidInputError, UnavailableError
+from shop_rules.settings.schema import ShopSettings
 from tests.support.waiting import TIMEOUT_S, eventually
 from tests.unit.back_office.local_office import LocalOffice, Page
-from utils.domain.settings import ShopSettings
 
 TEMPLATE = """{% extends "base.html" %}{% import "macros.html" as ui %}{% block content %}
 {% call ui.form("/office/other") %}

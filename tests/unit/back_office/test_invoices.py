@@ -9,14 +9,14 @@ from bookstore.shop.customers import CustomerData
 from bookstore.shop.fulfilment.delivery import correct_address, correct_contact
 from bookstore.shop.sales import invoices
 from bookstore.shop.settings import apply_settings, preview_settings
+from shop_rules.billing import bill_events as events
+from shop_rules.settings.schema import ShopSettings
 from tests.unit.back_office.documents import PERIOD, TERMS, erase, issued, reverse, sale, sheets, show
 from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.bookstore.local_queue import ADA, NOW_MS
 from tests.unit.order_queue import words
-from utils.domain import bill_events as events
 from utils.domain.amounts import AmountLine
 from utils.domain.order import Customer, PricedItem, Tender
-from utils.domain.settings import ShopSettings
 
 
 def test_an_invoice_has_both_parties_the_lines_and_the_tax(office: LocalOffice) -> None:

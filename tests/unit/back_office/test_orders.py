@@ -10,12 +10,12 @@ from msgspec.structs import replace
 from bookstore.back_office.pages import orders as pages
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import UnavailableError
+from shop_rules.billing import bill_events as events
+from shop_rules.catalogue.details import BookDetails, encode
 from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.back_office.order_pages import listed
 from tests.unit.bookstore.local_queue import ADA, LAB_BOOK, NOW_MS
-from utils.catalogue.details import BookDetails, encode
 from utils.db_client.keys import details_key
-from utils.domain import bill_events as events
 from utils.domain.amounts import AmountLine, Amounts
 from utils.domain.order import Address, Customer, PricedItem, Reason
 from utils.rpc.errors import Unavailable
@@ -230,7 +230,7 @@ def test_a_reversed_range_of_days_is_not_exported(office: LocalOffice) -> None:
 def test_a_search_for_a_name_says_how_far_it_looked_and_continues(
     office: LocalOffice, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("order_queue.fulfilment.listing_servicer._LISTED_MAX", 2)
+    monkeypatch.setattr("order_queue.shop.fulfilment.listing_servicer._LISTED_MAX", 2)
     monkeypatch.setattr("bookstore.shop.sales.orders._ADDRESSES_COMPARED_MAX", 2)
     old, reached, new = (office.queue.order(delivery=delivery) for delivery in (GRACE, ADA, GRACE))
     page = office.submit(office.get("/office/orders"), "Search", q="grace")

@@ -2,11 +2,11 @@
 
 import pytest
 
-from order_queue import commands
+from order_queue.shop import commands
+from shop_rules.billing import bill_events as events
+from shop_rules.record.bill import BillState, DisputeState, RefundState
 from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.back_office.order_pages import STALE, confirm, opened, press
-from utils.domain import bill_events as events
-from utils.domain.bill import BillState, DisputeState, RefundState
 from utils.domain.order import PricedItem, Reason
 
 LINK = "https://carrier.example/track?id=1&lang=en"

@@ -8,17 +8,17 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.shop.sales import reports
+from shop_rules.billing import bill_events as events
+from shop_rules.billing.bill_terms import EDITION, terms_for
+from shop_rules.record.bill import DisputeState
+from shop_rules.record.disputes import Case
+from shop_rules.settings.schema import Prepayment, ShopSettings, Tax
 from tests.unit.back_office.documents import NEW, TERMS, issued, lines
 from tests.unit.back_office.local_office import LocalOffice, Page
 from tests.unit.back_office.order_pages import confirm, opened, press, withdraw
 from tests.unit.bookstore.local_queue import ADA, NOW_MS
 from tests.unit.bookstore.order_output import exported
-from utils.domain import bill_events as events
-from utils.domain.bill import DisputeState
-from utils.domain.bill_terms import EDITION, terms_for
-from utils.domain.disputes import Case
 from utils.domain.order import IN_SHOP, PricedItem, Tender
-from utils.domain.settings import Prepayment, ShopSettings, Tax
 
 INVOICE = "Emma 2 £20.00, Delivery £3.00"
 

@@ -2,12 +2,12 @@
 
 from msgspec.structs import replace
 
+from shop_rules.changes.outbox import FinishMail
+from shop_rules.record.mail import MailState
 from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.bookstore.local_queue import ADA, LocalQueue
 from tests.unit.bookstore.order_output import listed
 from tests.unit.order_queue import words
-from utils.domain.changes.outbox import FinishMail
-from utils.domain.mail import MailState
 from utils.domain.order import Customer
 
 TYPO = replace(ADA, customer=Customer("Ada", "ada@exmaple.com"))

@@ -8,14 +8,14 @@ from bookstore.shop.books import catalogue
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
 from bookstore.shop.sales import owner_orders
+from shop_rules.accounts.ledger import country_of, entries_of, is_simulated
+from shop_rules.record.order_record import OrderRecord
 from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.back_office.selling import LIVE
 from tests.unit.bookstore.example_settings import store
 from tests.unit.bookstore.local_executors import LocalExecutors
 from tests.unit.bookstore.stocking import add
-from utils.domain.ledger import country_of, entries_of, is_simulated
 from utils.domain.order import Tender
-from utils.domain.order_record import OrderRecord
 from utils.pb.witness_pb2 import Finding, Verdict
 
 pytestmark = pytest.mark.usefixtures("executors")

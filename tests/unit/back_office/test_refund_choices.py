@@ -5,8 +5,8 @@ import pytest
 from bookstore.shop.books import catalogue
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.sales import refunds
+from shop_rules.record.bill import BillState
 from tests.unit.back_office.local_office import LocalOffice
-from utils.domain.bill import BillState
 from utils.domain.order import PricedItem
 
 ITEMS = (

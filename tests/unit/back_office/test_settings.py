@@ -13,14 +13,14 @@ from bookstore.shop.settings import apply_settings, preview_settings, read_setti
 from bookstore.shop.settings_file.form import SECTIONS
 from db_node.database_machine import WriteAll
 from db_node.remembered_requests import RequestId
+from shop_rules.changes.outbox import FinishMail
+from shop_rules.record.mail import MailState
+from shop_rules.settings import stored
+from shop_rules.settings.schema import DeliveryOption, Notice, OnCollection, Pause, Publisher, ShopSettings, Stripe, Tax
 from tests.unit.back_office.local_office import LocalOffice, Page
 from tests.unit.bookstore.example_settings import SHOP, WORDMARK, file_of
 from tests.unit.order_queue import words
-from utils.domain.changes.outbox import FinishMail
-from utils.domain.mail import MailState
-from utils.domain.settings import DeliveryOption, Notice, OnCollection, Pause, Publisher, ShopSettings, Stripe, Tax
 from utils.rpc.errors import Unavailable
-from utils.settings import stored
 
 NOT_YET_LIVE = replace(SHOP, stripe=None, prepayment=None, on_collection=None)
 

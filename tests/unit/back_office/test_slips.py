@@ -5,11 +5,11 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from shop_rules.settings.schema import ShopSettings
 from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.bookstore.example_settings import store
 from tests.unit.bookstore.local_queue import ADA
 from tests.unit.bookstore.stocking import HOBBIT, add
-from utils.domain.settings import ShopSettings
 from utils.i18n.translation import _, use_locale
 
 

@@ -13,6 +13,8 @@ from bookstore.shop.books import catalogue, stocktake
 from bookstore.shop.fulfilment import collection, packing
 from bookstore.shop.sales import bills, refunds
 from db_node.database_machine import Restock
+from shop_rules.billing import bill_events as events
+from shop_rules.settings.schema import ShopSettings
 from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.back_office.selling import copies as available, scan, sell
 from tests.unit.back_office.stocktake import KELP, count, order
@@ -21,9 +23,7 @@ from tests.unit.bookstore.local_database import lose_response
 from tests.unit.bookstore.stocking import HOBBIT, add
 from tests.unit.order_queue import words
 from utils.db_client.client import Operation
-from utils.domain import bill_events as events
 from utils.domain.order import BillTerms
-from utils.domain.settings import ShopSettings
 from utils.rpc.errors import Unavailable
 
 

@@ -17,14 +17,14 @@ from bookstore.back_office.pages import today
 from bookstore.shop.books import browsing, catalogue
 from bookstore.shop.checks import health
 from bookstore.shop.sales import reports
+from shop_rules.billing import bill_events as events
+from shop_rules.changes.fulfilment import Pack
+from shop_rules.record.bill import RefundState
+from shop_rules.settings.schema import OnCollection, ShopSettings
 from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.bookstore.local_queue import ADA, NOW_MS
 from tests.unit.order_queue import words
-from utils.domain import bill_events as events
-from utils.domain.bill import RefundState
-from utils.domain.changes.fulfilment import Pack
 from utils.domain.order import IN_SHOP, BillTerms, PricedItem, Reason
-from utils.domain.settings import OnCollection, ShopSettings
 from utils.rpc.errors import Unavailable
 from utils.storage.postgres_stand_in import StandIn
 

@@ -13,7 +13,7 @@ from bookstore.shop.book_lists.rows import BookRow, read_rows
 from bookstore.shop.book_lists.tables import FileTable, FileTables, read_tables
 from bookstore.shop.books.exports import export_books
 from bookstore.shop.shop_book import Change, ShopBook
-from utils.catalogue.details import BookDetails
+from shop_rules.catalogue.details import BookDetails
 
 SOLARIS = ShopBook("Solaris", BookDetails("Stanisław Lem", 1961, ("space",), "A planet.", "9780156027601"), 1_250, 5)
 EMMA = ShopBook("Emma", BookDetails("Jane Austen"), 700, 1)

@@ -10,7 +10,7 @@ from bookstore.shop.book_lists.tables import read_tables
 from bookstore.shop.books.exports import COLUMNS, export_books
 from bookstore.shop.shop_book import ShopBook
 from bookstore.shop.table_files import workbook
-from utils.catalogue.details import BookDetails
+from shop_rules.catalogue.details import BookDetails
 
 SUFFIXES = (".csv", ".tsv", ".xlsx", ".json")
 

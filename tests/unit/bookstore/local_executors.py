@@ -3,17 +3,17 @@
 from typing import Any
 
 from db_node.database_machine import Decide, OrderedCopies, Prepare, Restock
-from order_queue import commands
-from order_queue.node_servicer import now_ms
+from order_queue.shop import commands
+from order_queue.shop.node_servicer import now_ms
+from shop_rules.billing import bill_events as events
+from shop_rules.billing.bill_steps import StepKind, next_step
+from shop_rules.orders.copies import ordered_copies
+from shop_rules.record.bill import RefundState
+from shop_rules.record.order_record import OrderRecord, OrderState
 from tests.unit.bookstore.local_database import LocalDatabase
 from tests.unit.bookstore.local_queue import LocalQueue
 from tests.unit.order_queue import words
 from tests.unit.two_phase_commit_participant.builders import attempt
-from utils.domain import bill_events as events
-from utils.domain.bill import RefundState
-from utils.domain.bill_steps import StepKind, next_step
-from utils.domain.copies import ordered_copies
-from utils.domain.order_record import OrderRecord, OrderState
 from utils.domain.order_result import OrderResult
 from utils.two_phase_commit.messages import Decision, VoteKind
 

@@ -15,20 +15,20 @@ from bookstore.cli import orders as cli
 from bookstore.shop import connection
 from bookstore.shop.errors import UnavailableError
 from orchestrator.identity import Identities
-from order_queue.commands import ChangeOrder
+from order_queue.shop.commands import ChangeOrder
+from shop_rules.billing import bill_events as events
+from shop_rules.billing.bill_steps import StepKind, next_step
+from shop_rules.record.bill import Bill, RefundState
+from shop_rules.record.order_number import order_number
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.sealed_texts import open_texts
+from shop_rules.settings.schema import ShopSettings
 from tests.support.order_queue import MemoryQueue, name_of
 from tests.unit.order_queue import words
-from utils.domain import bill_events as events
-from utils.domain.bill import Bill, RefundState
-from utils.domain.bill_steps import StepKind, next_step
 from utils.domain.delivery import Delivery
 from utils.domain.order import Address, BillTerms, Customer, PaymentInstrument, PaymentMethod, PricedItem
-from utils.domain.order_number import order_number
-from utils.domain.order_record import OrderRecord
-from utils.domain.settings import ShopSettings
 from utils.pb.witness_pb2 import Verdict
 from utils.rpc.errors import Unavailable
-from utils.storage.sealed_texts import open_texts
 from utils.storage.sealing import Sealer
 
 KEY = "the key of this shop, long enough to be a real one"

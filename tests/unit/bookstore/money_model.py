@@ -15,22 +15,23 @@ from msgspec.structs import replace
 
 from bookstore.shop.connection import Shop
 from bookstore.shop.sales import accounts, counter, exports, ledger_export, reports
-from order_queue import commands
-from order_queue.fulfilment import listing_servicer
-from order_queue.released.commands import AddBooking, ChangeBill
+from order_queue.shop import commands
+from order_queue.shop.fulfilment import listing_servicer
+from order_queue.shop.released.commands import AddBooking, ChangeBill
+from shop_rules.accounts import audit
+from shop_rules.accounts.ledger import entries_of, is_simulated
+from shop_rules.billing import bill_events as events, bookings
+from shop_rules.changes.money import Book, EditBill, ReportOnBill
+from shop_rules.invoices.document import Document, document_of
+from shop_rules.record.bill import OWED, RETURNED, BillState, DisputeState, RefundState
+from shop_rules.record.disputes import Case, Details
+from shop_rules.record.entries import Entry, EntryKind, balance_cents, standing
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.order_states import Transition
+from shop_rules.settings.schema import ShopSettings
 from tests.support.order_queue import MemoryQueue
 from tests.unit.bookstore.local_queue import ADA
-from utils.domain import audit, bill_events as events, bookings
-from utils.domain.bill import OWED, RETURNED, BillState, DisputeState, RefundState
-from utils.domain.changes.money import Book, EditBill, ReportOnBill
-from utils.domain.disputes import Case, Details
-from utils.domain.entries import Entry, EntryKind, balance_cents, standing
-from utils.domain.ledger import entries_of, is_simulated
 from utils.domain.order import Tender
-from utils.domain.order_record import OrderRecord
-from utils.domain.order_states import Transition
-from utils.domain.settings import ShopSettings
-from utils.invoices.document import Document, document_of
 
 MONTH_MS = 30 * 86_400_000
 FIRST_DAY, START_MS = date(2001, 9, 9), 999_993_600_000

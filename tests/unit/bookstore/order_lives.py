@@ -6,12 +6,12 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from bookstore.shop import connection
+from shop_rules.billing import bill_events as events
+from shop_rules.billing.bill_terms import EDITION
 from tests.support.order_queue import MemoryQueue
 from tests.unit.bookstore.money_model import START_MS, Accountant, deeds
 from tests.unit.bookstore.shelf_model import InlineRuntime
 from tests.unit.order_queue import words
-from utils.domain import bill_events as events
-from utils.domain.bill_terms import EDITION
 from utils.domain.order import BillTerms, PaymentMethod, QueuedOrder, Seller, Tender
 
 OPENED = events.Opened("cs_live_1", "https://pay.example", 1)

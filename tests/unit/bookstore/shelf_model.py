@@ -37,18 +37,18 @@ from bookstore.shop.shop_book import ShopBook
 from db_node import stock_history
 from db_node.database_machine import Decide, OrderedCopies, Prepare, Restock
 from db_node.keyspace import Refusal
-from order_queue import commands
+from order_queue.shop import commands
+from shop_rules.billing import bill_events as events
+from shop_rules.catalogue.details import BookDetails, own_book_id
+from shop_rules.changes.fulfilment import Ship, Unship
+from shop_rules.changes.money import FinishRefund
+from shop_rules.record.order_record import OrderRecord
 from tests.support.order_queue import NO_BOUNDS, MemoryQueue, name_of
 from tests.unit.bookstore.local_database import Fault, LocalDatabase, lose_request, lose_response, no_fault
 from tests.unit.order_queue import words
-from utils.catalogue.details import BookDetails, own_book_id
 from utils.db_client.keys import stock_key
-from utils.domain import bill_events as events
-from utils.domain.changes.fulfilment import Ship, Unship
-from utils.domain.changes.money import FinishRefund
 from utils.domain.movements import Movement, MovementKind
 from utils.domain.order import PaymentMethod, PricedItem, QueuedOrder
-from utils.domain.order_record import OrderRecord
 from utils.rpc.blocking import BlockingRuntime
 from utils.two_phase_commit.messages import Attempt, Decision, VoteKind
 

@@ -17,25 +17,25 @@ from bookstore.shop.checks.audit import audit
 from bookstore.shop.connection import Shop
 from bookstore.shop.shop_book import ShopBook
 from db_node.database_machine import Decide, OrderedCopies, Prepare, Restock
-from order_queue.backup.archive_servicer import ArchiveServicer
-from order_queue.completed.ledger_state import LedgerState
-from order_queue.records.archive_store import LastBackup
-from payment import stripe_provider
+from order_queue.shop.backup.archive_servicer import ArchiveServicer
+from order_queue.shop.completed.ledger_state import LedgerState
+from order_queue.shop.records.archive_store import LastBackup
 from payment.config import StripeConfig
 from payment.payments import Charge, Payment, PaymentState
-from payment.provider import BilledOrder
-from payment.provider_servicer import ProviderServicer
-from payment.stripe_provider import StripeProvider
+from payment.shop import stripe_provider
+from payment.shop.provider import BilledOrder
+from payment.shop.provider_servicer import ProviderServicer
+from payment.shop.stripe_provider import StripeProvider
+from shop_rules.accounts.audit import Rule
+from shop_rules.billing.bill_events import BillEvent, Received, RefundReported, new_bill
+from shop_rules.changes.fulfilment import Ship
+from shop_rules.changes.money import FinishRefund
+from shop_rules.record.bill import RefundState
 from tests.support.fake_stripe import FakeStripe
 from tests.unit.bookstore.local_database import LocalDatabase
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Harness
 from tests.unit.payment.local_payment import LocalPayment, Stub
-from utils.domain.audit import Rule
-from utils.domain.bill import RefundState
-from utils.domain.bill_events import BillEvent, Received, RefundReported, new_bill
-from utils.domain.changes.fulfilment import Ship
-from utils.domain.changes.money import FinishRefund
 from utils.domain.order import BillTerms, PaymentMethod, PricedItem, QueuedOrder, Seller, Tender
 from utils.pb.archive_pb2 import CheckArchiveResponse
 from utils.pb.witness_pb2 import Finding, Verdict

@@ -6,16 +6,16 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from order_queue import commands
+from order_queue.shop import commands
+from shop_rules.billing import bill_events as events
+from shop_rules.changes.outbox import FinishMail
+from shop_rules.record.bill import BillState, RefundState
+from shop_rules.record.mail import MailState
+from shop_rules.settings.schema import ShopSettings
 from tests.unit.bookstore.local_queue import ADA, LAB_BOOK, LocalQueue
 from tests.unit.bookstore.order_output import exported, listed
 from tests.unit.order_queue import words
-from utils.domain import bill_events as events
-from utils.domain.bill import BillState, RefundState
-from utils.domain.changes.outbox import FinishMail
-from utils.domain.mail import MailState
 from utils.domain.order import Address, BillTerms, PricedItem
-from utils.domain.settings import ShopSettings
 
 DISPUTE = events.Noticed("dp_1", "The customer disputes the payment.")
 

@@ -7,7 +7,7 @@ import pytest
 from bookstore.shop.books.cover_files import list_files, match_files
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.shop_book import ShopBook
-from utils.catalogue.details import BookDetails
+from shop_rules.catalogue.details import BookDetails
 
 BOOKS = [
     ShopBook(key, BookDetails(title=title, isbn=isbn, sku=sku), 900, 1)

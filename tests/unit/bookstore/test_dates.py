@@ -9,15 +9,15 @@ from unittest import mock
 import pytest
 
 from bookstore.shop.checks import advice, dates, health
-from order_queue import commands, log_format
-from order_queue.backup.archive_servicer import ArchiveServicer
-from order_queue.fulfilment import listing_servicer
-from order_queue.shop_machine import ShopMachine
+from order_queue.shop import commands, log_format
+from order_queue.shop.backup.archive_servicer import ArchiveServicer
+from order_queue.shop.fulfilment import listing_servicer
+from order_queue.shop.machine import ShopMachine
+from shop_rules.billing.bookings import Payment
+from shop_rules.record.entries import Entry
 from tests.unit.bookstore.local_queue import LocalQueue
 from tests.unit.bookstore.order_output import DAY_MS, TERMS, ledger
 from tests.unit.order_queue import words
-from utils.domain.bookings import Payment
-from utils.domain.entries import Entry
 from utils.pb.archive_pb2 import CheckArchiveResponse
 
 NOW_MS = int(datetime(2026, 3, 17, 12, tzinfo=UTC).timestamp() * 1_000)

@@ -13,16 +13,17 @@ from msgspec.structs import replace
 from openpyxl import load_workbook
 
 from bookstore.shop.sales import reports
-from order_queue import commands
-from order_queue.fulfilment import listing_servicer
+from order_queue.shop import commands
+from order_queue.shop.fulfilment import listing_servicer
+from shop_rules.accounts import sales
+from shop_rules.billing import bill_events as events, bookings
+from shop_rules.changes.money import Book
+from shop_rules.record.bill import Bill, RefundState
+from shop_rules.settings.schema import ShopSettings
 from tests.unit.bookstore.local_queue import NOW_MS, LocalQueue
 from tests.unit.bookstore.order_output import DAY_MS, TERMS, exported, ledger
 from tests.unit.order_queue import words
-from utils.domain import bill_events as events, bookings, sales
-from utils.domain.bill import Bill, RefundState
-from utils.domain.changes.money import Book
 from utils.domain.order import Tender
-from utils.domain.settings import ShopSettings
 
 MARCH = ("--from", "2030-03-01", "--to", "2030-03-31")
 

@@ -9,8 +9,8 @@ import pytest
 
 from bookstore.shop.checks import health
 from bookstore.shop.connection import Shop
+from shop_rules.catalogue.covers import ALL_COVERS
 from tests.support.identities import Identities
-from utils.catalogue.covers import ALL_COVERS
 from utils.pb.archive_pb2 import CheckArchiveResponse
 from utils.rpc.server import RpcServer
 

@@ -13,6 +13,7 @@ from bookstore.shop.book_lists.rows import BookRow, BookRows
 from bookstore.shop.books import catalogue, imports
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, UnavailableError
+from shop_rules.catalogue import load_catalogue
 from tests.unit.bookstore.local_database import (
     Fault,
     LocalDatabase,
@@ -24,7 +25,6 @@ from tests.unit.bookstore.local_database import (
     run,
     type_in_terminal,
 )
-from utils.catalogue import load_catalogue
 from utils.db_client.client import Operation
 from utils.db_client.keys import DETAILS_CHANGED, details_key, stock_key
 from utils.rpc.errors import PermissionDenied, ServiceError, Unimplemented

@@ -4,19 +4,19 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.shop.sales.order_timeline import Event, timeline
-from order_queue import commands
-from order_queue.shop_machine import ShopMachine
+from order_queue.shop import commands
+from order_queue.shop.machine import ShopMachine
+from shop_rules.billing import bill_events as events, bookings
+from shop_rules.changes import customer, fulfilment, money, outbox, personal_data
+from shop_rules.changes.change import Cause, Change, Role, timeline_item
+from shop_rules.convert import order_record_from_proto, order_record_to_proto
+from shop_rules.orders.timeline import ITEMS_MAX, with_item
+from shop_rules.record.mail import MailState
+from shop_rules.record.order_record import OrderRecord
 from tests.integration.formats.released_log import ReleasedLog
 from tests.unit.order_queue import words
-from utils.domain import bill_events as events, bookings
-from utils.domain.changes import customer, fulfilment, money, outbox, personal_data
-from utils.domain.changes.change import Cause, Change, Role, timeline_item
-from utils.domain.mail import MailState
 from utils.domain.order import PaymentMethod
-from utils.domain.order_record import OrderRecord
 from utils.domain.personal import Personal
-from utils.domain.timeline import ITEMS_MAX, with_item
-from utils.rpc.shop_convert import order_record_from_proto, order_record_to_proto
 
 PLACED_MS = 1_900_000_000_000
 PAY = money.Book(bookings.Payment("a", 2_999))

@@ -25,13 +25,13 @@ from bookstore.shop.fulfilment import packing, slips
 from bookstore.shop.sales import exports, orders
 from bookstore.shop.sales.orders import OrderFilter, OrderOutcome
 from orchestrator.identity import Identities
+from shop_rules.changes.fulfilment import Ship
+from shop_rules.changes.money import RefundAll
+from shop_rules.record.order_record import OrderRecord, OrderState
 from tests.support.order_queue import MemoryQueue, name_of
 from tests.unit.order_queue import words
-from utils.domain.changes.fulfilment import Ship
-from utils.domain.changes.money import RefundAll
 from utils.domain.delivery import Delivery
 from utils.domain.order import Address, Customer, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder
-from utils.domain.order_record import OrderRecord, OrderState
 from utils.pb import fulfilment_pb2 as pb
 from utils.rpc.errors import Unavailable
 from utils.storage.sealing import Sealer

@@ -7,10 +7,7 @@ from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.settings import export_settings
 from bookstore.shop.settings_file.logo import to_data_url
 from bookstore.shop.settings_file.reading import InvalidSettingsError
-from tests.integration.formats.samples import SHOP_SETTINGS_BY_VERSION
-from tests.unit.bookstore.example_settings import EXAMPLE, EXAMPLE_FILE, SAMPLE, read
-from utils.domain.order import UnpaidLimits
-from utils.domain.settings import (
+from shop_rules.settings.schema import (
     DeliveryOption,
     Notice,
     OnCollection,
@@ -23,6 +20,9 @@ from utils.domain.settings import (
     Texts,
     settings_in,
 )
+from tests.integration.formats.samples import SHOP_SETTINGS_BY_VERSION
+from tests.unit.bookstore.example_settings import EXAMPLE, EXAMPLE_FILE, SAMPLE, read
+from utils.domain.order import UnpaidLimits
 
 
 def refusal(content: str | bytes) -> str:

@@ -5,8 +5,8 @@ from msgspec.structs import replace
 
 from bookstore.shop.settings_file.form import SECTIONS, fields_of, read_form, section_of
 from bookstore.shop.settings_file.reading import InvalidSettingsError
+from shop_rules.settings.schema import DeliveryOption, ShopSettings, Tax
 from tests.unit.bookstore.example_settings import SHOP
-from utils.domain.settings import DeliveryOption, ShopSettings, Tax
 from utils.i18n.countries import CODES
 
 

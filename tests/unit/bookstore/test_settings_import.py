@@ -18,14 +18,14 @@ from bookstore.shop.settings import apply_settings, preview_settings, read_file,
 from bookstore.shop.storage import ConflictError, samples
 from db_node.database_machine import WriteAll
 from db_node.remembered_requests import RequestId
+from shop_rules.settings import stored
+from shop_rules.settings.schema import Pause, ShopSettings, Stripe, Tax, Texts
 from tests.support.order_queue import MemoryQueue
 from tests.unit.bookstore.example_settings import EXAMPLE_FILE, WORDMARK, store
 from tests.unit.bookstore.local_database import LocalDatabase, lose_response, preview, run
 from tests.unit.bookstore.stocking import after
-from utils.domain.settings import Pause, ShopSettings, Stripe, Tax, Texts
 from utils.pb.billing_pb2_grpc import BillServiceStub
 from utils.rpc.errors import Unavailable
-from utils.settings import stored
 
 Output = pytest.CaptureFixture[str]
 DEMO, LIVE = ShopSettings(), ShopSettings(stripe=Stripe())

@@ -12,7 +12,7 @@ from hypothesis.stateful import (
 
 from bookstore.shop.books import stock
 from db_node.keyspace import Keyspace
-from order_queue.fulfilment import listing_servicer
+from order_queue.shop.fulfilment import listing_servicer
 from tests.unit.bookstore.shelf_model import CALM, Bookshop
 from utils.db_client.keys import stock_key
 

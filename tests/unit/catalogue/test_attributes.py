@@ -7,9 +7,9 @@ import yaml
 
 from bookstore.shop.book_lists.rows import BookRow
 from bookstore.shop.books.catalogue import EDITABLE, BookFields
-from utils.catalogue import CatalogueBook
-from utils.catalogue.attributes import ATTRIBUTES, PUBLIC_FIELDS, TEXT_FIELDS, AddedAttributes
-from utils.catalogue.details import BookDetails
+from shop_rules.catalogue import CatalogueBook
+from shop_rules.catalogue.attributes import ATTRIBUTES, PUBLIC_FIELDS, TEXT_FIELDS, AddedAttributes
+from shop_rules.catalogue.details import BookDetails
 
 
 @pytest.mark.parametrize("struct", [BookDetails, CatalogueBook, BookRow])

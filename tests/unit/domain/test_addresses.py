@@ -1,7 +1,7 @@
 import pytest
 
+from shop_rules.text.addresses import address_lines
 from utils.domain.order import Address
-from utils.i18n.addresses import address_lines
 from utils.i18n.countries import CODES, country_code
 from utils.i18n.translation import LANGUAGES, use_locale
 

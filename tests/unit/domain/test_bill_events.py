@@ -5,9 +5,7 @@ import itertools
 import pytest
 from msgspec.structs import replace
 
-from tests.unit.order_queue import words
-from utils.domain.bill import Bill, BillState, Closing, DisputeState, RefundState
-from utils.domain.bill_events import (
+from shop_rules.billing.bill_events import (
     BillEvent,
     BillRefusedError,
     Cancel,
@@ -28,9 +26,11 @@ from utils.domain.bill_events import (
     new_bill,
     refund_id_of,
 )
-from utils.domain.bill_steps import Step, StepKind, next_step
+from shop_rules.billing.bill_steps import Step, StepKind, next_step
+from shop_rules.convert import event_from_proto, event_to_proto
+from shop_rules.record.bill import Bill, BillState, Closing, DisputeState, RefundState
+from tests.unit.order_queue import words
 from utils.domain.order import PaymentMethod, QueuedOrder
-from utils.rpc.shop_convert import event_from_proto, event_to_proto
 
 CARD, TRANSFER = words.billed(1), words.billed(1, PaymentMethod.PREPAYMENT)
 OPENED, PAID = Opened("cs_1", "https://pay.example/1", 5), Received(2_999, "cs_1", "pi_1")

@@ -3,10 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
+from shop_rules.billing.bill_terms import payee_of, terms_for
+from shop_rules.settings.schema import Prepayment, ShopSettings
 from tests.unit.order_queue import words
-from utils.domain.bill_terms import payee_of, terms_for
 from utils.domain.order import Payee, PaymentMethod, QueuedOrder
-from utils.domain.settings import Prepayment, ShopSettings
 from utils.i18n.translation import LANGUAGES
 from utils.rpc.convert import queued_order_from_proto, queued_order_to_proto
 

@@ -5,14 +5,14 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from order_queue import commands
+from order_queue.shop import commands
+from shop_rules.billing import bill_events as events
+from shop_rules.changes.fulfilment import Ship, Unship
+from shop_rules.changes.money import FinishRefund
+from shop_rules.changes.personal_data import Erase
+from shop_rules.orders.copies import changing_copies, committed_copies, ordered_copies, taken_copies
 from tests.unit.bookstore.local_queue import NOW_MS, LocalQueue
 from tests.unit.order_queue import words
-from utils.domain import bill_events as events
-from utils.domain.changes.fulfilment import Ship, Unship
-from utils.domain.changes.money import FinishRefund
-from utils.domain.changes.personal_data import Erase
-from utils.domain.copies import changing_copies, committed_copies, ordered_copies, taken_copies
 from utils.domain.order import PricedItem
 
 ALL, ONE_EMMA, REST = {"Emma": 2, "1984": 1}, {"Emma": 1}, {"Emma": 1, "1984": 1}

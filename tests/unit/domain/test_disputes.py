@@ -6,20 +6,20 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from order_queue import commands, log_format
-from order_queue.completed.mail_rules import with_mails
+from order_queue.shop import commands, log_format
+from order_queue.shop.completed.mail_rules import with_mails
+from shop_rules.accounts.ledger import Posting, posted
+from shop_rules.billing import bill_events as events
+from shop_rules.changes.change import Cause, ChangeRefusedError
+from shop_rules.changes.fulfilment import Pack, Ship
+from shop_rules.changes.money import ReportOnBill
+from shop_rules.convert import event_from_proto, event_to_proto
+from shop_rules.record.bill import Bill, RefundState
+from shop_rules.record.disputes import Case, Details, Disputed, DisputeState, DisputeStatus
+from shop_rules.record.entries import EntryKind, balance_cents, standing
+from shop_rules.record.order_record import OrderRecord, OrderState, Ready
+from shop_rules.record.order_states import Transition
 from tests.unit.order_queue import words
-from utils.domain import bill_events as events
-from utils.domain.bill import Bill, RefundState
-from utils.domain.changes.change import Cause, ChangeRefusedError
-from utils.domain.changes.fulfilment import Pack, Ship
-from utils.domain.changes.money import ReportOnBill
-from utils.domain.disputes import Case, Details, Disputed, DisputeState, DisputeStatus
-from utils.domain.entries import EntryKind, balance_cents, standing
-from utils.domain.ledger import Posting, posted
-from utils.domain.order_record import OrderRecord, OrderState, Ready
-from utils.domain.order_states import Transition
-from utils.rpc.shop_convert import event_from_proto, event_to_proto
 
 OPEN, LOST, WON = DisputeState
 INQUIRY = Disputed("du_1", OPEN, 10_000, Case.INQUIRY)

@@ -5,7 +5,7 @@ from typing import Any, get_args
 
 import msgspec
 
-from utils.domain.order_record import OrderRecord
+from shop_rules.record.order_record import OrderRecord
 from utils.domain.personal import personal_fields
 
 # The texts that an erasure keeps. They are the shop's own, or the accounts need them.

@@ -2,7 +2,7 @@
 
 from benchmarks.fraud import PRECISION_MIN, RECALL_MIN, USUAL_SEED, Measurement, measure
 from benchmarks.fraud_behaviours import Behaviours
-from utils.catalogue import load_catalogue
+from shop_rules.catalogue import load_catalogue
 
 
 def test_the_usual_seed() -> None:

@@ -8,19 +8,19 @@ from dataclasses import dataclass, field
 from flask import Flask
 from flask.testing import FlaskClient
 
-from orchestrator.catalogue.catalogue_cache import CatalogueCache
-from orchestrator.catalogue.catalogue_follower import Loaded
-from orchestrator.catalogue.discovery import Discovery
 from orchestrator.clients.suggestions import FoundBooks, RecommendedBooks
-from orchestrator.model.catalogue import Catalogue
 from orchestrator.model.problems import ComponentUnavailable
-from orchestrator.storefront.pages import catalogue_pages
-from orchestrator.storefront.site import Site
-from utils.catalogue import CatalogueBook, load_catalogue
+from orchestrator.shop.catalogue.catalogue_cache import CatalogueCache
+from orchestrator.shop.catalogue.catalogue_follower import Loaded
+from orchestrator.shop.catalogue.discovery import Discovery
+from orchestrator.shop.index.catalogue import Catalogue
+from orchestrator.shop.storefront.pages import catalogue_pages
+from orchestrator.shop.storefront.site import Site
+from shop_rules.catalogue import CatalogueBook, load_catalogue
+from shop_rules.settings.schema import ShopSettings
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.keys import price_key, stock_key
 from utils.domain.order import Book
-from utils.domain.settings import ShopSettings
 
 # A fixed number of books, so that adding sample books does not affect these tests.
 BOOKS = load_catalogue()[:40]

@@ -13,20 +13,20 @@ from urllib.parse import parse_qs, urlsplit
 
 from flask import Flask, Response, request
 
-from orchestrator.catalogue.part import Part, part_of
-from orchestrator.checkout_check import check_checkout
 from orchestrator.model.problems import ComponentUnavailable, Problem
-from orchestrator.model.schemas import parse_quote
-from orchestrator.order_links import OrderLinks
-from orchestrator.responses import book_response, json_response, problem_response, shop_response
-from orchestrator.storefront.basket import basket_page
-from orchestrator.storefront.brand import brand_files
-from orchestrator.storefront.covers import cover_images
-from orchestrator.storefront.info import info_pages
-from orchestrator.storefront.pages import catalogue_pages
-from orchestrator.storefront.site import Site
+from orchestrator.shop.catalogue.part import Part, part_of
+from orchestrator.shop.checkout_check import check_checkout
+from orchestrator.shop.order_links import OrderLinks
+from orchestrator.shop.responses import book_response, json_response, problem_response, shop_response
+from orchestrator.shop.schemas import parse_quote
+from orchestrator.shop.storefront.basket import basket_page
+from orchestrator.shop.storefront.brand import brand_files
+from orchestrator.shop.storefront.covers import cover_images
+from orchestrator.shop.storefront.info import info_pages
+from orchestrator.shop.storefront.pages import catalogue_pages
+from orchestrator.shop.storefront.site import Site
+from shop_rules.settings.charges import charges_for, items_cents
 from tests.unit.frontend.fake_catalogue import FakeCatalogue
-from utils.domain.charges import charges_for, items_cents
 from utils.domain.order import PaymentMethod, PricedItem
 from utils.rpc.errors import NotFound
 

@@ -6,10 +6,10 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from shop_rules.invoices.document import document_of
+from shop_rules.invoices.rendering import render_documents
+from shop_rules.record.order_record import OrderRecord
 from tests.unit.bookstore.local_queue import ADA
-from utils.domain.order_record import OrderRecord
-from utils.invoices.document import document_of
-from utils.invoices.rendering import render_documents
 
 
 class Sample(msgspec.Struct):

@@ -9,11 +9,11 @@ import pytest
 
 from lab import live_shop
 from lab.server import Lab
+from shop_rules.settings import stored
+from shop_rules.settings.schema import ShopSettings, Stripe
 from tests.support.waiting import eventually_async
 from utils.db_client.client import DatabaseEntry
-from utils.domain.settings import ShopSettings, Stripe
 from utils.rpc.errors import Unavailable
-from utils.settings import stored
 
 LIVE = stored.encode(ShopSettings(stripe=Stripe()))
 

@@ -6,21 +6,21 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from shop_rules.billing import bill_events as events
+from shop_rules.billing.bookings import Booking, Payment
+from shop_rules.changes.customer import CloseWithdrawals, SendLink, Withdraw
+from shop_rules.changes.fulfilment import Pack, Ship
+from shop_rules.changes.personal_data import Erase
+from shop_rules.record.bill import RefundState
+from shop_rules.record.mail import MailKind
+from shop_rules.record.order_record import OrderRecord, Sent
+from shop_rules.record.withdrawal import Statement, statement_owner
 from tests.support.mail_server import ReceivedMail
 from tests.support.order_queue import MemoryQueue
 from tests.unit.mail.examples import DAY_MS, DELIVERY, ORDER_ID, ORDERED_AT_MS, SEALER, SHOP, mail_at, order_of
 from tests.unit.order_queue import words
-from utils.domain import bill_events as events
-from utils.domain.bill import RefundState
-from utils.domain.bookings import Booking, Payment
-from utils.domain.changes.customer import CloseWithdrawals, SendLink, Withdraw
-from utils.domain.changes.fulfilment import Pack, Ship
-from utils.domain.changes.personal_data import Erase
 from utils.domain.delivery import Delivery
-from utils.domain.mail import MailKind
 from utils.domain.order import Address, PaymentMethod, Seller
-from utils.domain.order_record import OrderRecord, Sent
-from utils.domain.withdrawal import Statement, statement_owner
 
 CARD, STRIPE, PREPAYMENT = PaymentMethod.CARD, PaymentMethod.STRIPE, PaymentMethod.PREPAYMENT
 OPENED = events.Opened("cs_1", "https://pay.example/cs_1")

@@ -3,15 +3,15 @@
 import pytest
 from msgspec.structs import replace
 
-from orchestrator.mail.message import Composer, SkippedError
-from orchestrator.mail.smtp_url import parse_smtp_url
+from orchestrator.shop.mail.message import Composer, SkippedError
+from orchestrator.shop.mail.smtp_url import parse_smtp_url
+from shop_rules.billing.bill_events import Opened
+from shop_rules.record.mail import MailKind
+from shop_rules.record.withdrawal import Statement
 from tests.support.mail_server import ReceivedMail
 from tests.unit.mail.examples import DELIVERY, LINKS, SEALER, SHOP
 from tests.unit.mail.histories import COLLECTION, ID, IN_FULL, STATEMENT, Order, expect
-from utils.domain.bill_events import Opened
-from utils.domain.mail import MailKind
 from utils.domain.order import Customer
-from utils.domain.withdrawal import Statement
 
 COMPOSER = Composer(parse_smtp_url("smtp://localhost"), SEALER)
 

@@ -7,6 +7,12 @@ from collections.abc import Iterator
 import pytest
 from msgspec.structs import replace
 
+from shop_rules.billing import bill_events as events
+from shop_rules.billing.bookings import Payment, Reversal, Settlement
+from shop_rules.record.bill import RefundState
+from shop_rules.record.mail import Mail, MailKind, MailState
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.settings.schema import Prepayment, Texts
 from tests.support.mail_server import ReceivedMail
 from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
 from tests.unit.mail.examples import DAY_MS, DELIVERY, SHOP, mail_about, record_of
@@ -23,13 +29,7 @@ from tests.unit.mail.histories import (
     expect,
     reported,
 )
-from utils.domain import bill_events as events
-from utils.domain.bill import RefundState
-from utils.domain.bookings import Payment, Reversal, Settlement
-from utils.domain.mail import Mail, MailKind, MailState
 from utils.domain.order import Tender
-from utils.domain.order_record import OrderRecord
-from utils.domain.settings import Prepayment, Texts
 
 COLLECTION = replace(DELIVERY, collect=True, shipping_method="")
 # What the examples' shop, books and customer are called, and the German names of months and countries.

@@ -4,7 +4,14 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from orchestrator.mail.message import SkippedError
+from orchestrator.shop.mail.message import SkippedError
+from shop_rules.billing import bill_events as events
+from shop_rules.mail.outbox import is_true
+from shop_rules.record.bill import RefundState
+from shop_rules.record.mail import Mail, MailKind, MailState
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.sealed_texts import seal_texts
+from shop_rules.settings.schema import ShopSettings, Texts
 from tests.support.logos import logo
 from tests.unit.mail.examples import DELIVERY, LINKS, ORDER_ID, SEALER, SHOP, mail_about, record_of
 from tests.unit.mail.histories import (
@@ -19,15 +26,8 @@ from tests.unit.mail.histories import (
     expect,
     reported,
 )
-from utils.domain import bill_events as events
 from utils.domain.amounts import AmountLine, Amounts
-from utils.domain.bill import RefundState
-from utils.domain.mail import Mail, MailKind, MailState
 from utils.domain.order import Address, Customer, PaymentMethod, Reason
-from utils.domain.order_record import OrderRecord
-from utils.domain.outbox import is_true
-from utils.domain.settings import ShopSettings, Texts
-from utils.storage.sealed_texts import seal_texts
 
 
 def with_contact(contact: str) -> OrderRecord:

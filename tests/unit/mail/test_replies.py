@@ -2,7 +2,7 @@
 
 import pytest
 
-from orchestrator.mail.replies import Blame, blame
+from orchestrator.shop.mail.replies import Blame, blame
 
 REPLIES = {
     Blame.RECIPIENT: [

@@ -3,10 +3,16 @@ from collections import Counter
 
 import pytest
 
-from orchestrator.mail import smtp
-from orchestrator.mail.message import Message
-from orchestrator.mail.smtp import LoginPausedError, RecipientRefusedError, SendError, ServerUnusableError, SmtpClient
-from orchestrator.mail.smtp_url import Security, SmtpServer, parse_smtp_url
+from orchestrator.shop.mail import smtp
+from orchestrator.shop.mail.message import Message
+from orchestrator.shop.mail.smtp import (
+    LoginPausedError,
+    RecipientRefusedError,
+    SendError,
+    ServerUnusableError,
+    SmtpClient,
+)
+from orchestrator.shop.mail.smtp_url import Security, SmtpServer, parse_smtp_url
 from tests.support.mail_server import HOST, MailFault, MailServer
 from utils.config import ConfigError
 

@@ -6,22 +6,22 @@ from typing import Any
 
 from werkzeug.test import TestResponse
 
-from orchestrator.order_links import OrderLinks
-from orchestrator.storefront.brand import brand_files
-from orchestrator.storefront.customer_area import customer_area
-from orchestrator.storefront.site import Site
+from orchestrator.shop.order_links import OrderLinks
+from orchestrator.shop.storefront.brand import brand_files
+from orchestrator.shop.storefront.customer_area import customer_area
+from orchestrator.shop.storefront.site import Site
 from orchestrator.web.visitors import Visitors
+from shop_rules.billing.bill_events import BillEvent, Received, RefundReported
+from shop_rules.changes.fulfilment import Ship
+from shop_rules.record.bill import RefundState
+from shop_rules.record.order_number import order_number
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.withdrawal import Statement
+from shop_rules.settings.schema import ShopSettings
 from tests.support.order_queue import NO_BOUNDS
 from tests.unit.orchestrator.fakes import SEALER
 from tests.unit.orchestrator.shop import SETTINGS, LiveShop
 from tests.unit.order_queue import words
-from utils.domain.bill import RefundState
-from utils.domain.bill_events import BillEvent, Received, RefundReported
-from utils.domain.changes.fulfilment import Ship
-from utils.domain.order_number import order_number
-from utils.domain.order_record import OrderRecord
-from utils.domain.settings import ShopSettings
-from utils.domain.withdrawal import Statement
 from utils.storage.sealing import Sealer
 
 KEY = "a secret of some length"

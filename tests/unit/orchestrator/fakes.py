@@ -15,29 +15,29 @@ from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.clients.provider import ProviderClient
 from orchestrator.clients.suggestions import FoundBooks, RecommendedBooks, SuggestionsClient
 from orchestrator.clients.verification import Finding, Service, ServiceResult, VerificationClient, VerificationRun
-from orchestrator.model.catalogue import Entry
 from orchestrator.model.history import OrderHistory
 from orchestrator.model.problems import OrderNotFound
 from orchestrator.model.stages import PricedCheckout, RequestedItem
+from orchestrator.shop.index.catalogue import Entry
 from orchestrator.verification import Verdict
-from order_queue import commands
+from order_queue.shop import commands
+from shop_rules.billing import bill_events
+from shop_rules.catalogue.details import BookDetails, encode
+from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.settings import stored
+from shop_rules.settings.schema import ShopSettings
 from tests.support.order_queue import MemoryQueue
 from tests.support.waiting import TIMEOUT_S
 from tests.unit.order_queue import words
-from utils.catalogue.details import BookDetails, encode
 from utils.clocks.history import EventHistory
 from utils.clocks.vector_clock import VectorClock
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.keys import DETAILS_CHANGED, details_key, price_key, stock_key
 from utils.db_client.watch import Changes
-from utils.domain import bill_events
 from utils.domain.order import Book, PaymentInstrument, PaymentMethod, QueuedOrder, Reason, UnpaidLimits
-from utils.domain.order_record import OrderRecord, OrderState
-from utils.domain.settings import ShopSettings
 from utils.pb.change_pb2_grpc import ChangeServiceStub
 from utils.pb.customer_pb2_grpc import CustomerServiceStub
 from utils.rpc.errors import DeadlineExceeded, NotFound, ServiceError, Unavailable
-from utils.settings import stored
 from utils.storage.sealing import Sealer
 
 SEALER = Sealer(["a key of the shop"])

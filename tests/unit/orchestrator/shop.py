@@ -7,19 +7,23 @@ from flask.testing import FlaskClient
 from msgspec.structs import replace
 
 from orchestrator.app import create_app
-from orchestrator.billing import Billing
-from orchestrator.catalogue.book_finder import BookFinder
-from orchestrator.catalogue.catalogue_cache import CatalogueCache
-from orchestrator.catalogue.catalogue_follower import CatalogueFollower
-from orchestrator.catalogue.discovery import Discovery
 from orchestrator.checkout import CheckoutLimits
 from orchestrator.clients.database import Stock
 from orchestrator.identity import Identities
 from orchestrator.model.readiness import Component
-from orchestrator.order_links import OrderLinks
 from orchestrator.routes import Routes
-from orchestrator.shop_checkout import ShopCheckout
+from orchestrator.shop.billing import Billing
+from orchestrator.shop.catalogue.book_finder import BookFinder
+from orchestrator.shop.catalogue.catalogue_cache import CatalogueCache
+from orchestrator.shop.catalogue.catalogue_follower import CatalogueFollower
+from orchestrator.shop.catalogue.discovery import Discovery
+from orchestrator.shop.checkout import ShopCheckout
+from orchestrator.shop.order_links import OrderLinks
 from orchestrator.verification import Verdict
+from shop_rules.billing import bill_events
+from shop_rules.catalogue import CatalogueBook
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.settings.schema import DeliveryOption, OnCollection, Pause, Prepayment, ShopSettings, Stripe, Tax, Texts
 from tests.unit.orchestrator.api import check_response
 from tests.unit.orchestrator.fakes import (
     PASSED,
@@ -32,12 +36,8 @@ from tests.unit.orchestrator.fakes import (
     FakeVerifier,
     body,
 )
-from utils.catalogue import CatalogueBook
 from utils.clocks.vector_clock import VectorClock
-from utils.domain import bill_events
 from utils.domain.order import BillTerms, Reason, UnpaidLimits
-from utils.domain.order_record import OrderRecord
-from utils.domain.settings import DeliveryOption, OnCollection, Pause, Prepayment, ShopSettings, Stripe, Tax, Texts
 
 LINKS = OrderLinks("a secret of some length")
 PAGE = "http://localhost:8080"

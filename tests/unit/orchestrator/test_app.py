@@ -7,13 +7,13 @@ from typing import Any
 import pytest
 
 from orchestrator.model.readiness import Component
+from shop_rules.catalogue.details import own_book_id
+from shop_rules.changes.fulfilment import Ship
 from tests.support.order_queue import NO_BOUNDS
 from tests.unit.orchestrator.api import FILE, check_response
 from tests.unit.orchestrator.fakes import UNAVAILABLE, body, fail_first
 from tests.unit.orchestrator.shop import FRAUD, LINKS, PAGE, Shop
 from tests.unit.order_queue import words
-from utils.catalogue.details import own_book_id
-from utils.domain.changes.fulfilment import Ship
 from utils.domain.order import Reason
 from utils.rpc.errors import Internal, ResourceExhausted
 

@@ -8,15 +8,15 @@ from flask import Flask
 from flask.testing import FlaskClient
 from msgspec.structs import replace
 
-from orchestrator.storefront.basket import basket_page
-from orchestrator.storefront.brand import brand_files
-from orchestrator.storefront.info import info_pages
-from orchestrator.storefront.pages import catalogue_pages
-from orchestrator.storefront.site import Site
+from orchestrator.shop.storefront.basket import basket_page
+from orchestrator.shop.storefront.brand import brand_files
+from orchestrator.shop.storefront.info import info_pages
+from orchestrator.shop.storefront.pages import catalogue_pages
+from orchestrator.shop.storefront.site import Site
+from shop_rules.catalogue import CatalogueBook
+from shop_rules.settings.schema import DEMONSTRATION, DeliveryOption, Notice, Publisher, ShopSettings, Stripe, Tax
 from tests.support.logos import logo
 from tests.unit.frontend.fake_catalogue import FakeCatalogue
-from utils.catalogue import CatalogueBook
-from utils.domain.settings import DEMONSTRATION, DeliveryOption, Notice, Publisher, ShopSettings, Stripe, Tax
 
 LIVE = ShopSettings(
     address="Ring 1\nGermany",

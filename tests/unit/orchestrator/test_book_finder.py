@@ -5,16 +5,16 @@ from collections.abc import Iterator, Sequence
 
 import pytest
 
-from orchestrator.catalogue.book_finder import CANDIDATES_MAX, BookFinder
-from orchestrator.catalogue.catalogue_follower import CatalogueFollower
 from orchestrator.clients.database import Stock
 from orchestrator.model.problems import BookAmbiguous, BookNotFound, ComponentUnavailable, RequestInvalid
 from orchestrator.model.stages import RequestedItem
-from orchestrator.pricing import PricedItems, price_items
+from orchestrator.shop.catalogue.book_finder import CANDIDATES_MAX, BookFinder
+from orchestrator.shop.catalogue.catalogue_follower import CatalogueFollower
+from orchestrator.shop.pricing import PricedItems, price_items
+from shop_rules.catalogue import CatalogueBook, load_catalogue
+from shop_rules.catalogue.details import own_book_id
 from tests.support.waiting import TIMEOUT_S, eventually
 from tests.unit.orchestrator.fakes import UNAVAILABLE, FakeDatabase
-from utils.catalogue import CatalogueBook, load_catalogue
-from utils.catalogue.details import own_book_id
 from utils.db_client.watch import Changes
 from utils.domain.order import QUANTITY_MAX, OrderItem, PricedItem
 
@@ -52,8 +52,8 @@ def shop() -> Shop:
 @pytest.fixture
 def running(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> Iterator[Shop]:
     """Yields a shop whose cache refreshes only on demand, never periodically."""
-    monkeypatch.setattr("orchestrator.catalogue.catalogue_follower.REFRESH_INTERVAL_S", 3_600)
-    monkeypatch.setattr("orchestrator.catalogue.book_finder.WAIT_S", TIMEOUT_S)
+    monkeypatch.setattr("orchestrator.shop.catalogue.catalogue_follower.REFRESH_INTERVAL_S", 3_600)
+    monkeypatch.setattr("orchestrator.shop.catalogue.book_finder.WAIT_S", TIMEOUT_S)
     first = shop.follower.loaded
     shop.follower.start()
     eventually(lambda: shop.follower.loaded is not first, "the thread has refreshed the cache", TIMEOUT_S)
@@ -182,7 +182,7 @@ def test_cached_books_are_sold_during_a_database_outage_and_others_are_not_calle
 
 
 def test_the_cache_catches_up_after_a_database_outage(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("orchestrator.catalogue.catalogue_follower.REFRESH_INTERVAL_S", 0.001)
+    monkeypatch.setattr("orchestrator.shop.catalogue.catalogue_follower.REFRESH_INTERVAL_S", 0.001)
     shop.add("Emma")
     shop.database.failure = UNAVAILABLE
     shop.database.reads.clear()
@@ -197,7 +197,7 @@ def test_the_cache_catches_up_after_a_database_outage(shop: Shop, monkeypatch: p
 
 
 def test_nothing_is_ordered_or_rejected_while_the_cache_is_loading(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("orchestrator.catalogue.book_finder.WAIT_S", 0.01)
+    monkeypatch.setattr("orchestrator.shop.catalogue.book_finder.WAIT_S", 0.01)
     shop = Shop()
     shop.database.add("Emma")
     changes, has_page, may_finish = shop.database.changes, threading.Event(), threading.Event()

@@ -6,15 +6,15 @@ from typing import Any
 
 import pytest
 
-from orchestrator.catalogue.catalogue_cache import CatalogueCache
-from orchestrator.catalogue.catalogue_follower import CatalogueFollower
-from orchestrator.catalogue.part import LIMIT_MAX, Part, part_of
 from orchestrator.clients.database import Stock
-from orchestrator.model.catalogue import EDITIONS_MAX
 from orchestrator.model.problems import BookNotFound, ComponentUnavailable, QueryInvalid
+from orchestrator.shop.catalogue.catalogue_cache import CatalogueCache
+from orchestrator.shop.catalogue.catalogue_follower import CatalogueFollower
+from orchestrator.shop.catalogue.part import LIMIT_MAX, Part, part_of
+from orchestrator.shop.index.catalogue import EDITIONS_MAX
+from shop_rules.catalogue import CatalogueBook
+from shop_rules.catalogue.details import BookDetails, own_book_id
 from tests.unit.orchestrator.fakes import FakeDatabase
-from utils.catalogue import CatalogueBook
-from utils.catalogue.details import BookDetails, own_book_id
 from utils.rpc.errors import Unavailable
 
 SAMPLES = tuple(

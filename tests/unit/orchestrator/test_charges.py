@@ -6,12 +6,12 @@ import pytest
 from msgspec.structs import replace
 
 from orchestrator.model.problems import NotOffered
-from orchestrator.model.schemas import parse_checkout
+from orchestrator.shop.schemas import parse_checkout
+from shop_rules.settings.charges import charges_for
+from shop_rules.settings.schema import DeliveryOption, OnCollection, Prepayment, ShopSettings, Tax
 from tests.unit.orchestrator.fakes import body
 from utils.domain.amounts import Amounts
-from utils.domain.charges import charges_for
 from utils.domain.order import Address, PricedItem
-from utils.domain.settings import DeliveryOption, OnCollection, Prepayment, ShopSettings, Tax
 
 COLLECTION = DeliveryOption("Collection", collect=True)
 HOME = DeliveryOption("Standard", ("GB",), 290, 50, free_from_cents=4000)

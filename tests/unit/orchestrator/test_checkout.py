@@ -19,10 +19,11 @@ from orchestrator.model.problems import (
     RequestInvalid,
     TotalRaised,
 )
-from orchestrator.shop_checkout import ShopCheckout
+from orchestrator.shop.checkout import ShopCheckout
 from orchestrator.status.recent_orders import AVAILABLE_S, REMEMBERED_MAX, RecentOrders
 from orchestrator.verification import Verdict
-from order_queue import commands
+from order_queue.shop import commands
+from shop_rules.record.order_record import OrderRecord, OrderState
 from tests.support.waiting import TIMEOUT_S
 from tests.unit.orchestrator.fakes import (
     BOOK,
@@ -42,7 +43,6 @@ from tests.unit.order_queue import words
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.delivery import Delivery
 from utils.domain.order import OrderItem, PricedItem, Reason
-from utils.domain.order_record import OrderRecord, OrderState
 from utils.rpc.errors import DeadlineExceeded, InvalidArgument, ResourceExhausted
 
 REJECTED = Verdict((Reason("card_expired", "The card has expired."),), 9, VectorClock(), None, ())

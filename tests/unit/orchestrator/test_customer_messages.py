@@ -8,7 +8,7 @@ from flask import Response
 from msgspec.structs import replace
 
 from db_node.keyspace import Keyspace, Stored
-from orchestrator.customer_messages import advice
+from orchestrator.shop.customer_messages import advice
 from orchestrator.verification import Verdict
 from tests.unit.orchestrator.fakes import fail_first
 from tests.unit.orchestrator.shop import FRAUD, PAUSED, SETTINGS, LiveShop

@@ -6,6 +6,7 @@ import msgspec
 import pytest
 
 from orchestrator.model.history import Claim, OrderHistory
+from shop_rules.record.order_record import OrderRecord, OrderState, Refund
 from tests.support.shiviz import parse
 from tests.unit.orchestrator.api import check_response
 from tests.unit.orchestrator.fakes import INSTRUMENT
@@ -13,7 +14,6 @@ from tests.unit.orchestrator.shop import Shop
 from utils.clocks.history import HistoryEvent
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import PricedItem, QueuedOrder, Reason
-from utils.domain.order_record import OrderRecord, OrderState, Refund
 from utils.observe import tracing
 
 ORDER_ID = "0" * 31 + "7"

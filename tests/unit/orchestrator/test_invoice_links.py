@@ -5,12 +5,12 @@ from unittest import mock
 
 from structlog.testing import capture_logs
 
-from orchestrator.order_links import OrderLinks
-from orchestrator.storefront.invoices import invoice_pages
-from orchestrator.storefront.site import Site
+from orchestrator.shop.order_links import OrderLinks
+from orchestrator.shop.storefront.invoices import invoice_pages
+from orchestrator.shop.storefront.site import Site
+from shop_rules.billing.bill_events import Received
 from tests.unit.orchestrator.fakes import SEALER, body, fail_first
 from tests.unit.orchestrator.shop import LiveShop
-from utils.domain.bill_events import Received
 from utils.observe import tracing
 from utils.rpc.errors import Unavailable
 from utils.storage.sealing import Sealer

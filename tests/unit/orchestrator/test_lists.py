@@ -9,14 +9,14 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
-from orchestrator.catalogue import similar_books
-from orchestrator.catalogue.similar_books import WAIT_S
-from orchestrator.model.facets import Facet, key_of
+from orchestrator.shop.catalogue import similar_books
+from orchestrator.shop.catalogue.similar_books import WAIT_S
+from orchestrator.shop.index.facets import Facet, key_of
+from shop_rules.catalogue import CatalogueBook
+from shop_rules.settings.schema import ShopSettings
+from shop_rules.text import editions
 from tests.support.pseudo_locale import pseudo, pseudo_locale, untranslated
 from tests.unit.frontend.fake_catalogue import BOOKS, FakeCatalogue
-from utils.catalogue import CatalogueBook
-from utils.domain.settings import ShopSettings
-from utils.i18n import editions
 from utils.i18n.translation import LANGUAGES, catalogue
 
 KELP = CatalogueBook("kelp", "Kelp", "Mari Tamm", 2019, 2400, 9, ("sea",), "", format="Hardcover", language="en")

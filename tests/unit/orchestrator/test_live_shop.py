@@ -11,8 +11,13 @@ from structlog.testing import capture_logs
 from orchestrator.identity import Identities
 from orchestrator.model.history import OrderHistory
 from orchestrator.model.readiness import Component
-from orchestrator.responses import order_response
+from orchestrator.shop.responses import order_response
 from orchestrator.web.origins import accept_host_aliases
+from shop_rules.billing import bill_events
+from shop_rules.changes.fulfilment import Pack, Ship
+from shop_rules.changes.money import RefundAll
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.settings.schema import ShopSettings, Tax
 from tests.support.order_queue import NO_BOUNDS
 from tests.unit.orchestrator.fakes import fail_first
 from tests.unit.orchestrator.shop import (
@@ -30,12 +35,7 @@ from tests.unit.orchestrator.shop import (
 from tests.unit.order_queue import words
 from utils.db_client.client import DatabaseEntry
 from utils.db_client.watch import Changes
-from utils.domain import bill_events
-from utils.domain.changes.fulfilment import Pack, Ship
-from utils.domain.changes.money import RefundAll
 from utils.domain.order import UnpaidLimits
-from utils.domain.order_record import OrderRecord
-from utils.domain.settings import ShopSettings, Tax
 from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, ResourceExhausted, ServiceError, Unavailable
 
 KEY = {"Idempotency-Key": "first"}
@@ -77,7 +77,7 @@ def test_the_last_settings_are_kept_while_the_database_is_down(shop: LiveShop) -
 
 @pytest.mark.parametrize("cause", ["damaged", "too new", "not loaded", "on a replica that may be behind"])
 def test_unknown_settings_never_make_a_demonstration_shop(cause: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("orchestrator.catalogue.book_finder.WAIT_S", 0.0)
+    monkeypatch.setattr("orchestrator.shop.catalogue.book_finder.WAIT_S", 0.0)
     monkeypatch.setattr("orchestrator.routes._SETTINGS_WAIT_S", 0.0)
     shop = LiveShop(None)
     order_id = shop.post().get_json()["orderId"]
@@ -288,7 +288,7 @@ def test_the_shop_says_while_card_payment_is_unavailable(shop: LiveShop, monkeyp
         shop.provider.failure = failure
         return shop.get("/shop", "/shop").get_json().get("unavailablePaymentMethods", [])
 
-    monkeypatch.setattr("orchestrator.billing._AVAILABILITY_INTERVAL_S", 0)
+    monkeypatch.setattr("orchestrator.shop.billing._AVAILABILITY_INTERVAL_S", 0)
     slow, failed = DeadlineExceeded("slow"), Unavailable("no key")
     assert [unavailable(failure) for failure in (slow, failed, slow, None)] == [[], ["stripe"], ["stripe"], []]
     shop.import_settings(replace(SETTINGS, stripe=None))

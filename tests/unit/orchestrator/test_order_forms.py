@@ -10,22 +10,22 @@ from msgspec.structs import replace
 from structlog.testing import capture_logs
 from werkzeug.test import TestResponse
 
-from orchestrator.status.anonymous_requests import STEP_S, AcknowledgementLimit
-from orchestrator.storefront.order_forms import BURST
-from orchestrator.storefront.typed_form import TypedForm
-from order_queue.fulfilment.customer_servicer import CustomerServicer
+from orchestrator.shop.customers.anonymous_requests import STEP_S, AcknowledgementLimit
+from orchestrator.shop.storefront.order_forms import BURST
+from orchestrator.shop.storefront.typed_form import TypedForm
+from order_queue.shop.fulfilment.customer_servicer import CustomerServicer
+from shop_rules.changes.customer import OPEN_UNVERIFIED_MAX, WITHDRAWALS_MAX
+from shop_rules.changes.outbox import FinishMail
+from shop_rules.changes.personal_data import Erase
+from shop_rules.record.mail import MailKind, MailState
+from shop_rules.record.order_number import order_number
+from shop_rules.record.withdrawal import Statement, statement_owner
 from tests.support.order_queue import NO_BOUNDS
 from tests.support.pseudo_locale import pseudo_locale, untranslated
 from tests.unit.orchestrator.customer_area import JULY_MS, Customer, main_of, text_of
 from tests.unit.orchestrator.fakes import SEALER, fail_first
 from tests.unit.orchestrator.shop import SETTINGS
 from tests.unit.order_queue import words
-from utils.domain.changes.customer import OPEN_UNVERIFIED_MAX, WITHDRAWALS_MAX
-from utils.domain.changes.outbox import FinishMail
-from utils.domain.changes.personal_data import Erase
-from utils.domain.mail import MailKind, MailState
-from utils.domain.order_number import order_number
-from utils.domain.withdrawal import Statement, statement_owner
 from utils.rpc.errors import DeadlineExceeded, Unavailable
 
 ADA, EVE, UNKNOWN = "ada@example.com", "eve@example.com", order_number(777)
@@ -110,7 +110,7 @@ def test_a_failure_to_queue_the_email_does_not_reveal_the_order(customer: Custom
 @pytest.mark.parametrize("path", FORMS)
 def test_the_duration_does_not_reveal_the_order(customer: Customer, path: str) -> None:
     durations = []
-    with mock.patch("orchestrator.status.anonymous_requests.time") as clock:
+    with mock.patch("orchestrator.shop.customers.anonymous_requests.time") as clock:
         clock.monotonic = lambda: len(customer.queue.calls) * 0.05
         for number in (customer.number, UNKNOWN):
             customer.queue.calls.clear()

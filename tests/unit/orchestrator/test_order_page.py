@@ -9,26 +9,26 @@ import pytest
 from msgspec.structs import replace
 from structlog.testing import capture_logs
 
-from orchestrator.order_links import OrderLinks
-from orchestrator.order_summary import summary_of
-from order_queue.commands import ChangeOrder
+from orchestrator.shop.order_links import OrderLinks
+from orchestrator.shop.order_summary import summary_of
+from order_queue.shop.commands import ChangeOrder
+from shop_rules.billing import bill_events as events
+from shop_rules.billing.bookings import Payment
+from shop_rules.changes.fulfilment import Pack
+from shop_rules.changes.money import Book, RefundAll
+from shop_rules.changes.personal_data import Erase
+from shop_rules.record.bill import Closing, DisputeState, RefundState
+from shop_rules.record.disputes import Case
+from shop_rules.record.order_record import Sent
+from shop_rules.settings.schema import Prepayment, Tax
+from shop_rules.text.display import display_date
 from tests.support.order_queue import NO_BOUNDS
 from tests.support.pseudo_locale import pseudo_locale, untranslated
 from tests.unit.orchestrator.customer_area import JULY_MS, LINKS, Customer, main_of, text_of
 from tests.unit.orchestrator.fakes import body, fail_first
 from tests.unit.orchestrator.shop import FRAUD, ORDER, PAY_URL, SETTINGS
 from tests.unit.order_queue import words
-from utils.domain import bill_events as events
-from utils.domain.bill import Closing, DisputeState, RefundState
-from utils.domain.bookings import Payment
-from utils.domain.changes.fulfilment import Pack
-from utils.domain.changes.money import Book, RefundAll
-from utils.domain.changes.personal_data import Erase
-from utils.domain.disputes import Case
 from utils.domain.order import BillTerms, Reason
-from utils.domain.order_record import Sent
-from utils.domain.settings import Prepayment, Tax
-from utils.i18n.display import display_date
 from utils.observe import metrics, tracing
 from utils.rpc.errors import Unavailable
 from utils.storage.sealing import Sealer

@@ -4,16 +4,16 @@ from typing import Any
 
 import pytest
 
-from orchestrator.catalogue.catalogue_cache import CatalogueCache, Listing
-from orchestrator.catalogue.catalogue_follower import CatalogueFollower
 from orchestrator.clients.database import Stock
-from orchestrator.model.authors import authors_of
-from orchestrator.model.book_index import BookIndex, Offer
-from orchestrator.model.book_query import BookQuery, Sort
-from orchestrator.model.facets import Facet, language_code
+from orchestrator.shop.catalogue.catalogue_cache import CatalogueCache, Listing
+from orchestrator.shop.catalogue.catalogue_follower import CatalogueFollower
+from orchestrator.shop.index.authors import authors_of
+from orchestrator.shop.index.book_index import BookIndex, Offer
+from orchestrator.shop.index.book_query import BookQuery, Sort
+from orchestrator.shop.index.facets import Facet, language_code
+from shop_rules.catalogue import CatalogueBook, load_catalogue
+from shop_rules.catalogue.details import own_book_id
 from tests.unit.orchestrator.fakes import FakeDatabase
-from utils.catalogue import CatalogueBook, load_catalogue
-from utils.catalogue.details import own_book_id
 
 SUBJECT, AUTHOR, LANGUAGE, FORMAT, CONDITION = Facet
 

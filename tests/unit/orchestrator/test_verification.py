@@ -7,9 +7,9 @@ import pytest
 from orchestrator.clients.verification import Service
 from orchestrator.identity import Identities
 from orchestrator.model.problems import ComponentUnavailable
-from orchestrator.model.schemas import parse_checkout
 from orchestrator.model.stages import PricedCheckout
-from orchestrator.shop_checkout import ShopCheckout
+from orchestrator.shop.checkout import ShopCheckout
+from orchestrator.shop.schemas import parse_checkout
 from orchestrator.verification import COLLECT_S, SUGGESTIONS_S, Verdict, Verification
 from tests.unit.orchestrator.fakes import (
     BOOK,

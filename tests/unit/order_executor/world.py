@@ -4,12 +4,12 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
 
-from order_queue import commands, validation
+from order_queue.shop import commands, validation
+from shop_rules.changes.money import RefundAll
+from shop_rules.record.order_record import OrderState
 from tests.support.order_queue import MemoryQueue
 from tests.unit.order_queue import words
-from utils.domain.changes.money import RefundAll
 from utils.domain.order import PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
-from utils.domain.order_record import OrderState
 from utils.domain.order_result import OrderResult
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, Unavailable
 from utils.two_phase_commit.messages import (

@@ -3,21 +3,21 @@
 import asyncio
 from typing import Any
 
-from order_queue import commands
-from order_queue.mail.outbox_servicer import OutboxServicer
-from order_queue.released.rpcs import ReleasedServicer
 from order_queue.servicer import OrderQueueServicer
+from order_queue.shop import commands
+from order_queue.shop.mail.outbox_servicer import OutboxServicer
+from order_queue.shop.released.rpcs import ReleasedServicer
+from shop_rules.billing import bill_events as events
+from shop_rules.changes.fulfilment import Ship
+from shop_rules.changes.personal_data import Erase
+from shop_rules.convert import event_to_proto, order_record_from_proto
+from shop_rules.record.mail import MailState
+from shop_rules.record.order_record import OrderRecord
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context, Harness
-from utils.domain import bill_events as events
-from utils.domain.changes.fulfilment import Ship
-from utils.domain.changes.personal_data import Erase
-from utils.domain.mail import MailState
 from utils.domain.order import QueuedOrder
-from utils.domain.order_record import OrderRecord
 from utils.pb import bill_pb2, billing_pb2 as pb, outbox_pb2
 from utils.rpc.errors import Unavailable
-from utils.rpc.shop_convert import event_to_proto, order_record_from_proto
 from utils.two_phase_commit.messages import Compensated, Compensation
 
 FIRST = words.order_id(1)

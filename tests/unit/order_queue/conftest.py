@@ -2,9 +2,9 @@
 
 import pytest
 
-from order_queue import log_format, shop_machine
+from order_queue.shop import log_format, machine as shop_machine
+from shop_rules.record.log_versions import LAST_FORMAT
 from tests.unit.order_executor.virtual_time import VirtualTimeLoop
-from utils.domain.log_versions import LAST_FORMAT
 
 
 def pytest_asyncio_loop_factories() -> dict[str, type[VirtualTimeLoop]]:

@@ -4,12 +4,12 @@ import asyncio
 from collections.abc import Coroutine
 from typing import Any
 
-from order_queue.commands import Bounds
-from order_queue.records.record_store import RecordStore
+from order_queue.shop.commands import Bounds
+from order_queue.shop.records.record_store import RecordStore
+from shop_rules.orders.order_filter import OrderFilter
+from shop_rules.record.order_record import OrderRecord
 from tests.support.order_queue import Context, MemoryQueue
 from tests.unit.order_queue import words
-from utils.domain.order_filter import OrderFilter
-from utils.domain.order_record import OrderRecord
 from utils.pb import order_queue_pb2 as pb
 from utils.rpc.convert import queued_order_to_proto, reason_to_proto
 

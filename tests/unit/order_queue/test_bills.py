@@ -5,21 +5,21 @@ import asyncio
 import pytest
 from msgspec.structs import replace
 
-from order_queue import commands
-from order_queue.shop_machine import ShopMachine
+from order_queue.shop import commands
+from order_queue.shop.machine import ShopMachine
+from shop_rules.billing import bill_events as events
+from shop_rules.changes.fulfilment import Unship
+from shop_rules.changes.money import FinishRefund
+from shop_rules.convert import event_to_proto
+from shop_rules.record.bill import BillState, RefundState
+from shop_rules.record.mail import MailKind, MailState
 from tests.unit.order_queue import words
 from tests.unit.order_queue.billing import ERASE, FIRST, LONG, OPENED, PAID, SHIP, Queue
 from tests.unit.order_queue.harness import started
-from utils.domain import bill_events as events
-from utils.domain.bill import BillState, RefundState
-from utils.domain.changes.fulfilment import Unship
-from utils.domain.changes.money import FinishRefund
-from utils.domain.mail import MailKind, MailState
 from utils.domain.order import PaymentMethod, QueuedOrder
 from utils.pb import bill_pb2, billing_pb2 as pb, order_queue_pb2
 from utils.rpc.convert import queued_order_to_proto
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound, NotLeader, ResourceExhausted
-from utils.rpc.shop_convert import event_to_proto
 
 TRANSFER = words.billed(1, PaymentMethod.PREPAYMENT)
 

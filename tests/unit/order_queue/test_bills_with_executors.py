@@ -9,16 +9,16 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.backup import restore
-from order_executor.bills import Bills
+from order_executor.shop.bills import Bills
+from shop_rules.billing import bill_events as events
+from shop_rules.convert import event_to_proto
+from shop_rules.record.bill import BillState, Closing, DisputeState, RefundState
 from tests.support.order_queue import stub_of
 from tests.unit.order_queue import words
 from tests.unit.order_queue.billing import FIRST, OPENED, PAID, Peer, Queue
 from utils.clocks.history import DATABASE, PAYMENT
-from utils.domain import bill_events as events
-from utils.domain.bill import BillState, Closing, DisputeState, RefundState
 from utils.domain.order import PaymentMethod
 from utils.pb import billing_pb2 as pb
-from utils.rpc.shop_convert import event_to_proto
 
 
 @asynccontextmanager

@@ -5,20 +5,20 @@ from typing import Any
 
 import pytest
 
-from order_queue import commands
-from order_queue.bills.refund_servicer import RefundServicer
-from order_queue.change_servicer import ChangeServicer
-from order_queue.released import commands as released_commands
+from order_queue.shop import commands
+from order_queue.shop.bills.refund_servicer import RefundServicer
+from order_queue.shop.change_servicer import ChangeServicer
+from order_queue.shop.released import commands as released_commands
+from shop_rules.convert import order_record_from_proto
+from shop_rules.record.order_record import OrderRecord
 from tests.integration.formats.samples import QUEUE_COMMANDS
 from tests.support.order_queue import Context, MemoryQueue
 from tests.unit.order_queue import words
 from utils.domain.order import PaymentMethod
-from utils.domain.order_record import OrderRecord
 from utils.identity.spiffe import Identity
 from utils.pb import change_pb2, fulfilment_pb2, order_queue_pb2, refund_pb2
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, PermissionDenied, Unimplemented
 from utils.rpc.mirror import joined, split
-from utils.rpc.shop_convert import order_record_from_proto
 
 ID = words.order_id(1)
 SHIP = {"type": "ship", "packing_list": "monday"}

@@ -3,13 +3,13 @@
 import pytest
 from msgspec.structs import replace
 
-from order_queue.commands import COMMAND, Command, Enqueue, encode
+from order_queue.shop.commands import COMMAND, Command, Enqueue, encode
+from shop_rules.record.order_record import OrderRecord, OrderState
 from tests.integration.formats.samples import QUEUE_COMMANDS
 from tests.integration.formats.written import GOLDEN, read
 from tests.unit.order_queue import words
 from utils.domain.amounts import AmountLine
 from utils.domain.order import PricedItem
-from utils.domain.order_record import OrderRecord, OrderState
 
 REFUND = words.released(words.request_refund(1))
 

@@ -6,17 +6,17 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from order_queue import commands
-from order_queue.released.rpcs import ReleasedServicer
+from order_queue.shop import commands
+from order_queue.shop.released.rpcs import ReleasedServicer
+from shop_rules.billing import bill_events as events
+from shop_rules.changes.money import FinishRefund, RefundAll
+from shop_rules.changes.outbox import FinishMail, ResendMail
+from shop_rules.changes.personal_data import Erase
+from shop_rules.record.bill import REVIEW, RefundState
+from shop_rules.record.mail import MailState
 from tests.unit.order_queue import words
 from tests.unit.order_queue.billing import ERASE, FIRST, OPENED, PAID, Queue
 from tests.unit.order_queue.harness import Context
-from utils.domain import bill_events as events
-from utils.domain.bill import REVIEW, RefundState
-from utils.domain.changes.money import FinishRefund, RefundAll
-from utils.domain.changes.outbox import FinishMail, ResendMail
-from utils.domain.changes.personal_data import Erase
-from utils.domain.mail import MailState
 from utils.domain.order import QueuedOrder, Reason
 from utils.pb import fulfilment_pb2 as pb
 from utils.raft.errors import OutcomeUnknownError

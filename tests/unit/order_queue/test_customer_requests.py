@@ -3,14 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
-from order_queue import commands
-from order_queue.shop_machine import ShopMachine
-from tests.integration.formats.samples import QUEUE_COMMANDS
-from tests.unit.order_queue import words
-from tests.unit.order_queue.harness import Harness
-from utils.domain import bill_events as events, bookings
-from utils.domain.bill import BillState, RefundState
-from utils.domain.changes.customer import (
+from order_queue.shop import commands
+from order_queue.shop.machine import ShopMachine
+from shop_rules.billing import bill_events as events, bookings
+from shop_rules.changes.customer import (
     LINK_PAUSE_MS,
     LINKS_MAX,
     OPEN_UNVERIFIED_MAX,
@@ -20,14 +16,18 @@ from utils.domain.changes.customer import (
     SendLink,
     Withdraw,
 )
-from utils.domain.changes.fulfilment import Pack, Ship
-from utils.domain.changes.outbox import FinishMail, ResendMail
-from utils.domain.mail import MailState
+from shop_rules.changes.fulfilment import Pack, Ship
+from shop_rules.changes.outbox import FinishMail, ResendMail
+from shop_rules.mail.outbox import is_current
+from shop_rules.orders.order_status import Problem, findings
+from shop_rules.record.bill import BillState, RefundState
+from shop_rules.record.mail import MailState
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.withdrawal import Withdrawal
+from tests.integration.formats.samples import QUEUE_COMMANDS
+from tests.unit.order_queue import words
+from tests.unit.order_queue.harness import Harness
 from utils.domain.order import PaymentMethod
-from utils.domain.order_record import OrderRecord
-from utils.domain.order_status import Problem, findings
-from utils.domain.outbox import is_current
-from utils.domain.withdrawal import Withdrawal
 from utils.pb import billing_pb2, customer_pb2 as pb, fulfilment_pb2
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable
 

@@ -7,14 +7,14 @@ import msgspec
 import psycopg
 import pytest
 
-from order_queue.commands import Bounds, Enqueue
-from order_queue.fulfilment import listing_servicer
-from order_queue.fulfilment.eraser import Eraser
-from order_queue.records.record_store import OrderFilter
-from order_queue.released.rpcs import ReleasedServicer
+from order_queue.shop.commands import Bounds, Enqueue
+from order_queue.shop.fulfilment import listing_servicer
+from order_queue.shop.fulfilment.eraser import Eraser
+from order_queue.shop.records.record_store import OrderFilter
+from order_queue.shop.released.rpcs import ReleasedServicer
+from shop_rules.record.order_record import OrderRecord
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context, FakeArchive, Harness
-from utils.domain.order_record import OrderRecord
 from utils.pb import fulfilment_pb2 as pb, order_queue_pb2
 from utils.raft.errors import OutcomeUnknownError
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound, NotLeader, ResourceExhausted, Unavailable

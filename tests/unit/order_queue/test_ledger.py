@@ -8,18 +8,18 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.backup import restore
-from orchestrator.mail.moment import moment_of
-from order_queue import commands
+from orchestrator.shop.mail.moment import moment_of
+from order_queue.shop import commands
+from shop_rules.accounts.ledger import entries_of
+from shop_rules.billing import bill_events as events
+from shop_rules.billing.bookings import Booking, Payment, Reversal, Settlement
+from shop_rules.changes.fulfilment import Ship
+from shop_rules.record.bill import BillState, DisputeState, RefundState
+from shop_rules.record.order_record import OrderRecord
 from tests.integration.formats.samples import QUEUE_COMMANDS
 from tests.support.order_queue import NO_BOUNDS, MemoryQueue
 from tests.unit.order_queue import words
-from utils.domain import bill_events as events
-from utils.domain.bill import BillState, DisputeState, RefundState
-from utils.domain.bookings import Booking, Payment, Reversal, Settlement
-from utils.domain.changes.fulfilment import Ship
-from utils.domain.ledger import entries_of
 from utils.domain.order import BillTerms, PaymentMethod, Seller, Tender
-from utils.domain.order_record import OrderRecord
 from utils.pb.order_queue_pb2 import EnqueueRequest
 from utils.rpc.convert import queued_order_to_proto
 from utils.rpc.errors import InvalidArgument

@@ -10,19 +10,19 @@ import psycopg
 import pytest
 from msgspec.structs import replace
 
-from orchestrator.mail import mailer, no_server
-from orchestrator.mail.message import Composer, Message
-from orchestrator.mail.outbox import Outbox
-from orchestrator.mail.smtp_url import parse_smtp_url
-from order_queue import commands
-from order_queue.mail.outbox_servicer import OutboxServicer
+from orchestrator.shop.mail import mailer, no_server
+from orchestrator.shop.mail.message import Composer, Message
+from orchestrator.shop.mail.outbox import Outbox
+from orchestrator.shop.mail.smtp_url import parse_smtp_url
+from order_queue.shop import commands
+from order_queue.shop.mail.outbox_servicer import OutboxServicer
+from shop_rules.record.mail import MailState
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.withdrawal import Statement
+from shop_rules.settings.schema import ShopSettings
 from tests.unit.mail.examples import SEALER, SHOP
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context, Harness
-from utils.domain.mail import MailState
-from utils.domain.order_record import OrderRecord
-from utils.domain.settings import ShopSettings
-from utils.domain.withdrawal import Statement
 from utils.pb import outbox_pb2 as pb
 from utils.rpc.errors import Unimplemented
 

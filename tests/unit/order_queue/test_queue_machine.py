@@ -4,7 +4,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from order_queue.commands import (
+from order_queue.shop.commands import (
     Bounds,
     Command,
     Completed,
@@ -15,12 +15,12 @@ from order_queue.commands import (
     ResultAlarm,
     encode,
 )
-from order_queue.shop_machine import SNAPSHOT, ShopMachine
+from order_queue.shop.machine import SNAPSHOT, ShopMachine
+from shop_rules.record.order_record import OrderRecord, OrderState
 from tests.unit.order_queue import words
 from tests.unit.order_queue.words import approved, complete, enqueue, mark_recorded, order_id, rejected, rejection
 from utils.clocks.history import append_event
 from utils.clocks.vector_clock import VectorClock
-from utils.domain.order_record import OrderRecord, OrderState
 
 
 def applied(machine: ShopMachine, *commands: Command, start: int = 1) -> list[Any]:

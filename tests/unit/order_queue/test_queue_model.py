@@ -2,7 +2,7 @@
 
 from hypothesis import given, settings, strategies as st
 
-from order_queue.commands import (
+from order_queue.shop.commands import (
     Bounds,
     ChangeOrder,
     Command,
@@ -13,6 +13,8 @@ from order_queue.commands import (
     RecordRejection,
     encode,
 )
+from shop_rules.changes.money import FinishRefund, RefundAll
+from shop_rules.record.order_record import OrderState
 from tests.unit.order_queue import words
 from tests.unit.order_queue.words import (
     approved,
@@ -24,8 +26,6 @@ from tests.unit.order_queue.words import (
     rejection,
     request_refund,
 )
-from utils.domain.changes.money import FinishRefund, RefundAll
-from utils.domain.order_record import OrderState
 
 _BOUNDS = Bounds(pending_max=6, unrecorded_max=5)
 _numbers = st.integers(1, 12)

@@ -8,10 +8,10 @@ from contextlib import asynccontextmanager
 import pytest
 from msgspec.structs import replace
 
+from shop_rules.billing import bill_events as events
+from shop_rules.record.bill import RefundState
 from tests.unit.order_queue import words
 from tests.unit.order_queue.billing import FIRST, LONG, OPENED, PAID, Queue
-from utils.domain import bill_events as events
-from utils.domain.bill import RefundState
 from utils.pb import billing_pb2 as pb, order_queue_pb2
 
 HOUR_S = 3_600

@@ -6,16 +6,25 @@ import psycopg
 import pytest
 import structlog
 
-from order_queue.commands import Bounds, Changed, ChangeOrder, ChangeRefused, Full, InArchive, RefundCompleted, encode
 from order_queue.queue_machine import QueueMachine
-from order_queue.released.rpcs import ReleasedServicer
-from order_queue.shop_machine import ShopMachine
+from order_queue.shop.commands import (
+    Bounds,
+    Changed,
+    ChangeOrder,
+    ChangeRefused,
+    Full,
+    InArchive,
+    RefundCompleted,
+    encode,
+)
+from order_queue.shop.machine import ShopMachine
+from order_queue.shop.released.rpcs import ReleasedServicer
+from shop_rules.changes.money import FinishRefund
 from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words
 from tests.unit.order_queue.fake_store import FakeStore, recording
 from tests.unit.order_queue.harness import WAIT_MS, Context, Harness, started
 from tests.unit.order_queue.words import request_refund
-from utils.domain.changes.money import FinishRefund
 from utils.pb import refund_pb2 as pb
 from utils.raft.errors import OutcomeUnknownError
 from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound, NotLeader, ResourceExhausted, Unavailable

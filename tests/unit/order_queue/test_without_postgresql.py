@@ -4,9 +4,9 @@ from unittest import mock
 
 import pytest
 
-from order_queue import log_format
-from order_queue.records.record_store import RecordStore
-from order_queue.released.rpcs import ReleasedServicer
+from order_queue.shop import log_format
+from order_queue.shop.records.record_store import RecordStore
+from order_queue.shop.released.rpcs import ReleasedServicer
 from tests.support.order_queue import Context, MemoryQueue
 from tests.unit.order_queue import words
 from utils.pb.billing_pb2 import SetLiveRequest

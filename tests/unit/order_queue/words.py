@@ -2,16 +2,16 @@
 
 from msgspec.structs import replace
 
-from order_queue import log_format
-from order_queue.commands import Bounds, ChangeOrder, CompleteOrders, Enqueue, Evict, MarkRecorded, RecordRejection
-from order_queue.shop_machine import ShopMachine
-from utils.domain import bill_events as events
-from utils.domain.bookings import Booking
-from utils.domain.changes import money
-from utils.domain.changes.change import Change
-from utils.domain.changes.customer import GiveUp
+from order_queue.shop import log_format
+from order_queue.shop.commands import Bounds, ChangeOrder, CompleteOrders, Enqueue, Evict, MarkRecorded, RecordRejection
+from order_queue.shop.machine import ShopMachine
+from shop_rules.billing import bill_events as events
+from shop_rules.billing.bookings import Booking
+from shop_rules.changes import money
+from shop_rules.changes.change import Change
+from shop_rules.changes.customer import GiveUp
+from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.domain.order import BillTerms, Book, PaymentInstrument, PaymentMethod, PricedItem, QueuedOrder, Reason
-from utils.domain.order_record import OrderRecord, OrderState
 from utils.domain.order_result import OrderResult
 
 BOUNDS = Bounds(pending_max=100, unrecorded_max=100)

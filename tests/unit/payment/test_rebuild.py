@@ -13,17 +13,17 @@ from msgspec.structs import replace
 from structlog.testing import capture_logs
 
 from order_executor.commits import list_commits
-from order_queue.backup.archive_servicer import ArchiveServicer
-from order_queue.commands import Bounds
+from order_queue.shop.backup.archive_servicer import ArchiveServicer
+from order_queue.shop.commands import Bounds
 from payment import rebuild
 from payment.payments import open_journal
 from payment.rebuild import Rebuild, mark_if_new
 from payment.servicer import PaymentServicer
+from shop_rules.changes.money import FinishRefund
 from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context, Harness
 from tests.unit.payment.local_payment import GATEWAY, LocalPayment, Stub
-from utils.domain.changes.money import FinishRefund
 from utils.domain.order import PaymentMethod, QueuedOrder
 from utils.pb.fulfilment_pb2 import ListOrdersRequest
 from utils.pb.payment_pb2 import ListCapturesRequest

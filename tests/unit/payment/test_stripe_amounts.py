@@ -3,7 +3,7 @@
 import pytest
 
 from payment.config import StripeConfig
-from payment.stripe_amounts import from_units, payable_units, to_units
+from payment.shop.stripe_amounts import from_units, payable_units, to_units
 from utils.config import ConfigError, from_environment
 from utils.rpc.errors import FailedPrecondition
 

@@ -5,11 +5,11 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Final
 
+from shop_rules.record.bill import RefundState
+from shop_rules.record.disputes import DisputeStatus
+from shop_rules.record.order_record import OrderRecord
 from tests.faults.chaos.live.journal import Account, BankCase, Deed
 from tests.faults.chaos.live.owner import Abandoned, Owner
-from utils.domain.bill import RefundState
-from utils.domain.disputes import DisputeStatus
-from utils.domain.order_record import OrderRecord
 
 THINK_S: Final = (0.05, 0.3)
 # The share of the steps that continue a case. Most cases last long enough for the shop to hear of each status.

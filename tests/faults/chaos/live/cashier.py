@@ -9,13 +9,13 @@ from bookstore.shop.books import catalogue
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.sales import bills, counter, orders, owner_orders
 from bookstore.shop.storage import TooFewCopiesError
+from shop_rules.record.entries import EntryKind, standing
 from tests.faults.chaos.live.clerk import Clerk
 from tests.faults.chaos.live.journal import CounterSale, Deed, Deeds
 from tests.faults.chaos.live.owner import OPERATOR, Abandoned
 from tests.faults.chaos.live.shelf import Shelf
 from tests.faults.chaos.processes import Processes
 from tests.faults.chaos.run import Stage
-from utils.domain.entries import EntryKind, standing
 from utils.domain.money import format_cents
 from utils.domain.order import Tender
 

@@ -11,23 +11,23 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from orchestrator.mail.message import message_id
+from orchestrator.shop.mail.message import message_id
+from shop_rules.accounts import audit
+from shop_rules.accounts.ledger import entries_of, sum_of
+from shop_rules.billing.bill_events import WHOLE, Refund, refund_id_of
+from shop_rules.billing.bill_steps import next_step
+from shop_rules.record.bill import REVIEW, Bill, BillRefund, BillState, Closing, RefundState
+from shop_rules.record.dispute_keys import key_of
+from shop_rules.record.disputes import DisputeState, DisputeStatus
+from shop_rules.record.entries import EntryKind, merged, total_cents
+from shop_rules.record.mail import MailKind, MailState
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.order_states import FulfilmentState
 from tests.faults.chaos.checker import Rule, Violation
 from tests.faults.chaos.history import APPROVED, REJECTED, Exchange, History, PaymentMethod, Purchase
 from tests.faults.chaos.inventory import PLENTIFUL
 from tests.faults.chaos.live.journal import Account, CounterSale, Outcome, Stockroom
 from tests.support.fake_stripe import Entry
-from utils.domain import audit
-from utils.domain.bill import REVIEW, Bill, BillRefund, BillState, Closing, RefundState
-from utils.domain.bill_events import WHOLE, Refund, refund_id_of
-from utils.domain.bill_steps import next_step
-from utils.domain.dispute_keys import key_of
-from utils.domain.disputes import DisputeState, DisputeStatus
-from utils.domain.entries import EntryKind, merged, total_cents
-from utils.domain.ledger import entries_of, sum_of
-from utils.domain.mail import MailKind, MailState
-from utils.domain.order_record import OrderRecord
-from utils.domain.order_states import FulfilmentState
 
 OWNER_EMAIL = "owner@shop.example"
 # Later events can make these messages untrue before they are sent.

@@ -6,13 +6,13 @@ from dataclasses import dataclass, field
 
 from bookstore.shop.books.levels import Level
 from bookstore.shop.checks.audit_stock import StockReport
+from shop_rules.billing.bill_events import Refund
+from shop_rules.record.disputes import DisputeStatus
+from shop_rules.record.entries import EntrySum
+from shop_rules.record.order_record import OrderRecord
 from tests.support.fake_stripe import Entry, FakeStripe
-from utils.domain.bill_events import Refund
-from utils.domain.disputes import DisputeStatus
-from utils.domain.entries import EntrySum
 from utils.domain.movements import MovementKind
 from utils.domain.order import Tender
-from utils.domain.order_record import OrderRecord
 
 
 class Deed(enum.StrEnum):

@@ -10,6 +10,13 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from shop_rules.billing.bill_events import WHOLE, Cancel, OwnerRequest, Received, Refund, Release, Repaid, refund_id_of
+from shop_rules.billing.bookings import Booking, Payment, Reversal, Settlement
+from shop_rules.convert import booking_to_proto, event_to_proto, order_record_from_proto
+from shop_rules.record.bill import OWED, Bill, BillState, RefundState
+from shop_rules.record.disputes import DisputeStatus
+from shop_rules.record.entries import EntrySum
+from shop_rules.record.order_record import OrderRecord
 from tests.faults.chaos.actor import Actor
 from tests.faults.chaos.history import APPROVED, Recorder
 from tests.faults.chaos.live.journal import Account, BankCase, Deed, Deeds, Report
@@ -17,12 +24,6 @@ from tests.faults.chaos.live.shelf import Shelf
 from tests.faults.chaos.observer import Observer
 from tests.support.fake_stripe import FakeStripe
 from tests.support.fake_stripe.parameters import Refusal
-from utils.domain.bill import OWED, Bill, BillState, RefundState
-from utils.domain.bill_events import WHOLE, Cancel, OwnerRequest, Received, Refund, Release, Repaid, refund_id_of
-from utils.domain.bookings import Booking, Payment, Reversal, Settlement
-from utils.domain.disputes import DisputeStatus
-from utils.domain.entries import EntrySum
-from utils.domain.order_record import OrderRecord
 from utils.pb.billing_pb2 import AddBookingRequest, ChangeBillRequest
 from utils.pb.billing_pb2_grpc import BillServiceStub
 from utils.pb.fulfilment_pb2 import MarkSentRequest, SumSalesRequest
@@ -31,7 +32,6 @@ from utils.pb.order_queue_pb2 import GetOrderRequest
 from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
 from utils.rpc.errors import FailedPrecondition, ServiceError
 from utils.rpc.mirror import struct_from_proto
-from utils.rpc.shop_convert import booking_to_proto, event_to_proto, order_record_from_proto
 
 OPERATOR = "chaos"
 THINK_S = (0.0, 0.1)

@@ -12,6 +12,10 @@ from pathlib import Path
 import httpx
 import msgspec
 
+from shop_rules.accounts.audit import through_provider
+from shop_rules.convert import order_record_from_proto
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.settings.schema import DeliveryOption, OnCollection, Prepayment, ShopSettings, Stripe
 from tests.faults.chaos.checker import Violation, check_orders
 from tests.faults.chaos.history import APPROVED, PENDING, REJECTED, Exchange, History, PaymentMethod
 from tests.faults.chaos.live.bank import Bank
@@ -33,13 +37,9 @@ from tests.support.fake_stripe import FakeStripe
 from tests.support.mail_server import MailServer
 from tests.support.speed import PATIENCE
 from tests.support.waiting import eventually
-from utils.domain.audit import through_provider
 from utils.domain.order import UnpaidLimits
-from utils.domain.order_record import OrderRecord
-from utils.domain.settings import DeliveryOption, OnCollection, Prepayment, ShopSettings, Stripe
 from utils.pb.fulfilment_pb2 import ListOrdersRequest
 from utils.pb.fulfilment_pb2_grpc import FulfilmentServiceStub
-from utils.rpc.shop_convert import order_record_from_proto
 
 CYCLES = 110
 CUSTOMERS = 8

@@ -9,6 +9,7 @@ from bookstore.shop.errors import UnavailableError
 from bookstore.shop.sales.orders import iter_orders
 from bookstore.shop.shop_book import ShopBook
 from db_node.stock_history import MOVEMENTS_MAX
+from shop_rules.catalogue.details import own_book_id
 from tests.faults.chaos.live.clerk import Clerk
 from tests.faults.chaos.live.journal import Count, Deed, Deeds, StockEntry, Stockroom
 from tests.faults.chaos.live.owner import Abandoned
@@ -16,7 +17,6 @@ from tests.faults.chaos.live.shelf import Shelf
 from tests.faults.chaos.machines import Machines
 from tests.faults.chaos.run import Stage
 from tests.support.waiting import eventually
-from utils.catalogue.details import own_book_id
 from utils.db_client.keys import STOCK_PREFIX
 from utils.domain.movements import MovementKind
 

@@ -8,7 +8,14 @@ from msgspec.structs import replace
 
 from bookstore.shop.books.levels import Level
 from bookstore.shop.checks.audit_stock import StockReport
-from orchestrator.mail.message import message_id
+from orchestrator.shop.mail.message import message_id
+from shop_rules.accounts import audit
+from shop_rules.accounts.ledger import Posting, entries_of, posted
+from shop_rules.billing.bill_events import WHOLE, Refund, refund_id_of
+from shop_rules.record.bill import Bill, BillRefund, Closing, Notice, RefundState
+from shop_rules.record.disputes import Dispute, DisputeStatus
+from shop_rules.record.mail import Mail, MailKind, MailState
+from shop_rules.record.order_record import OrderRecord, OrderState, Sent
 from tests.faults.chaos.checker import Rule
 from tests.faults.chaos.history import APPROVED, REJECTED, Exchange, History, PaymentMethod, Purchase, Route
 from tests.faults.chaos.live.checker import OWNER_EMAIL, LiveRule, check_live
@@ -25,14 +32,8 @@ from tests.faults.chaos.live.journal import (
     Stockroom,
 )
 from tests.support.fake_stripe import Entry
-from utils.domain import audit, order as domain
-from utils.domain.bill import Bill, BillRefund, Closing, Notice, RefundState
-from utils.domain.bill_events import WHOLE, Refund, refund_id_of
-from utils.domain.disputes import Dispute, DisputeStatus
-from utils.domain.ledger import Posting, entries_of, posted
-from utils.domain.mail import Mail, MailKind, MailState
+from utils.domain import order as domain
 from utils.domain.movements import MovementKind
-from utils.domain.order_record import OrderRecord, OrderState, Sent
 
 pytestmark = pytest.mark.not_in_ci
 

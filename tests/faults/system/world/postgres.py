@@ -7,13 +7,13 @@ from typing import Any, Final
 import pytest
 from msgspec.structs import replace
 
-from order_queue.records.archive_store import ArchiveStore, LastBackup, LostChange
-from order_queue.records.record_store import TIMEOUT_S, RecordStore
+from order_queue.shop.records.archive_store import ArchiveStore, LastBackup, LostChange
+from order_queue.shop.records.record_store import TIMEOUT_S, RecordStore
 from order_queue.witnesses.marks_store import MarksStore
+from shop_rules.orders.order_filter import OrderFilter
+from shop_rules.record.order_record import OrderRecord
 from tests.faults.system.world.loop import current_process
 from tests.faults.system.world.network import Network
-from utils.domain.order_filter import OrderFilter
-from utils.domain.order_record import OrderRecord
 from utils.pb.witness_pb2 import KnownOrder, Marks
 
 POSTGRES: Final = "PostgreSQL"

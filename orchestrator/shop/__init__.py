@@ -1,0 +1,1 @@
+"""The shop's part of the orchestrator: prices, catalogue, storefront and email. Start with checkout.py."""

@@ -1,0 +1,59 @@
+"""Finds every mistake in a checkout request, with the checkout's own rules. It calls no service and stores nothing."""
+
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
+
+from orchestrator.model.problems import NotOffered, OrdersPaused
+from orchestrator.shop.customer_messages import advice
+from orchestrator.shop.schemas import CheckoutDraft, read_checkout
+from shop_rules.settings.schema import ShopSettings
+from utils.domain.order import OrderItem, Reason
+from utils.i18n.translation import _, use_locale
+from utils.verification import rules
+from utils.verification.address_rules import address_rules
+
+# The parts of JSON pointers, in the order of a checkout form.
+_FORM_ORDER: Final = (
+    "items", "user", "shippingMethod", "billingAddress", "shippingAddress", "paymentMethod",
+    "termsAndConditionsAccepted", "name", "contact", "street", "street2", "zip", "city", "state", "country",
+)  # fmt: skip
+
+
+def check_checkout(body: Mapping[str, Any], settings: ShopSettings) -> list[Reason]:
+    """Returns one reason for each field with a mistake, in the shop's language. Raises OrdersPaused."""
+    if settings.pause.active:
+        raise OrdersPaused(settings.pause.notice)
+    draft = read_checkout(body, settings)
+    malformed = [reason for error in draft.errors if not isinstance(error, NotOffered) for reason in error.reasons]
+    not_offered = [reason for error in draft.errors if isinstance(error, NotOffered) for reason in error.reasons]
+    if "shipping" in draft.addresses:
+        # The checkout takes the billing address for the destination while the shipping address is empty.
+        not_offered = [reason for reason in not_offered if reason.field != "/billingAddress/country"]
+    by_field: dict[str, Reason] = {}
+    with use_locale(settings.locale):
+        # The most basic mistake wins: a malformed country counts as missing too, and a missing one as unknown.
+        for reason in (*malformed, *_broken_rules(draft), *not_offered):
+            by_field.setdefault(reason.field, Reason(reason.code, _message(reason, draft), reason.field))
+    return sorted(by_field.values(), key=_position)
+
+
+def _broken_rules(draft: CheckoutDraft) -> Iterator[Reason]:
+    request = draft.request
+    yield from rules.check_items([OrderItem(item.name or item.book_id, item.quantity) for item in request.items], ())
+    yield from rules.check_customer(request.customer)
+    if not request.option.collect:
+        for kind, address in draft.addresses.items():
+            yield from rules.check_address(address, kind)
+    yield from rules.check_terms(accepted=request.terms_accepted)
+
+
+def _message(reason: Reason, draft: CheckoutDraft) -> str:
+    for kind, address in draft.addresses.items():
+        if (reason.code, reason.field) == ("zip_invalid", f"/{kind}Address/zip"):
+            example = address_rules(address.country).example
+            return _("Enter a valid postal code for this country, for example %(example)s.", example=example)
+    return advice(reason)
+
+
+def _position(reason: Reason) -> list[int]:
+    return [_FORM_ORDER.index(part) if part in _FORM_ORDER else len(_FORM_ORDER) for part in reason.field.split("/")]

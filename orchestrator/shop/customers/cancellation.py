@@ -1,0 +1,43 @@
+"""Cancels an unpaid order for its customer."""
+
+from typing import Final
+
+from orchestrator.deadline import Deadline
+from orchestrator.model.problems import ComponentUnavailable, NotCancellable
+from orchestrator.status.order_lookup import CALL_TIMEOUT_S, TRANSIENT, OrderLookup
+from shop_rules.changes.customer import GiveUp
+from shop_rules.record.order_record import OrderRecord, OrderState
+from utils.rpc.errors import FailedPrecondition, ResourceExhausted, Unimplemented
+
+_ASK_THE_SHOP: Final = "Only the shop can cancel this order. Please contact the shop."
+
+
+class CancellingLookup(OrderLookup):
+    def cancel(self, order_id: str, *, any_method: bool = False) -> OrderRecord:
+        """Cancels an unpaid order, and waits until its bill has lapsed or has turned out to be paid.
+
+        Order ids appear in logs, so an id alone cancels only a Stripe order, which would soon expire anyway. Pass
+        `any_method` for a customer who has the secret of the order's link.
+
+        Raises OrderNotFound, NotCancellable, ComponentUnavailable.
+        """
+        deadline = Deadline(self._limits.wait_s, self._shutdown)
+        record = self._find(order_id, check_bill=False)
+        is_hosted = record.order is None or record.order.instrument.method.is_hosted
+        if not (is_hosted or any_method):
+            raise NotCancellable(_ASK_THE_SHOP)
+        if record.state is OrderState.PENDING:
+            record = self.wait_for_completion(record, deadline)
+        if record.state is OrderState.REJECTED:
+            return record
+        if record.state is OrderState.PENDING:
+            raise ComponentUnavailable("The order is still being processed, and was not cancelled. Please try again.")
+        try:
+            record = self._queue.change(order_id, GiveUp(any_method=not is_hosted), timeout_s=CALL_TIMEOUT_S)
+        except FailedPrecondition as error:
+            raise NotCancellable(_ASK_THE_SHOP) from error
+        except (*TRANSIENT, ResourceExhausted, Unimplemented) as error:
+            raise ComponentUnavailable(
+                "We do not know yet whether the order was cancelled. Please try again."
+            ) from error
+        return self.wait_for_completion(record, deadline)

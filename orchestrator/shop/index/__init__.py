@@ -1,0 +1,1 @@
+"""The data structures that hold and search the catalogue in memory. Start with catalogue.py."""

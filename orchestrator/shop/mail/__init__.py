@@ -1,0 +1,83 @@
+"""Sends the email that waits in the queue's outbox (docs/develop/shop.md)."""
+
+import asyncio
+import hmac
+from collections.abc import Callable, Coroutine, Sequence
+from typing import TYPE_CHECKING, Any
+
+from orchestrator.shop.mail import no_server
+from orchestrator.shop.mail.outbox import Outbox
+from orchestrator.shop.mail.smtp_url import is_off, parse_smtp_url
+from orchestrator.shop.order_links import OrderLinks
+from shop_rules.record.withdrawal import Statement
+from shop_rules.settings.schema import ShopSettings
+from utils.identity.permissions import ORCHESTRATOR
+from utils.pb.outbox_pb2_grpc import OutboxServiceStub
+from utils.rpc.blocking import BlockingRuntime
+from utils.rpc.cluster import ClusterChannel
+from utils.rpc.detours import Origin
+from utils.storage.sealing import Sealer
+
+if TYPE_CHECKING:
+    from orchestrator.shop.mail.mailer import Mailer
+
+_Loops = list[Coroutine[Any, Any, None]]
+
+
+class MailTasks:
+    """Runs loops on the runtime's event loop until it is closed."""
+
+    def __init__(self, runtime: BlockingRuntime, loops: _Loops, mailer: "Mailer | None" = None) -> None:
+        self._runtime, self._mailer = runtime, mailer
+        self._tasks: set[asyncio.Task[None]] = set()
+        runtime.run(self._start(loops))
+
+    def acknowledge(self, number: str, statement: Statement, at_ms: int, is_for_owner: bool = False) -> None:
+        """Starts `Mailer.acknowledge`, if the shop sends email."""
+        if mailer := self._mailer:
+            self._runtime.run(self._start([mailer.acknowledge(number, statement, at_ms, is_for_owner=is_for_owner)]))
+
+    def close(self) -> None:
+        """Does not wait for the mail server. The queue hands an interrupted message out again."""
+        self._runtime.run(self._stop())
+
+    async def _start(self, loops: _Loops) -> None:
+        for task in map(asyncio.create_task, loops):
+            self._tasks.add(task)
+            task.add_done_callback(self._tasks.discard)
+
+    async def _stop(self) -> None:
+        # The timeouts in a library can swallow a cancellation that arrives together with a response.
+        while running := [task for task in self._tasks if task.cancel()]:
+            await asyncio.wait(running, timeout=0.1)
+
+
+def start_mailer(
+    runtime: BlockingRuntime,
+    queue_addresses: Sequence[str],
+    smtp_url: str,
+    sealer: Sealer,
+    settings: Callable[[], ShopSettings | None],
+    *,
+    key: str = "",
+    back_office_url: str = "",
+) -> MailTasks:
+    """Sends mail in the background until the result is closed. Raises ConfigError if `smtp_url` is invalid.
+
+    `settings` must not block. It returns None while the settings are unknown, and no mail is sent meanwhile. `key` is
+    ORDER_ID_KEY. Without it, the queue could guess the password from the hash of `smtp_url`, and no order is linked.
+    """
+    account = hmac.new(key.encode(), f"mail account\0{smtp_url}".encode(), "sha256").hexdigest()[:32]
+    queue = runtime.open(ClusterChannel, queue_addresses, origin=Origin(ORCHESTRATOR))
+    outbox = Outbox(OutboxServiceStub(queue), account)  # type: ignore[arg-type]
+
+    if not smtp_url:
+        return MailTasks(runtime, [no_server.keep_reporting(outbox, settings, no_server.NO_SERVER)])
+    if is_off(smtp_url):
+        return MailTasks(runtime, [no_server.keep_reporting(outbox, settings, ""), no_server.keep_skipping(outbox)])
+    from orchestrator.shop.mail.mailer import Mailer  # noqa: PLC0415 - a shop without email does not load its libraries
+    from orchestrator.shop.mail.message import Composer  # noqa: PLC0415
+
+    composer = Composer(parse_smtp_url(smtp_url), sealer, back_office_url, OrderLinks(key) if key else None)
+    mailer = Mailer(outbox, composer, settings)
+    return MailTasks(runtime, mailer.loops(), mailer)

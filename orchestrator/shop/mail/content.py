@@ -1,0 +1,136 @@
+"""What a message says. The order may have changed since it was queued, so templates take past amounts from `then`.
+
+Each kind has one template, which is rendered twice: with the macros of text.jinja, and with those of html.jinja.
+"""
+
+import functools
+import re
+import textwrap
+from collections.abc import Mapping
+from typing import Any
+
+import jinja2
+from markupsafe import Markup
+
+from orchestrator.shop.mail.moment import Moment, items_at, moment_of
+from orchestrator.shop.order_links import OrderLinks
+from orchestrator.shop.order_summary import OrderWords, zone_of
+from orchestrator.shop.templating import templates_of
+from shop_rules.accounts.ledger import entries_of
+from shop_rules.billing.bill_terms import payee_of
+from shop_rules.invoices.document import title_of
+from shop_rules.invoices.logo import Logo
+from shop_rules.mail.outbox import (
+    is_true as is_true,  # noqa: PLC0414 - it was released under this module's name
+    refund_of,
+    withdrawal_of,
+)
+from shop_rules.record.mail import MailState
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.withdrawal import Statement
+from shop_rules.settings.schema import ShopSettings
+from shop_rules.text.display import display_date, display_time, english_locale
+from shop_rules.text.money_text import display_amount, rewrite_amounts
+from utils.domain.delivery import Delivery
+from utils.domain.money import format_cents
+from utils.domain.order import Confidential
+from utils.i18n import translation
+
+
+class Content(Confidential, frozen=True):
+    # It has no text from customers or settings.
+    subject: str
+    text: str
+    html: str
+
+
+def render(
+    record: OrderRecord,
+    number: int,
+    delivery: Delivery | None,
+    settings: ShopSettings,
+    back_office_url: str,
+    *,
+    links: OrderLinks | None,
+    statement: Statement | None,
+) -> Content:
+    """A customer's message is in the shop's language, and the owner's is English. `statement` is the withdrawal's."""
+    order, mail = record.order, record.mails[number]
+    assert order is not None, "only an approved order has mail"
+    locale = settings.locale
+    earlier = (it for it in record.mails[:number] if not it.kind.is_for_owner)
+    original = next((it for it in record.mails[:number] if it.resent_as == number), None)
+    then = moment_of(record, mail)
+    site = settings.url
+    values: dict[str, object] = {
+        "record": record,
+        "order": order,
+        "bill": record.bill,
+        "then": then,
+        "words": OrderWords(record, settings),
+        "missing_cents": Moment(record, entries_of(record)).missing_cents,
+        "order_link": site and links and site + links.page_path(record.order_id),
+        "withdrawal": withdrawal_of(record, mail),
+        "statement": statement,
+        "payee": payee_of(order, settings),
+        "method": order.instrument.method,
+        "refund": refund_of(record, mail),
+        "delivery": delivery,
+        "number": record.number,
+        "office_link": back_office_url and f"{back_office_url.rstrip('/')}/office/orders/{record.number}",
+        "is_for_owner": mail.kind.is_for_owner,
+        # The earlier messages may have gone to an address that the owner has corrected since.
+        "has_terms": original is not None or not any(it.state is MailState.SENT for it in earlier),
+        "is_repeat": original is not None and original.state is MailState.SENT,
+        "money": lambda cents: display_amount(cents, order.currency, locale),
+        "with_amounts": lambda text: rewrite_amounts(text, functools.partial(display_amount, locale=locale)),
+        "plain_amount": lambda cents: format_cents(cents, order.currency),
+    }
+    with translation.use_locale(translation.ENGLISH if mail.kind.is_for_owner else locale):
+        if then.document and site and links and (entry := entries_of(record)[then.document - 1]).document:
+            values["document_link"] = title_of(entry), site + links.document_path(record.order_id, then.document)
+        return _rendered(mail.kind, values, settings)
+
+
+def render_acknowledgement(
+    number: str, statement: Statement, at_ms: int, settings: ShopSettings, *, is_for_owner: bool = False
+) -> Content:
+    """Acknowledges a withdrawal at an address that is not the order's, or gives the owner one that is not recorded."""
+    absent = ("order", "is_repeat", "has_terms", "order_link")
+    values = {"number": number, "statement": statement, "at_ms": at_ms, "is_for_owner": is_for_owner}
+    with translation.use_locale(translation.ENGLISH if is_for_owner else settings.locale):
+        return _rendered("unrecorded" if is_for_owner else "acknowledgement", values | dict.fromkeys(absent), settings)
+
+
+def _rendered(template: str, values: Mapping[str, object], settings: ShopSettings) -> Content:
+    locale = english_locale(settings.locale) if values["is_for_owner"] else settings.locale
+    values = {
+        **values,
+        "shop": settings,
+        "logo": Logo.of(settings, f"cid:{logo_id(settings)}"),
+        "date": lambda at_ms: display_date(at_ms, zone_of(settings), locale),
+        "date_time": lambda at_ms: display_time(at_ms, zone_of(settings), locale),
+    }
+    text: Any
+    text, html = (_environment(form).get_template(f"{template}.jinja").make_module(values) for form in ("text", "html"))
+    return Content(text.subject, re.sub(r"\n{3,}", "\n\n", str(text)).strip() + "\n", str(html))
+
+
+def logo_id(settings: ShopSettings) -> str:
+    """Returns the Content-ID of the attached logo, without its angle brackets."""
+    return f"logo-{settings.brand_version}@bookstore.invalid"
+
+
+def _one_line(text: str) -> str:
+    """Removes line breaks, with which a name could imitate the shop's own text, and control and bidi characters."""
+    line = re.sub(r"[\x00-\x20\x7f-\x9f\u2028-\u202e\u2066-\u2069]+", " ", text).strip()
+    return Markup(line) if isinstance(text, Markup) else line  # noqa: S704 - it is already escaped
+
+
+@functools.cache
+def _environment(form: str) -> jinja2.Environment:
+    environment = templates_of("orchestrator.shop.mail", autoescape=form == "html")
+    wrap = functools.partial(textwrap.fill, width=76, break_long_words=False, break_on_hyphens=False)
+    environment.filters |= {"one_line": _one_line, "wrap": wrap}
+    environment.globals |= {"items_at": items_at, "ui": environment.get_template(f"{form}.jinja").module}
+    return environment

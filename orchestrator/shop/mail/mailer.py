@@ -1,0 +1,120 @@
+"""Takes messages from the queue's outbox, sends them, and reports each outcome. It stores nothing."""
+
+import asyncio
+import secrets
+import traceback
+from collections.abc import Callable, Coroutine
+from functools import partial
+from typing import Any, Final
+
+from orchestrator.shop.mail.message import Composer, Message, SkippedError
+from orchestrator.shop.mail.monitor import PAUSE_S_FIRST, PAUSE_S_MAX, Monitor
+from orchestrator.shop.mail.outbox import Outbox
+from orchestrator.shop.mail.replies import Blame
+from orchestrator.shop.mail.smtp import (
+    LoginPausedError,
+    RecipientRefusedError,
+    SendError,
+    ServerUnusableError,
+    SmtpClient,
+)
+from shop_rules.convert import order_record_from_proto
+from shop_rules.record.mail import MailState
+from shop_rules.record.withdrawal import Statement
+from shop_rules.settings.schema import ShopSettings
+from utils.observe.logging import get_logger
+from utils.pb import outbox_pb2 as pb
+from utils.rpc.errors import ServiceError
+from utils.storage.sealing import CannotOpenError
+
+log = get_logger()
+
+# A message that hangs occupies one sender. Some providers allow an account only three connections.
+SENDERS: Final = 3
+# The page tells a customer to write to the shop if no acknowledgement has arrived by then.
+ACKNOWLEDGE_WITHIN_S: Final = 3600.0
+RETRY_S: Final = 60.0
+
+
+class Mailer:
+    """Rendering happens in a thread, because the event loop also carries orders."""
+
+    def __init__(self, outbox: Outbox, composer: Composer, settings: Callable[[], ShopSettings | None]) -> None:
+        self._outbox, self._composer, self._settings = outbox, composer, settings
+        self._smtp, self._connections = SmtpClient(composer.server), asyncio.Semaphore(SENDERS)
+        self._monitor = Monitor(outbox, self._smtp, lambda: composer.sender(it) if (it := settings()) else None)
+
+    def loops(self) -> list[Coroutine[Any, Any, None]]:
+        """Returns the loops, which must all run until they are cancelled."""
+        senders = (self._keep_sending() for _ in range(SENDERS))
+        return [self._monitor.keep_reporting(), self._monitor.keep_checking(), *senders]
+
+    async def acknowledge(self, number: str, statement: Statement, at_ms: int, *, is_for_owner: bool = False) -> None:
+        """Sends a message that is in no outbox, and retries for an hour. It is lost if the process stops meanwhile."""
+        about = log.bind(kind="acknowledgement")
+        build = partial(self._composer.acknowledgement, number, statement, at_ms)
+        build = partial(build, token=secrets.token_hex(), is_for_owner=is_for_owner)
+        try:
+            async with asyncio.timeout(ACKNOWLEDGE_WITHIN_S):
+                while await self._monitor.is_usable.wait():
+                    if (await self._send(build, about))[0] is not MailState.WAITING:
+                        return
+                    await asyncio.sleep(RETRY_S)
+        except TimeoutError:
+            about.warning("email is undeliverable", why="it has waited for an hour")
+
+    async def _keep_sending(self) -> None:
+        pause_s = PAUSE_S_FIRST
+        while True:
+            await self._monitor.is_usable.wait()
+            try:
+                for mail in await self._outbox.take():
+                    await self._outbox.report(mail, *await self._attempt(mail))
+                pause_s = PAUSE_S_FIRST
+            except ServiceError as error:
+                log.warning("the outbox is unavailable", error=error.message)
+                await asyncio.sleep(pause_s)
+                pause_s = min(2 * pause_s, PAUSE_S_MAX)
+
+    async def _attempt(self, mail: pb.WaitingMail) -> tuple[MailState, pb.MailRefusal | None]:
+        def build(settings: ShopSettings) -> Message:
+            return self._composer.compose(order_record_from_proto(mail.record), mail.number, settings)
+
+        about = log.bind(order_id=mail.record.order_id, mail=mail.number, kind=mail.record.mails[mail.number].kind)
+        return await self._send(build, about)
+
+    async def _send(
+        self, build: Callable[[ShopSettings], Message], about: Any
+    ) -> tuple[MailState, pb.MailRefusal | None]:
+        """Returns the message's new state, and the server's refusal if that may concern the whole shop."""
+        if (settings := self._settings()) is None or not self._monitor.is_usable.is_set():
+            return MailState.WAITING, None
+        try:
+            message = await asyncio.to_thread(build, settings)
+            async with self._connections:
+                await self._smtp.send(message)
+        except SkippedError as error:
+            about.info("email skipped", why=str(error))
+            return MailState.SKIPPED, None
+        except RecipientRefusedError as error:
+            about.warning("email is undeliverable", why=str(error))
+            return MailState.UNDELIVERABLE, None
+        except SendError as error:
+            about.warning("email waits", why=str(error))
+            if isinstance(error, ServerUnusableError):
+                self._monitor.note_failure(error)
+            elif error.blames is not Blame.RECIPIENT_FOR_NOW:
+                return MailState.WAITING, pb.MailRefusal(problem=error.problem, blames_shop=error.blames is Blame.SHOP)
+        except LoginPausedError:
+            about.warning("email waits", why="another login has just failed")
+        except CannotOpenError:
+            about.error("email waits", why="no key in DELIVERY_KEY or ORDER_ID_KEY decrypts the customer's address")
+        except Exception as error:  # noqa: BLE001 - one message must not stop the others
+            # The exception's text is left out, because it may quote the customer's data.
+            where = "".join(traceback.format_tb(error.__traceback__))
+            about.error("alarm: an email cannot be prepared", error=type(error).__name__, where=where)
+        else:
+            self._monitor.note_sent()
+            about.info("email sent")
+            return MailState.SENT, None
+        return MailState.WAITING, None

@@ -1,0 +1,158 @@
+"""Turns an outbox entry into a MIME message.
+
+The only header that a customer can influence is the address, which `mailbox` has checked.
+"""
+
+import email.policy
+import hashlib
+import re
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from email.header import Header
+from email.message import EmailMessage
+from email.utils import format_datetime
+from typing import Final
+
+from orchestrator.shop.mail.content import Content, logo_id, render, render_acknowledgement
+from orchestrator.shop.mail.smtp_url import SmtpServer
+from orchestrator.shop.order_links import OrderLinks
+from shop_rules.mail.mailbox import mailbox
+from shop_rules.mail.outbox import is_current, withdrawal_of
+from shop_rules.record.mail import Mail, MailKind
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.withdrawal import Statement, statement_owner
+from shop_rules.sealed_texts import open_texts
+from shop_rules.settings.schema import ShopSettings
+from utils.domain.delivery import Delivery
+from utils.domain.order import Confidential
+from utils.storage.sealing import Sealer
+
+# Only a local mail server accepts this sender.
+_LAST_RESORT_SENDER: Final = "bookstore@localhost"
+# Headers are encoded here and written as they are. The standard library would decode any text that looks encoded.
+_POLICY: Final = email.policy.SMTPUTF8.clone(cte_type="7bit", refold_source="none")
+# The recipient and the address for replies.
+_Parties = tuple[str, str | None]
+
+
+class Message(Confidential, frozen=True):
+    sender: str
+    recipient: str
+    content: bytes
+
+
+class SkippedError(Exception):
+    """The message must not be sent. The text says why, and can be logged."""
+
+
+def message_id(order_id: str, number: int) -> str:
+    """The id hides the order id, which gives access to the order. It has no part that settings could change."""
+    return f"<{hashlib.sha256(f'mail {order_id} {number}'.encode()).hexdigest()[:32]}@bookstore.invalid>"
+
+
+@dataclass(frozen=True)
+class Composer:
+    server: SmtpServer
+    sealer: Sealer
+    back_office_url: str = ""
+    links: OrderLinks | None = None
+
+    def sender(self, settings: ShopSettings) -> str:
+        return self.server.sender or mailbox(settings.email) or mailbox(self.server.username) or _LAST_RESORT_SENDER
+
+    def compose(self, record: OrderRecord, number: int, settings: ShopSettings) -> Message:
+        """Builds the message `record.mails[number]`. Raises SkippedError or CannotOpenError."""
+        mail = record.mails[number]
+        if not is_current(record, number):
+            raise SkippedError("the order has changed since")
+        record = open_texts(record, self.sealer)
+        delivery, statement = _personal_data(record, mail, self.sealer)
+        own = delivery and not (statement and statement.is_other_address) and mailbox(delivery.customer.contact)
+        customer = own or (statement and mailbox(statement.email)) or None
+        parties = _parties(customer, settings, is_for_owner=mail.kind.is_for_owner)
+        if (withdrawal := withdrawal_of(record, mail)) and statement and not (own or mail.kind.is_for_owner):
+            content = render_acknowledgement(record.number, statement, withdrawal.at_ms, settings)
+        else:
+            content = render(
+                record, number, delivery, settings, self.back_office_url, links=self.links, statement=statement
+            )
+        return self._message(content, message_id(record.order_id, number), parties, settings)
+
+    def acknowledgement(
+        self, number: str, statement: Statement, at_ms: int, settings: ShopSettings, *, token: str, is_for_owner: bool
+    ) -> Message:
+        """Builds a message about a withdrawal that is in no order's outbox. Raises SkippedError.
+
+        The Message-ID follows from `token`, which must be random, and the same for every attempt.
+        """
+        parties = _parties(mailbox(statement.email), settings, is_for_owner=is_for_owner)
+        content = render_acknowledgement(number, statement, at_ms, settings, is_for_owner=is_for_owner)
+        return self._message(content, message_id(token, 0), parties, settings)
+
+    def _message(self, content: Content, identifier: str, parties: _Parties, settings: ShopSettings) -> Message:
+        recipient, reply_to = parties
+        sender = self.sender(settings)
+        headers = {
+            "From": f"{_phrase(settings.name)} <{sender}>",
+            "To": recipient,
+            "Subject": content.subject if content.subject.isascii() else _encoded("Subject", content.subject),
+            "Date": format_datetime(datetime.now(UTC)),
+            "Message-ID": identifier,
+            # These ask for no out-of-office reply (RFC 3834, and Exchange).
+            "Auto-Submitted": "auto-generated",
+            "X-Auto-Response-Suppress": "OOF, AutoReply",
+        }
+        # A non-ASCII address here would make the whole message depend on SMTPUTF8.
+        if reply_to and reply_to != sender and reply_to.isascii():
+            headers["Reply-To"] = reply_to
+        message = EmailMessage(_POLICY)
+        for name, value in headers.items():
+            message.set_raw(name, value)
+        _set_body(message, content, settings)
+        return Message(sender, recipient, message.as_bytes())
+
+
+def _parties(customer: str | None, settings: ShopSettings, *, is_for_owner: bool) -> _Parties:
+    """Raises SkippedError."""
+    owner = mailbox(settings.email)
+    recipient, reply_to = (owner, customer) if is_for_owner else (customer, owner)
+    if not recipient:
+        raise SkippedError("the settings have no email" if is_for_owner else "the contact is no email address")
+    return recipient, reply_to
+
+
+def _personal_data(record: OrderRecord, mail: Mail, sealer: Sealer) -> tuple[Delivery | None, Statement | None]:
+    # A warning about money has no personal data, and must reach the owner even after that data is erased.
+    if mail.kind is MailKind.ATTENTION:
+        return None, None
+    # A withdrawal can arrive after an erasure, so its messages need only its statement.
+    withdrawal = withdrawal_of(record, mail)
+    if not (withdrawal.statement if withdrawal else record.delivery):
+        raise SkippedError("the customer's data is erased")
+    delivery = Delivery.decoded(sealer.open(record.delivery, record.order_id)) if record.delivery else None
+    if withdrawal is None:
+        return delivery, None
+    return delivery, Statement.decoded(sealer.open(withdrawal.statement, statement_owner(record.order_id)))
+
+
+def _set_body(message: EmailMessage, content: Content, settings: ShopSettings) -> None:
+    message.set_content(content.text, cte="quoted-printable")
+    message.add_alternative(content.html, subtype="html", cte="quoted-printable")
+    if settings.logo:
+        # The logo travels with the message, because mail programs block remote images.
+        _text, html = message.iter_parts()
+        assert isinstance(html, EmailMessage)
+        cid = f"<{logo_id(settings)}>"
+        html.add_related(settings.logo, "image", "png", cid=cid, disposition="inline", filename="logo.png")
+        html.set_param("type", "text/html")
+
+
+def _phrase(name: str) -> str:
+    name = " ".join(name.split())
+    if re.fullmatch(r"[A-Za-z0-9 .,'&()!:-]*", name):
+        return f'"{name}"'
+    return _encoded("From", name)
+
+
+def _encoded(header: str, text: str) -> str:
+    return Header(text, "utf-8", header_name=header).encode()

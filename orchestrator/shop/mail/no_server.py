@@ -1,0 +1,39 @@
+"""What an orchestrator without a mail server does with the outbox."""
+
+import asyncio
+from collections.abc import Callable
+from typing import Final
+
+from orchestrator.shop.mail.outbox import STATUS_INTERVAL_S, Outbox
+from shop_rules.record.mail import MailState
+from shop_rules.settings.schema import ShopSettings
+from utils.observe.logging import get_logger
+from utils.pb.outbox_pb2 import ReportMailerRequest
+from utils.rpc.errors import ServiceError
+
+log = get_logger()
+
+NO_SERVER: Final = (
+    "Email is not being sent, because SMTP_URL is not set. Run `bookstore secrets set SMTP_URL`. "
+    "Messages wait for up to seven days. If the shop should send no email, set SMTP_URL to off."
+)
+_SETTINGS_INTERVAL_S: Final = 0.25
+
+
+async def keep_reporting(outbox: Outbox, settings: Callable[[], ShopSettings | None], problem: str) -> None:
+    """Reports only while the shop is live, because a demonstration shop needs no email."""
+    while True:
+        if (known := settings()) and known.is_live:
+            await outbox.report_status(ReportMailerRequest(is_checked=True, problem=problem))
+        await asyncio.sleep(STATUS_INTERVAL_S if known else _SETTINGS_INTERVAL_S)
+
+
+async def keep_skipping(outbox: Outbox) -> None:
+    """Empties the outbox of a shop that has switched email off, so that the owner is not warned of late messages."""
+    while True:
+        try:
+            for mail in await outbox.take():
+                log.info("email skipped", order_id=mail.record.order_id, mail=mail.number, why="SMTP_URL is off")
+                await outbox.report(mail, MailState.SKIPPED)
+        except ServiceError:
+            await asyncio.sleep(STATUS_INTERVAL_S)

@@ -1,0 +1,42 @@
+"""The orchestrator's client of the queue's outbox."""
+
+import secrets
+from collections.abc import Sequence
+from typing import Any, Final
+
+from shop_rules.record.mail import MailState
+from utils.pb import outbox_pb2 as pb
+from utils.rpc.errors import ServiceError, Unimplemented
+
+# A new leader of the queue knows nothing about the mail server until the next report.
+STATUS_INTERVAL_S: Final = 2.0
+_POLL_WAIT_MS: Final = 10_000
+_RPC_TIMEOUT_S: Final = 15.0
+
+
+class Outbox:
+    def __init__(self, stub: Any, account: str) -> None:
+        """`account` identifies SMTP_URL, and must not reveal it."""
+        self._stub, self._account, self._mailer_id = stub, account, secrets.token_hex(8)
+
+    async def take(self) -> Sequence[pb.WaitingMail]:
+        """Waits a few seconds for one message. Raises ServiceError."""
+        poll = pb.PollMailRequest(max_mails=1, wait_ms=_POLL_WAIT_MS, account=self._account)
+        return list((await self._stub.PollMail(poll, timeout=_RPC_TIMEOUT_S)).mails)
+
+    async def report(self, mail: pb.WaitingMail, state: MailState, refusal: pb.MailRefusal | None = None) -> None:
+        """Raises ServiceError."""
+        report = pb.ReportMailRequest(order_id=mail.record.order_id, number=mail.number, state=state, refusal=refusal)
+        await self._stub.ReportMail(report, timeout=_RPC_TIMEOUT_S)
+
+    async def report_status(self, status: pb.ReportMailerRequest) -> pb.ReportMailerResponse:
+        """Returns an empty response if the queue is unavailable."""
+        status.mailer_id, status.account = self._mailer_id, self._account
+        try:
+            response: pb.ReportMailerResponse = await self._stub.ReportMailer(status, timeout=STATUS_INTERVAL_S)
+        except Unimplemented:
+            # The leader is of an older version, so each orchestrator limits only its own logins.
+            return pb.ReportMailerResponse(may_check=status.wants_check)
+        except ServiceError:
+            return pb.ReportMailerResponse()
+        return response

@@ -1,0 +1,211 @@
+"""Hands one message to the mail server, and says what a failure means for the message and for the owner."""
+
+import asyncio
+import math
+import socket
+import ssl
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from typing import Final
+
+import aiosmtplib
+
+from orchestrator.shop.mail.message import Message
+from orchestrator.shop.mail.replies import STATUS, Blame, blame, refuses_passwords
+from orchestrator.shop.mail.smtp_url import Security, SmtpServer
+
+# A whole attempt must end before the queue hands the message out again, which it does after 60 s.
+SEND_TIMEOUT_S: Final = 45.0
+# A server with fail2ban may ban the shop's address after three failed logins in ten minutes.
+LOGIN_PAUSE_S: Final = 310.0
+_QUIT_TIMEOUT_S: Final = 1.0
+# Servers often offer CRAM-MD5 although it cannot work with their hashed passwords.
+_MECHANISMS: Final = ("plain", "login", "cram-md5")
+_UNKNOWN_MECHANISM: Final = 504
+
+_SET_URL: Final = "run `bookstore secrets set SMTP_URL`."
+_IF_IT_LASTS: Final = f"The shop keeps trying. If the server's name or port is wrong, {_SET_URL}"
+_ASK_PROVIDER: Final = f"Ask your mail provider whether the account may send. To use another account, {_SET_URL}"
+_OTHER_ACCOUNT: Final = (
+    "The shop cannot log in with OAuth, and a new password will not help. Ask your mail administrator to allow SMTP "
+    f"with a password, or send through a relay or a mail service that accepts one. To use that, {_SET_URL}"
+)
+
+
+class SendError(Exception):
+    """The message should be sent again. No text has an address or a secret, so all can be logged."""
+
+    def __init__(self, cause: str, remedy: str = _IF_IT_LASTS, blames: Blame = Blame.UNKNOWN) -> None:
+        super().__init__(cause)
+        self.blames = blames
+        # What the owner reads if the failure affects the whole shop.
+        self.problem = f"Email is not being sent, because {cause}. {remedy}"
+
+
+class ServerUnusableError(SendError):
+    """The failure has nothing to do with this message, so the next one would meet it too."""
+
+
+class LoginPausedError(Exception):
+    """Nothing was tried, because another login has just failed."""
+
+
+class RecipientRefusedError(Exception):
+    """The server will never accept this recipient. The text can be logged."""
+
+
+class SmtpClient:
+    """Opens one connection for each message, so no failure can affect a second message."""
+
+    def __init__(self, server: SmtpServer) -> None:
+        self._server = server
+        # The default context verifies the host name, and reads SSL_CERT_FILE.
+        self._tls = ssl.create_default_context()
+        # Concurrent logins would all fail before the first failure could stop the others.
+        self._login_lock = asyncio.Lock()
+        self._login_at = -math.inf
+        self.failed_logins = 0
+
+    @property
+    def login_pause_s(self) -> float:
+        """The time until the next login is allowed."""
+        return max(0.0, self._login_at - asyncio.get_running_loop().time())
+
+    def pause_logins(self, pause_s: float) -> None:
+        """Does not extend a pause that has already begun."""
+        if not self.login_pause_s:
+            self._login_at = asyncio.get_running_loop().time() + pause_s
+
+    async def check(self, sender: str) -> None:
+        """Does everything up to naming a recipient. Raises ServerUnusableError or LoginPausedError."""
+        try:
+            async with self._session(sender) as smtp:
+                await _start_message(smtp, sender, needs_utf8=not sender.isascii())
+        except (aiosmtplib.SMTPException, OSError) as error:
+            raise ServerUnusableError(*_explained(error)) from None
+
+    async def send(self, message: Message) -> None:
+        """Raises SendError, LoginPausedError or RecipientRefusedError."""
+        failure: type[SendError] = ServerUnusableError
+        try:
+            async with self._session(message.sender) as smtp:
+                if not message.recipient.isascii() and not smtp.supports_extension("smtputf8"):
+                    raise RecipientRefusedError("the address is not ASCII, and the server lacks SMTPUTF8")
+                await _start_message(smtp, message.sender, needs_utf8=not message.content.isascii())
+                failure = SendError
+                await smtp.rcpt(message.recipient, encoding="utf-8")
+                await smtp.data(message.content)
+        except (aiosmtplib.SMTPRecipientRefused, aiosmtplib.SMTPDataError) as error:
+            raise _refusal(error) from None
+        except (aiosmtplib.SMTPException, OSError) as error:
+            raise failure(*_explained(error)) from None
+
+    @asynccontextmanager
+    async def _session(self, sender: str) -> AsyncIterator[aiosmtplib.SMTP]:
+        server = self._server
+        smtp = aiosmtplib.SMTP(
+            hostname=server.host,
+            port=server.port,
+            # The library's default is a reverse DNS lookup, which can hang and then delay the process's exit.
+            local_hostname=sender.partition("@")[2],
+            use_tls=server.security is Security.TLS,
+            start_tls=None if server.security is Security.STARTTLS_IF_OFFERED else server.security is Security.STARTTLS,
+            tls_context=self._tls,
+        )
+        try:
+            async with asyncio.timeout(SEND_TIMEOUT_S):
+                await smtp.connect()
+                if smtp.is_ehlo_or_helo_needed:
+                    await smtp.ehlo()
+                if server.username:
+                    await self._log_in(smtp)
+                yield smtp
+            # The server has accepted the message, whatever happens now.
+            with suppress(aiosmtplib.SMTPException, OSError):
+                await smtp.quit(timeout=_QUIT_TIMEOUT_S)
+        finally:
+            smtp.close()
+
+    async def _log_in(self, smtp: aiosmtplib.SMTP) -> None:
+        """The library's own login would try a wrong password once with each mechanism."""
+        async with self._login_lock:
+            if self.login_pause_s:
+                raise LoginPausedError
+            for name in (name for name in _MECHANISMS if name in smtp.server_auth_methods):
+                try:
+                    await getattr(smtp, f"auth_{name.replace('-', '')}")(self._server.username, self._server.password)
+                except BaseException as error:
+                    if isinstance(error, aiosmtplib.SMTPAuthenticationError) and error.code == _UNKNOWN_MECHANISM:
+                        continue
+                    # The server may also count a login that it deferred, dropped or left without a reply.
+                    self.failed_logins += 1
+                    self.pause_logins(LOGIN_PAUSE_S)
+                    raise
+                return
+        raise ServerUnusableError("the mail server offers no login with a password", _OTHER_ACCOUNT)
+
+
+async def _start_message(smtp: aiosmtplib.SMTP, sender: str, *, needs_utf8: bool) -> None:
+    if needs_utf8 and not smtp.supports_extension("smtputf8"):
+        cause = "the shop's address is not ASCII, and the mail server lacks SMTPUTF8"
+        raise ServerUnusableError(cause, "Use another email address in the settings.")
+    await smtp.mail(sender, options=["SMTPUTF8"] if needs_utf8 else [], encoding="utf-8")
+
+
+def _refusal(error: aiosmtplib.SMTPResponseException) -> Exception:
+    if refuses_passwords(error.message):
+        return ServerUnusableError(*_explained(error))
+    blames, reply = blame(error.code, error.message), _reply(error)
+    # After the content, a bad address may also be the one in From or Reply-To.
+    if blames is Blame.RECIPIENT and isinstance(error, aiosmtplib.SMTPRecipientRefused):
+        return RecipientRefusedError(reply)
+    if blames is Blame.SHOP:
+        return SendError(f"the mail server refuses the shop's account or address ({reply})", _ASK_PROVIDER, blames)
+    return SendError(f"the mail server refuses messages ({reply})", _ASK_PROVIDER, blames)
+
+
+def _reply(error: aiosmtplib.SMTPResponseException) -> str:
+    """Returns only the reply's codes, because its text often repeats an address."""
+    status = STATUS.match(error.message)
+    return f"{error.code} {status[0]}" if status else str(error.code)
+
+
+def _explained_reply(error: aiosmtplib.SMTPResponseException) -> tuple[str, str]:
+    if refuses_passwords(error.message):
+        return f"your mail provider has switched off logins with a password ({_reply(error)})", _OTHER_ACCOUNT
+    match error:
+        case aiosmtplib.SMTPAuthenticationError() if error.code < 500:
+            cause = f"the mail server cannot check the login now ({_reply(error)})"
+            return cause, "The shop tries again every five minutes. If this lasts, ask your mail provider."
+        case aiosmtplib.SMTPAuthenticationError():
+            cause = f"the mail server refused the user name or password in SMTP_URL ({_reply(error)})"
+            return cause, f"The shop tries again every five minutes. To correct them, {_SET_URL}"
+        case aiosmtplib.SMTPSenderRefused():
+            cause = f"the mail server refused the shop's address as the sender, or wants a login ({_reply(error)})"
+            return cause, f"Check that your account may send from the address in the settings. To change it, {_SET_URL}"
+    return f"the mail server refused the connection ({_reply(error)})", _IF_IT_LASTS
+
+
+def _explained(error: BaseException) -> tuple[str, str]:
+    """Returns the cause and the remedy."""
+    match error:
+        case aiosmtplib.SMTPResponseException():
+            return _explained_reply(error)
+        case ssl.SSLCertVerificationError():
+            cause = f"the mail server's certificate is not trusted ({error.verify_message.rstrip('.')})"
+            return cause, f"Ask your mail provider for the server's name. If yours differs, {_SET_URL}"
+        case ssl.SSLError():
+            cause = "the TLS handshake with the mail server failed"
+            return cause, f"Port 465 needs smtps://, and port 587 needs smtp://. To correct this, {_SET_URL}"
+        case socket.gaierror():
+            return "the host name in SMTP_URL was not found", _IF_IT_LASTS
+        case TimeoutError():
+            return "the mail server did not respond in time", _IF_IT_LASTS
+        case aiosmtplib.SMTPConnectError() if error.__cause__:
+            return _explained(error.__cause__)
+        case ConnectionRefusedError():
+            return "nothing listens at the mail server's host and port", _IF_IT_LASTS
+        case OSError():
+            return "the connection to the mail server failed or was closed", _IF_IT_LASTS
+    # The library's remaining messages are constant, such as "SMTP STARTTLS extension not supported by server."
+    return f"the mail server cannot be used ({str(error).rstrip('.')})", _IF_IT_LASTS

@@ -1,0 +1,81 @@
+"""Reads SMTP_URL. Error messages quote no part of it, because a misplaced character can move the password anywhere."""
+
+import enum
+import ipaddress
+import re
+from dataclasses import dataclass, field
+from urllib.parse import unquote, urlsplit
+
+from shop_rules.mail.mailbox import mailbox
+from utils.config import ConfigError
+
+
+class Security(enum.Enum):
+    TLS = enum.auto()
+    STARTTLS = enum.auto()
+    STARTTLS_IF_OFFERED = enum.auto()
+    NONE = enum.auto()
+
+
+@dataclass(frozen=True)
+class SmtpServer:
+    host: str
+    port: int
+    security: Security
+    username: str = field(default="", repr=False)
+    password: str = field(default="", repr=False)
+    # The option `from`, or empty.
+    sender: str = ""
+
+
+def is_off(text: str) -> bool:
+    """Whether the owner has chosen to send no email, as opposed to forgetting SMTP_URL."""
+    return text.strip().lower() == "off"
+
+
+def parse_smtp_url(text: str) -> SmtpServer:
+    """Raises ConfigError."""
+    try:
+        url = urlsplit(text.strip())
+        port, host = url.port, url.hostname or ""
+        username, password = (unquote(part or "", errors="strict") for part in (url.username, url.password))
+        is_valid = url.scheme in ("smtp", "smtps") and port != 0 and url.path in ("", "/") and "#" not in text
+    except ValueError:
+        is_valid = False
+    if not is_valid or not re.fullmatch(r"[\w:-]+(\.[\w:-]+)*\.?", host):
+        raise ConfigError(
+            "SMTP_URL must look like smtp://user:password@host:587 or smtps://user:password@host:465. "
+            "In the user name and the password, write / as %2F, ? as %3F, # as %23, % as %25, [ as %5B and ] as %5D"
+        )
+    if bool(username) != bool(password):
+        raise ConfigError("SMTP_URL must have both a user name and a password, or neither")
+    # A plus sign stays one, because addresses contain it.
+    options = {name: unquote(value) for name, _, value in (it.partition("=") for it in url.query.split("&") if it)}
+    sender, tls = options.pop("from", None), options.pop("tls", None)
+    if options or tls not in (None, "off"):
+        raise ConfigError("SMTP_URL takes only the options from=ADDRESS and tls=off")
+    if sender is not None and not (sender := mailbox(sender)):
+        raise ConfigError("SMTP_URL: the option from must be one email address")
+    security = _security(url.scheme, host, port, is_tls_off=tls is not None)
+    return SmtpServer(
+        host, port or (465 if security is Security.TLS else 587), security, username, password, sender or ""
+    )
+
+
+def _security(scheme: str, host: str, port: int | None, *, is_tls_off: bool) -> Security:
+    if scheme == "smtps":
+        if is_tls_off:
+            raise ConfigError("SMTP_URL: tls=off needs smtp://, not smtps://")
+        return Security.TLS
+    if port == 465:
+        raise ConfigError("SMTP_URL: port 465 expects TLS from the first byte, so write smtps://")
+    if is_tls_off:
+        return Security.NONE
+    return Security.STARTTLS_IF_OFFERED if _is_loopback(host) else Security.STARTTLS
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"

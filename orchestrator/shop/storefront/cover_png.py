@@ -1,0 +1,107 @@
+"""Paints a generated cover as PNG, because link previews cannot show SVG. The fonts are not thread-safe."""
+
+import cmath
+import contextlib
+import functools
+import io
+import math
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from PIL import Image, ImageDraw, ImageFont, features
+
+from orchestrator.shop.storefront.cover_motifs import HEIGHT, WIDTH, Point
+from orchestrator.shop.storefront.generated_cover import Design, Line, is_right_to_left
+from utils.domain.spelling import without_accents
+
+_SCALE: Final = 5
+# Pillow does not smooth the edges of shapes, so they are drawn at a multiple of their size and then reduced.
+_OVERSAMPLING: Final = 2
+_ARC_STEPS: Final = 24
+_TEXT_WIDTH_MAX: Final = 108 * _SCALE
+# Pillow looks for these files among the system's fonts. Each pair is a regular and a bold font, on Linux or macOS.
+_FONT_FILES: Final = (
+    ("DejaVuSerif.ttf", "DejaVuSerif-Bold.ttf"),
+    ("Georgia.ttf", "Georgia Bold.ttf"),
+    ("DejaVuSans.ttf", "DejaVuSans-Bold.ttf"),
+    ("NotoSansCJK-Regular.ttc", "NotoSansCJK-Bold.ttc"),
+    ("DroidSansFallbackFull.ttf",) * 2,
+    ("Arial Unicode.ttf",) * 2,
+)
+_FONT_SIZE: Final = 16
+
+
+def as_png(cover: Design) -> bytes:
+    scale = _SCALE * _OVERSAMPLING
+    image = Image.new("RGB", (WIDTH * scale, HEIGHT * scale))
+    draw = ImageDraw.Draw(image)
+    for shape in cover.shapes:
+        draw.polygon([(z.real * scale, z.imag * scale) for z in _polygon(shape.outline)], cover.palette[shape.ink])
+    image = image.reduce(_OVERSAMPLING)
+    for ink in {line.ink for line in cover.lines}:
+        # A title or name with a line missing would mislead, so it is written completely or not at all.
+        lines = [(line, _runs(line)) for line in cover.lines if line.ink == ink]
+        if all(runs for _, runs in lines):
+            for line, runs in lines:
+                _write(ImageDraw.Draw(image), line, runs, cover.palette[ink])
+    output = io.BytesIO()
+    image.save(output, "PNG")
+    return output.getvalue()
+
+
+def _polygon(outline: Sequence[Point]) -> Iterator[complex]:
+    start = 0j
+    for point in outline:
+        end = complex(point.x, point.y)
+        if point.bend:
+            centre = (start + end + (end - start) * 1j * point.bend) / 2
+            turn = cmath.rect(1, point.bend * math.pi / 2 / _ARC_STEPS)
+            yield from (centre + (start - centre) * turn**step for step in range(1, _ARC_STEPS))
+        yield (start := end)
+
+
+def _runs(line: Line) -> list[tuple[str, ImageFont.FreeTypeFont]]:
+    """Splits the line into runs of one font each. Returns [] if this machine cannot write the line."""
+    if is_right_to_left(line.text) and not features.check("raqm"):
+        return []
+    fonts = _fonts(is_bold=line.is_title)
+    # A name is still recognized without its accents, but a word of the title could change its meaning.
+    for text in [line.text] if line.is_title else [line.text, without_accents(line.text)]:
+        usable = {character: [font for font in fonts if _has(font, character)] for character in set(text)}
+        # One font for the whole line keeps letters joined, and words in the order of their script.
+        if font := next((font for font in fonts if all(font in found for found in usable.values())), None):
+            return [(text, font)]
+        if all(found or not character.isalnum() for character, found in usable.items()):
+            runs = [(character, usable[character][0]) for character in text if usable[character]]
+            return [] if is_right_to_left(text) else runs
+    return []
+
+
+def _write(
+    draw: ImageDraw.ImageDraw, line: Line, runs: Sequence[tuple[str, ImageFont.FreeTypeFont]], colour: str
+) -> None:
+    size = line.size * _SCALE
+    width = sum(font.getlength(text) for text, font in runs) * size / _FONT_SIZE
+    size *= _TEXT_WIDTH_MAX / max(width, _TEXT_WIDTH_MAX)
+    sized = {font: font.font_variant(size=size) for font in {font for _, font in runs}}
+    x = (WIDTH * _SCALE - sum(sized[font].getlength(text) for text, font in runs)) / 2
+    for text, font in runs:
+        draw.text((x, line.y * _SCALE), text, colour, sized[font], anchor="ls")
+        x += sized[font].getlength(text)
+
+
+def _has(font: ImageFont.FreeTypeFont, character: str) -> bool:
+    # A font draws the same placeholder for every character that it lacks, and no font has U+FFFF.
+    return character == " " or bytes(font.getmask(character)) != bytes(font.getmask("\uffff"))
+
+
+@functools.cache
+def _fonts(is_bold: bool) -> list[ImageFont.FreeTypeFont]:
+    fonts = []
+    for files in _FONT_FILES:
+        with contextlib.suppress(OSError):
+            fonts.append(ImageFont.truetype(files[is_bold], _FONT_SIZE))
+    # Pillow's own font has no letters other than A to Z.
+    bundled = ImageFont.load_default(_FONT_SIZE)
+    assert isinstance(bundled, ImageFont.FreeTypeFont)
+    return [*fonts, bundled]

@@ -1,0 +1,52 @@
+"""Puts together the pages on which customers follow their orders."""
+
+import time
+from collections.abc import Callable
+from typing import Final
+
+from flask import Blueprint, request
+
+from orchestrator.clients.order_queue import BlockingOrderQueue
+from orchestrator.deadline import ShutdownDeadline
+from orchestrator.identity import Identities
+from orchestrator.shop.customers.anonymous_requests import Acknowledge, AnonymousRequests
+from orchestrator.shop.customers.cancellation import CancellingLookup
+from orchestrator.shop.customers.customer_requests import CustomerRequests
+from orchestrator.shop.order_links import OrderLinks
+from orchestrator.shop.storefront.invoices import invoice_pages
+from orchestrator.shop.storefront.order_forms import OrderForms
+from orchestrator.shop.storefront.order_pages import OrderPages
+from orchestrator.shop.storefront.site import Site
+from orchestrator.status.order_lookup import CheckoutLimits
+from orchestrator.web.visitors import Visitors
+from utils.storage.sealing import Sealer
+
+# The web server gives up after 10 s, and these pages have only the eight threads of their lane.
+_LIMITS: Final = CheckoutLimits(wait_s=3.0, waiting_max=4)
+
+
+def customer_area(
+    site: Site,
+    queue: BlockingOrderQueue,
+    sealer: Sealer,
+    key: str,
+    visitors: Visitors,
+    *,
+    sends_email: bool,
+    shutdown: ShutdownDeadline | None = None,
+    sleep: Callable[[float], object] = time.sleep,
+    acknowledge: Acknowledge | None = None,
+) -> tuple[Blueprint, ...]:
+    """`key` is ORDER_ID_KEY."""
+    identities, links = Identities(key), OrderLinks(key)
+
+    def visitor() -> str:
+        address = visitors.address(request.remote_addr or "", request.headers.get("X-Forwarded-For", ""))
+        return identities.client_hash(address)
+
+    requests = CustomerRequests(queue, identities, sealer, sends_email=sends_email)
+    lookup = CancellingLookup(identities=identities, queue=queue, limits=_LIMITS, shutdown=shutdown)
+    pages = OrderPages(site, lookup, requests, links)
+    anonymous = AnonymousRequests(requests, sleep, acknowledge)
+    forms = OrderForms(site, pages, requests, anonymous, visitor=visitor, sends_email=sends_email)
+    return pages.blueprint(), forms.blueprint(), invoice_pages(site, queue, links, sealer)

@@ -1,0 +1,109 @@
+"""An order's own page, and the customer's cancellation. The link's secret is the only proof of identity."""
+
+from dataclasses import dataclass
+from functools import partial
+
+from flask import Blueprint, Response, g, request
+
+from orchestrator.model.problems import ComponentUnavailable, NotCancellable, OrderNotFound
+from orchestrator.shop.customers.cancellation import CancellingLookup
+from orchestrator.shop.customers.customer_requests import CustomerRequests
+from orchestrator.shop.mail.moment import Moment
+from orchestrator.shop.order_links import OrderLinks
+from orchestrator.shop.order_summary import is_for_collection, summary_of
+from orchestrator.shop.responses import book_response
+from orchestrator.shop.storefront.site import Site
+from shop_rules.accounts.ledger import entries_of
+from shop_rules.invoices.document import title_of
+from shop_rules.record.entries import EntryKind, standing
+from shop_rules.record.order_record import OrderRecord, OrderState
+from utils.domain.delivery import Delivery
+from utils.i18n.translation import _
+
+
+@dataclass(frozen=True, repr=False)
+class OwnOrder:
+    record: OrderRecord
+    # None once it is erased, and for an order that was rejected.
+    delivery: Delivery | None
+    path: str
+
+    def redirect(self) -> Response:
+        return Response(status=303, headers={"Location": self.path})
+
+
+class OrderPages:
+    """`lookup` must wait for less time than the web server does."""
+
+    def __init__(self, site: Site, lookup: CancellingLookup, requests: CustomerRequests, links: OrderLinks) -> None:
+        self._site, self._lookup, self._requests, self._links = site, lookup, requests, links
+
+    def blueprint(self) -> Blueprint:
+        routes = self.blueprint_for("orders")
+        routes.get("/order/<order_id>/<secret>")(self.get_order)
+        routes.route("/order/<order_id>/<secret>/cancel", methods=("GET", "POST"))(self.cancel)
+        # A link that was cut short gets the same page as a wrong one.
+        routes.route("/order/<path:order_id>", methods=("GET", "POST"))(self.not_found)
+        return routes
+
+    def blueprint_for(self, name: str) -> Blueprint:
+        """Returns a blueprint whose views can use `open`."""
+        routes = self._site.private_blueprint(name)
+        routes.register_error_handler(OrderNotFound, lambda _error: self.not_found())
+        return routes
+
+    def open(self, order_id: str, secret: str) -> OwnOrder:
+        """Raises OrderNotFound, ComponentUnavailable."""
+        if not self._links.opens_page(order_id, secret):
+            raise OrderNotFound("The link is wrong.")
+        g.order_id = order_id
+        record = self._lookup.order(order_id, wait_s=0, with_delivery=True)
+        return OwnOrder(record, self._requests.delivery_of(record), self._links.page_path(order_id))
+
+    def get_order(self, order_id: str, secret: str) -> Response:
+        own = self.open(order_id, secret)
+        record, entries = own.record, entries_of(own.record)
+        is_collection = own.delivery.collect if own.delivery else is_for_collection(record)
+        suggested = record.order.suggested_books if record.order and record.payment.is_standing else ()
+        return self._site.page(
+            "order.html",
+            own=own,
+            now=Moment(record, entries),
+            refunds=[
+                entry for entry in standing(entries).values() if entry.kind in (EntryKind.REFUND, EntryKind.CHARGEBACK)
+            ],
+            summary=summary_of(record, self._site.shop, is_collection=is_collection),
+            is_collection=is_collection,
+            suggested=[book_response(book) for book in suggested],
+            documents=[
+                (title_of(entry), entry.at_ms, self._links.document_path(order_id, number))
+                for number, entry in enumerate(entries, 1)
+                if entry.document
+            ],
+            # Anybody could have written an unverified withdrawal.
+            withdrawals=[
+                (one, self._requests.statement_of(order_id, one)) for one in record.withdrawals if one.is_verified
+            ],
+        )
+
+    def cancel(self, order_id: str, secret: str) -> Response:
+        own = self.open(order_id, secret)
+        page = partial(self._site.page, "order_cancel.html", own=own)
+        if not own.record.can_be_cancelled:
+            stands = own.record.state is OrderState.APPROVED and not own.record.payment.is_cancelled
+            return page(409, problem="refused") if stands else own.redirect()
+        if request.method != "POST":
+            return page(problem="")
+        try:
+            record = self._lookup.cancel(order_id, any_method=True)
+        except NotCancellable:
+            return page(409, problem="refused")
+        except ComponentUnavailable:
+            return page(503, problem="unavailable")
+        # A payment on Stripe's page can win the race.
+        return own.redirect() if record.payment.is_cancelled else page(409, problem="refused")
+
+    def not_found(self, order_id: str = "") -> Response:
+        """The argument is unused, but its name keeps the path out of traces."""
+        text = _("There is no order at this address. Please check that you have the whole link from our email.")
+        return self._site.page("order_problem.html", 404, heading=_("We cannot find this order"), text=text)

@@ -1,0 +1,1 @@
+"""The shop's part of the executors: the work that the leader does beside two-phase commit."""

@@ -1,0 +1,213 @@
+"""Performs the steps of bills, and follows the provider's events (docs/develop/shop.md).
+
+The executors keep no state about bills. The queue hands out one step at a time, and hands it out again until an event
+shows that it is done. Steps are idempotent and late events are harmless, so a deposed leader needs no fencing.
+
+| what happens | the result |
+|---|---|
+| The payment service, the provider or a participant is slow or down. | The queue repeats the step, with a backoff. |
+| The queue is slow or down. | The report is retried. The provider still has the money, or the refund. |
+| The queue's leader is too old to know disputes. | The mark stays, so the events are listed again. |
+| This leader crashes. | The next leader gets every step again, and reads events from the queue's mark on. |
+"""
+
+import asyncio
+import time
+from collections.abc import Mapping
+from functools import partial
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from order_executor.failing_steps import FailingSteps
+from order_executor.retry_policy import OPERATION_TIMEOUT_S, REFUND_POLL_WAIT_S, until_answered
+from shop_rules.billing.bill_events import BillEvent, NotOpened, Restocked
+from shop_rules.billing.bill_steps import Step, StepKind
+from shop_rules.convert import event_from_proto, event_to_proto, order_record_from_proto
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.order_states import PaymentState
+from utils.clocks.history import DATABASE, PAYMENT
+from utils.observe.counters import count
+from utils.observe.logging import get_logger
+from utils.pb import billing_pb2 as pb
+from utils.rpc.convert import packed_clock_from_proto
+from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, InvalidArgument, NotFound, ServiceError, Unavailable
+from utils.rpc.mirror import struct_from_proto
+from utils.rpc.transport import backoff_s
+from utils.two_phase_commit.io.participant_service import Participant
+from utils.two_phase_commit.messages import Compensation
+
+log = get_logger()
+
+# Stripe allows 25 calls per second to one endpoint, and a call takes about half a second.
+STEPS_MAX: Final = 8
+_PROVIDER_TIMEOUT_S: Final = 16.0
+_EVENTS_KEPT_MS: Final = 30 * 86_400_000
+# Each listing overlaps the previous one, because an event can be listed late and clocks differ.
+_EVENTS_OVERLAP_MS: Final = 5 * 60_000
+
+_Answer = pb.ReportBillResponse | ServiceError
+
+
+class Bills:
+    def __init__(
+        self,
+        queue: Any,
+        provider: Any,
+        participants: Mapping[str, Participant],
+        *,
+        events_interval_s: float,
+        failing: FailingSteps | None = None,
+    ) -> None:
+        """`queue` is a stub of BillService, and `provider` is a stub of ProviderService."""
+        self._queue = queue
+        self._provider = provider
+        self._failing = failing or FailingSteps()
+        self._participants = participants
+        self._events_interval_s = events_interval_s
+
+    async def run(self, epoch: int) -> None:
+        """Runs until it is cancelled."""
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._follow_events())
+            running: set[asyncio.Task[None]] = set()
+            while True:
+                running = {task for task in running if not task.done()}
+                if len(running) >= STEPS_MAX:
+                    await asyncio.wait(running, return_when=asyncio.FIRST_COMPLETED)
+                    continue
+                wait_ms = int(REFUND_POLL_WAIT_S * 1_000)
+                request = pb.PollBillsRequest(epoch=epoch, max_tasks=STEPS_MAX - len(running), wait_ms=wait_ms)
+                poll = partial(self._queue.PollBills, request, timeout=REFUND_POLL_WAIT_S + OPERATION_TIMEOUT_S)
+                response: Any = await until_answered("poll for bills", poll)
+                running.update(tasks.create_task(self._carry_out(task)) for task in response.tasks)
+
+    async def _carry_out(self, task: pb.BillTask) -> None:
+        record, step = order_record_from_proto(task.record), struct_from_proto(task.step, Step)
+        report = pb.ReportBillRequest(order_id=record.order_id, step=task.step)
+        event: BillEvent | None = None
+        try:
+            if step.kind is StepKind.RESTOCK:
+                event = await self._restock(record, step.refund_id, packed_clock_from_proto(task.clock))
+            elif step.kind is StepKind.OPEN and _now_ms() > task.record.bill.due_at_ms:
+                # No page was ever shown, so no money can arrive, whatever this clock says.
+                event = NotOpened()
+            else:
+                response = await self._provider.PerformStep(
+                    pb.PerformStepRequest(task=task), timeout=_PROVIDER_TIMEOUT_S
+                )
+                event = event_from_proto(response.event)
+        except (Unavailable, DeadlineExceeded) as error:
+            report.failed = True
+            log.warning("a bill's step failed", order_id=record.order_id, step=step.kind, error=str(error))
+        except ServiceError as error:
+            report.failed = True
+            _alarm("alarm: a bill's step failed with a non-transient error", record.order_id, error)
+        if event is not None:
+            report.event.CopyFrom(event_to_proto(event))
+        if isinstance(refusal := await self._report(report), ServiceError):
+            _alarm("alarm: the queue refused a bill's event", record.order_id, refusal)
+
+    async def _restock(self, record: OrderRecord, refund_id: str, clock: bytes) -> Restocked:
+        assert record.order is not None
+        assert record.bill is not None
+        whole = part = Compensation(
+            record.order_id, record.position, record.order.items, record.order.amount_cents, clock
+        )
+        if refund_id:
+            copies = next(refund.copies for refund in record.bill.refunds if refund.refund_id == refund_id)
+            items = tuple(replace(item, quantity=copies[item.title]) for item in whole.items if item.title in copies)
+            part = replace(whole, items=items, refund_id=refund_id)
+        await self._undo(DATABASE, part)
+        # Other participants can undo only a whole order.
+        if record.payment is not PaymentState.PAID:
+            for name in self._participants.keys() - {DATABASE, PAYMENT}:
+                await self._undo(name, whole)
+        return Restocked(refund_id)
+
+    async def _undo(self, participant: str, compensation: Compensation) -> None:
+        step = f"undo at {participant}"
+        try:
+            await self._participants[participant].compensate(compensation)
+        except ServiceError as error:
+            self._failing.failed(compensation.order_id, step, error)
+            raise
+        self._failing.succeeded(compensation.order_id, step)
+
+    async def _report(self, report: pb.ReportBillRequest) -> _Answer:
+        """Retries until the queue responds. Returns the queue's response or its refusal."""
+
+        async def send() -> _Answer:
+            try:
+                response: pb.ReportBillResponse = await self._queue.ReportBill(report, timeout=OPERATION_TIMEOUT_S)
+            except (NotFound, FailedPrecondition, InvalidArgument) as refusal:
+                return refusal
+            return response
+
+        return await until_answered("report on a bill", send, order_id=report.order_id)
+
+    async def _follow_events(self) -> None:
+        read_to_ms = await self._mark_events_read(0)
+        while True:
+            began_at_ms = _now_ms()
+            since_ms = max(min(read_to_ms, began_at_ms) - _EVENTS_OVERLAP_MS, began_at_ms - _EVENTS_KEPT_MS)
+            # A shop without events writes nothing, so older nodes can still read the log of a demonstration shop.
+            if await self._report_events(since_ms):
+                read_to_ms = await self._mark_events_read(began_at_ms)
+            await asyncio.sleep(self._events_interval_s)
+
+    async def _mark_events_read(self, read_to_ms: int) -> int:
+        request = pb.MarkEventsReadRequest(read_to_ms=read_to_ms)
+        mark = partial(self._queue.MarkEventsRead, request, timeout=OPERATION_TIMEOUT_S)
+        response: pb.MarkEventsReadResponse = await until_answered("mark the provider's events as read", mark)
+        return response.read_to_ms
+
+    async def _report_events(self, since_ms: int) -> bool:
+        """Returns whether there was any event, and the queue has understood them all."""
+        request, found, is_ignored = pb.ListProviderEventsRequest(since_ms=since_ms), False, False
+        early: list[pb.ReportBillRequest] = []
+        while True:
+            page = await self._page_of_events(request)
+            for entry in page.entries:
+                report, found = pb.ReportBillRequest(order_id=entry.order_id, event=entry.event), True
+                # An unknown order is normal here, because other shops may use the same account.
+                if isinstance(answer := await self._report(report), FailedPrecondition):
+                    early.append(report)
+                is_ignored |= _is_ignored(report, answer)
+            if not page.next:
+                break
+            request.after = page.next
+        # The newest page comes first, so a refund can come before its payment.
+        for report in early:
+            if isinstance(answer := await self._report(report), ServiceError):
+                _alarm("alarm: the queue refused an event of the provider", report.order_id, answer)
+            is_ignored |= _is_ignored(report, answer)
+        if is_ignored:
+            log.warning("the queue's leader is too old for an event of the provider, which will be read again")
+        return found and not is_ignored
+
+    async def _page_of_events(self, request: pb.ListProviderEventsRequest) -> pb.ListProviderEventsResponse:
+        """Retries this page alone. Starting over after each failure might never reach the oldest events."""
+        tries = 0
+        while True:
+            try:
+                return await self._provider.ListProviderEvents(request, timeout=_PROVIDER_TIMEOUT_S)  # type: ignore[no-any-return]
+            except ServiceError as error:
+                tries += 1
+                log.info("the provider's events could not be read", error=str(error), tries=tries)
+            # A key can stay refused for weeks, and Stripe rations reads.
+            await asyncio.sleep(backoff_s(tries, self._events_interval_s))
+
+
+def _is_ignored(report: pb.ReportBillRequest, answer: _Answer) -> bool:
+    needs_disputes = report.event.HasField("disputed") or bool(report.event.refund_reported.obstacle)
+    return needs_disputes and not isinstance(answer, ServiceError) and not answer.knows_disputes
+
+
+def _alarm(what: str, order_id: str, error: ServiceError) -> None:
+    count("executor.alarms")
+    log.error(what, order_id=order_id, error=str(error))
+
+
+def _now_ms() -> int:
+    return time.time_ns() // 1_000_000

@@ -1,0 +1,136 @@
+"""ChangeService: the one path on which a completed order changes.
+
+The leader first tries the change on its own copy of the order. One that is refused or has no effect never enters the
+log, because providers repeat their events, and anybody can use the customers' forms.
+"""
+
+from typing import Any, Final
+
+from order_queue.shop import commands, log_format, validation
+from order_queue.shop.node_servicer import (
+    NodeServicer,
+    RecordLost,
+    known,
+    now_ms,
+    poll_deadline,
+    queue_full,
+    remaining_s,
+)
+from order_queue.shop.wakeups import completion_of
+from shop_rules.billing.bill_steps import StepKind, next_step
+from shop_rules.changes.change import Cause, Change, ChangeRefusedError, Role, changed
+from shop_rules.changes.personal_data import Erase, EraseAll
+from shop_rules.convert import order_record_to_proto
+from shop_rules.record.order_record import OrderRecord
+from utils.identity.permissions import BACK_OFFICE, OPERATOR, ORCHESTRATOR
+from utils.observe.logging import get_logger
+from utils.pb import change_pb2 as pb, change_pb2_grpc
+from utils.rpc.dispatch import CallContext
+from utils.rpc.errors import FailedPrecondition, PermissionDenied
+
+log = get_logger()
+
+_CALLERS: Final = {Role.OWNER: (OPERATOR, BACK_OFFICE), Role.CUSTOMER: (ORCHESTRATOR,)}
+
+
+class ChangingServicer(NodeServicer):
+    """The base class of the servicers that change orders."""
+
+    async def change(
+        self,
+        order_id: str,
+        change: Change,
+        operator: str = "",
+        context: CallContext | None = None,
+        *,
+        known_format: int = 0,
+    ) -> commands.Changed:
+        """Makes the change. `context` is None for background work.
+
+        The request proves that all nodes know `known_format`. Raises NotFound, FailedPrecondition if the change is
+        refused, and ResourceExhausted if the queue is full.
+        """
+        await self._confirm_leadership(context)
+        while True:
+            record, is_archived = await self._current(order_id)
+            at_ms, version = now_ms(), max(self._machine.format, known_format)
+            try:
+                change.check(record)
+                if changed(record, change, Cause(record.changed_index + 1, at_ms, operator, version)) is None:
+                    return commands.Changed(record, is_new=False)
+            except ChangeRefusedError as error:
+                raise _refusal(record, str(error)) from None
+            bounds = None if change.is_always_accepted else self._bounds
+            archived = change.logged(record) if is_archived else None
+            starts_timelines = self._machine.format < log_format.TIMELINES <= version
+            command = commands.ChangeOrder(order_id, change, at_ms, operator, bounds, archived, starts_timelines)
+            logged = log_format.as_logged(command, record, version)
+            match await self._propose(logged, context):
+                case commands.Full() as full:
+                    raise queue_full(full)
+                case commands.ChangeRefused(refused, cause):
+                    raise _refusal(known(order_id, refused), cause)
+                case commands.Changed() as result if not log_format.is_incomplete(logged, result.record):
+                    if result.is_new:
+                        log.info("order changed", order_id=order_id, change=change.name, operator=operator)
+                    return result
+            # The order was evicted after it was read, so the next command must carry its record.
+
+    def _erasure(self) -> Erase:
+        """Returns the most thorough erasure that all nodes are known to support."""
+        return EraseAll() if self._machine.format >= EraseAll.since else Erase()
+
+    async def _current(self, order_id: str) -> tuple[OrderRecord, bool]:
+        """Returns the order, and whether it comes from PostgreSQL."""
+        self._leading_term()
+        if not self._machine.is_evicted(order_id):
+            return known(order_id, self._machine.record(order_id)), False
+        if self._keeper is not None:
+            with self._keeper_errors():
+                await self._keeper.check_once_per_term()
+        archived = await self._read_archived(order_id)
+        # Another change may have brought the order back into memory meanwhile.
+        if (record := self._machine.record(order_id)) is not None:
+            return record, False
+        if archived.changed_index < self._machine.evicted_changes.indexes.get(order_id, 0):
+            # A new change would hide the loss, and might repeat a refund or a shipment.
+            number = archived.number
+            raise RecordLost(f"PostgreSQL has lost the latest change of order {number}: run the audit")
+        return archived, True
+
+    async def _until_settled(self, record: OrderRecord, deadline: float) -> OrderRecord:
+        """Waits until the executors have closed the order's bill, refunded it and restocked it. Raises NotLeader."""
+        while _awaits_executors(record):
+            record = await self._read(record.order_id) or record
+            if not _awaits_executors(record) or remaining_s(deadline) <= 0:
+                break
+            self._leading_term()
+            await self._wakeups.wait(completion_of(record.order_id), remaining_s(deadline))
+        return record
+
+
+class ChangeServicer(ChangingServicer, change_pb2_grpc.ChangeServiceServicer):
+    async def ChangeOrder(self, request: pb.ChangeOrderRequest, context: Any) -> pb.ChangeOrderResponse:
+        deadline = poll_deadline(request.wait_ms, context)
+        order_id, change = validation.order_id(request.order_id), validation.change(request.change)
+        # Without TLS, callers have no identity.
+        callers = _CALLERS.get(change.by, ())
+        if not callers or (context.caller is not None and context.caller.service not in callers):
+            raise PermissionDenied(f"only the {change.by.name.lower()} may make the change {change.name}")
+        operator = validation.required_text("operator", request.operator) if change.by is Role.OWNER else ""
+        # Callers are upgraded after the queue (docs/operate/upgrading.md).
+        known_format = max(change.since, log_format.TIMELINES if request.knows_timelines else 0)
+        result = await self.change(order_id, change, operator, context, known_format=known_format)
+        record = await self._until_settled(result.record, deadline)
+        return pb.ChangeOrderResponse(record=order_record_to_proto(record, with_delivery=True), is_new=result.is_new)
+
+
+def _awaits_executors(record: OrderRecord) -> bool:
+    if record.bill is None:
+        return record.refund is not None and not record.refund.done_index
+    step = next_step(record.bill)
+    return step is not None and step.kind in (StepKind.CLOSE, StepKind.REFUND, StepKind.RESTOCK)
+
+
+def _refusal(record: OrderRecord, cause: str) -> FailedPrecondition:
+    return FailedPrecondition(f"order {record.number}: {cause}")

@@ -1,0 +1,99 @@
+"""Decides which email a change to an order causes."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from shop_rules.record.bill import RETURNED, REVIEW, Bill, Closing, RefundState
+from shop_rules.record.entries import receipt_correction
+from shop_rules.record.mail import Mail, MailKind, MailState
+from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_states import FulfilmentState, PaymentState
+
+# This limit bounds a record's size, even if an order is marked as shipped and unmarked again and again.
+_MAILS_MAX: Final = 500
+
+
+def with_mails(before: OrderRecord, after: OrderRecord) -> OrderRecord:
+    """Returns `after` with the messages about its change added to the outbox."""
+    if after.order is None or after.state is not OrderState.APPROVED:
+        return after
+    mails = (*after.mails, *_about_withdrawal(before, after))
+    if not after.order.notify:
+        return replace(after, mails=mails)
+    if before.is_sent and _shipment(before) != _shipment(after):
+        unsent = Mail(MailKind.SHIPPED)
+        mails = tuple(replace(mail, state=MailState.SKIPPED) if mail == unsent else mail for mail in mails)
+    return replace(after, mails=(*mails, *_caused(before, after))[:_MAILS_MAX])
+
+
+def _about_withdrawal(before: OrderRecord, after: OrderRecord) -> Iterator[Mail]:
+    assert after.order is not None
+    for new in after.withdrawals[len(before.withdrawals) :]:
+        if new.is_verified and (after.order.notify or new.notify) and not after.order.from_lab:
+            for kind in (MailKind.WITHDRAWAL, MailKind.NEW_WITHDRAWAL):
+                yield Mail(kind, withdrawal=len(after.withdrawals))
+
+
+def _caused(before: OrderRecord, after: OrderRecord) -> Iterator[Mail]:
+    assert after.order is not None
+    is_new = before.state is OrderState.PENDING
+    if after.bill is not None:
+        is_hosted = after.order.instrument.method.is_hosted
+        yield from _about_bill(before.bill or Bill(), after.bill, is_new=is_new, is_hosted=is_hosted)
+    elif is_new:
+        yield from (Mail(MailKind.RECEIPT), Mail(MailKind.NEW_ORDER))
+    elif before.refund and after.refund and after.refund.done_index != before.refund.done_index:
+        yield Mail(MailKind.REFUNDED)
+    if _is_newly_short(before, after):
+        yield Mail(MailKind.INSTRUCTIONS)
+    if after.payment is PaymentState.PAID and receipt_correction(after.entries) in after.entries[len(before.entries) :]:
+        yield Mail(MailKind.RECEIPT)
+    if after.ready and not before.ready:
+        yield Mail(MailKind.READY)
+    if after.fulfilment is FulfilmentState.SHIPPED and not after.is_erased and _shipment(before) != _shipment(after):
+        yield Mail(MailKind.SHIPPED)
+
+
+def _is_newly_short(before: OrderRecord, after: OrderRecord) -> bool:
+    """Whether the customer must be told what is missing: too little has arrived, or their receipt no longer holds."""
+    old, new = before.bill, after.bill
+    # Without stored entries, nodes of a version that lacks this rule may apply the same command.
+    if old is None or new is None or not after.entries or new.session_id or new.difference_cents >= 0:
+        return False
+    return old.is_paid or new.received_cents not in (0, old.received_cents)
+
+
+def _shipment(record: OrderRecord) -> str | None:
+    """Returns the tracking link, which may be empty, or None if the order is not shipped.
+
+    A new link gets a new message, because a waiting one may already be on its way with the old link.
+    """
+    return record.sent.tracking_url if record.sent is not None and record.is_sent else None
+
+
+def _about_bill(before: Bill, after: Bill, *, is_new: bool, is_hosted: bool) -> Iterator[Mail]:
+    was_just_paid = after.is_paid and not before.is_paid
+    if was_just_paid:
+        yield Mail(MailKind.RECEIPT)
+    elif is_new and not is_hosted:
+        yield Mail(MailKind.INSTRUCTIONS)
+    # Many customers leave a payment page without paying, so the owner hears of such an order once it is paid.
+    if was_just_paid if is_hosted else is_new:
+        yield Mail(MailKind.NEW_ORDER)
+    is_withdrawn = after.closing is Closing.WITHDRAWN
+    # A customer who leaves a payment page to change the order has had no email, and needs none.
+    if after.restocked and not before.restocked and not (is_withdrawn and is_hosted):
+        yield Mail(MailKind.LAPSED)
+    earlier = {refund.refund_id: refund.state for refund in before.refunds}
+    changed = [refund for refund in after.refunds if refund.state is not earlier.get(refund.refund_id)]
+    for refund in changed:
+        # A refund without an amount either removes copies, or was replaced by one in the provider's dashboard.
+        if refund.state in RETURNED and (refund.amount_cents or refund.refund_id not in earlier):
+            yield Mail(MailKind.REFUNDED, refund_id=refund.refund_id)
+    is_unexpectedly_owed = (is_hosted or is_withdrawn) and any(refund.state is RefundState.OWED for refund in changed)
+    # The message about the new order mentions a fraud review, and a withdrawal has a message of its own.
+    added = [notice for notice in after.notices[len(before.notices) :] if not notice.is_about_withdrawal]
+    if is_unexpectedly_owed or any(notice.key != REVIEW and not notice.released for notice in added):
+        yield Mail(MailKind.ATTENTION)

@@ -1,0 +1,80 @@
+"""Indexes of the orders that hold unpaid copies, need a step for their bill, have email waiting, or are withdrawn.
+
+The indexes are derived from the records, so they are not part of a snapshot.
+"""
+
+import itertools
+from collections.abc import Iterator
+from typing import Final
+
+from shop_rules.billing.bill_steps import Step, next_step
+from shop_rules.record.mail import MailState
+from shop_rules.record.order_record import OrderRecord, OrderState
+from utils.domain.order import QueuedOrder, UnpaidLimits
+
+# Each poll scans this many orders of the outbox at most, because a long outage of the mail server can fill it.
+_MAILS_SCANNED_MAX: Final = 2_000
+
+
+class OpenWork:
+    def __init__(self) -> None:
+        self.steps: dict[str, Step] = {}
+        # For each order, the numbers of the messages that can be sent now.
+        self.next_mails: dict[str, tuple[int, ...]] = {}
+        self.unpaid: dict[str, QueuedOrder] = {}
+        # An unverified withdrawal does not count, because a stranger could then keep every order in memory.
+        self._withdrawn: set[str] = set()
+
+    def __contains__(self, order_id: str) -> bool:
+        return any(order_id in index for index in (self.steps, self.next_mails, self.unpaid, self._withdrawn))
+
+    def track(self, record: OrderRecord) -> None:
+        order_id, order, bill = record.order_id, record.order, record.bill
+        self.discard(order_id)
+        if record.is_withdrawn:
+            self._withdrawn.add(order_id)
+        if order is None or (order.terms is None and not record.mails):
+            return
+        if bill is not None and (step := next_step(bill)) is not None:
+            self.steps[order_id] = step
+        if numbers := _next_mails(record):
+            self.next_mails[order_id] = numbers
+        if record.state is OrderState.PENDING or (bill is not None and bill.holds_unpaid_copies):
+            self.unpaid[order_id] = order
+
+    def discard(self, order_id: str) -> None:
+        self._withdrawn.discard(order_id)
+        for index in (self.steps, self.next_mails, self.unpaid):
+            index.pop(order_id, None)
+
+    def mails(self) -> Iterator[tuple[str, int]]:
+        """Yields the order id and number of the oldest messages that can be sent now."""
+        oldest = itertools.islice(self.next_mails.items(), _MAILS_SCANNED_MAX)
+        return ((order_id, number) for order_id, numbers in oldest for number in numbers)
+
+    def is_next_mail(self, mail: tuple[str, int]) -> bool:
+        """Whether the message with this order id and number can be sent now."""
+        order_id, number = mail
+        return number in self.next_mails.get(order_id, ())
+
+    def exceeded(self, order: QueuedOrder, limits: UnpaidLimits) -> str | None:
+        """Returns the name of the limit that this new order would exceed, or None."""
+        assert order.terms is not None
+        contact = client = total = order.quantity
+        for other in self.unpaid.values():
+            assert other.terms is not None
+            copies = other.quantity
+            total += copies
+            contact += copies if other.customer_hash == order.customer_hash else 0
+            client += copies if other.terms.client_hash == order.terms.client_hash else 0
+        counts = {"per_contact": contact, "per_client_address": client, "in_total": total}
+        return next((name for name, copies in counts.items() if copies > getattr(limits, name)), None)
+
+
+def _next_mails(record: OrderRecord) -> tuple[int, ...]:
+    """Returns each recipient's oldest waiting message, so that a refund's notice cannot overtake the receipt."""
+    first: dict[bool, int] = {}
+    for number, mail in enumerate(record.mails):
+        if mail.state is MailState.WAITING:
+            first.setdefault(mail.kind.is_for_owner, number)
+    return tuple(first.values())

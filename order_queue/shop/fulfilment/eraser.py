@@ -1,0 +1,42 @@
+"""Erases the personal data of old orders. The eraser runs only on the queue's leader.
+
+An order's age is measured by PostgreSQL's clock, from the time when the completed order was written there.
+"""
+
+import asyncio
+import contextlib
+from typing import Final
+
+from order_queue.shop.change_servicer import ChangingServicer
+from order_queue.shop.node_servicer import RecordLost
+from order_queue.shop.records.record_store import STORE_ERRORS
+from utils.observe.logging import get_logger
+from utils.rpc.errors import FailedPrecondition, ServiceError
+
+log = get_logger()
+
+_DAY_S: Final = 86_400.0
+_INTERVAL_S: Final = 60.0
+# At most this many orders are erased per interval. Each erasure temporarily loads the order back into the queue's
+# memory.
+_ORDERS_MAX: Final = 500
+
+
+class Eraser(ChangingServicer):
+    async def run(self, after_days: float) -> None:
+        while True:
+            if self._node.status.ready:
+                try:
+                    await self.erase_old(after_days)
+                except (*STORE_ERRORS, ServiceError) as error:
+                    log.info("could not erase old personal data, will retry", error=str(error))
+            await asyncio.sleep(_INTERVAL_S)
+
+    async def erase_old(self, after_days: float) -> None:
+        archive = self._configured_archive
+        assert archive is not None
+        for order_id in await archive.erasable(after_days * _DAY_S, _ORDERS_MAX, self._machine.test_below):
+            # The keeper reports a lost record. It must not hold up the erasure of other orders.
+            # An order that has changed since it was written to PostgreSQL may need its data again.
+            with contextlib.suppress(RecordLost, FailedPrecondition):
+                await self.change(order_id, self._erasure())

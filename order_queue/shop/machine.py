@@ -1,0 +1,258 @@
+"""The state machine that a queue node replicates: the queue (queue_machine.py), and the shop's record of each order.
+
+- An approved order with a real payment method gets a bill. The address of a rejected order is dropped.
+  shop_rules/changes has the rules for later changes. ledger_state.py adds their entries, mail_rules.py the email,
+  and shop_rules/orders/timeline.py the items of the timeline.
+- When too many orders are pending or not yet in PostgreSQL, new orders and refunds are refused. Events of bills,
+  outcomes of email and customers' requests are always accepted.
+"""
+
+from collections.abc import Collection
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from order_queue.queue_machine import QueueCore
+from order_queue.shop import commands, log_format
+from order_queue.shop.completed.ledger_state import LedgerState
+from order_queue.shop.completed.mail_rules import with_mails
+from order_queue.shop.completed.retention import RetainedOrders
+from shop_rules.accounts.ledger import Posting
+from shop_rules.billing.bill_events import new_bill
+from shop_rules.changes.change import Cause, ChangeRefusedError, changed, timeline_item
+from shop_rules.orders.timeline import timeline_of, with_item
+from shop_rules.record.log_versions import LAST_FORMAT
+from shop_rules.record.order_record import OrderRecord, OrderState, Sent
+from utils.storage.formats import Format
+
+
+class _QueueState(msgspec.Struct, frozen=True):
+    # The records of the pending orders, sorted by position.
+    pending: list[OrderRecord]
+    # The encoded records of completed orders, in the sequence in which they completed or were reloaded from PostgreSQL.
+    ended: list[bytes]
+    # A (log index, order id) pair for each change that may not have been written to PostgreSQL yet.
+    unrecorded: list[tuple[int, str]]
+    # The ids of evicted orders, from OrderIds.dump.
+    forgotten: bytes = b""
+    # See `ShopMachine.test_below`.
+    test_below: int = 0
+    events_read_to_ms: int = 0
+    ledger: LedgerState = msgspec.field(default_factory=LedgerState)
+    format: int = LAST_FORMAT
+    skipped: int = 0
+
+
+_ALL_POSITIONS: Final = 2**63 - 1
+# Nodes of this version can read a snapshot until the log has a newer command. Only such a command sets `skipped`.
+_SNAPSHOT_SINCE: Final = 14
+SNAPSHOT: Format[_QueueState] = Format("a snapshot of the order queue", _QueueState, version=log_format.VERSION)
+
+
+class ShopMachine(RetainedOrders):
+    """Raft sees it as a `StateMachine`, and `queue` sees it as its `Shop`."""
+
+    def __init__(self, *, ageing: int = 0) -> None:
+        super().__init__()
+        self.queue = QueueCore(self, ageing=ageing)
+        # An order with a simulated payment is a test order if its position is below this index. The index is infinite
+        # while the shop is live, and afterwards it is the index at which the shop stopped being live.
+        self.test_below = 0
+        # See `commands.MarkEventsRead`.
+        self.events_read_to_ms = 0
+        self.ledger = LedgerState()
+        # See `Cause.format`. All versions up to 13 count as 13.
+        self.format = LAST_FORMAT
+        # The state's indexes are those of the log plus this number, so that none is used again after a loss of data.
+        self.skipped = 0
+        # The index of the latest command, or None if a snapshot hides it. It is not part of the replicated state.
+        self.last_command: int | None = 0
+
+    def apply(self, index: int, command: bytes) -> commands.CommandResult:
+        decoded, version, opens_ledger = log_format.decode(command)
+        # Older nodes stop before this command, so from here on its version's rules can apply to all commands.
+        self.format = max(self.format, version)
+        self.ledger.is_open |= opens_ledger
+        index = self.last_command = index + self.skipped
+        match decoded:
+            case commands.Enqueue() | commands.RecordRejection() | commands.CompleteOrders():
+                result = self.queue.apply(index, decoded)
+                if isinstance(result, commands.Registered) and not result.is_new:
+                    return replace(result, record=self.marked(result.record))
+                return result
+            case commands.MarkRecorded(up_to_index):
+                self._mark_recorded(up_to_index)
+            case commands.Evict(up_to_index, orders_max):
+                return self._evict(up_to_index, orders_max)
+            case commands.SetLive(live) if live != self.is_live:
+                self.test_below = _ALL_POSITIONS if live else index
+            case commands.MarkEventsRead(read_to_ms):
+                self.events_read_to_ms = read_to_ms
+            case commands.ClosePeriod(before_ms):
+                self.ledger.closed_before_ms = max(before_ms, self.ledger.closed_before_ms)
+            case commands.ReopenPeriod(from_ms):
+                self.ledger.closed_before_ms = min(from_ms, self.ledger.closed_before_ms)
+            case commands.ChangeOrder():
+                return self._change(index, decoded)
+            case commands.Resume() | commands.Adopt():
+                self._recover(index, decoded)
+        return None
+
+    def snapshot(self) -> bytes:
+        """Serializes the state deterministically: equal states give equal bytes."""
+        state = _QueueState(self.queue.snapshot(), *self._dump(), self.test_below, self.events_read_to_ms, self.ledger)
+        state = replace(state, format=self.format, skipped=self.skipped)
+        return SNAPSHOT.encode(state, version=max(_SNAPSHOT_SINCE, self.format))
+
+    def restore(self, snapshot: bytes) -> None:
+        """Raises FormatTooNewError, without changing the state, if a later version wrote the snapshot."""
+        state = SNAPSHOT.decode(snapshot)
+        self.test_below, self.events_read_to_ms, self.ledger = state.test_below, state.events_read_to_ms, state.ledger
+        self.format, self.skipped, self.last_command = state.format, state.skipped, None
+        self._reload(state.ended, state.unrecorded, state.forgotten)
+        self.queue.restore(state.pending)
+
+    def record(self, order_id: str) -> OrderRecord | None:
+        """Returns None if the queue never had the order, or has evicted it."""
+        pending = self.queue.pending_record(order_id)
+        return self.completed_record(order_id) if pending is None else self.marked(pending)
+
+    def completed_at(self, position: int) -> OrderRecord | None:
+        """Returns None unless the order at this position is completed and still in memory."""
+        return self.record(self._completed_ids_by_position.get(position, ""))
+
+    def marked(self, record: OrderRecord) -> OrderRecord:
+        """Returns the record with `is_test` set if it is a test order."""
+        is_test = record.position < self.test_below and record.order is not None and record.order.terms is None
+        return replace(record, is_test=True) if is_test else record
+
+    @property
+    def is_live(self) -> bool:
+        return self.test_below == _ALL_POSITIONS
+
+    def unarchived(self) -> list[OrderRecord]:
+        """Returns the pending orders, and the completed ones whose latest change PostgreSQL may not have."""
+        unrecorded = self.first_unrecorded(self.unrecorded_count)
+        return [self.marked(record) for record in (*self.queue.snapshot(), *unrecorded)]
+
+    def full(self, bounds: commands.Bounds) -> commands.Full | None:
+        """Returns the limit that a new order would exceed, or None if there is room."""
+        if (full := self.queue.full(bounds)) is None and self.unrecorded_count >= bounds.unrecorded_max:
+            return commands.Full("completed orders that are not recorded yet", bounds.unrecorded_max)
+        return full
+
+    # The `Shop` interface of queue_machine.py.
+
+    def completed_record(self, order_id: str) -> OrderRecord | None:
+        record = self._load(order_id)
+        return None if record is None else self.marked(record)
+
+    def refusal(
+        self, command: commands.Enqueue | commands.RecordRejection
+    ) -> commands.Full | commands.TooManyUnpaid | None:
+        if (full := self.full(command.bounds)) is not None:
+            return full
+        if isinstance(command, commands.RecordRejection) or command.unpaid_limits is None:
+            return None
+        limit = self.work.exceeded(command.order, command.unpaid_limits)
+        return commands.TooManyUnpaid(limit) if limit else None
+
+    def on_pending(self, record: OrderRecord) -> None:
+        self.work.track(record)
+
+    def on_rejected(self, record: OrderRecord) -> None:
+        self._store(record)
+
+    def on_completed(
+        self, pending: OrderRecord, completed: OrderRecord, command: commands.CompleteOrders
+    ) -> OrderRecord:
+        record, order = self.marked(completed), completed.order
+        if record.state is OrderState.REJECTED:
+            # A rejected order is never shipped, so its address is dropped.
+            record = replace(record, delivery=b"")
+        elif order and (terms := order.terms):
+            record = replace(record, bill=new_bill(order))
+            if terms.tender:
+                sent = Sent(terms.operator, "counter", order.accepted_at_ms, record.ended_index, is_collected=True)
+                record = replace(record, sent=sent)
+        operator = order.terms.operator if order and order.terms else ""
+        record = self._with_consequences(self.marked(pending), record, Posting(command.at_ms, operator or "Checkout"))
+        self._store(record)
+        return record
+
+    # The released interface has these queries of `queue`.
+
+    def is_pending(self, order_id: str) -> bool:
+        return self.queue.pending_record(order_id) is not None
+
+    def first_pending(self, count: int, *, excluding: Collection[str] = ()) -> list[OrderRecord]:
+        return self.queue.first_pending(count, excluding=excluding)
+
+    def ahead_of(self, order_id: str, *, excluding: Collection[str] = ()) -> int:
+        return self.queue.ahead_of(order_id, excluding=excluding)
+
+    def first_pending_position(self) -> int | None:
+        return self.queue.first_pending_position()
+
+    @property
+    def pending_count(self) -> int:
+        return self.queue.pending_count
+
+    def _change(self, index: int, command: commands.ChangeOrder) -> commands.ChangeResult:
+        order_id, bounds = command.order_id, command.bounds
+        record = self.record(order_id)
+        if record is None and self.is_evicted(order_id):
+            if command.archived is None:
+                return commands.InArchive()
+            record = self.marked(command.archived)
+        if record is None:
+            return commands.ChangeRefused(None)
+        cause = Cause(index, command.at_ms, command.operator, self.format)
+        has_timeline = self.format >= log_format.TIMELINES
+        try:
+            # The change must see the implied items too, or an erasure would miss their texts.
+            before = replace(record, timeline=timeline_of(record)) if has_timeline else record
+            after = changed(before, command.change, cause)
+        except ChangeRefusedError as error:
+            return commands.ChangeRefused(record, str(error))
+        if after is None:
+            return commands.Changed(record, is_new=False)
+        is_refund = after.refund is not None and record.refund is None
+        if bounds is not None:
+            if is_refund and len(self._unfinished_refunds) >= bounds.pending_max:
+                return commands.Full("unfinished refunds", bounds.pending_max)
+            if (full := self.full(bounds)) is not None:
+                return full
+        self._evicted.discard(order_id)
+        if is_refund:
+            self._unfinished_refunds[order_id] = None
+        elif after.refund is not None and after.refund.done_index:
+            self._unfinished_refunds.pop(order_id, None)
+        after = self._with_consequences(record, after, command.change.posting(record, after, cause), command.operator)
+        if has_timeline:
+            after = with_item(record, after, timeline_item(record, command.change, cause))
+        self._store(after)
+        return commands.Changed(after, is_new=True)
+
+    def _recover(self, index: int, command: commands.Resume | commands.Adopt) -> None:
+        if isinstance(command, commands.Resume):
+            self.last_command = max(index, command.index)
+            self.skipped += self.last_command - index
+            self.ledger.series, self.test_below = command.series, command.test_below
+            return
+        for order_id in (*command.evicted_ids, *(record.order_id for record in command.records)):
+            self.queue.discard(order_id)
+            self._drop(order_id)
+        for order_id in command.evicted_ids:
+            self._evicted.add(order_id)
+        for record in command.records:
+            self._keep(record)
+            if record.refund is not None and not record.refund.done_index:
+                self._unfinished_refunds[record.order_id] = None
+
+    def _with_consequences(
+        self, before: OrderRecord, after: OrderRecord, posting: Posting, operator: str = ""
+    ) -> OrderRecord:
+        posting = replace(posting, format=self.format)
+        return with_mails(before, self.ledger.with_entries(before, after, posting, operator))

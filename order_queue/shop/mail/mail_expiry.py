@@ -1,0 +1,50 @@
+"""Finds the email that has waited too long. It would keep its order in memory, and surprise the customer one day.
+
+A message has no time of its own, but it is never newer than its order's latest change.
+"""
+
+from typing import Final
+
+from order_queue.shop.machine import ShopMachine
+from order_queue.shop.mail.mail_status import Job
+from order_queue.shop.records.record_store import STORE_ERRORS, RecordStore
+from order_queue.shop.wakeups import loop_time
+from shop_rules.record.mail import MailState
+from utils.observe.logging import get_logger
+
+log = get_logger()
+
+WAIT_S_MAX: Final = 7 * 86_400.0
+
+
+class MailExpiry:
+    def __init__(self, machine: ShopMachine, store: RecordStore | None) -> None:
+        self._machine, self._store = machine, store
+        # When this node first saw each change that has waiting email, by the change's log index.
+        self._seen_at: dict[int, float] = {}
+
+    async def expired(self) -> list[Job]:
+        """Returns the waiting messages of the orders that have not changed for WAIT_S_MAX.
+
+        PostgreSQL's times survive a restart, but date a change only if a later order exists. This node's clock covers
+        the rest.
+        """
+        old_index = await self._old_index() if self._machine.work.next_mails else 0
+        now, seen_at = loop_time(), {}
+        found: list[Job] = []
+        for order_id in self._machine.work.next_mails:
+            record = self._machine.record(order_id)
+            assert record is not None, "an order with waiting email is not evicted"
+            index = record.changed_index
+            seen_at[index] = self._seen_at.get(index, now)
+            if index <= old_index or now - seen_at[index] >= WAIT_S_MAX:
+                found += [(order_id, number) for number, it in enumerate(record.mails) if it.state is MailState.WAITING]
+        self._seen_at = seen_at
+        return found
+
+    async def _old_index(self) -> int:
+        try:
+            return await self._store.recorded_before(WAIT_S_MAX) if self._store else 0
+        except STORE_ERRORS as error:
+            log.info("could not read the age of waiting email", error=str(error))
+            return 0

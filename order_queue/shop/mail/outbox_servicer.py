@@ -1,0 +1,119 @@
+"""OutboxService: hands out waiting email, records what became of it, and says why it cannot be sent."""
+
+import asyncio
+from collections.abc import Iterable
+from typing import Any, Final
+
+from order_queue.shop import validation
+from order_queue.shop.change_servicer import ChangingServicer
+from order_queue.shop.mail.mail_expiry import MailExpiry
+from order_queue.shop.mail.mail_status import Job, MailStatus
+from order_queue.shop.node_servicer import poll_deadline, remaining_s
+from order_queue.shop.schedule import Schedule
+from order_queue.shop.wakeups import MAIL, loop_time
+from shop_rules.changes.outbox import FinishMail
+from shop_rules.convert import order_record_to_proto
+from shop_rules.record.mail import Mail, MailState
+from utils.observe.logging import get_logger
+from utils.pb import outbox_pb2 as pb, outbox_pb2_grpc
+from utils.rpc.errors import FailedPrecondition, InvalidArgument, NotFound, ServiceError
+
+log = get_logger()
+
+_LEASE_S: Final = 60.0
+_BACKOFF_S_MAX: Final = 60.0
+_EXPIRY_INTERVAL_S: Final = 600.0
+# This topic is woken when an orchestrator reports its status.
+_STATUS: Final = "mail status"
+
+
+class OutboxServicer(ChangingServicer, outbox_pb2_grpc.OutboxServiceServicer):
+    def __init__(self, *shared: Any, **options: Any) -> None:
+        super().__init__(*shared, **options)
+        self._schedule: Schedule[Job] = Schedule(self._wakeups, MAIL, lease_s=_LEASE_S, backoff_s_max=_BACKOFF_S_MAX)
+        self._status = MailStatus()
+        self._expiry = MailExpiry(self._machine, self._configured_archive)
+        self._expiry_lock = asyncio.Lock()
+        self._expire_at = 0.0
+
+    async def keep_expiring(self) -> None:
+        """Runs on every node, because nobody polls the outbox while there is no working mail server."""
+        while True:
+            await asyncio.sleep(_EXPIRY_INTERVAL_S)
+            if self._node.status.ready:
+                try:
+                    await self._expire()
+                except ServiceError as error:
+                    log.info("could not expire old email, will retry", error=error.message)
+
+    async def PollMail(self, request: pb.PollMailRequest, context: Any) -> pb.PollMailResponse:
+        def jobs() -> Iterable[Job]:
+            self._leading_term()
+            return self._machine.work.mails() if self._status.may_log_in(request.account) else ()
+
+        mails_max = validation.handed_out_max("max_mails", request.max_mails)
+        # A leader that is deposed, or still replays its log, would hand out messages that were already sent.
+        await self._confirm_leadership(context)
+        # The shop may have been stopped for months.
+        await self._expire()
+        response = pb.PollMailResponse()
+        for order_id, number in await self._schedule.take(jobs, mails_max, poll_deadline(request.wait_ms, context)):
+            record = self._machine.record(order_id)
+            assert record is not None, "an order with waiting email is not evicted"
+            response.mails.add(record=order_record_to_proto(record, with_delivery=True), number=number)
+        return response
+
+    async def ReportMail(self, request: pb.ReportMailRequest, context: Any) -> pb.ReportMailResponse:
+        job = validation.order_id(request.order_id), request.number
+        try:
+            state = MailState(request.state)
+        except ValueError:
+            raise InvalidArgument(f"state must be one of {', '.join(MailState)}") from None
+        if state is MailState.WAITING:
+            self._leading_term()
+            self._schedule.back_off(job)
+            self._note_refusal(job, request.refusal)
+            return pb.ReportMailResponse()
+        mail = await self._finish(job, state, context)
+        if state is MailState.SENT and not mail.kind.is_for_owner:
+            self._status.note_customer_reached()
+        return pb.ReportMailResponse()
+
+    async def ReportMailer(self, request: pb.ReportMailerRequest, context: Any) -> pb.ReportMailerResponse:
+        self._leading_term()
+        self._wakeups.wake(_STATUS)
+        return self._status.note_mailer(request)
+
+    async def GetMailStatus(self, request: pb.GetMailStatusRequest, context: Any) -> pb.GetMailStatusResponse:
+        deadline = poll_deadline(request.wait_ms, context)
+        while True:
+            self._leading_term()
+            status = self._status.summary(self._machine.work.is_next_mail)
+            if status.is_known or remaining_s(deadline) <= 0:
+                return status
+            await self._wakeups.wait(_STATUS, remaining_s(deadline))
+
+    async def _finish(self, job: Job, state: MailState, context: Any) -> Mail:
+        order_id, number = job
+        try:
+            result = await self.change(order_id, FinishMail(number, state), context=context)
+        except FailedPrecondition:
+            raise NotFound(f"order {order_id} has no message {number}") from None
+        self._schedule.finish(job)
+        return result.record.mails[number]
+
+    async def _expire(self) -> None:
+        async with self._expiry_lock:
+            if remaining_s(self._expire_at) > 0:
+                return
+            expire_at = loop_time() + _EXPIRY_INTERVAL_S
+            for job in await self._expiry.expired():
+                await self._finish(job, MailState.UNDELIVERABLE, None)
+                log.warning("email is undeliverable", order_id=job[0], mail=job[1], why="it has waited for seven days")
+            self._expire_at = expire_at
+
+    def _note_refusal(self, job: Job, refusal: pb.MailRefusal) -> None:
+        order_id, number = job
+        if self._machine.work.is_next_mail(job) and (record := self._machine.record(order_id)) and record.order:
+            recipient = "owner" if record.mails[number].kind.is_for_owner else record.order.customer_hash or order_id
+            self._status.note_refusal(job, recipient, refusal.problem, blames_shop=refusal.blames_shop)

@@ -1,0 +1,150 @@
+"""The base class of the queue's gRPC servicers."""
+
+import contextlib
+import time
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from order_queue.claims import Claims
+from order_queue.shop import commands, log_format
+from order_queue.shop.machine import ShopMachine
+from order_queue.shop.records.archive_keeper import ArchiveKeeper
+from order_queue.shop.records.record_store import STORE_ERRORS, RecordStore
+from order_queue.shop.wakeups import Wakeups, loop_time
+from shop_rules.record.order_record import OrderRecord
+from utils.observe.logging import get_logger
+from utils.raft.consensus import Consensus
+from utils.raft.errors import NotLeaderError
+from utils.raft.io.service_errors import raft_errors
+from utils.rpc.dispatch import CallContext
+from utils.rpc.errors import NotFound, ResourceExhausted, Unavailable
+from utils.storage.postgres import Outage
+
+log = get_logger()
+
+# The timeout for one proposal or one confirmation of leadership.
+RAFT_TIMEOUT_S = 5.0
+# A long poll returns this long before the caller's deadline, to leave time for the response.
+RESPONSE_RESERVE_S = 1.0
+
+
+class RecordLost(Unavailable):
+    """PostgreSQL responds, but lacks an evicted order or its latest change. Only a backup can bring that back."""
+
+
+class NodeServicer:
+    """Methods raise NotLeader on a follower, and Unavailable if a command's outcome is unknown."""
+
+    def __init__(
+        self,
+        node: Consensus,
+        machine: ShopMachine,
+        claims: Claims,
+        wakeups: Wakeups,
+        bounds: commands.Bounds,
+        *,
+        archive: RecordStore | None,
+        keeper: ArchiveKeeper | None = None,
+        awaits_postgres: Callable[[], bool] = lambda: False,
+    ) -> None:
+        """`archive` and `keeper` are None if there is no PostgreSQL. The queue then never evicts an order.
+
+        The same holds while a new demonstration `awaits_postgres`.
+        """
+        self._node = node
+        self._machine = machine
+        self._queue = machine.queue
+        self._claims = claims
+        self._wakeups = wakeups
+        self._bounds = bounds
+        self._configured_archive = archive
+        self._configured_keeper = keeper
+        self._awaits_postgres = awaits_postgres
+        self._outage = Outage()
+
+    @property
+    def _archive(self) -> RecordStore | None:
+        return None if self._awaits_postgres() else self._configured_archive
+
+    @property
+    def _keeper(self) -> ArchiveKeeper | None:
+        return None if self._awaits_postgres() else self._configured_keeper
+
+    @property
+    def _last_applied(self) -> int:
+        return self._node.status.last_applied + self._machine.skipped
+
+    async def _propose(self, command: log_format.LoggedCommand, context: CallContext | None) -> Any:
+        with raft_errors():
+            return await self._node.propose(log_format.encode(command), timeout_s=_raft_timeout_s(context))
+
+    async def _confirm_leadership(self, context: CallContext | None) -> None:
+        with raft_errors():
+            await self._node.read_barrier(timeout_s=_raft_timeout_s(context))
+
+    def _leading_term(self) -> int:
+        """Returns the current term. Raises NotLeader if this node is not the leader."""
+        status = self._node.status
+        with raft_errors():
+            if status.leader_id != status.node_id:
+                raise NotLeaderError(status.leader_id, status.leader_address)
+        return status.term
+
+    async def _read(self, order_id: str) -> OrderRecord | None:
+        """Returns the record from memory or PostgreSQL, or None for an unknown order. Raises Unavailable."""
+        if self._machine.is_evicted(order_id):
+            return await self._read_archived(order_id)
+        return self._machine.record(order_id)
+
+    async def _read_archived(self, order_id: str) -> OrderRecord:
+        """Reads an evicted order's record from PostgreSQL. Raises Unavailable."""
+        assert self._archive is not None, "only recorded orders are evicted"
+        message = f"order {order_id} was evicted from the queue, and PostgreSQL cannot return it now"
+        with self._postgres_errors("cannot read an old order from PostgreSQL", message):
+            record = await self._archive.read(order_id)
+        if record is None:
+            raise RecordLost(message)
+        return self._machine.marked(record)
+
+    def _keeper_errors(self) -> contextlib.AbstractContextManager[None]:
+        return self._postgres_errors("cannot check the order records", "PostgreSQL is unavailable: try again later")
+
+    @contextlib.contextmanager
+    def _postgres_errors(self, event: str, message: str) -> Iterator[None]:
+        """Logs `event`, and raises Unavailable with `message`. Callers retry, so not every failure is logged."""
+        try:
+            yield
+        except STORE_ERRORS as error:
+            if self._outage.should_log():
+                log.warning(event, error=str(error))
+            raise Unavailable(message) from None
+        self._outage.end()
+
+
+def known(order_id: str, record: OrderRecord | None) -> OrderRecord:
+    """Returns the record, or raises NotFound if there is none."""
+    if record is None:
+        raise NotFound(f"order {order_id} is not known")
+    return record
+
+
+def queue_full(full: commands.Full) -> ResourceExhausted:
+    return ResourceExhausted(f"the queue is full: {full.bound} {full.what}")
+
+
+def poll_deadline(wait_ms: int, context: CallContext) -> float:
+    """Returns the time, on the event loop's clock, by which a long poll must respond."""
+    return loop_time() + min(wait_ms / 1_000, context.time_remaining() - RESPONSE_RESERVE_S)
+
+
+def now_ms() -> int:
+    """The wall-clock time that the leader puts into commands."""
+    return time.time_ns() // 1_000_000
+
+
+def remaining_s(deadline: float) -> float:
+    return deadline - loop_time()
+
+
+def _raft_timeout_s(context: CallContext | None) -> float:
+    return RAFT_TIMEOUT_S if context is None else min(RAFT_TIMEOUT_S, context.time_remaining())

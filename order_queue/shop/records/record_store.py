@@ -1,0 +1,309 @@
+"""The PostgreSQL table of completed orders. The table serves reports, and lookups of evicted orders."""
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from datetime import UTC, datetime
+from typing import Any, Final
+
+import msgspec
+import psycopg
+from msgspec.structs import asdict
+from psycopg.adapt import PyFormat
+from psycopg.rows import dict_row
+from psycopg.sql import SQL, Identifier, Placeholder
+from psycopg.types.json import Jsonb
+
+from order_queue.shop.records import record_search as search
+from order_queue.shop.records.record_schema import COMPONENT as COMPONENT, STEPS as STEPS  # noqa: PLC0414
+from shop_rules.orders.order_filter import OrderFilter as OrderFilter  # noqa: PLC0414
+from shop_rules.orders.order_lists import TO_ERASE_AGAIN
+from shop_rules.record.order_record import OrderRecord
+from utils.domain.order import QueuedOrder
+from utils.observe import metrics
+from utils.observe.logging import get_logger
+from utils.storage import postgres
+from utils.storage.schema import migrate
+
+log = get_logger()
+
+STORE_ERRORS: Final = (psycopg.Error, OSError, TimeoutError)
+TIMEOUT_S: Final = 10.0
+# A leader that freezes in a transaction must not keep the next leader from writing the same rows.
+_SESSION: Final = f"-c idle_in_transaction_session_timeout={TIMEOUT_S:.0f}s"
+# A migration builds indexes over all orders. If it timed out, it would start again from the beginning.
+_MIGRATION_TIMEOUT_S: Final = 120.0
+# Counting reads every order.
+_COUNT_TIMEOUT_S: Final = 120.0
+# Deriving a batch blocks the event loop, and other calls wait for the connection.
+_DERIVE_BATCH: Final = 200
+
+# These columns hold the record's properties of the same names, but only if the order has a bill.
+_DERIVED: Final = ("is_to_be_sent", "needs_personal_data")
+# Each of these columns holds the log index of the change from which some search columns were derived.
+_MARKERS: Final = ("derived_index", "copies_index", "ledger_index", "tags_index")
+
+# Only these columns change after an order is completed.
+_CHANGING: Final = (
+    "refund", "story", "changed_index", "delivery", "customer_hash", "sent", "erased_index", "mails", "revised_index",
+    "terms", "bill", "bill_state", *_DERIVED, "review_reasons", *search.COLUMNS, *_MARKERS,
+    "entries", "ready", "note", "withdrawals", "more_fields", "discount_code",
+)  # fmt: skip
+# These fields of an order are stored in the columns of the same names.
+_ORDER_COLUMNS: Final = (
+    "order_id", "items", "shipping_cents", "amount_cents", "suggested_books", "risk_score", "discount_code", "clock",
+    "customer_hash", "currency", "tax_cents", "tax_percent", "notify", "terms", "review_reasons", "adjustments",
+    "from_lab",
+)  # fmt: skip
+_COLUMNS: Final = sorted({
+    "state", "position", "ended_index", "fingerprint", "reasons", "confirmation_code", "payment_method",
+    "payment_brand", "payment_last_four", "accepted_at", *_ORDER_COLUMNS, *_CHANGING,
+})  # fmt: skip
+# All other stored fields of a record and of its order share the column `more_fields`, which omits these defaults.
+_MORE_FIELDS: Final = {
+    field.name: field.default
+    for field in (*msgspec.structs.fields(OrderRecord), *msgspec.structs.fields(QueuedOrder))
+    if field.name not in (*_COLUMNS, "order", "instrument", "accepted_at_ms", "is_test", "orders_ahead")
+}
+
+# The `changed_index` check stops a deposed leader from overwriting a newer record.
+_INSERT: Final = SQL("""
+INSERT INTO order_records ({}) VALUES ({}) ON CONFLICT (order_id) DO UPDATE SET {}
+WHERE EXCLUDED.changed_index > EXCLUDED.ended_index AND order_records.changed_index < EXCLUDED.changed_index
+""").format(
+    SQL(", ").join(map(Identifier, _COLUMNS)),
+    # In a text array, psycopg would escape and quote each event of the history.
+    SQL(", ").join(Placeholder(name, PyFormat.BINARY if name == "story" else PyFormat.AUTO) for name in _COLUMNS),
+    SQL(", ").join(SQL("{0} = EXCLUDED.{0}").format(Identifier(name)) for name in _CHANGING),
+)
+
+# Every search runs this query. PostgreSQL expects nearly all rows to match, and would scan the table if any index but
+# those of the rows to derive had this sort order. The condition is that of order_records_to_derive_with_tags.
+_UNDERIVED: Final = """
+SELECT * FROM order_records
+WHERE derived_index IS DISTINCT FROM changed_index
+    OR state = 'approved'
+    AND (copies_index IS DISTINCT FROM changed_index OR ledger_index IS DISTINCT FROM changed_index
+        OR tags_index IS DISTINCT FROM changed_index AND (bill IS NOT NULL OR erased_index > 0))
+ORDER BY changed_index DESC LIMIT %s
+"""
+# The `changed_index` check skips a row that was changed after it was read.
+_DERIVE: Final = SQL("""
+UPDATE order_records SET {}, derived_index = changed_index, copies_index = changed_index, ledger_index = changed_index,
+    tags_index = changed_index
+WHERE order_id = %(order_id)s AND changed_index = %(changed_index)s
+""").format(SQL(", ").join(SQL("{} = {}").format(Identifier(name), Placeholder(name)) for name in search.COLUMNS))
+
+# Selects the orders whose personal data is due for erasure. An order qualifies `age_s` seconds after it was completed
+# or, if it was shipped, `age_s` seconds after shipping.
+_ERASABLE: Final = SQL("""
+SELECT order_id FROM order_records
+WHERE recorded_at < now() - make_interval(secs => %(age_s)s)
+    AND coalesce(to_timestamp((sent->>'sent_at_ms')::bigint / 1000.0), recorded_at)
+        < now() - make_interval(secs => %(age_s)s)
+    AND (customer_hash <> '' OR note IS NOT NULL OR withdrawals @? '$[*].statement' OR tags @> %(again)s::text[])
+    AND NOT {}
+ORDER BY recorded_at LIMIT %(count)s
+""").format(SQL(search.NEEDS_PERSONAL_DATA))
+
+_RECORDED_BEFORE: Final = """
+SELECT ended_index FROM order_records WHERE recorded_at < now() - make_interval(secs => %s)
+ORDER BY recorded_at DESC, ended_index DESC LIMIT 1
+"""
+
+_OUTCOMES: Final = """
+SELECT state, coalesce(reasons->0->>'code', '') AS reason, count(*) AS orders FROM order_records
+WHERE ended_index <= %s AND order_id <> ALL(%s) GROUP BY 1, 2
+"""
+
+INCARNATION: Final = "SELECT concat(pg_postmaster_start_time(), pg_relation_filenode('order_records')) AS incarnation"
+
+
+class RecordStore:
+    """Connects on first use, and reconnects after any failure. Calls are serialized on one connection.
+
+    Every method may raise one of STORE_ERRORS.
+    """
+
+    def __init__(self, dsn: str, before_write: Callable[[], Awaitable[None]] | None = None) -> None:
+        """`before_write` may forbid a write of orders, by raising one of STORE_ERRORS."""
+        self._dsn = dsn
+        self._before_write = before_write
+        self._connection: postgres.Connection | None = None
+        # Identifies the server of the latest connection.
+        self.server = ""
+        self._lock = asyncio.Lock()
+        self._deriving: asyncio.Task[None] | None = None
+
+    async def write(self, records: Sequence[OrderRecord]) -> None:
+        """Writes all records in one transaction. The write is idempotent."""
+        if self._before_write is not None:
+            await self._before_write()
+        async with self._cursor() as cursor, cursor.connection.transaction():
+            await cursor.executemany(_INSERT, [_row(record) for record in records])
+
+    async def read(self, order_id: str) -> OrderRecord | None:
+        rows = await self._query("SELECT * FROM order_records WHERE order_id = %s", (order_id,))
+        return _record(rows[0]) if rows else None
+
+    async def page(self, after_position: int, count: int) -> list[OrderRecord]:
+        """Returns the next `count` records by position, and any that tie with the last one."""
+        query = "SELECT * FROM order_records WHERE position > %s ORDER BY position FETCH FIRST (%s) ROWS WITH TIES"
+        return [_record(row) for row in await self._query(query, (after_position, count))]
+
+    async def find(self, wanted: OrderFilter, count: int) -> list[OrderRecord]:
+        """Returns the first `count` matching records by position, and any that tie with the last one.
+
+        While the rows of an earlier version are being derived, the result also has records that do not match.
+        """
+        is_derived = await self._is_derived()
+        async with self._cursor() as cursor:
+            rows = await search.find(cursor, wanted, count, is_derived=is_derived)
+        return [_record(row) for row in rows]
+
+    async def sums(self, query: Callable[[Any], Awaitable[list[Any]]]) -> tuple[list[Any], str]:
+        """Returns the query's rows and the table's incarnation. Both are empty while some rows are not derived."""
+        if not await self._is_derived() and self._deriving is not None:
+            await asyncio.wait([self._deriving], timeout=TIMEOUT_S / 2)
+        async with self._cursor() as cursor, cursor.connection.transaction():
+            # A restore or an earlier version can write a row at any time, so the check and the sum share a snapshot.
+            # PostgreSQL overestimates the rows in a JSON column, and would spend more time compiling than summing.
+            await cursor.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
+            await cursor.execute("SET LOCAL jit = off")
+            if await (await cursor.execute(_UNDERIVED, (1,), prepare=False)).fetchall():
+                return [], ""
+            rows = await query(cursor)
+            (table,) = await (await cursor.execute(INCARNATION)).fetchall()
+        return rows, table["incarnation"]
+
+    async def erasable(self, age_s: float, count: int, test_below: int = 0) -> list[str]:
+        """Returns the ids of orders whose personal data is due for erasure.
+
+        These orders are more than `age_s` seconds old, and the shop no longer needs their personal data.
+        """
+        values = {"age_s": age_s, "count": count, "test_below": test_below, "again": [TO_ERASE_AGAIN]}
+        rows = await self._query(_ERASABLE, values)
+        return [row["order_id"] for row in rows]
+
+    async def recorded_before(self, age_s: float) -> int:
+        """Returns a log index: all orders completed up to it were written to PostgreSQL over `age_s` seconds ago.
+
+        Returns 0 if no order is that old.
+        """
+        rows = await self._query(_RECORDED_BEFORE, (age_s,))
+        return int(rows[0]["ended_index"]) if rows else 0
+
+    async def outcomes(self, up_to_index: int, excluding: Sequence[str]) -> dict[tuple[str, str], int]:
+        """Counts the orders that were completed up to a log index, by state and by the code of their first reason."""
+        rows = await self._query(_OUTCOMES, (up_to_index, list(excluding)), _COUNT_TIMEOUT_S)
+        return {(row["state"], row["reason"]): row["orders"] for row in rows}
+
+    async def close(self) -> None:
+        if self._deriving is not None:
+            self._deriving.cancel()
+            await asyncio.wait([self._deriving])
+        await self._disconnect()
+
+    async def _is_derived(self) -> bool:
+        """Returns whether all rows have current search columns. If not, the rest is derived in the background."""
+        if self._deriving is None or self._deriving.done():
+            if await self._derive_batch():
+                return True
+            if self._deriving is None or self._deriving.done():
+                self._deriving = asyncio.create_task(self._derive_all())
+        return False
+
+    async def _derive_all(self) -> None:
+        try:
+            while not await self._derive_batch():
+                pass
+        except STORE_ERRORS as error:
+            log.warning("cannot prepare old orders for searches; the next search continues", error=str(error))
+
+    async def _derive_batch(self) -> bool:
+        """Fills the search columns of rows that an earlier version wrote. Returns True if no such row is left."""
+        async with self._cursor() as cursor:
+            rows = await (await cursor.execute(_UNDERIVED, (_DERIVE_BATCH,), prepare=False)).fetchall()
+            if rows:
+                await cursor.executemany(_DERIVE, [row | search.columns(_record(row)) for row in rows])
+        return len(rows) < _DERIVE_BATCH
+
+    async def _disconnect(self) -> None:
+        connection, self._connection = self._connection, None
+        if connection is not None:
+            await connection.close()
+
+    async def _query(self, query: Any, parameters: Any = None, timeout_s: float | None = None) -> list[dict[str, Any]]:
+        """Returns the rows, if any. A query with parameters must be a single statement."""
+        async with self._cursor(timeout_s) as cursor:
+            await cursor.execute(query, parameters)
+            return await cursor.fetchall() if cursor.description else []
+
+    @contextlib.asynccontextmanager
+    async def _cursor(self, timeout_s: float | None = None) -> AsyncIterator[psycopg.AsyncCursor[dict[str, Any]]]:
+        timeout_s = timeout_s or TIMEOUT_S
+        # If a call times out while waiting for the lock, it must not close the connection that another call is using.
+        async with asyncio.timeout(timeout_s) as timeout, self._lock:
+            try:
+                if self._connection is None:
+                    self._connection = await postgres.connect(self._dsn, "order_queue", options=_SESSION)
+                    self.server = self._connection.server
+                    timeout.reschedule(asyncio.get_running_loop().time() + _MIGRATION_TIMEOUT_S)
+                    await migrate(self._connection, COMPONENT, STEPS)
+                    timeout.reschedule(asyncio.get_running_loop().time() + timeout_s)
+                async with self._connection.cursor(row_factory=dict_row) as cursor:
+                    with metrics.timed("db.client.operation.duration", {"db.system.name": "postgresql"}):
+                        yield cursor
+                self._connection.require_writable()
+            except BaseException as error:
+                await self._disconnect()
+                # An assertion in psycopg fails if `executemany` is cancelled, or times out, just as it begins.
+                if isinstance(error, AssertionError) and is_cancelled():
+                    raise asyncio.CancelledError from error
+                raise
+
+
+def is_cancelled() -> bool:
+    """A loop must check this, because a PostgreSQL error that coincides with a cancellation hides CancelledError."""
+    task = asyncio.current_task()
+    return task is not None and task.cancelling() > 0
+
+
+def _row(record: OrderRecord) -> dict[str, Any]:
+    """Returns a value for every column. The result also has other keys, which the query ignores."""
+    row: dict[str, Any] = dict.fromkeys(_COLUMNS) | asdict(record) | search.columns(record)
+    if (order := record.order) is not None:
+        row |= asdict(order) | {name: _json(getattr(order, name)) for name in ("items", "suggested_books", "clock")}
+        row |= {f"payment_{name}": str(value) for name, value in asdict(order.instrument).items()}
+        row["accepted_at"] = datetime.fromtimestamp(order.accepted_at_ms / 1_000, UTC)
+    if record.bill is not None:
+        row |= {"bill_state": record.bill.state.value} | {name: getattr(record, name) for name in _DERIVED}
+    row["more_fields"] = {name: row[name] for name, usual in _MORE_FIELDS.items() if row.get(name, usual) != usual}
+    for name in ("terms", "review_reasons", "adjustments", "bill", "mails", "entries", "withdrawals", "more_fields"):
+        row[name] = _json(row[name]) if row[name] else None
+    return row | {
+        **dict.fromkeys(("changed_index", *_MARKERS), record.changed_index),
+        "state": record.state.value,
+        "reasons": _json(record.reasons),
+        "story": list(record.story),
+        "refund": None if record.refund is None else Jsonb(asdict(record.refund)),
+        "ready": record.ready and Jsonb(asdict(record.ready)),
+        "note": record.note or None,
+        "sent": Jsonb(asdict(record.sent)) if record.sent is not None and record.is_sent else None,
+    }
+
+
+def _json(value: object) -> Jsonb:
+    return Jsonb(value, dumps=msgspec.json.encode)
+
+
+def _record(row: dict[str, Any]) -> OrderRecord:
+    # Rows written by earlier versions have NULL in the newer columns. Omit those values, so that the fields get their
+    # defaults.
+    values = {name: value for name, value in row.items() if value is not None} | (row["more_fields"] or {})
+    if "items" in values:
+        values["order"] = values | {
+            "instrument": {name: row[f"payment_{name}"] for name in ("method", "brand", "last_four")},
+            "accepted_at_ms": round(row["accepted_at"].timestamp() * 1_000),
+        }
+    return msgspec.convert(values, OrderRecord)

@@ -1,0 +1,128 @@
+"""Writes completed orders to PostgreSQL, and evicts old ones from the queue.
+
+The recorder runs only on the queue's leader.
+
+The recorder follows the outbox pattern. The state machine keeps each result until a MarkRecorded command confirms that
+it was written, and the recorder proposes that command only after the write to PostgreSQL has succeeded. If the leader
+crashes in between, the next leader writes the same rows again, which is idempotent.
+
+An order is evicted once it has been in PostgreSQL for `keys_remembered_s`, or earlier if the queue holds more than
+`remembered_max` completed orders. Age is measured by PostgreSQL's clock, because that clock stays the same when the
+leader changes. A wrong clock only makes eviction happen earlier or later than intended. A live shop evicts by
+age only what a backup has, and no order is evicted before the keeper has seen it in PostgreSQL (archive_keeper.py).
+"""
+
+import asyncio
+from dataclasses import dataclass
+from typing import Final
+
+from order_queue.shop.commands import Evict, Evicted, MarkRecorded
+from order_queue.shop.log_format import encode
+from order_queue.shop.machine import ShopMachine
+from order_queue.shop.records.archive_keeper import ArchiveKeeper
+from order_queue.shop.records.record_store import STORE_ERRORS, RecordStore, is_cancelled
+from order_queue.shop.wakeups import UNRECORDED, Wakeups, loop_time
+from utils.observe.logging import get_logger
+from utils.raft.consensus import Consensus
+from utils.raft.errors import RaftError
+from utils.storage.postgres import Outage
+
+log = get_logger()
+
+BATCH_MAX: Final = 500
+PROPOSE_TIMEOUT_S: Final = 5.0
+# An Evict command covers at most this many orders, because applying the command blocks the event loop.
+EVICT_BATCH_MAX: Final = 500
+# The minimum interval between two searches for orders that are old enough to evict.
+_EVICT_INTERVAL_S: Final = 60.0
+
+
+@dataclass
+class OrderRecorder:
+    """Collects completed orders for `interval_s`, then writes them in one transaction and marks them in one log entry.
+
+    If PostgreSQL fails, the recorder retries with exponential backoff from `interval_s` up to `backoff_s_max`.
+    """
+
+    node: Consensus
+    machine: ShopMachine
+    wakeups: Wakeups
+    store: RecordStore
+    interval_s: float
+    backoff_s_max: float
+    keys_remembered_s: float
+    remembered_max: int
+    keeper: ArchiveKeeper | None = None
+
+    def __post_init__(self) -> None:
+        self._evict_again_at = 0.0
+        self._recorded_up_to = 0
+        self._outage = Outage()
+
+    async def run(self) -> None:
+        backoff_s = self.interval_s
+        try:
+            while not is_cancelled():
+                if not self.node.status.ready or self.wakeups.is_paused:
+                    # Becoming the leader wakes all waiting tasks, and so does the end of a backup's pause.
+                    await self.wakeups.wait(UNRECORDED)
+                elif not self.machine.unrecorded_count:
+                    await self.wakeups.wait(UNRECORDED)
+                    await asyncio.sleep(self.interval_s)
+                elif await self._record():
+                    backoff_s = self.interval_s
+                    await self._evict()
+                    if self.machine.unrecorded_count < BATCH_MAX:
+                        # Let a batch build up. Otherwise a busy queue would write its orders one by one.
+                        await asyncio.sleep(self.interval_s)
+                else:
+                    await asyncio.sleep(backoff_s)
+                    backoff_s = min(backoff_s * 2, self.backoff_s_max)
+        finally:
+            await self.store.close()
+
+    async def _record(self) -> bool:
+        """Writes one batch to PostgreSQL and marks it as recorded. Returns whether both steps succeeded."""
+        records = self.machine.first_unrecorded(BATCH_MAX)
+        try:
+            await self.store.write(records)
+            self._outage.end()
+            if self.keeper is not None:
+                self.keeper.note_write(self.store.server)
+            up_to_index = records[-1].changed_index
+            await self.node.propose(encode(MarkRecorded(up_to_index)), timeout_s=PROPOSE_TIMEOUT_S)
+        except STORE_ERRORS as error:
+            if self._outage.should_log():
+                unrecorded = self.machine.unrecorded_count
+                log.warning("order records were not written to PostgreSQL", error=str(error), unrecorded=unrecorded)
+            return False
+        except RaftError as error:
+            log.info("order records were written but not marked", error=str(error))
+            return False
+        self._recorded_up_to = up_to_index
+        log.info("orders recorded", count=len(records), up_to_index=up_to_index)
+        return True
+
+    async def _evict(self) -> None:
+        """Proposes the eviction of old orders, if any are due. A failed eviction is retried after a later batch."""
+        now = loop_time()
+        surplus = self.machine.remembered_count - self.remembered_max
+        if now < self._evict_again_at and surplus <= 0:
+            return
+        evicted = Evicted(0)
+        try:
+            if surplus > 0:
+                up_to_index, orders_max = self._recorded_up_to, min(surplus, EVICT_BATCH_MAX)
+            else:
+                up_to_index, orders_max = await self.store.recorded_before(self.keys_remembered_s), EVICT_BATCH_MAX
+            if up_to_index and self.keeper is not None:
+                up_to_index = await self.keeper.clear_for_eviction(up_to_index, orders_max, is_forced=surplus > 0)
+            if up_to_index:
+                command = encode(Evict(up_to_index, orders_max))
+                evicted = await self.node.propose(command, timeout_s=PROPOSE_TIMEOUT_S)
+        except (*STORE_ERRORS, RaftError) as error:
+            log.info("could not evict old orders", error=str(error))
+        if evicted.orders:
+            log.info("orders evicted", count=evicted.orders, up_to_index=up_to_index)
+        if evicted.orders < EVICT_BATCH_MAX and surplus <= 0:
+            self._evict_again_at = now + min(_EVICT_INTERVAL_S, self.keys_remembered_s)

@@ -1,0 +1,274 @@
+"""Up to format 13, each change to an order had a command of its own. This module converts them to and from ChangeOrder.
+
+Each tag and field name is part of the on-disk format, and must never change.
+"""
+
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import asdict, replace
+
+from order_queue.shop.commands import Bounds, ChangeOrder
+from shop_rules.billing import bill_events
+from shop_rules.billing.bill_events import BillEvent
+from shop_rules.billing.bookings import Booking
+from shop_rules.changes import customer, fulfilment, money, outbox, personal_data
+from shop_rules.changes.change import Cause, Change as TypedChange
+from shop_rules.record.mail import MailState
+from shop_rules.record.order_record import OrderRecord, Ready, Sent
+from shop_rules.record.withdrawal import Withdrawal
+from utils.clocks.history import EventHistory
+
+
+class _OfOrder(msgspec.Struct, frozen=True):
+    order_id: str
+
+
+class RequestRefund(_OfOrder, frozen=True, tag=True):
+    operator: str
+    reason: str
+    restock: bool
+    requested_at_ms: int
+    bounds: Bounds
+    archived: OrderRecord | None = None
+
+
+class CompleteRefund(_OfOrder, frozen=True, tag=True, omit_defaults=True):
+    """This command was also written in format 14."""
+
+    refund_code: str
+    story: EventHistory = ()
+    at_ms: int = 0
+
+
+class MarkSent(_OfOrder, frozen=True, tag=True):
+    sent: Sent
+    bounds: Bounds
+    archived: OrderRecord | None = None
+
+
+class TakeBackSent(_OfOrder, frozen=True, tag=True):
+    bounds: Bounds
+    archived: OrderRecord | None = None
+    packing_list: str = ""
+
+
+class ErasePersonalData(_OfOrder, frozen=True, tag=True):
+    bounds: Bounds
+    archived: OrderRecord | None = None
+
+
+class EraseWithTexts(ErasePersonalData, frozen=True, tag=True):
+    """Also erases the texts that may be about the customer, and skips the email that is still waiting."""
+
+
+class CorrectDelivery(_OfOrder, frozen=True, tag=True):
+    before_digest: bytes
+    after: bytes
+    bounds: Bounds
+    archived: OrderRecord | None = None
+
+
+class CorrectContact(CorrectDelivery, frozen=True, tag=True, kw_only=True):
+    """Corrects the customer's email address or phone number and its hash, even if the order is shipped."""
+
+    customer_hash: str
+
+
+class ChangeBill(_OfOrder, frozen=True, tag=True):
+    event: BillEvent
+    at_ms: int
+    archived: OrderRecord | None = None
+    operator: str = ""
+
+
+class AddBooking(_OfOrder, frozen=True, tag=True):
+    booking: Booking
+    at_ms: int
+    operator: str
+    archived: OrderRecord | None = None
+
+
+class MarkReady(_OfOrder, frozen=True, tag=True):
+    ready: Ready | None
+    bounds: Bounds
+    archived: OrderRecord | None = None
+
+
+class SetNote(CorrectDelivery, frozen=True, tag=True):
+    """Replaces the encrypted note, unless it has changed since the operator read it."""
+
+
+class FinishMail(_OfOrder, frozen=True, tag=True):
+    number: int
+    state: MailState
+    archived: OrderRecord | None = None
+
+
+class SendMailAgain(_OfOrder, frozen=True, tag=True):
+    number: int
+    bounds: Bounds
+    archived: OrderRecord | None = None
+
+
+class SendLink(_OfOrder, frozen=True, tag=True):
+    at_ms: int
+    archived: OrderRecord | None = None
+
+
+class AddWithdrawal(_OfOrder, frozen=True, tag=True):
+    withdrawal: Withdrawal
+    archived: OrderRecord | None = None
+
+
+class CloseWithdrawals(_OfOrder, frozen=True, tag=True):
+    count: int
+    at_ms: int
+    operator: str
+    bounds: Bounds
+    archived: OrderRecord | None = None
+
+
+Change = (
+    RequestRefund
+    | CompleteRefund
+    | MarkSent
+    | TakeBackSent
+    | CorrectDelivery
+    | CorrectContact
+    | ErasePersonalData
+    | EraseWithTexts
+    | ChangeBill
+    | FinishMail
+    | SendMailAgain
+    | AddBooking
+    | MarkReady
+    | SetNote
+    | SendLink
+    | AddWithdrawal
+    | CloseWithdrawals
+)
+# These changes are accepted even if the queue is full.
+AlwaysAccepted = ChangeBill | AddBooking | FinishMail | SendLink | AddWithdrawal
+
+# The fields that format 13 has in each event and booking.
+_FIELDS: Final = {
+    "opened": "session_id url due_at_ms",
+    "not_opened": "reason is_repeat",
+    "received": "amount_cents session_id payment_id",
+    "expired": "session_id",
+    "refund_reported": "state refund_id provider_id amount_cents detail payment_id obstacle",
+    "disputed": "dispute_id state amount_cents",
+    "restocked": "refund_id",
+    "noticed": "key text",
+    "cancel": "",
+    "refund": "key operator reason restock copies amount_cents",
+    "repaid": "refund_ids",
+    "release": "keys",
+    "payment": "key amount_cents tender",
+    "reversal": "number",
+    "settlement": "difference_cents repay",
+}
+
+
+class _EraseWithoutTexts(personal_data.Erase, frozen=True):
+    def apply(self, record: OrderRecord, cause: Cause) -> OrderRecord:
+        if record.is_erased:
+            return record
+        # This raises the refusals.
+        super().apply(record, cause)
+        return replace(personal_data.without_personal_data(record), erased_index=cause.index)
+
+
+# These commands have the fields of their change and of ChangeOrder, under the same names.
+_CHANGES: Final[dict[type[Change], type[TypedChange]]] = {
+    CompleteRefund: money.FinishRefund,
+    TakeBackSent: fulfilment.Unship,
+    SetNote: personal_data.SetNote,
+    CorrectContact: personal_data.CorrectContact,
+    CorrectDelivery: personal_data.CorrectAddress,
+    EraseWithTexts: personal_data.Erase,
+    ErasePersonalData: _EraseWithoutTexts,
+    AddBooking: money.Book,
+    FinishMail: outbox.FinishMail,
+    SendMailAgain: outbox.ResendMail,
+    SendLink: customer.SendLink,
+    CloseWithdrawals: customer.CloseWithdrawals,
+}
+_COMMANDS: Final = {change: command for command, change in _CHANGES.items()}
+
+
+def upgraded(old: Change) -> ChangeOrder:
+    change, at_ms, operator = _parts(old)
+    return ChangeOrder(
+        old.order_id, change, at_ms, operator, getattr(old, "bounds", None), getattr(old, "archived", None)
+    )
+
+
+def _parts(old: Change) -> tuple[TypedChange, int, str]:
+    """Returns the change, its time and its operator."""
+    match old:
+        case RequestRefund():
+            return money.RefundAll(old.reason, old.restock), old.requested_at_ms, old.operator
+        case MarkSent(sent=sent):
+            ship = fulfilment.Ship(sent.packing_list, sent.tracking_url, sent.is_collected)
+            return ship, sent.sent_at_ms, sent.operator
+        case MarkReady(ready=ready):
+            if ready is None:
+                return fulfilment.Unpack(), 0, ""
+            return fulfilment.Pack(ready.packing_list), ready.at_ms, ready.operator
+        case ChangeBill(event=bill_events.Withdraw() | bill_events.CustomerCancel()):
+            return customer.GiveUp(isinstance(old.event, bill_events.CustomerCancel)), old.at_ms, old.operator
+        case ChangeBill():
+            # Only the operator tells whose event it is.
+            event: Any = old.event
+            is_owners = old.operator and not isinstance(event, bill_events.Disputed)
+            return (money.EditBill if is_owners else money.ReportOnBill)(event), old.at_ms, old.operator
+        case AddWithdrawal(withdrawal=new):
+            return customer.Withdraw(new.is_verified, new.key, new.statement, new.notify), new.at_ms, ""
+    return _filled(_CHANGES[type(old)], asdict(old)), getattr(old, "at_ms", 0), getattr(old, "operator", "")
+
+
+def downgraded(command: ChangeOrder, record: OrderRecord) -> Change | None:
+    """Returns None if only a later format has the change. `record` is the order before the change."""
+    order_id, at_ms, operator, archived = command.order_id, command.at_ms, command.operator, command.archived
+    bounds = command.bounds or Bounds(0, 0)
+    match command.change:
+        case money.RefundAll(reason, restock):
+            return RequestRefund(order_id, operator, reason, restock, at_ms, bounds, archived)
+        case fulfilment.Ship(packing_list, tracking_url, is_collected):
+            sent = Sent(operator, packing_list, at_ms, tracking_url=tracking_url, is_collected=is_collected)
+            return MarkSent(order_id, sent, bounds, archived)
+        case fulfilment.Pack(packing_list):
+            return MarkReady(order_id, Ready(operator, packing_list, at_ms), bounds, archived)
+        case fulfilment.Unpack():
+            return MarkReady(order_id, None, bounds, archived)
+        case personal_data.Erase() if not personal_data.has_texts(record):
+            return ErasePersonalData(order_id, bounds, archived)
+        case money.Book(booking) if not _is_released(booking):
+            return None
+        case money.EditBill(event) | money.ReportOnBill(event) if _is_released(event):
+            return ChangeBill(order_id, _without_payment_id(event), at_ms, archived, operator)
+        case customer.GiveUp(any_method):
+            given_up = bill_events.CustomerCancel() if any_method else bill_events.Withdraw()
+            return ChangeBill(order_id, given_up, at_ms, archived)
+        case customer.Withdraw(is_verified, key, statement, notify):
+            return AddWithdrawal(order_id, Withdrawal(at_ms, is_verified, key, statement, notify=notify), archived)
+    kind = _COMMANDS.get(type(command.change))
+    return None if kind is None else _filled(kind, asdict(command) | asdict(command.change) | {"bounds": bounds})
+
+
+def _filled(kind: type[msgspec.Struct], values: dict[str, Any]) -> Any:
+    return kind(**{name: value for name, value in values.items() if name in kind.__struct_fields__})
+
+
+def _is_released(value: BillEvent | Booking) -> bool:
+    if (known := _FIELDS.get(str(value.__struct_config__.tag))) is None:
+        return False
+    newer = (field for field in msgspec.structs.fields(value) if field.name not in known.split())
+    return all(getattr(value, field.name) == field.default for field in newer)
+
+
+def _without_payment_id(event: BillEvent) -> BillEvent:
+    """The leader has checked the id, which older nodes would ignore. A bill's payment never changes."""
+    return replace(event, payment_id=msgspec.UNSET) if isinstance(event, bill_events.RefundReported) else event

@@ -1,0 +1,101 @@
+"""ProviderService: passes each request about a bill to the provider of its payment method.
+
+Nothing here uses the journal or its thread, so a slow or broken provider cannot hold up two-phase commit.
+"""
+
+import asyncio
+from collections.abc import Awaitable
+from typing import Any, Final, TypeVar
+
+import msgspec
+
+from payment.shop.provider import SET_KEY, BilledOrder, Cause, ManualProvider, Provider, Unusable, unreachable
+from shop_rules.billing.bill_events import Report
+from shop_rules.billing.bill_steps import Step, StepKind
+from shop_rules.convert import event_to_proto, order_record_from_proto
+from utils.domain.order import PaymentMethod
+from utils.observe.logging import get_logger
+from utils.pb import billing_pb2 as pb, billing_pb2_grpc
+from utils.rpc.convert import payment_method_from_proto
+from utils.rpc.errors import FailedPrecondition, InvalidArgument
+from utils.rpc.mirror import struct_from_proto
+
+log = get_logger()
+
+# The service promises a response within 15 s, however many requests to the provider a step needs.
+CALL_TIMEOUT_S: Final = 12.0
+
+_T = TypeVar("_T")
+
+
+class ProviderServicer(billing_pb2_grpc.ProviderServiceServicer):
+    def __init__(self, stripe: Provider | None) -> None:
+        """`stripe` is None if no key is set."""
+        self._stripe = stripe
+        self._has_logged_missing_key = False
+
+    async def PerformStep(self, request: pb.PerformStepRequest, context: Any) -> pb.PerformStepResponse:
+        record, step = order_record_from_proto(request.task.record), struct_from_proto(request.task.step, Step)
+        if record.order is None or record.bill is None:
+            raise InvalidArgument(f"order {record.order_id} has no bill")
+        billed = BilledOrder(record.order, record.number, record.bill)
+        event = await _in_time(_perform(self._provider(record.order.instrument.method), billed, step))
+        return pb.PerformStepResponse(event=None if event is None else event_to_proto(event))
+
+    async def ListProviderEvents(
+        self, request: pb.ListProviderEventsRequest, context: Any
+    ) -> pb.ListProviderEventsResponse:
+        response = pb.ListProviderEventsResponse()
+        if self._stripe is not None:
+            page = await _in_time(self._stripe.events(request.since_ms, request.after))
+            response.next = page.next
+            for order_id, event in page.entries:
+                response.entries.add(order_id=order_id, event=event_to_proto(event))
+        return response
+
+    async def ListLedger(self, request: pb.ListLedgerRequest, context: Any) -> pb.ListLedgerResponse:
+        if self._stripe is None:
+            raise FailedPrecondition("STRIPE_SECRET_KEY is not set")
+        return pb.ListLedgerResponse(**msgspec.to_builtins(await _in_time(self._stripe.ledger(request.after))))
+
+    async def CheckProvider(self, request: pb.CheckProviderRequest, context: Any) -> pb.CheckProviderResponse:
+        provider = self._provider(payment_method_from_proto(request.method))
+        check = provider.check(request.amount_cents, request.currency, fresh=request.fresh, with_page=request.with_page)
+        await _in_time(check)
+        return pb.CheckProviderResponse()
+
+    def _provider(self, method: PaymentMethod) -> Provider:
+        if method.is_simulated:
+            raise InvalidArgument(f"the simulated method {method} has no provider")
+        if not method.is_hosted:
+            return ManualProvider()
+        if self._stripe is None:
+            if not self._has_logged_missing_key:
+                self._has_logged_missing_key = True
+                log.error("alarm: the shop needs Stripe, but STRIPE_SECRET_KEY is not set")
+            raise Unusable(Cause.NO_KEY, f"STRIPE_SECRET_KEY is not set. {SET_KEY}")
+        return self._stripe
+
+
+async def _perform(provider: Provider, billed: BilledOrder, step: Step) -> Report | None:
+    refund = next((refund for refund in billed.bill.refunds if refund.refund_id == step.refund_id), None)
+    match step.kind:
+        case StepKind.OPEN:
+            return await provider.open(billed)
+        case StepKind.READ:
+            return await provider.read(billed)
+        case StepKind.CLOSE:
+            return await provider.close(billed)
+        case StepKind.REFUND if refund is not None:
+            return await provider.refund(billed, refund)
+        case StepKind.READ_REFUND if refund is not None:
+            return await provider.read_refund(billed, refund)
+    raise InvalidArgument(f"the provider cannot perform the step {step.kind} for order {billed.order.order_id}")
+
+
+async def _in_time(call: Awaitable[_T]) -> _T:
+    try:
+        async with asyncio.timeout(CALL_TIMEOUT_S):
+            return await call
+    except TimeoutError:
+        raise unreachable(f"Stripe did not respond within {CALL_TIMEOUT_S:g} s") from None

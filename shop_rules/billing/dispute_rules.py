@@ -1,0 +1,167 @@
+"""What the provider's reports about a dispute do to a bill, and what the owner is told (docs/shop/payments.md).
+
+Each new status adds a notice, which holds the order even if the owner has released the previous one.
+"""
+
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from typing import Final
+
+from msgspec.structs import replace
+
+from shop_rules.record.bill import OWED, Bill, BillRefund, Notice, RefundState
+from shop_rules.record.dispute_keys import key_of, marked
+from shop_rules.record.disputes import NO_DETAILS, UNREPORTED_DISPUTE, Dispute, Disputed, DisputeState, DisputeStatus
+from shop_rules.record.log_versions import LAST_FORMAT
+from shop_rules.released import disputes as released
+from utils.domain.money import format_cents
+
+_WINS: Final = (DisputeStatus.BLOCKED, DisputeStatus.WON)
+_TEXTS: Final = {
+    DisputeStatus.INQUIRY: (
+        "The customer's bank has opened an inquiry about {}, and has taken no money. Respond in Stripe's dashboard, or"
+        " refund the whole order, which settles it without a dispute fee. Return no money outside Stripe."
+    ),
+    DisputeStatus.CLOSED: "The inquiry about {} was closed without a chargeback.",
+    DisputeStatus.OPEN: "The customer's bank disputes {}. Respond in Stripe's dashboard. Return no money meanwhile.",
+    DisputeStatus.RESOLVED: "Stripe has prevented a dispute by returning {} to the customer. Do not return it again.",
+    DisputeStatus.LOST: "You lost the dispute about {}, so the bank has repaid the customer. Do not return it again.",
+    DisputeStatus.BLOCKED: "Stripe has blocked a dispute about {}, so the payment stands. You need not respond.",
+    DisputeStatus.WON: "The dispute about {} was closed in your favour, so the payment stands.",
+}
+_APPEAL: Final = "The dispute about {} has gone to appeal. Respond in Stripe's dashboard. Return no money meanwhile."
+
+
+def reported(currency: str, bill: Bill, event: Disputed, format_version: int) -> Bill:
+    if released.applies_to(bill, event, format_version):
+        return released.disputed(currency, bill, event)
+    details = event.details or NO_DETAILS
+    dispute = Dispute(marked(event.dispute_id), event.status, event.amount_cents, bool(event.is_converted), details)
+    known = next((one for one in bill.all_disputes if one.dispute_id == dispute.dispute_id), None)
+    if known is None:
+        return _advanced(currency, bill, dispute, None)
+    if known in bill.stored_disputes:
+        dispute = replace(dispute, is_converted=dispute.is_converted or known.is_converted)
+        return _updated(currency, bill, dispute, known)
+    # An earlier version did not tell the cases apart, so what it called open may have been an inquiry until now.
+    is_news = known.status is DisputeStatus.OPEN or dispute.rank > known.rank
+    return _advanced(currency, bill, dispute, known) if is_news else bill
+
+
+def refund_stopped(currency: str, bill: Bill, refund: BillRefund, state: RefundState, format_version: int) -> Bill:
+    """A dispute has put the refund into `state`. The refund is not owed, even before the dispute is reported."""
+    if bill.is_disputed:
+        return bill
+    # The report can arrive after its dispute was won.
+    is_refusal = state is RefundState.OWED and refund.state is RefundState.REQUESTED
+    is_after_win = is_refusal and refund in bill.refunds[bill.refunds_before_win :]
+    if not is_after_win and any(one.status in _WINS for one in bill.all_disputes):
+        return bill
+    dispute_id = f"{UNREPORTED_DISPUTE}_{refund.refund_id}" if bill.all_disputes else UNREPORTED_DISPUTE
+    if format_version <= LAST_FORMAT:
+        return released.disputed(currency, bill, Disputed(dispute_id, DisputeState.OPEN))
+    return _advanced(currency, bill, Dispute(dispute_id, DisputeStatus.OPEN), None)
+
+
+def with_inquiries_settled(bill: Bill) -> Bill:
+    """A full refund settles an inquiry, so the owner has nothing left to do about it."""
+    if not bill.is_refunded_by_provider:
+        return bill
+    settled = (one for one in bill.stored_disputes if one.status in (DisputeStatus.INQUIRY, DisputeStatus.CLOSED))
+    return bill.with_released(*map(key_of, settled))
+
+
+def with_rest_refunded(bill: Bill, amount_cents: int) -> Bill:
+    """A refund in the provider's dashboard takes the place of what is still owed after a partial chargeback."""
+    return _with_less_owed(bill, amount_cents) if bill.chargebacks and amount_cents == bill.owed_cents else bill
+
+
+def with_chargeback_apart(bill: Bill, refund_id: str) -> Bill:
+    """Moves what a partial chargeback has returned into a refund of its own, so that the owner repays only the rest."""
+    if not 0 < bill.owed_cents < bill.unreturned_cents:
+        return bill
+    # Failed refunds from the provider's dashboard can make these add up to more than the payment.
+    unmade = [refund for refund in bill.refunds if refund.state in OWED]
+    apart_cents = sum(refund.amount_cents for refund in unmade) - bill.owed_cents
+    apart = BillRefund(refund_id, apart_cents, RefundState.FAILED, requested_at_ms=unmade[0].requested_at_ms)
+    return replace(bill, refunds=(*_with_less_owed(bill, apart_cents).refunds, apart))
+
+
+def _with_less_owed(bill: Bill, amount_cents: int) -> Bill:
+    refunds = []
+    for refund in bill.refunds:
+        less = min(amount_cents, refund.amount_cents) if refund.state in OWED else 0
+        state = RefundState.REPAID if 0 < less == refund.amount_cents else refund.state
+        refunds.append(replace(refund, amount_cents=refund.amount_cents - less, state=state))
+        amount_cents -= less
+    return replace(bill, refunds=tuple(refunds))
+
+
+def _updated(currency: str, bill: Bill, dispute: Dispute, known: Dispute) -> Bill:
+    if dispute.rank > known.rank:
+        new, old = dispute.details, known.details
+        if new.is_appeal and known.status is DisputeStatus.LOST:
+            # The customer keeps the money during the appeal, so the chargeback and its credit note stand.
+            dispute = replace(dispute, status=DisputeStatus.LOST)
+        if (dispute.status, new.is_appeal) != (known.status, old.is_appeal) or new.due_at_ms > old.due_at_ms:
+            return _advanced(currency, bill, dispute, known)
+        # The later time alerts nobody, but keeps an older report from undoing this one.
+        bill = _stored(bill, known := replace(known, details=replace(old, at_ms=new.at_ms)))
+    return _converted(currency, bill, known) if dispute.is_converted and not known.is_converted else bill
+
+
+def _advanced(currency: str, bill: Bill, dispute: Dispute, known: Dispute | None) -> Bill:
+    replaced = [known] if known else []
+    # An inquiry stops no refund, so it cannot be the dispute that has stopped one.
+    if dispute.status.follows(DisputeStatus.CLOSED):
+        replaced += [one for one in bill.all_disputes if one.dispute_id.startswith(UNREPORTED_DISPUTE)]
+    bill = bill.with_released(*map(key_of, replaced))
+    bill = _stored(replace(bill, stored_disputes=tuple(d for d in bill.stored_disputes if d not in replaced)), dispute)
+    if dispute.status in _WINS:
+        bill = replace(bill, refunds_before_win=len(bill.refunds))
+    # A payment has few disputes, so these notices need no limit.
+    notice = Notice(key_of(dispute), " ".join(_sentences(currency, bill, dispute)))
+    return with_inquiries_settled(replace(bill, notices=(*bill.notices, notice)))
+
+
+def _converted(currency: str, bill: Bill, known: Dispute) -> Bill:
+    """Only some reports show a conversion. It corrects the amounts, but is no reason to hold the order again."""
+    bill = _stored(bill, dispute := replace(known, is_converted=True))
+    text = " ".join(_sentences(currency, bill, dispute))
+    return replace(bill, notices=tuple(replace(n, text=text) if n.key == key_of(known) else n for n in bill.notices))
+
+
+def _stored(bill: Bill, dispute: Dispute) -> Bill:
+    others = (one for one in bill.stored_disputes if one.dispute_id != dispute.dispute_id)
+    return replace(bill, stored_disputes=(*others, dispute))
+
+
+def _sentences(currency: str, bill: Bill, dispute: Dispute) -> Iterator[str]:
+    def money(cents: int) -> str:
+        return f"{format_cents(cents, currency)} {currency}"
+
+    status, paid, refunded = dispute.status, bill.received_cents, bill.provider_refunded_cents
+    share = dispute.share_cents(paid, refunded) or dispute.amount_cents
+    inquiry_key = key_of(replace(dispute, status=DisputeStatus.INQUIRY))
+    details = dispute.details
+    if status is DisputeStatus.OPEN and not details.is_appeal and any(it.key == inquiry_key for it in bill.notices):
+        yield "The inquiry has become a chargeback."
+    text = _APPEAL if details.is_appeal else _TEXTS[status]
+    yield text.format(money(share) if share and dispute.amount_cents else "the payment")
+    if details.reason:
+        yield f"The bank's reason is “{details.reason.replace('_', ' ')}”."
+    if details.due_at_ms:
+        # The nodes' databases of time zones may differ, and all nodes must write the same text.
+        yield f"Your response is due by {datetime.fromtimestamp(details.due_at_ms // 1_000, UTC):%Y-%m-%d %H:%M} (UTC)."
+    if not (status.takes_money and paid and dispute.amount_cents):
+        return
+    if share != dispute.amount_cents:
+        cause = "because of a currency conversion" if dispute.is_converted else "which is more than this order covers"
+        yield f"Stripe shows {money(dispute.amount_cents)}, {cause}."
+    if status is not DisputeStatus.RESOLVED and (twice := share + bill.refunded_cents - paid) > 0:
+        advice = "Say so in your response." if status is DisputeStatus.OPEN else "The customer owes you that."
+        yield f"You had already refunded {money(twice)} of it. {advice}"
+    elif status is not DisputeStatus.OPEN and bill.owed_cents:
+        yield f"It leaves {money(bill.owed_cents)} of a refund that Stripe has not made, which you still owe."
+    elif status is not DisputeStatus.OPEN and (rest := paid - refunded - share) > 0:
+        yield f"It does not cover the other {money(rest)} of the payment."

@@ -1,0 +1,115 @@
+"""Converts the messages that have the shop's data: an order's record, the events of its bill, and bookings."""
+
+from typing import Any
+
+import msgspec
+from google.protobuf.message import Message
+from msgspec.structs import fields, replace
+
+from shop_rules.billing.bill_events import WHOLE, BillEvent, refund_id_of
+from shop_rules.billing.bookings import Booking
+from shop_rules.record.bill import RETURNED
+from shop_rules.record.order_record import OrderRecord, OrderState, Refund
+from utils.domain.lab_orders import is_lab_order
+from utils.pb import bill_pb2, ledger_pb2, order_queue_pb2
+from utils.rpc.convert import queued_order_from_proto, queued_order_to_proto, reason_from_proto, reason_to_proto
+from utils.rpc.errors import InvalidArgument
+from utils.rpc.mirror import builtins_of, converted, fields_of, flat_from_proto, flat_to_proto, joined, split
+
+_STATES_TO_PROTO = {state: order_queue_pb2.OrderRecord.State.Value(f"STATE_{state.name}") for state in OrderState}
+_STATES_FROM_PROTO = {number: state for state, number in _STATES_TO_PROTO.items()}
+# The fields of OrderRecord that the message has unchanged.
+_SAME = ("order_id", "position", "fingerprint", "confirmation_code", "risk_score")
+# Those that are converted by hand below, or never leave the queue.
+_CORE = "state order reasons ended_index story refund delivery erased_index orders_ahead revised_index is_test note"
+# The defaults of all other fields. What the protobuf message lacks of these travels in its `more_fields`.
+_PARTS = {field.name: field.default for field in fields(OrderRecord) if field.name not in (*_SAME, *_CORE.split())}
+_PART_TYPES = {field.name: field.type for field in fields(OrderRecord)}
+
+
+def order_record_to_proto(record: OrderRecord, *, with_delivery: bool = False) -> order_queue_pb2.OrderRecord:
+    """Omits the encrypted delivery details, note and statements unless `with_delivery` is set."""
+    refund = record.refund or _whole_refund(record)
+    parts = {name: value for name, default in _PARTS.items() if (value := getattr(record, name)) != default}
+    if record.sent is not None:
+        parts["sent"] = replace(record.sent, sent_index=0) if record.is_sent else None
+    if record.withdrawals and not with_delivery:
+        parts["withdrawals"] = [replace(one, statement=b"") for one in record.withdrawals]
+    known, more = split(msgspec.to_builtins(parts, builtin_types=(bytes,)), order_queue_pb2.OrderRecord.DESCRIPTOR)
+    return order_queue_pb2.OrderRecord(
+        state=_STATES_TO_PROTO[record.state],
+        order=None if record.order is None else queued_order_to_proto(record.order),
+        reasons=[reason_to_proto(reason) for reason in record.reasons],
+        refund=None if refund is None else flat_to_proto(refund, order_queue_pb2.Refund),
+        erased=record.erased_index > 0,
+        delivery=record.delivery if with_delivery else b"",
+        is_test=record.is_test or is_lab_order(record.order),
+        note=record.note if with_delivery else b"",
+        more_fields=msgspec.msgpack.encode(more) if more else b"",
+        **{name: getattr(record, name) for name in _SAME},
+        **known,
+    )
+
+
+def order_record_from_proto(message: order_queue_pb2.OrderRecord) -> OrderRecord:
+    """Raises InvalidArgument for an unknown state."""
+    if message.state not in _STATES_FROM_PROTO:
+        raise InvalidArgument(f"the order state {message.state} is not known")
+    return OrderRecord(
+        state=_STATES_FROM_PROTO[message.state],
+        order=queued_order_from_proto(message.order) if message.HasField("order") else None,
+        reasons=tuple(reason_from_proto(reason) for reason in message.reasons),
+        refund=flat_from_proto(message.refund, Refund) if message.HasField("refund") else None,
+        delivery=message.delivery,
+        erased_index=int(message.erased),
+        is_test=message.is_test,
+        note=message.note,
+        **{name: getattr(message, name) for name in _SAME},
+        **_parts_from_proto(message),
+    )
+
+
+def _parts_from_proto(message: order_queue_pb2.OrderRecord) -> dict[str, Any]:
+    parts = {field.name: builtins_of(value) for field, value in message.ListFields() if field.name in _PARTS}
+    for name in parts.keys() & {"sent", "ready"}:
+        # Their fields are required even if they are zero.
+        parts[name] = flat_from_proto(getattr(message, name), dict)
+    if message.more_fields:
+        parts = joined(parts, msgspec.msgpack.decode(message.more_fields))
+    return {name: converted(value, _PART_TYPES[name]) for name, value in parts.items() if name in _PARTS}
+
+
+def _whole_refund(record: OrderRecord) -> Refund | None:
+    """Describes the refund of a whole bill in the form that clients without bills understand."""
+    for refund in record.bill.refunds if record.bill else ():
+        if refund.refund_id == refund_id_of(record.order_id, WHOLE):
+            is_done = refund.state in RETURNED and not refund.awaits_restock
+            code = (refund.provider_id or refund.refund_id) if is_done else ""
+            return Refund(refund.operator, refund.reason, refund.restock, refund.requested_at_ms, refund_code=code)
+    return None
+
+
+def event_to_proto(event: BillEvent) -> bill_pb2.BillEvent:
+    fields = fields_of(event)
+    return bill_pb2.BillEvent(**{fields.pop("type"): fields})
+
+
+def event_from_proto(message: bill_pb2.BillEvent) -> BillEvent | None:
+    """Returns None for an empty message. Raises InvalidArgument."""
+    return _chosen(message, "event", BillEvent)  # type: ignore[no-any-return]
+
+
+def booking_to_proto(booking: Booking) -> ledger_pb2.Booking:
+    fields = fields_of(booking)
+    return ledger_pb2.Booking(**{fields.pop("type"): fields})
+
+
+def booking_from_proto(message: ledger_pb2.Booking) -> Booking | None:
+    """Returns None for an empty message. Raises InvalidArgument."""
+    return _chosen(message, "booking", Booking)  # type: ignore[no-any-return]
+
+
+def _chosen(message: Message, oneof: str, kind: Any) -> Any:
+    if (tag := message.WhichOneof(oneof)) is None:
+        return None
+    return converted({"type": tag, **builtins_of(getattr(message, tag))}, kind)

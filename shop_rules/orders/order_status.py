@@ -1,0 +1,129 @@
+"""What an order means to the shop's owner: its status, and what the owner has to deal with."""
+
+import enum
+from collections.abc import Iterator
+from typing import Literal, NamedTuple
+
+from shop_rules.mail.outbox import undelivered
+from shop_rules.record.bill import Bill
+from shop_rules.record.mail import MailState
+from shop_rules.record.order_record import OrderRecord
+from shop_rules.record.order_states import WITH_CUSTOMER, FulfilmentState, HoldReason, PaymentState, Transition
+
+# The released values of the filter `--state` and of the export's column. Pages use the states of order_states.py.
+Status = Literal["pending", "approved", "rejected", "unpaid", "lapsed"]
+
+
+class Problem(enum.Enum):
+    HELD = enum.auto()
+    # The order has a notice, but no parcel to hold.
+    NOTICE = enum.auto()
+    REFUND_OWED = enum.auto()
+    REFUND_SUSPENDED = enum.auto()
+    WRONG_AMOUNT = enum.auto()
+    # Partial refunds have left money, or copies, in an order that will never be shipped.
+    MONEY_LEFT = enum.auto()
+    COPIES_LEFT = enum.auto()
+    MAIL_UNDELIVERABLE = enum.auto()
+    # More money has arrived for a paid order.
+    SURPLUS = enum.auto()
+    # The payment was reversed after the books had left the shop.
+    SENT_UNPAID = enum.auto()
+    # The customer has withdrawn from an order that is still in the shop, or from one that has left it.
+    WITHDRAWN = enum.auto()
+    RETURN_AWAITED = enum.auto()
+    WITHDRAWAL_UNVERIFIED = enum.auto()
+    # All copies of a withdrawn order are refunded, but not all money. The law includes the delivery in the refund.
+    WITHDRAWAL_UNREFUNDED = enum.auto()
+    # A refund was reversed after the customer's data had been erased.
+    NO_ADDRESS = enum.auto()
+
+
+class Finding(NamedTuple):
+    problem: Problem
+    amount_cents: int = 0
+    # A notice's text, or the kinds of the undeliverable messages.
+    detail: str = ""
+
+
+def status_of(record: OrderRecord) -> str:
+    """Returns a `Status`. To the owner, "approved" means sold, so a billed order is approved only once it is paid."""
+    payment = record.payment
+    return "unpaid" if payment is PaymentState.DUE else "lapsed" if payment.is_cancelled else record.state.value
+
+
+def is_due_before(record: OrderRecord, unix_ms: int) -> bool:
+    return record.bill is not None and record.payment is PaymentState.DUE and record.bill.due_at_ms < unix_ms
+
+
+def findings(record: OrderRecord) -> Iterator[Finding]:
+    """Yields what the owner has to deal with."""
+    yield from _hold_findings(record)
+    if record.bill is not None:
+        yield from _money_findings(record, record.bill)
+        yield from _leftover_findings(record, record.bill)
+    if failed := undelivered(record):
+        yield Finding(Problem.MAIL_UNDELIVERABLE, detail=", ".join(mail.kind for mail in failed))
+
+
+def _hold_findings(record: OrderRecord) -> Iterator[Finding]:
+    if record.open_withdrawals and not record.is_withdrawn:
+        yield Finding(Problem.WITHDRAWAL_UNVERIFIED)
+    for hold in record.holds:
+        is_held = record.fulfilment is FulfilmentState.HELD
+        if hold.reason is HoldReason.WITHDRAWAL:
+            yield Finding(Problem.RETURN_AWAITED if record.fulfilment in WITH_CUSTOMER else Problem.WITHDRAWN)
+        elif hold.reason is not HoldReason.REVIEW or needs_review(record):
+            yield Finding(Problem.HELD if is_held else Problem.NOTICE, detail=hold.text)
+
+
+def _money_findings(record: OrderRecord, bill: Bill) -> Iterator[Finding]:
+    if bill.owed_cents:
+        yield Finding(Problem.REFUND_OWED, bill.owed_cents)
+    if bill.suspended_cents:
+        yield Finding(Problem.REFUND_SUSPENDED, bill.suspended_cents)
+    if record.payment is PaymentState.DUE:
+        if bill.received_cents:
+            yield Finding(Problem.WRONG_AMOUNT, bill.received_cents)
+        if record.fulfilment in WITH_CUSTOMER and bill.difference_cents < 0:
+            yield Finding(Problem.SENT_UNPAID, -bill.difference_cents)
+    elif bill.difference_cents > 0:
+        yield Finding(Problem.SURPLUS, bill.difference_cents)
+
+
+def _leftover_findings(record: OrderRecord, bill: Bill) -> Iterator[Finding]:
+    payment, fulfilment, _ = record.states
+    if payment is PaymentState.PAID and fulfilment is FulfilmentState.NONE:
+        yield Finding(Problem.NO_ADDRESS)
+    if payment is not PaymentState.REFUNDED or bill.difference_cents > 0:
+        return
+    rest_cents = bill.rest_cents
+    if fulfilment in WITH_CUSTOMER:
+        if rest_cents and any(one.is_verified and not one.closed_at_ms for one in record.withdrawals):
+            yield Finding(Problem.WITHDRAWAL_UNREFUNDED, rest_cents)
+    elif rest_cents > bill.kept_cents:
+        yield Finding(Problem.MONEY_LEFT, rest_cents)
+    elif record.items_left:
+        yield Finding(Problem.COPIES_LEFT)
+
+
+def has_problem(record: OrderRecord, *problems: Problem) -> bool:
+    return any(finding.problem in problems for finding in findings(record))
+
+
+def needs_attention(record: OrderRecord) -> bool:
+    return any(findings(record))
+
+
+def needs_review(record: OrderRecord) -> bool:
+    """Whether fraud detection marked the order, and the owner can still decide not to ship it."""
+    if (order := record.order) is None or not order.review_reasons:
+        return False
+    if record.bill is None:
+        return record.allows(Transition.HAND_OVER)
+    # Most orders that are still on the provider's payment page are abandoned, so they are not worth a review yet.
+    return record.has_hold(HoldReason.REVIEW) and (record.bill.is_paid or not order.instrument.method.is_hosted)
+
+
+def has_waiting_mail(record: OrderRecord) -> bool:
+    return any(mail.state is MailState.WAITING for mail in record.mails)

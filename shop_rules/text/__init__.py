@@ -1,0 +1,1 @@
+"""Addresses, amounts, dates and names, as people read and type them."""
