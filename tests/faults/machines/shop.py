@@ -26,7 +26,7 @@ from utils.storage.durable_files import write_file
 CERTIFICATE_HOURS = 0.25
 READY_TIMEOUT_S = 420
 # The run installs this release, and upgrades it to the checkout. Both names are tags of the images.
-RELEASE = "62656be"
+RELEASE = "3636c48"
 _CHECKOUT = "checkout"
 _RELEASED_CODE = CACHE / RELEASE
 _IMAGES = ("services", "suggestions", "postgres", "frontend")
@@ -79,7 +79,7 @@ class Shop:
         self._apply_secrets(_RELEASED_CODE)
         self._kubectl("apply", "--kustomize", _OVERLAY)
         self._finish_installation()
-        # The release's guide asks for this ConfigMap. It stays, as in a real shop.
+        # The guide of release 0.5 asked for this ConfigMap. It stays, as in a real shop.
         self._kubectl("apply", "--filename", _MANIFESTS / "joining.yaml")
 
     def upgrade(self, say: Callable[[str], None]) -> None:

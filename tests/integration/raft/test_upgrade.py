@@ -1,7 +1,7 @@
-"""A rolling upgrade of the order queue under load, from a version that had a second Raft transport.
+"""A rolling upgrade of the order queue under load: from 1.0, which had no founding ids, and from an older version.
 
-A node of that version listens on an extra "direct" port and advertises it in its gRPC batches. It connects to the
-direct port of each peer that advertises such a port, and uses gRPC with all other peers.
+A node of the older version listens on an extra "direct" port and advertises it in its gRPC batches. It connects to
+the direct port of each peer that advertises such a port, and uses gRPC with all other peers.
 """
 
 import asyncio
@@ -19,7 +19,7 @@ import pytest
 from bookstore.launcher.ports import reserve_ports
 from tests.integration.order_queue.queue_cluster import NODE_IDS, TIMEOUT_S, queue_settings
 from tests.support.identities import Identities
-from tests.support.released import NEW_CODE, released_code
+from tests.support.released import NEW_CODE, OLD_COMMIT, released_code
 from tests.support.waiting import eventually_async
 from tests.unit.order_queue.harness import enqueue_request
 from utils.pb import order_queue_pb2, raft_pb2
@@ -31,11 +31,6 @@ from utils.rpc.errors import ServiceError
 from utils.rpc.transport import CLEAR_TEXT, Credentials
 
 _WRITES_PER_LEADER = 10
-
-
-@pytest.fixture(scope="module")
-def old_code(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return released_code(tmp_path_factory.mktemp("old_code"), "order_queue", "utils")
 
 
 class MixedCluster:
@@ -123,26 +118,29 @@ class MixedCluster:
         return CLEAR_TEXT if self._identities is None else self._identities.of(name)
 
 
-@pytest.fixture(params=[False, True], ids=["clear text", "mutual TLS"])
-async def cluster(tmp_path: Path, request: pytest.FixtureRequest) -> AsyncIterator[MixedCluster]:
-    cluster = MixedCluster(tmp_path, tls=request.param)
+@pytest.fixture
+async def cluster(tmp_path: Path, tls: bool) -> AsyncIterator[MixedCluster]:
+    cluster = MixedCluster(tmp_path, tls=tls)
     yield cluster
     await cluster.close()
 
 
+@pytest.mark.parametrize(("commit", "tls"), [(OLD_COMMIT, False), (OLD_COMMIT, True), ("3636c48", True)])
 async def test_a_rolling_upgrade_commits_with_every_leader_and_loses_no_acknowledged_write(
-    cluster: MixedCluster, old_code: Path
+    cluster: MixedCluster, commit: str, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
+    old_code = released_code(tmp_path_factory.mktemp("old_code"), "order_queue", "utils", commit=commit)
     first, second, third = NODE_IDS
     for node_id in NODE_IDS:
         await cluster.start(node_id, old_code)
     async with asyncio.TaskGroup() as tasks:
         writer = tasks.create_task(cluster.write_forever())
         await cluster.commit_with_leader(first)
-        await eventually_async(
-            lambda: all(psutil.CONN_ESTABLISHED in cluster.direct_port_states(node_id) for node_id in NODE_IDS),
-            "the old nodes use direct connections",
-        )
+        if commit == OLD_COMMIT:
+            await eventually_async(
+                lambda: all(psutil.CONN_ESTABLISHED in cluster.direct_port_states(node_id) for node_id in NODE_IDS),
+                "the old nodes use direct connections",
+            )
         # Upgrade one node at a time. Stop the first node gracefully while it is the leader, kill the second while it is
         # the leader, and stop the third while it is a follower. Every node takes a turn as leader of the mixed-version
         # cluster.
