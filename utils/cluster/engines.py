@@ -55,11 +55,9 @@ def claim(data_dir: Path, file: str, variable: str, kind: str, advice: str) -> N
     path = data_dir / file
     has_log = (data_dir / "raft").exists()
     pinned = _read_pinned(path)
-    before = RAFT if has_log else kind
-    for known in (*ENGINES, "bully", kind):
-        # A truncated file still names its engine. Any other text is damage, and must not keep the node from starting.
-        if pinned and known.startswith(pinned):
-            before = known
+    before = _engine_named(pinned, kind)
+    if not before:
+        before = RAFT if has_log else kind
     if before != kind:
         raise ConfigError(
             f"{variable} is {kind}, but {before} keeps the state of this node: {advice}, then write {kind} into "
@@ -68,6 +66,14 @@ def claim(data_dir: Path, file: str, variable: str, kind: str, advice: str) -> N
     if pinned != kind:
         data_dir.mkdir(parents=True, exist_ok=True)
         path.write_text(f"{kind}\n")
+
+
+def _engine_named(pinned: str, kind: str) -> str:
+    """A truncated file still names its engine. Any other text is damage, and must not keep the node from starting."""
+    for known in (kind, *ENGINES, "bully"):
+        if pinned and known.startswith(pinned):
+            return known
+    return ""
 
 
 def _read_pinned(path: Path) -> str:

@@ -127,3 +127,15 @@ def relies_on_a_missing_postgresql(patch: pytest.MonkeyPatch) -> None:
 def anyone_takes_orders(patch: pytest.MonkeyPatch) -> None:
     """Mutant: any service can stop the shop with a wrong key."""
     patch.setattr("order_queue.witnesses.servicer._check_claim", lambda *_: None)
+
+
+@mutant(killer=f"{_DETOURS}a_slow_process_causes_no_detour_and_no_blame_on_the_network")
+def overlooks_a_slow_process(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: `status` calls a throttled process healthy."""
+    patch.setattr("bookstore.shop.checks.links._is_late", mock.AsyncMock(return_value=False))
+
+
+@mutant(killer="tests/unit/engines/test_engines.py::test_a_damaged_file_is_repaired_and_still_refuses_another_engine")
+def takes_damage_for_another_engine(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: a node whose files were truncated refuses to start."""
+    patch.setattr("utils.cluster.engines._engine_named", lambda pinned, _kind: pinned)

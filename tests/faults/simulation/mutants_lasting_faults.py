@@ -12,6 +12,7 @@ from utils.raft.io import transport
 from utils.raft.io.admin_servicer import RaftAdminServicer
 from utils.raft.io.disk_health import DiskHealth
 from utils.raft.io.files import OsFiles
+from utils.raft.io.last_record import LastRecord
 from utils.raft.io.storage import FileStorage
 
 _SCENARIO = "tests/unit/raft/scenarios/test_lasting_faults.py::test_"
@@ -65,3 +66,15 @@ def discards_an_unreadable_file(patch: pytest.MonkeyPatch) -> None:
 def connects_only_for_a_message(patch: pytest.MonkeyPatch) -> None:
     """Mutant: two followers have no connection when their leader fails while DNS is down."""
     patch.setattr(transport.GrpcTransport, "_keep_open", lambda *_: None)
+
+
+@mutant(killer=f"{_IO}salvage.py::test_a_shortened_log_is_damaged_also_if_the_count_of_its_records_was_cut_too")
+def takes_a_cut_count_for_a_power_cut(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: a log that has lost acknowledged entries passes for one with a torn last write."""
+    patch.setattr(LastRecord, "is_damaged", property(lambda _: False, lambda *_: None), raising=False)
+
+
+@mutant(killer=f"{_SCENARIO}a_candidate_does_not_time_out_while_it_writes_its_own_vote")
+def times_out_while_writing(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: a candidate abandons its election before it has sent its requests for votes."""
+    patch.setattr(DiskHealth, "is_delayed", property(lambda _: False))

@@ -10,6 +10,7 @@ from tests.faults.simulation.node import SimulatedNode
 from tests.faults.simulation.simulation import processes_that_can_end
 from tests.unit.raft.scenarios.stage import Stage
 from utils.pb.raft_pb2 import RemoveNodeRequest
+from utils.raft.core.ready import RaftRole
 from utils.raft.io.admin_servicer import RaftAdminServicer
 
 
@@ -60,6 +61,17 @@ def test_nodes_with_slow_disks_elect_a_leader(seed: int, write_s: float, limit_s
     leader.kill()
     stage.run_while(lambda: not any(node.raft.status.ready for node in others), limit_s)
     _commit(stage, stage.leader())
+
+
+def test_a_candidate_does_not_time_out_while_it_writes_its_own_vote() -> None:
+    stage, leader = _settled()
+    others = stage.others(leader)
+    _slow_down(others, 3.0)
+    leader.kill()
+    stage.run_while(lambda: all(node.raft.status.role is not RaftRole.CANDIDATE for node in others))
+    candidate = next(node for node in others if node.raft.status.role is RaftRole.CANDIDATE)
+    stage.run(2.5)
+    assert candidate.raft.status.role is RaftRole.CANDIDATE
 
 
 def test_a_leader_whose_disk_hangs_gives_way_to_one_that_can_send_a_snapshot() -> None:
