@@ -41,7 +41,7 @@ help: ## Shows what each target does
 setup: utils/pb/order_pb2.pyi ## Installs Python packages and PostgreSQL into .venv, and generates the type stubs of utils/pb
 
 # One stub stands for all. Only `make proto` writes the committed modules, so that `make check` notices stale ones.
-utils/pb/order_pb2.pyi: $(VENV)/.complete $(wildcard utils/pb/*.proto)
+utils/pb/order_pb2.pyi: $(VENV)/.complete utils/pb/generate.py $(wildcard utils/pb/*.proto)
 	@rm -f utils/pb/*.pyi
 	@$(PYTHON) -m utils.pb.generate --stubs
 

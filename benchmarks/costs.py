@@ -67,7 +67,7 @@ async def _counters(system: RunningSystem) -> dict[str, Counter[str]]:
 
     async def fetch(name: str) -> Counter[str]:
         async with contextlib.aclosing(Channel(system.address(name))) as channel:
-            stub = introspection_pb2_grpc.IntrospectionServiceStub(channel)  # type: ignore[arg-type]
+            stub = introspection_pb2_grpc.IntrospectionServiceStub(channel)
             return Counter((await stub.GetCounters(introspection_pb2.GetCountersRequest(), timeout=10)).counters)
 
     return dict(zip(names, await asyncio.gather(*map(fetch, names)), strict=True))

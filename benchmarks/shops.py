@@ -59,7 +59,7 @@ def our_shop(system: RunningSystem) -> Shop:
         return sum(COPIES - int(entry.value) for entry in entries)
 
     async def open_ledger(queue: ClusterChannel) -> None:
-        stub: Any = FulfilmentServiceStub(queue)  # type: ignore[arg-type]
+        stub = FulfilmentServiceStub(queue)
         # An earlier commit has no ledger.
         with suppress(Unimplemented):
             await stub.SumEntries(SumSalesRequest(boundaries_ms=[0, 1]), timeout=RPC_TIMEOUT_S)

@@ -66,7 +66,7 @@ class Freshness:
         elif status.leader_address is not None and status.leader_id != status.node_id:
             if status.leader_address not in self._channels:
                 self._channels[status.leader_address] = Channel(status.leader_address)
-            stub = database_pb2_grpc.DatabaseServiceStub(self._channels[status.leader_address])  # type: ignore[arg-type]
+            stub = database_pb2_grpc.DatabaseServiceStub(self._channels[status.leader_address])
             response = await stub.GetDatabaseStatus(database_pb2.GetDatabaseStatusRequest(), timeout=RPC_TIMEOUT_S)
             if response.is_primary and response.HasField("stale_ms") and len(self._pending) < _PENDING_MAX:
                 self._pending.append((started_at - response.stale_ms / 1_000, response.last_applied))

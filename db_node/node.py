@@ -5,7 +5,6 @@ from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 from db_node import measures
 from db_node.config import DatabaseConfig
@@ -112,7 +111,7 @@ class DatabaseNode:
                 await self.consensus.changed()
                 continue
             announced_in = status.term
-            stub: Any = CrossCheckServiceStub(self._queue)  # type: ignore[arg-type]
+            stub = CrossCheckServiceStub(self._queue)
             with suppress(ServiceError):
                 await stub.CrossCheck(CrossCheckRequest(fresh=True), timeout=VERDICT_TIMEOUT_S)
 

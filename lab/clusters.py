@@ -22,7 +22,7 @@ async def watch_if_etcd(timeline: Timeline, name: str, address: str) -> None:
     async with contextlib.aclosing(Channel(address)) as channel:
         if await runs_raft(channel):
             return
-        stub = raft_pb2_grpc.RaftServiceStub(channel)  # type: ignore[arg-type]
+        stub = raft_pb2_grpc.RaftServiceStub(channel)
         while True:
             try:
                 status = await stub.GetRaftStatus(raft_pb2.GetRaftStatusRequest(), timeout=1)
@@ -37,7 +37,7 @@ async def watch_if_etcd(timeline: Timeline, name: str, address: str) -> None:
 
 async def runs_raft(channel: Channel) -> bool:
     """Waits until the node responds."""
-    stub = raft_pb2_grpc.RaftAdminServiceStub(channel)  # type: ignore[arg-type]
+    stub = raft_pb2_grpc.RaftAdminServiceStub(channel)
     while True:
         try:
             await stub.WatchNode(raft_pb2.WatchNodeRequest(), timeout=1)
@@ -52,7 +52,7 @@ async def runs_raft(channel: Channel) -> bool:
 async def watch_queue(board: Board, addresses: Collection[str]) -> None:
     """Publishes the first few pending orders on the board, as "queue"."""
     async with contextlib.aclosing(ClusterChannel(list(addresses))) as channel:
-        stub = order_queue_pb2_grpc.OrderQueueServiceStub(channel)  # type: ignore[arg-type]
+        stub = order_queue_pb2_grpc.OrderQueueServiceStub(channel)
         request = order_queue_pb2.ListPendingOrdersRequest(max_orders=QUEUE_SHOWN)
         while True:
             try:

@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from typing import Any, Final, cast
+from typing import Final
 
 import msgspec
 
@@ -53,12 +53,12 @@ class Promises:
 
     async def run(self) -> None:
         async with contextlib.aclosing(Channel(self._payment_address)) as channel:
-            payment = payment_pb2_grpc.PaymentServiceStub(channel)  # type: ignore[arg-type]
+            payment = payment_pb2_grpc.PaymentServiceStub(channel)
             while True:
                 await self._check(payment)
                 await asyncio.sleep(INTERVAL_S)
 
-    async def _check(self, payment: Any) -> None:
+    async def _check(self, payment: payment_pb2_grpc.PaymentServiceStub) -> None:
         is_due = self._is_note_wanted and all(one.state == "lost" for one in self._customers.open)
         promises = {
             "lost": self._check_lost(),
@@ -105,7 +105,7 @@ class Promises:
         start, left = sum(stocked.values()), sum(stocked.values()) - sum(gone.values())
         return Promise(f"{start:,} initially = {left:,} in stock + {sum(gone.values()):,} sold", ", ".join(broken))
 
-    async def _check_charges(self, payment: Any) -> Promise:
+    async def _check_charges(self, payment: payment_pb2_grpc.PaymentServiceStub) -> Promise:
         """Checks each completed order's payment only once, so the cost does not grow with the number of past orders."""
         unchecked = self._customers.unchecked
         try:
@@ -132,10 +132,10 @@ class Promises:
             self._wrongly_charged.append(purchase.order_id)
 
 
-async def _charge(payment: Any, order_id: str) -> payment_pb2.GetPaymentResponse:
+async def _charge(payment: payment_pb2_grpc.PaymentServiceStub, order_id: str) -> payment_pb2.GetPaymentResponse:
     """Returns the order's payment, or an empty response if the payment service has none."""
     if order_id:
         with contextlib.suppress(NotFound):
             request = payment_pb2.GetPaymentRequest(order_id=order_id)
-            return cast("payment_pb2.GetPaymentResponse", await payment.GetPayment(request, timeout=_TIMEOUT_S))
+            return await payment.GetPayment(request, timeout=_TIMEOUT_S)
     return payment_pb2.GetPaymentResponse()

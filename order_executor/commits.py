@@ -3,10 +3,9 @@
 The queue knows the amounts and the completed orders. The decision log knows the commits that are still being delivered.
 """
 
-from typing import Any
-
 from order_executor.ports import Election
 from order_executor.retry_policy import OPERATION_TIMEOUT_S
+from utils.pb.archive_pb2_grpc import ArchiveServiceStub
 from utils.pb.fulfilment_pb2 import ListOrdersRequest
 from utils.pb.order_queue_pb2 import OrderRecord
 from utils.pb.two_phase_commit_pb2 import ListCommitsResponse
@@ -14,7 +13,7 @@ from utils.two_phase_commit.convert import attempt_to_proto
 from utils.two_phase_commit.decision_log import PublishFinished
 
 
-async def list_commits(archive: Any, election: Election, after: int) -> ListCommitsResponse:
+async def list_commits(archive: ArchiveServiceStub, election: Election, after: int) -> ListCommitsResponse:
     """`archive` is a stub of the queue's ArchiveService. Raises ServiceError."""
     page = await archive.ListOutcomes(ListOrdersRequest(after=after), timeout=OPERATION_TIMEOUT_S)
     if page.orders and page.orders[-1].position >= election.decisions.finished_below:

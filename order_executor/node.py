@@ -77,9 +77,9 @@ class ExecutorNode:
             name: ParticipantClient(channel, timeout_s=OPERATION_TIMEOUT_S, name=name)
             for name, channel in participants.items()
         }
-        provider = ProviderServiceStub(to_provider)  # type: ignore[arg-type]
+        provider = ProviderServiceStub(to_provider)
         failing = FailingSteps()
-        billing = BillServiceStub(queue)  # type: ignore[arg-type]
+        billing = BillServiceStub(queue)
         bills = Bills(billing, provider, clients, events_interval_s=config.provider_events_interval_s, failing=failing)
         gate = gate_of_store(queue, ORDER_EXECUTOR) if config.recovery == "on" else None
         new_epoch = partial(
@@ -95,7 +95,7 @@ class ExecutorNode:
         self.executor = Executor(self.election, new_epoch)
         metrics.watch("bookstore.orders.in_flight", lambda: self.executor.orders_in_flight)
         self._member.add_to(self._server)
-        servicer = ExecutorServicer(self.election, self.executor, ArchiveServiceStub(queue))  # type: ignore[arg-type]
+        servicer = ExecutorServicer(self.election, self.executor, ArchiveServiceStub(queue))
         witness = ExecutorWitness(self.election, config.election, participants[PAYMENT], tuple(participants))
         add_servicers(self._server, servicer, witness, BackupServicer(servicer.capture))
 

@@ -19,8 +19,8 @@ from utils.witnesses import Gate
 class OrderQueueClient:
     def __init__(self, channel: ClusterChannel, executor_id: str, gate: Gate | None = None) -> None:
         self._gate = gate
-        self._queue = OrderQueueServiceStub(channel)  # type: ignore[arg-type]
-        self._refunds = RefundServiceStub(channel)  # type: ignore[arg-type]
+        self._queue = OrderQueueServiceStub(channel)
+        self._refunds = RefundServiceStub(channel)
         self._executor_id = executor_id
 
     async def dequeue(self, epoch: int, held_order_ids: Sequence[str], max_orders: int, wait_s: float) -> Claimed:

@@ -8,6 +8,7 @@ from order_executor.executor import Executor
 from order_executor.ports import Election
 from utils.cluster.backup_service import Capture
 from utils.pb import order_executor_pb2, story_pb2, two_phase_commit_pb2 as pb
+from utils.pb.archive_pb2_grpc import ArchiveServiceStub
 from utils.pb.order_executor_pb2_grpc import OrderExecutorServiceServicer
 from utils.pb.story_pb2_grpc import StoryServiceServicer
 from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceServicer
@@ -22,8 +23,8 @@ ATTEMPTS_MAX = 1_024
 
 
 class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer, StoryServiceServicer):
-    def __init__(self, election: Election, executor: Executor, archive: Any = None) -> None:
-        """`archive` is a stub of the queue's ArchiveService, which only ListCommits needs."""
+    def __init__(self, election: Election, executor: Executor, archive: ArchiveServiceStub | None = None) -> None:
+        """Only ListCommits needs the queue's `archive`."""
         self._archive = archive
         self._election = election
         self._executor = executor
@@ -41,6 +42,7 @@ class ExecutorServicer(CoordinatorServiceServicer, OrderExecutorServiceServicer,
 
     async def ListCommits(self, request: pb.ListCommitsRequest, context: Any) -> pb.ListCommitsResponse:
         self._check_leads()
+        assert self._archive is not None
         return await list_commits(self._archive, self._election, convert.position_from_proto(request.after))
 
     async def GetExecutorStatus(

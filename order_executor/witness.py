@@ -6,6 +6,7 @@ from typing import Any, Final
 from order_executor.ports import Election
 from utils.domain.order import Reason
 from utils.pb import witness_pb2 as pb, witness_pb2_grpc
+from utils.rpc.channel import StubChannel
 from utils.rpc.errors import ServiceError
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.convert import attempt_from_proto, attempt_to_proto
@@ -18,11 +19,11 @@ _INTERRUPTED: Final = (
 
 
 class ExecutorWitness(witness_pb2_grpc.WitnessServiceServicer):
-    def __init__(self, election: Election, kind: str, payment: Any, participants: tuple[str, ...]) -> None:
+    def __init__(self, election: Election, kind: str, payment: StubChannel, participants: tuple[str, ...]) -> None:
         """`kind` is EXECUTOR_ELECTION, and `payment` is a channel to the payment service."""
         self._election = election
         self._kind = kind
-        self._payment: Any = witness_pb2_grpc.PaymentWitnessServiceStub(payment)
+        self._payment = witness_pb2_grpc.PaymentWitnessServiceStub(payment)
         self._participants = participants
 
     async def GetMarks(self, request: pb.GetMarksRequest, context: Any) -> pb.Marks:

@@ -70,7 +70,7 @@ class QueueNode:
             callees=(*config.db_nodes, *config.order_executor),
             leader_address=lambda: self.consensus.status.leader_address,
         )
-        self._witnesses: dict[str, Any] = {}
+        self._witnesses: dict[str, ClusterChannel] = {}
         self._check = self._add_cross_check() if config.recovery == "on" and config.db_nodes else None
         # Everything that reads or changes orders uses this node, so nothing passes while the witnesses object.
         self._node: Consensus = self.consensus

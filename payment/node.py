@@ -39,7 +39,8 @@ async def serve_node(config: PaymentNodeConfig, server: RpcServer, stopping: asy
             in_doubt_s=config.in_doubt_s,
             origin=links.origin,
         )
-        coordinator = CoordinatorServiceStub(replica.executors)  # type: ignore[arg-type]
+        assert replica.executors is not None
+        coordinator = CoordinatorServiceStub(replica.executors)
         try:
             await replica.run(stopping, partial(participant.keep_complete, coordinator, is_behind))
         finally:

@@ -18,13 +18,14 @@ import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 from payment.commits import Commit, Commits, restore
 from payment.payments import Charge, Payments
 from payment.simulated_gateway import SimulatedGateway
 from utils.observe.logging import get_logger
-from utils.pb import two_phase_commit_pb2 as pb, two_phase_commit_pb2_grpc
+from utils.pb import two_phase_commit_pb2 as pb
+from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceStub
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.convert import instrument_from_proto
 from utils.rpc.detours import Origin
@@ -66,7 +67,7 @@ class CommitReader:
             return ""
         return "had to rebuild its journal from the orders. Check its disk. This warning ends when you restart it."
 
-    async def run(self, coordinator: Any) -> None:
+    async def run(self, coordinator: CoordinatorServiceStub) -> None:
         """Returns once the journal has every committed order. `coordinator` is a stub of CoordinatorService."""
         while not await self._restore_listed(coordinator):
             # The owner may take days, and each request makes the queue count the records.
@@ -75,7 +76,7 @@ class CommitReader:
         log.info("the journal is complete", restored=self._restored)
         self._restored = 0
 
-    async def _restore_listed(self, coordinator: Any) -> bool:
+    async def _restore_listed(self, coordinator: CoordinatorServiceStub) -> bool:
         """Returns False if the list lacked orders that PostgreSQL has lost."""
         page = await self._restore_page(coordinator, 0)
         unsettled, is_partial = set(page.unsettled), page.is_partial
@@ -94,7 +95,7 @@ class CommitReader:
                 is_partial |= page.is_partial
         return not is_partial
 
-    async def _restore_page(self, coordinator: Any, after: int) -> pb.ListCommitsResponse:
+    async def _restore_page(self, coordinator: CoordinatorServiceStub, after: int) -> pb.ListCommitsResponse:
         tries = 0
         while True:
             try:
@@ -110,7 +111,7 @@ class CommitReader:
             self._has_lost_records = True
             log.error("alarm: the journal was lost, and is being rebuilt from the order records")
         self._restored += restored
-        return page  # type: ignore[no-any-return]
+        return page
 
 
 class Rebuild(CommitReader):
@@ -130,7 +131,7 @@ class Rebuild(CommitReader):
         while True:
             if await asyncio.to_thread(marker.exists):
                 async with contextlib.aclosing(ClusterChannel(executors, origin=origin)) as channel:
-                    await self.run(two_phase_commit_pb2_grpc.CoordinatorServiceStub(channel))  # type: ignore[arg-type]
+                    await self.run(CoordinatorServiceStub(channel))
                 await asyncio.to_thread(marker.unlink)
                 await asyncio.to_thread(sync_directory, marker.parent)
             await is_behind.wait()

@@ -12,6 +12,7 @@ from payment.rebuild import CommitReader
 from payment.simulated_gateway import SimulatedGateway
 from utils.cluster.backup_service import Capture
 from utils.observe.logging import get_logger
+from utils.pb.two_phase_commit_pb2_grpc import CoordinatorServiceStub
 from utils.raft.consensus import Consensus
 from utils.rpc.errors import FailedPrecondition, ServiceError
 from utils.two_phase_commit.io.journal import StoredRecords
@@ -57,7 +58,7 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
         content = self._machine.journal.database.serialize()
         return Capture(lambda: io.BytesIO(content), file_name=JOURNAL_FILE)
 
-    async def keep_complete(self, coordinator: Any, is_behind: asyncio.Event) -> None:
+    async def keep_complete(self, coordinator: CoordinatorServiceStub, is_behind: asyncio.Event) -> None:
         """As the leader, fills a new cluster's journal, and fills it again whenever `is_behind` is set.
 
         `coordinator` is a stub of CoordinatorService. Runs until it is cancelled.
@@ -72,14 +73,14 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
             is_behind.clear()
             await self._fill_while_leading(coordinator)
 
-    async def _fill_while_leading(self, coordinator: Any) -> None:
+    async def _fill_while_leading(self, coordinator: CoordinatorServiceStub) -> None:
         async with asyncio.TaskGroup() as group:
             tasks = (group.create_task(self._fill(coordinator)), group.create_task(self._until_deposed()))
             await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             for task in tasks:
                 task.cancel()
 
-    async def _fill(self, coordinator: Any) -> None:
+    async def _fill(self, coordinator: CoordinatorServiceStub) -> None:
         await CommitReader(lambda commits: self._propose(payment_machine.Restore(commits))).run(coordinator)
         try:
             await self._propose(payment_machine.FinishRebuild())

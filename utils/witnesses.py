@@ -9,6 +9,7 @@ from utils.identity.permissions import DB_NODE, ORDER_EXECUTOR, ORDER_QUEUE, PAY
 from utils.pb import witness_pb2 as pb, witness_pb2_grpc
 from utils.raft.consensus import Consensus, ConsensusStatus
 from utils.raft.errors import NotLeaderError, ProposalDroppedError
+from utils.rpc.channel import StubChannel
 from utils.rpc.errors import PermissionDenied, ServiceError, Unimplemented
 from utils.two_phase_commit.convert import attempt_to_proto
 from utils.two_phase_commit.participant import Phase, Record
@@ -80,12 +81,12 @@ class Gate:
         self.open_term = term
 
 
-def gate_of_store(queue: Any, store: str, is_empty: Callable[[], bool] = lambda: False) -> Gate:
+def gate_of_store(queue: StubChannel, store: str, is_empty: Callable[[], bool] = lambda: False) -> Gate:
     """Returns a gate that asks the queue, through the channel `queue`.
 
     A store that has data works without a verdict while the queue is down. An empty one may have lost it, so it waits.
     """
-    stub: Any = witness_pb2_grpc.CrossCheckServiceStub(queue)
+    stub = witness_pb2_grpc.CrossCheckServiceStub(queue)
 
     async def check() -> str:
         try:

@@ -160,9 +160,9 @@ async def _write(source: Source, file: IO[bytes], recipients: Sequence[Any]) -> 
     files = _read_files(source.data_directory)
     async with contextlib.AsyncExitStack() as stack:
         postgres = await stack.enter_async_context(tables.connect(source.database_url))
-        stubs: dict[str, Any] = {}
+        stubs: dict[str, BackupServiceStub] = {}
         for name, nodes in source.addresses.items():
-            channel: Any = await stack.enter_async_context(contextlib.aclosing(ClusterChannel(nodes)))
+            channel = await stack.enter_async_context(contextlib.aclosing(ClusterChannel(nodes)))
             stubs[name] = BackupServiceStub(channel)
         # The queue's first capture begins the pause, and finds its leader before that.
         clusters = [name for name, nodes in source.addresses.items() if len(nodes) > 1 and name != ORDER_QUEUE]

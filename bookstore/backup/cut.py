@@ -23,13 +23,14 @@ import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Mapping
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
 from bookstore.backup import tables
 from bookstore.backup.archive import Table
 from order_queue.shop.backup.backup_servicer import PAUSE_S_MAX
 from utils.identity.permissions import ORDER_EXECUTOR, ORDER_QUEUE
 from utils.pb import backup_pb2 as pb
+from utils.pb.backup_pb2_grpc import BackupServiceStub
 from utils.rpc.errors import FailedPrecondition, ServiceError, Unavailable
 
 _TIMEOUT_S: Final = 10.0
@@ -46,7 +47,7 @@ class Cut:
     tables: dict[str, Table]
 
 
-async def take_cut(stubs: Mapping[str, Any], postgres: tables.Connection) -> Cut:
+async def take_cut(stubs: Mapping[str, BackupServiceStub], postgres: tables.Connection) -> Cut:
     """`stubs` has a stub of BackupService for each service. Raises ServiceError or psycopg.Error."""
     queue = await _capture(stubs, ORDER_QUEUE)
     request = pb.ResumeWorkRequest(capture_id=queue.capture_id)
@@ -68,7 +69,7 @@ async def take_cut(stubs: Mapping[str, Any], postgres: tables.Connection) -> Cut
     return Cut({ORDER_QUEUE: queue, **captures}, decisions, described)
 
 
-async def find_leader(stub: Any) -> None:
+async def find_leader(stub: BackupServiceStub) -> None:
     """Points a cluster's stub at the leader. Finding that a node is dead takes seconds, which the pause does not have.
 
     The capture is only a request that the leader alone can serve, and `take_cut` reports any failure.
@@ -77,7 +78,7 @@ async def find_leader(stub: Any) -> None:
         await stub.CaptureState(pb.CaptureStateRequest(), timeout=PAUSE_S_MAX)
 
 
-async def download(stub: Any, capture: pb.CaptureStateResponse) -> AsyncIterator[bytes]:
+async def download(stub: BackupServiceStub, capture: pb.CaptureStateResponse) -> AsyncIterator[bytes]:
     """Raises ServiceError."""
     request = pb.ReadCaptureRequest(capture_id=capture.capture_id)
     while data := (await stub.ReadCapture(request, timeout=_READ_TIMEOUT_S)).data:
@@ -85,7 +86,7 @@ async def download(stub: Any, capture: pb.CaptureStateResponse) -> AsyncIterator
         yield data
 
 
-async def _capture_others(stubs: Mapping[str, Any]) -> tuple[dict[str, pb.CaptureStateResponse], bytes]:
+async def _capture_others(stubs: Mapping[str, BackupServiceStub]) -> tuple[dict[str, pb.CaptureStateResponse], bytes]:
     captures: dict[str, pb.CaptureStateResponse] = {}
     participants = [name for name in stubs if name not in (ORDER_QUEUE, ORDER_EXECUTOR)]
     before = None
@@ -100,8 +101,8 @@ async def _capture_others(stubs: Mapping[str, Any]) -> tuple[dict[str, pb.Captur
             captures[name] = await _capture(stubs, name)
 
 
-async def _capture(stubs: Mapping[str, Any], name: str) -> pb.CaptureStateResponse:
+async def _capture(stubs: Mapping[str, BackupServiceStub], name: str) -> pb.CaptureStateResponse:
     try:
-        return await stubs[name].CaptureState(pb.CaptureStateRequest(), timeout=_TIMEOUT_S)  # type: ignore[no-any-return]
+        return await stubs[name].CaptureState(pb.CaptureStateRequest(), timeout=_TIMEOUT_S)
     except ServiceError as error:
         raise type(error)(f"{name}: {error.message}") from error

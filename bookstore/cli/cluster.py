@@ -22,15 +22,15 @@ import sys
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
-from typing import Any
+from typing import TypeVar
 
 from bookstore.cli import cluster_loss, hints, warnings
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes
 from bookstore.cli.table import print_table, table_of
 from bookstore.shop.checks import clusters
-from utils.cluster.node_status import ask_each, status_or_none
+from utils.cluster.node_status import ask_each, ask_status
 from utils.pb import raft_pb2, raft_pb2_grpc, witness_pb2_grpc
-from utils.rpc.channel import Channel
+from utils.rpc.channel import Channel, UnaryMethod
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, ServiceError, Unavailable, Unimplemented
 
@@ -39,6 +39,10 @@ TIMEOUT_S = 15.0
 _STATUS_TIMEOUT_S = 2.0
 _POLL_INTERVAL_S = 0.5
 _Step = Callable[[], Awaitable[None]]
+_Request = TypeVar("_Request")
+_Response = TypeVar("_Response")
+# Selects a method of whichever node is called.
+_AdminMethod = Callable[[raft_pb2_grpc.RaftAdminServiceStub], UnaryMethod[_Request, _Response]]
 _AT_RISK = {
     "order_queue": "confirmed orders, and their payments, refunds and shipments",
     "order_executor": "the decisions about orders in progress",
@@ -106,14 +110,16 @@ async def act(
             _show(cluster)
         case "add":
             request = raft_pb2.AddNodeRequest(node_id=arguments.node, address=arguments.address)
-            await cluster.call_leader("AddNode", request)
+            await cluster.call_leader(lambda admin: admin.AddNode, request)
             print(f"{arguments.node} is a learner; it becomes a voter once it runs and has caught up.")
             await _until_voter(cluster, arguments.node, arguments.wait)
         case "remove":
             members = [member.node_id for member in cluster.state.newest.members]
             if arguments.node not in members:
                 sys.exit(f"{arguments.node} is not a member: the members are {', '.join(members)}")
-            await cluster.call_leader("RemoveNode", raft_pb2.RemoveNodeRequest(node_id=arguments.node))
+            await cluster.call_leader(
+                lambda admin: admin.RemoveNode, raft_pb2.RemoveNodeRequest(node_id=arguments.node)
+            )
             print(f"{arguments.node} is removed: its process can be stopped, and its disk deleted.")
         case "replace":
             await _replace(cluster, arguments)
@@ -121,18 +127,18 @@ async def act(
             # With --nodes, the witnesses can be reached only if those nodes are the queue's.
             queue = list(cluster.state.addresses.values()) if arguments.cluster == "order_queue" else queue
             async with contextlib.aclosing(ClusterChannel(queue)) if queue else contextlib.nullcontext() as channel:
-                witnesses = channel and witness_pb2_grpc.CrossCheckServiceStub(channel)  # type: ignore[arg-type]
+                witnesses = witness_pb2_grpc.CrossCheckServiceStub(channel) if channel else None
                 await _recover(cluster, arguments, command, witnesses)
         case "transfer":
             target = raft_pb2.TransferLeadershipRequest(node_id=arguments.node)
-            await cluster.call_leader("TransferLeadership", target)
+            await cluster.call_leader(lambda admin: admin.TransferLeadership, target)
             print(f"{await cluster.next_leader()} leads now.")
         case "snapshot":
             nodes = list(cluster.state.nodes)
             if arguments.node and arguments.node not in nodes:
                 sys.exit(f"{arguments.node} is unreachable, unlike {', '.join(nodes)}: give its address with --nodes")
             for node_id in [arguments.node] if arguments.node else nodes:
-                response = await cluster.call(node_id, "TakeSnapshot", raft_pb2.TakeSnapshotRequest())
+                response = await cluster.call(node_id, lambda admin: admin.TakeSnapshot, raft_pb2.TakeSnapshotRequest())
                 print(f"{node_id}: a snapshot of the entries up to {response.last_included_index} is on its disk")
 
 
@@ -176,7 +182,7 @@ class _Cluster:
         """The address at which other nodes reach the leader."""
         return self.status.leader_address or self.state.newest.members[0].address
 
-    async def call_leader(self, method: str, request: Any) -> Any:
+    async def call_leader(self, method: _AdminMethod[_Request, _Response], request: _Request) -> _Response:
         """Sends the request to the leader, and retries across leader changes. Exits on timeout."""
         deadline = time.monotonic() + TIMEOUT_S
         while time.monotonic() < deadline:
@@ -210,10 +216,10 @@ class _Cluster:
             sys.exit(self._why_no_leader(""))
         return self.status.leader_id
 
-    async def call(self, node_id: str, method: str, request: Any) -> Any:
+    async def call(self, node_id: str, method: _AdminMethod[_Request, _Response], request: _Request) -> _Response:
         async with contextlib.aclosing(Channel(self.state.addresses[node_id])) as channel:
-            stub = raft_pb2_grpc.RaftAdminServiceStub(channel)  # type: ignore[arg-type]
-            return await getattr(stub, method)(request, timeout=TIMEOUT_S)
+            stub = raft_pb2_grpc.RaftAdminServiceStub(channel)
+            return await method(stub)(request, timeout=TIMEOUT_S)
 
     def _why_no_leader(self, leader_id: str) -> str:
         if not leader_id or leader_id in self.state.nodes:
@@ -228,21 +234,25 @@ async def _act_without_raft(addresses: Sequence[str], arguments: argparse.Namesp
         sys.exit("payment runs as a single process here, not as a cluster")
     if arguments.action != "status":
         sys.exit(why)
-    statuses = await ask_each(addresses, functools.partial(status_or_none, timeout_s=_STATUS_TIMEOUT_S))
+    statuses = await ask_each(addresses, functools.partial(ask_status, timeout_s=_STATUS_TIMEOUT_S))
     table = table_of("node", "address", "role", numbers=())
     for address, status in zip(addresses, statuses, strict=True):
-        if status is None:
+        if isinstance(status, ServiceError):
             table.add_row("-", address, "[red]does not answer[/]")
         else:
             role = "[bold]leader[/]" if status.node_id == status.leader_id else "follower"
             table.add_row(status.node_id, address, role)
     print_table(table)
-    epoch, leader_id = max(((status.term, status.leader_id) for status in statuses if status), default=(0, ""))
+    views = [(status.term, status.leader_id) for status in statuses if not isinstance(status, ServiceError)]
+    epoch, leader_id = max(views, default=(0, ""))
     print(f"{leader_id} leads in epoch {epoch}." if leader_id else "No leader is known.")
 
 
 async def _recover(
-    cluster: _Cluster, arguments: argparse.Namespace, command: clusters.FormatCommand, witnesses: Any
+    cluster: _Cluster,
+    arguments: argparse.Namespace,
+    command: clusters.FormatCommand,
+    witnesses: witness_pb2_grpc.CrossCheckServiceStub | None,
 ) -> None:
     state = cluster.state
     if state.down and not state.has_leader:
@@ -260,9 +270,10 @@ async def _recover(
     if not arguments.yes and not _is_confirmed():
         sys.exit("Nothing was changed. In a script, use --yes.")
     if state.name == "order_queue":
+        assert witnesses, "the queue's own nodes are its witnesses"
         await cluster_loss.announce(witnesses)
     for node in state.voters:
-        await cluster.call(node, "AcceptDataLoss", raft_pb2.AcceptDataLossRequest())
+        await cluster.call(node, lambda admin: admin.AcceptDataLoss, raft_pb2.AcceptDataLossRequest())
     too_late = f"{state.name} has not recovered after {arguments.wait:.0f} s."
     if not await cluster.until(lambda: cluster.state.has_leader, arguments.wait):
         sys.exit(cluster.with_advice(too_late))
@@ -297,11 +308,11 @@ async def _replace(cluster: _Cluster, arguments: argparse.Namespace) -> None:
             request = raft_pb2.AddNodeRequest(node_id=node, address=clusters.own_address(cluster.state, node))
             # The node may have joined by itself meanwhile.
             with contextlib.suppress(FailedPrecondition):
-                await cluster.call_leader("AddNode", request)
+                await cluster.call_leader(lambda admin: admin.AddNode, request)
 
     # A voter cannot recover while another one is down, but a learner can.
     if not repairs_itself() or (cluster.state.nodes[node].status.doubt and cluster.state.down):
-        await cluster.call_leader("RemoveNode", raft_pb2.RemoveNodeRequest(node_id=node))
+        await cluster.call_leader(lambda admin: admin.RemoveNode, raft_pb2.RemoveNodeRequest(node_id=node))
         start = f"start it with an empty data directory and RAFT_JOIN={cluster.leader_address}"
         print(f"{node} is removed. Waiting for its replacement: {start if arguments.nodes else 'start it'}")
     await _until_voter(cluster, node, arguments.wait, add_if_it_runs)

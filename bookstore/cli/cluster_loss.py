@@ -3,11 +3,12 @@
 import asyncio
 import sys
 import time
-from typing import Any, Final
+from typing import Final
 
 from bookstore.shop.checks import witnesses
 from bookstore.shop.checks.clusters import FormatCommand
 from utils.pb.witness_pb2 import AcceptStoreLossRequest, AnnounceQueueLossRequest
+from utils.pb.witness_pb2_grpc import CrossCheckServiceStub
 from utils.rpc.errors import FailedPrecondition, ServiceError
 from utils.witnesses import ABSTAINS, ACCEPTABLE, names
 
@@ -15,7 +16,7 @@ _ANNOUNCE_TIMEOUT_S: Final = 15.0
 _POLL_INTERVAL_S: Final = 0.2
 
 
-async def announce(queue: Any) -> None:
+async def announce(queue: CrossCheckServiceStub) -> None:
     """Keeps a recovered queue from taking orders before it has skipped the numbers that lost orders may have."""
     try:
         await queue.AnnounceQueueLoss(AnnounceQueueLossRequest(), timeout=_ANNOUNCE_TIMEOUT_S)
@@ -25,8 +26,8 @@ async def announce(queue: Any) -> None:
         sys.exit(f"Nothing was changed, because {error.message}.")
 
 
-async def accept(queue: Any, store: str, command: FormatCommand, wait_s: float) -> None:
-    """`queue` is a CrossCheckServiceStub. Exits with the command that is left to run, if there is another problem."""
+async def accept(queue: CrossCheckServiceStub, store: str, command: FormatCommand, wait_s: float) -> None:
+    """Exits with the command that is left to run, if there is another problem."""
     if store not in ACCEPTABLE:
         return
     deadline = time.monotonic() + wait_s

@@ -6,7 +6,7 @@ import contextlib
 import functools
 from collections.abc import AsyncIterator, Awaitable, Callable
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from bookstore.cli import hints
 from bookstore.cli.nodes import addressed_nodes, is_remote
@@ -106,10 +106,10 @@ async def current_warnings(system: SystemState, *, fresh: bool) -> Warnings:
             return Warnings(found)
         request = providers.card_request(settings.currency, fresh=fresh)
         found += await providers.card_problems(system.addresses(PAYMENT), request) if settings.stripe else []
-        queue: Any = ClusterChannel(system.addresses("order_queue"))
+        queue = ClusterChannel(system.addresses("order_queue"))
         async with contextlib.aclosing(queue):
             found += await providers.mail_problems(OutboxServiceStub(queue), is_live=True)
-            archive: Any = ArchiveServiceStub(queue)
+            archive = ArchiveServiceStub(queue)
             if problem := (await archive.CheckArchive(CheckArchiveRequest(), timeout=_TIMEOUT_S)).backup_problem:
                 found.append(problem)
     except (ServiceError, FormatTooNewError, ValueError):

@@ -31,7 +31,8 @@ from utils.pb import (
     witness_pb2,
     witness_pb2_grpc,
 )
-from utils.rpc.blocking import BlockingRuntime
+from utils.rpc.blocking import BlockingRuntime, Closable
+from utils.rpc.channel import StubChannel, UnaryMethod
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
 from utils.rpc.replicas import ReplicaChannel
@@ -52,6 +53,13 @@ _ERRORS: Final = {
 _UNREADABLE: Final = "(encrypted with a missing key)"
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
+_Opened = TypeVar("_Opened", bound=Closable)
+_Page = TypeVar("_Page", bound="_PagedResponse")
+
+
+class _PagedResponse(Protocol):
+    @property
+    def next(self) -> int | str: ...
 
 
 class _OrderResponse(Protocol):
@@ -73,7 +81,7 @@ def _missing(argument: str) -> Any:
     return MissingClient()
 
 
-def _stub(kind: Callable[[Any], _T], channel: Any, argument: str) -> _T:
+def _stub(kind: Callable[[StubChannel], _T], channel: StubChannel | None, argument: str) -> _T:
     return kind(channel) if channel else _missing(argument)
 
 
@@ -162,7 +170,7 @@ class Shop:
         except ServiceError as error:
             raise _ERRORS.get(error.code, errors.ShopError)(error.message, code=error.code) from error
 
-    def pages(self, call: Callable[..., Awaitable[Any]], request: Any, cursor: str, timeout_s: float) -> Iterator[Any]:
+    def pages(self, call: UnaryMethod[_T, _Page], request: _T, cursor: str, timeout_s: float) -> Iterator[_Page]:
         """Yields each page of a listing. `cursor` names the request's field that takes the `next` of a page."""
         while (page := self.run(call, request, timeout=timeout_s)).next:
             yield page
@@ -207,7 +215,7 @@ class Shop:
         """Raises ShopError if a store has lost data, or if `key` is not the fingerprint of the shop's ORDER_ID_KEY."""
         try:
             request = witness_pb2.CrossCheckRequest(fresh=fresh, key=key)
-            verdict: witness_pb2.Verdict = self.run(self.cross_check.CrossCheck, request, timeout=timeout_s)
+            verdict = self.run(self.cross_check.CrossCheck, request, timeout=timeout_s)
         except errors.ShopError as error:
             if isinstance(error.__cause__, ABSTAINS):
                 return
@@ -221,7 +229,7 @@ class Shop:
             raise _not_configured("customers")
         return self.customers
 
-    def _open(self, kind: Callable[..., Any], addresses: Sequence[str]) -> Any:
+    def _open(self, kind: Callable[..., _Opened], addresses: Sequence[str]) -> _Opened | None:
         """Opens a channel or client on the event loop, until `close`. Returns None if there are no addresses."""
         return self._runtime.open(kind, addresses, credentials=self.credentials) if addresses else None
 

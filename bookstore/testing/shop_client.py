@@ -3,7 +3,7 @@
 import contextlib
 from collections.abc import Awaitable, Callable
 from functools import cache
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from bookstore.launcher.system import DB_NODES, EXECUTOR_NODES, QUEUE_NODES
 from bookstore.testing.running import RunningSystem
@@ -18,6 +18,7 @@ CLUSTERS = {"db_node": DB_NODES, "order_queue": QUEUE_NODES, "order_executor": E
 RPC_TIMEOUT_S = 10.0
 
 _T = TypeVar("_T")
+_Channel = TypeVar("_Channel", bound=Channel | ClusterChannel | DatabaseClient)
 
 
 @cache
@@ -26,9 +27,7 @@ def runtime() -> BlockingRuntime:
     return BlockingRuntime()
 
 
-async def with_channel(
-    make: Callable[[], Channel | ClusterChannel | DatabaseClient], use: Callable[[Any], Awaitable[_T]]
-) -> _T:
+async def with_channel(make: Callable[[], _Channel], use: Callable[[_Channel], Awaitable[_T]]) -> _T:
     """Creates a channel in the running event loop, passes it to `use`, and closes it."""
     async with contextlib.aclosing(make()) as channel:
         return await use(channel)

@@ -39,7 +39,7 @@ async def probe(address: str) -> dict[str, Any]:
 
 
 async def _describe(channel: Channel) -> dict[str, Any]:
-    admin: Any = raft_pb2_grpc.RaftAdminServiceStub(channel)  # type: ignore[arg-type]
+    admin = raft_pb2_grpc.RaftAdminServiceStub(channel)
     try:
         cluster = await admin.DescribeCluster(raft_pb2.DescribeClusterRequest(), timeout=_TIMEOUT_S)
     except Unimplemented:

@@ -78,7 +78,7 @@ async def transfer_leadership(process: Process, others: list[Process]) -> None:
     if not peers:
         return
     async with contextlib.aclosing(ClusterChannel(peers)) as channel:
-        stub = raft_pb2_grpc.RaftAdminServiceStub(channel)  # type: ignore[arg-type]
+        stub = raft_pb2_grpc.RaftAdminServiceStub(channel)
         request = raft_pb2.TransferLeadershipRequest(node_id=process.name)
         while not await is_leader(process):
             try:

@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
 
 from orchestrator.model import problems
 from orchestrator.model.readiness import Component
@@ -25,7 +25,7 @@ class CrossCheckClient:
     def __init__(self, runtime: BlockingRuntime, addresses: Sequence[str], key: str) -> None:
         self._runtime = runtime
         queue = runtime.open(ClusterChannel, addresses, origin=Origin(ORCHESTRATOR))
-        self._stub: Any = witness_pb2_grpc.CrossCheckServiceStub(queue)  # type: ignore[arg-type]
+        self._stub = witness_pb2_grpc.CrossCheckServiceStub(queue)
         self._request = pb.CrossCheckRequest(key=fingerprint(key), takes_orders=True)
         self._is_confirmed = self._is_stopped = False
         self._following = runtime.submit(self._follow())

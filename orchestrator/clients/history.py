@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 
@@ -58,20 +58,24 @@ class HistoryClient:
         responses = await asyncio.gather(*(self._query(channel, order_id) for channel in self._others.values()))
         return _merged(history, dict(zip(self._others, responses, strict=True)))
 
-    async def _query(self, channel: Channel | ClusterChannel, order_id: str) -> Any:
+    async def _query(
+        self, channel: Channel | ClusterChannel, order_id: str
+    ) -> story_pb2.GetStoryResponse | ServiceError:
         """Returns the GetStory response, or the ServiceError instead of raising it."""
-        stub = story_pb2_grpc.StoryServiceStub(channel)  # type: ignore[arg-type]
+        stub = story_pb2_grpc.StoryServiceStub(channel)
         try:
             return await stub.GetStory(story_pb2.GetStoryRequest(order_id=order_id), timeout=_TIMEOUT_S)
         except ServiceError as error:
             return error
 
 
-def _merged(history: OrderHistory, responses: dict[str, Any]) -> OrderHistory:
+def _merged(history: OrderHistory, responses: dict[str, story_pb2.GetStoryResponse | ServiceError]) -> OrderHistory:
     missing = {part: response.message for part, response in responses.items() if isinstance(response, ServiceError)}
-    responses = {part: response for part, response in responses.items() if part not in missing}
-    events = (*history.events, *(event for part in responses.values() for event in history_from_proto(part.events)))
-    executor = responses.get(ORDER_EXECUTOR)
+    received = {part: response for part, response in responses.items() if not isinstance(response, ServiceError)}
+    events = list(history.events)
+    for response in received.values():
+        events += history_from_proto(response.events)
+    executor = received.get(ORDER_EXECUTOR)
     under_way = executor.under_way if executor is not None and executor.HasField("under_way") else None
     return msgspec.structs.replace(
         history,

@@ -1,7 +1,7 @@
 """A blocking client for the order queue cluster."""
 
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 
@@ -48,9 +48,9 @@ class BlockingOrderQueue:
         self._runtime = runtime
         self._groups = groups or OrderGroups()
         channel = runtime.open(ClusterChannel, addresses, linger_s=LINGER_S, origin=Origin(ORCHESTRATOR))
-        self._stub: Any = order_queue_pb2_grpc.OrderQueueServiceStub(channel)  # type: ignore[arg-type]
-        self._changes: Any = change_pb2_grpc.ChangeServiceStub(channel)  # type: ignore[arg-type]
-        self._customers: Any = customer_pb2_grpc.CustomerServiceStub(channel)  # type: ignore[arg-type]
+        self._stub = order_queue_pb2_grpc.OrderQueueServiceStub(channel)
+        self._changes = change_pb2_grpc.ChangeServiceStub(channel)
+        self._customers = customer_pb2_grpc.CustomerServiceStub(channel)
 
     def enqueue(
         self,
@@ -76,7 +76,7 @@ class BlockingOrderQueue:
             unpaid_limits=fields_of(unpaid_limits) if unpaid_limits else None,
         )
 
-        async def call() -> Any:
+        async def call() -> pb.EnqueueResponse:
             waited_s = await self._groups.wait(order.order_id, "queue")
             return await self._stub.Enqueue(request, timeout=timeout_s - waited_s)
 

@@ -12,7 +12,7 @@ from utils.cluster.node_status import NodeStatus, is_serving, status_or_none
 from utils.cluster.topology import split_addresses
 from utils.identity.permissions import ORCHESTRATOR
 from utils.rpc.blocking import BlockingRuntime
-from utils.rpc.channel import Channel
+from utils.rpc.channel import Channel, StubChannel
 from utils.rpc.detours import Origin, Router
 from utils.rpc.errors import ServiceError
 from utils.rpc.replicas import ReplicaChannel
@@ -47,7 +47,7 @@ class ReadinessProber:
         return self._runtime.run(_gathered({ORDER_QUEUE: _quorum(self._nodes[ORDER_QUEUE]), **services}))
 
 
-def _routes(runtime: BlockingRuntime, addresses: Sequence[str]) -> list[Any]:
+def _routes(runtime: BlockingRuntime, addresses: Sequence[str]) -> list[StubChannel]:
     """The probes take detours as orders do. Otherwise a load balancer would drop an orchestrator that can sell."""
     channels = [runtime.open(Channel, address) for address in addresses]
     router = runtime.open(Router, Origin(ORCHESTRATOR), channels)
@@ -69,12 +69,12 @@ def _as_completed(probes: Iterable[Coroutine[Any, Any, _T]]) -> Iterator[Iterato
             task.cancel()
 
 
-async def _cluster(channels: Sequence[Channel]) -> Component:
+async def _cluster(channels: Sequence[StubChannel]) -> Component:
     responses = await asyncio.gather(*(status_or_none(channel, timeout_s=_TIMEOUT_S) for channel in channels))
     return cluster_component([status for status in responses if status is not None], len(channels))
 
 
-async def _quorum(channels: Sequence[Channel]) -> Component:
+async def _quorum(channels: Sequence[StubChannel]) -> Component:
     """Returns as soon as a majority follows a ready leader. Like an order, it waits for an election to end."""
     loop = asyncio.get_running_loop()
     deadline = loop.time() + ELECTION_S

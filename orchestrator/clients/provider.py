@@ -1,13 +1,14 @@
 """A blocking client for the payment service's ProviderService."""
 
 import asyncio
-from typing import Any, Final
+from typing import Final
 
 from utils.cluster.topology import split_addresses
 from utils.domain.order import PaymentMethod
 from utils.pb import billing_pb2_grpc
 from utils.pb.billing_pb2 import CheckProviderRequest
 from utils.rpc.blocking import BlockingRuntime
+from utils.rpc.channel import StubChannel
 from utils.rpc.convert import payment_method_to_proto
 from utils.rpc.errors import DeadlineExceeded, ServiceError
 from utils.rpc.replicas import ReplicaChannel
@@ -43,8 +44,10 @@ class ProviderClient:
         return None if any(isinstance(error, DeadlineExceeded) for error in errors) else False
 
 
-async def _check(node: Any, method: PaymentMethod, currency: str, cents: int, timeout_s: float) -> ServiceError | None:
-    stub: Any = billing_pb2_grpc.ProviderServiceStub(node)
+async def _check(
+    node: StubChannel, method: PaymentMethod, currency: str, cents: int, timeout_s: float
+) -> ServiceError | None:
+    stub = billing_pb2_grpc.ProviderServiceStub(node)
     request = CheckProviderRequest(method=payment_method_to_proto(method), currency=currency, amount_cents=cents)
     try:
         await stub.CheckProvider(request, timeout=timeout_s)

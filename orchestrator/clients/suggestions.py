@@ -1,7 +1,7 @@
 """Book search, recommendations and cover images, from the suggestions service."""
 
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 
@@ -36,10 +36,10 @@ class SuggestionsClient:
     def __init__(self, runtime: BlockingRuntime, address: str) -> None:
         self._runtime = runtime
         to_discovery = runtime.open(ReplicaChannel, split_addresses(address))
-        self._discovery: Any = suggestions_pb2_grpc.DiscoveryServiceStub(to_discovery)  # type: ignore[arg-type]
+        self._discovery = suggestions_pb2_grpc.DiscoveryServiceStub(to_discovery)
         # Covers have their own gRPC connection, so that no other call waits behind an image download.
         to_covers = runtime.open(ReplicaChannel, split_addresses(address))
-        self._covers: Any = covers_pb2_grpc.CoverServiceStub(to_covers)  # type: ignore[arg-type]
+        self._covers = covers_pb2_grpc.CoverServiceStub(to_covers)
 
     def search(self, query: str, limit: int) -> FoundBooks:
         request = pb.SearchBooksRequest(query=query, limit=limit)

@@ -15,7 +15,7 @@ import time
 from collections import deque
 from collections.abc import Collection, Mapping
 from concurrent.futures import Future
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeVar
 
 import msgspec
 from msgspec.structs import asdict, replace
@@ -42,12 +42,15 @@ from utils.pb import (
 from utils.pb.verification_pb2 import RunStart
 from utils.rpc import convert
 from utils.rpc.blocking import BlockingRuntime
-from utils.rpc.channel import Channel
+from utils.rpc.channel import Channel, UnaryMethod
 from utils.rpc.errors import ServiceError, Unavailable
 from utils.rpc.replicas import DNS_PREFIX, ReplicaChannel
 from utils.verification import wire
 
 log = get_logger()
+
+_Notice = TypeVar("_Notice", verification_pb2.StopRequest, verification_pb2.ForgetRequest)
+_Response = TypeVar("_Response")
 
 SUGGESTIONS_MAX: Final = 5
 # The timeout of the Stop and Forget RPCs. A service that misses these RPCs lets the run expire.
@@ -260,7 +263,9 @@ class VerificationClient:
             taken.append(unsent.popleft().request)
         return taken
 
-    async def _notify(self, service: Service, method: Any, request: Any) -> Any:
+    async def _notify(
+        self, service: Service, method: UnaryMethod[_Notice, _Response], request: _Notice
+    ) -> _Response | None:
         """Returns the response, or None if the call fails."""
         try:
             return await method(request, timeout=_NOTICE_TIMEOUT_S)
@@ -270,7 +275,7 @@ class VerificationClient:
             return None
 
     async def _verify_transaction(
-        self, channel: Any, order: PricedCheckout, start: RunStart, timeout_s: float
+        self, channel: Channel, order: PricedCheckout, start: RunStart, timeout_s: float
     ) -> Finding:
         delivery = order.request.delivery
         stub = transaction_verification_pb2_grpc.TransactionVerificationServiceStub(channel)
@@ -288,7 +293,9 @@ class VerificationClient:
         instrument = convert.instrument_from_proto(response.instrument) if response.HasField("instrument") else None
         return Finding(_outcome(Service.TRANSACTION_VERIFICATION, response.outcome), instrument=instrument)
 
-    async def _detect_fraud(self, channel: Any, order: PricedCheckout, start: RunStart, timeout_s: float) -> Finding:
+    async def _detect_fraud(
+        self, channel: Channel, order: PricedCheckout, start: RunStart, timeout_s: float
+    ) -> Finding:
         response = await fraud_detection_pb2_grpc.FraudDetectionServiceStub(channel).DetectFraud(
             fraud_detection_pb2.DetectFraudRequest(
                 start=start,
@@ -305,7 +312,9 @@ class VerificationClient:
             review_reasons=_review_reasons(response),
         )
 
-    async def _suggest_books(self, channel: Any, order: PricedCheckout, start: RunStart, timeout_s: float) -> Finding:
+    async def _suggest_books(
+        self, channel: Channel, order: PricedCheckout, start: RunStart, timeout_s: float
+    ) -> Finding:
         response = await suggestions_pb2_grpc.SuggestionsServiceStub(channel).SuggestBooks(
             suggestions_pb2.SuggestBooksRequest(
                 start=start,
@@ -348,7 +357,7 @@ class VerificationClient:
         )
 
 
-def _peer(channel: Any) -> Any:
+def _peer(channel: Channel) -> verification_pb2_grpc.VerificationPeerStub:
     return verification_pb2_grpc.VerificationPeerStub(channel)
 
 

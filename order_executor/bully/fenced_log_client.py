@@ -16,7 +16,7 @@ class FencedLogClient:
     """Every method is idempotent and may raise ServiceError."""
 
     def __init__(self, database: ClusterChannel) -> None:
-        self._stub = decision_log_pb2_grpc.DecisionLogServiceStub(database)  # type: ignore[arg-type]
+        self._stub = decision_log_pb2_grpc.DecisionLogServiceStub(database)
 
     async def epoch(self) -> Epoch:
         response = await self._stub.GetEpoch(pb.GetEpochRequest(), timeout=OPERATION_TIMEOUT_S)

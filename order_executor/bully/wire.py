@@ -74,7 +74,7 @@ class Messenger:
 
     async def _tell(self, message: Message, epoch: int) -> None:
         route = self._router.to(self._channels[message.recipient])
-        stub = bully_pb2_grpc.BullyServiceStub(route)  # type: ignore[arg-type]
+        stub = bully_pb2_grpc.BullyServiceStub(route)
         request = pb.BullyMessage(
             sender=message.sender, kind=_KINDS_TO_PROTO[message.kind], leads=message.leads, epoch=epoch
         )

@@ -15,7 +15,7 @@ import asyncio
 import time
 from collections.abc import Mapping
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -30,6 +30,7 @@ from utils.clocks.history import DATABASE, PAYMENT
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import billing_pb2 as pb
+from utils.pb.billing_pb2_grpc import BillServiceStub, ProviderServiceStub
 from utils.rpc.convert import packed_clock_from_proto
 from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, InvalidArgument, NotFound, ServiceError, Unavailable
 from utils.rpc.mirror import struct_from_proto
@@ -52,14 +53,13 @@ _Answer = pb.ReportBillResponse | ServiceError
 class Bills:
     def __init__(
         self,
-        queue: Any,
-        provider: Any,
+        queue: BillServiceStub,
+        provider: ProviderServiceStub,
         participants: Mapping[str, Participant],
         *,
         events_interval_s: float,
         failing: FailingSteps | None = None,
     ) -> None:
-        """`queue` is a stub of BillService, and `provider` is a stub of ProviderService."""
         self._queue = queue
         self._provider = provider
         self._failing = failing or FailingSteps()
@@ -79,7 +79,7 @@ class Bills:
                 wait_ms = int(REFUND_POLL_WAIT_S * 1_000)
                 request = pb.PollBillsRequest(epoch=epoch, max_tasks=STEPS_MAX - len(running), wait_ms=wait_ms)
                 poll = partial(self._queue.PollBills, request, timeout=REFUND_POLL_WAIT_S + OPERATION_TIMEOUT_S)
-                response: Any = await until_answered("poll for bills", poll)
+                response = await until_answered("poll for bills", poll)
                 running.update(tasks.create_task(self._carry_out(task)) for task in response.tasks)
 
     async def _carry_out(self, task: pb.BillTask) -> None:
@@ -191,7 +191,7 @@ class Bills:
         tries = 0
         while True:
             try:
-                return await self._provider.ListProviderEvents(request, timeout=_PROVIDER_TIMEOUT_S)  # type: ignore[no-any-return]
+                return await self._provider.ListProviderEvents(request, timeout=_PROVIDER_TIMEOUT_S)
             except ServiceError as error:
                 tries += 1
                 log.info("the provider's events could not be read", error=str(error), tries=tries)

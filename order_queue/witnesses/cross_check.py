@@ -16,7 +16,7 @@ import asyncio
 import contextlib
 import secrets
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -33,6 +33,7 @@ from utils.observe import metrics
 from utils.observe.counters import count
 from utils.observe.logging import get_logger
 from utils.pb import witness_pb2 as pb
+from utils.pb.witness_pb2_grpc import WitnessServiceStub
 from utils.raft.consensus import Consensus
 from utils.raft.errors import RaftError
 from utils.rpc.errors import ServiceError
@@ -52,7 +53,7 @@ class CrossCheck:
         claims: Claims,
         wakeups: Wakeups,
         *,
-        stubs: dict[str, Any],
+        stubs: dict[str, WitnessServiceStub],
         postgres: MarksStore | None,
     ) -> None:
         """`stubs` has a stub of WitnessService for the database and for the executors."""

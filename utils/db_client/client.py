@@ -11,14 +11,14 @@ import itertools
 import secrets
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Any, TypeVar
+from typing import Protocol, TypeVar
 
 import msgspec
 
 from utils.db_client.round_robin import RoundRobinChannel
 from utils.domain.movements import Cause, Movement, MovementKind, StockHistory
 from utils.pb import database_pb2 as pb, database_pb2_grpc
-from utils.rpc.channel import Channel
+from utils.rpc.channel import Channel, UnaryMethod
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import DeadlineExceeded, InvalidArgument, ServiceError, Unavailable
 from utils.rpc.transport import Credentials
@@ -31,6 +31,14 @@ WRITES_IN_FLIGHT_MAX = 64
 _PAGE = 1_000
 # The request's `quantity` field is a uint32.
 _QUANTITY_MAX = 2**32 - 1
+
+_Write = TypeVar("_Write", bound="_HasRequestId")
+_Response = TypeVar("_Response")
+
+
+class _HasRequestId(Protocol):
+    @property
+    def request_id(self) -> pb.RequestId: ...
 
 
 class DatabaseEntry(msgspec.Struct, frozen=True, gc=False):
@@ -94,14 +102,13 @@ class DatabaseClient:
         if isinstance(addresses, str):
             raise TypeError(f"addresses must be a list, not a single string: [{addresses!r}]")
         self._primary_channel = ClusterChannel(addresses, credentials)
-        self._primary = database_pb2_grpc.DatabaseServiceStub(self._primary_channel)  # type: ignore[arg-type]
+        self._primary = database_pb2_grpc.DatabaseServiceStub(self._primary_channel)
         self._channels = {address: Channel(address, credentials) for address in addresses}
         self._nodes = {
-            address: database_pb2_grpc.DatabaseServiceStub(channel)  # type: ignore[arg-type]
-            for address, channel in self._channels.items()
+            address: database_pb2_grpc.DatabaseServiceStub(channel) for address, channel in self._channels.items()
         }
         self._round_robin = RoundRobinChannel(self._channels.values(), self._primary_channel)
-        self._any_node = database_pb2_grpc.DatabaseServiceStub(self._round_robin)  # type: ignore[arg-type]
+        self._any_node = database_pb2_grpc.DatabaseServiceStub(self._round_robin)
         # A pool of client ids, each with its own sequence counter. The database deduplicates only the latest request
         # from each client id, so concurrent writes must use different ids. The pool is LIFO, so that a client with few
         # concurrent writes uses few ids.
@@ -227,7 +234,7 @@ class DatabaseClient:
         response: pb.DecrementStockResponse = await self._send_once(self._primary.DecrementStock, request, timeout_s)
         return response.stock
 
-    async def _send_once(self, method: Any, request: Any, timeout_s: float) -> Any:
+    async def _send_once(self, method: UnaryMethod[_Write, _Response], request: _Write, timeout_s: float) -> _Response:
         """Sends a write, using the same request id for all its retries."""
         deadline = asyncio.get_running_loop().time() + timeout_s
         try:

@@ -16,6 +16,7 @@ from utils.etcd.layout import Layout, SnapshotPointer
 from utils.etcd.lease import Lease
 from utils.etcd.replica import CALL_TIMEOUT_S, Replica
 from utils.observe.logging import get_logger
+from utils.pb.etcd_pb2 import TxnRequest, TxnResponse
 from utils.raft.errors import NotLeaderError
 from utils.raft.io.proposals import Proposal, Proposals
 from utils.raft.state_machine import capture
@@ -167,7 +168,7 @@ class LeaderTerm:
                 return
         log.info("snapshot written to etcd", index=index, size_bytes=len(data), term=self.term)
 
-    async def _txn(self, request: Any) -> Any:
+    async def _txn(self, request: TxnRequest) -> TxnResponse:
         """Retries until etcd responds, or until the end of the term cancels the task."""
         failures = 0
         while True:

@@ -32,6 +32,20 @@ def generate(output: Path, *, only_stubs: bool = False) -> None:
     ]
     if status := protoc.main(arguments):
         raise SystemExit(f"protoc failed with status {status}; its messages are above")
+    for path in (output / PROTO_DIRECTORY).glob("*_pb2_grpc.pyi"):
+        # etcd is not one of our services, so its client uses gRPC's own channel.
+        if path.name != "etcd_pb2_grpc.pyi":
+            path.write_text(_for_our_channels(path.read_text(encoding="utf-8")), encoding="utf-8")
+
+
+def _for_our_channels(types: str) -> str:
+    """Rewrites a .pyi file, so that it describes how its stubs behave on a `utils.rpc.channel.StubChannel`."""
+    # A stream is not multiplexed, so it can also be opened on gRPC's own channel.
+    has_streams = "_aio.Stream" in types
+    channel = "_channel.StubChannel | _aio.Channel" if has_streams else "_channel.StubChannel"
+    types = types.replace("channel: _aio.Channel", f"channel: {channel}")
+    types = types.replace("_aio.UnaryUnaryMultiCallable", "_channel.UnaryMethod")
+    return types.replace("from grpc import", "import utils.rpc.channel as _channel\nfrom grpc import", 1)
 
 
 def stale_files(fresh: Path) -> list[str]:

@@ -5,10 +5,16 @@ import threading
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
 from contextlib import AsyncExitStack
-from typing import Any, ParamSpec, TypeVar
+from typing import Any, ParamSpec, Protocol, TypeVar
 
 import uvloop
 
+
+class Closable(Protocol):
+    async def close(self) -> None: ...
+
+
+_Opened = TypeVar("_Opened", bound=Closable)
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
 
@@ -22,12 +28,12 @@ class BlockingRuntime:
         self._thread.start()
         self._opened = AsyncExitStack()
 
-    def open(self, kind: Callable[_P, _T], *arguments: _P.args, **options: _P.kwargs) -> _T:
+    def open(self, kind: Callable[_P, _Opened], *arguments: _P.args, **options: _P.kwargs) -> _Opened:
         """Creates a channel or a client on the loop, as gRPC requires. `close` calls its `close` method."""
 
-        async def create() -> _T:
+        async def create() -> _Opened:
             opened = kind(*arguments, **options)
-            self._opened.push_async_callback(opened.close)  # type: ignore[attr-defined]
+            self._opened.push_async_callback(opened.close)
             return opened
 
         return self.run(create())

@@ -16,9 +16,9 @@ Silence is measured from the first unanswered message, even if its call has sinc
 import asyncio
 import itertools
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Protocol, TypeVar
 
 import grpc
 from google.rpc import status_pb2
@@ -45,6 +45,15 @@ LINGER_CALLS_MIN = 4
 # An older call is a long poll, or waits for a failed peer. It does not show that the caller is busy.
 LINGER_CALL_AGE_S_MAX = 0.5
 
+_Request_contra = TypeVar("_Request_contra", contravariant=True)
+_Response_co = TypeVar("_Response_co", covariant=True)
+
+
+class UnaryMethod(Protocol[_Request_contra, _Response_co]):
+    """A method of a generated stub. Unlike gRPC's own, it requires a timeout in seconds and takes no other option."""
+
+    async def __call__(self, request: _Request_contra, *, timeout: float) -> _Response_co: ...
+
 
 class StubChannel:
     """Base class that routes the unary calls of generated stubs through `call`."""
@@ -55,7 +64,7 @@ class StubChannel:
 
     def unary_unary(
         self, method: str, request_serializer: Any, response_deserializer: Any, **_generated: Any
-    ) -> Callable[..., Awaitable[Any]]:
+    ) -> UnaryMethod[Any, Any]:
         async def call(request: Any, *, timeout: float) -> Any:
             return response_deserializer(await self.call(method, request_serializer(request), timeout_s=timeout))
 

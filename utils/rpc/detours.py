@@ -16,7 +16,7 @@ wrong suspicion costs at most one hop, and callers with different faults cannot 
 import asyncio
 from collections.abc import Callable, Collection, Iterable
 from functools import partial
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from google.rpc import status_pb2
 
@@ -44,7 +44,7 @@ class Origin(NamedTuple):
 
 async def responds(channel: StubChannel, timeout_s: float, *, detoured_caller: str = "") -> bool:
     """Pings the node. A refusal, as from an earlier release, also shows that the link works."""
-    stub: Any = LinkServiceStub(channel)  # type: ignore[arg-type]
+    stub = LinkServiceStub(channel)
     try:
         await stub.Ping(pb.PingRequest(detoured_caller=detoured_caller), timeout=timeout_s)
     except ServiceError as error:
@@ -87,7 +87,7 @@ class Detour(StubChannel):
     def __init__(self, relay: Channel, address: str) -> None:
         self.relay = relay
         self._address = address
-        self._stub: Any = LinkServiceStub(relay)  # type: ignore[arg-type]
+        self._stub = LinkServiceStub(relay)
 
     async def call(self, method: str, request: bytes, *, timeout_s: float) -> bytes:
         """Raises what the callee raised, Unreachable, or DeadlineExceeded."""

@@ -60,7 +60,7 @@ class Links(LinkServiceServicer):
         self._check_known(request.address)
         caller = context.caller.uri if context.caller else ""
         forwarded = pb.ServeForwardedRequest(caller=caller, method=request.method, request=request.request)
-        stub: Any = LinkServiceStub(self._channel(request.address))  # type: ignore[arg-type]
+        stub = LinkServiceStub(self._channel(request.address))
         outcome: Outcome = await stub.ServeForwarded(forwarded, timeout=context.time_remaining())
         return outcome
 

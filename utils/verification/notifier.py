@@ -76,7 +76,7 @@ class _Sender:
 
     def __init__(self, channel: Channel) -> None:
         self._channel = channel
-        self._stub = verification_pb2_grpc.VerificationPeerStub(channel)  # type: ignore[arg-type]
+        self._stub = verification_pb2_grpc.VerificationPeerStub(channel)
         self._batcher: Batcher[LocalRun, None] = Batcher(
             self._send, items_max=wire.NOTIFICATIONS_MAX, calls_max=CALLS_MAX, hold_s=HOLD_S
         )

@@ -4,19 +4,20 @@ import asyncio
 import contextlib
 import time
 from collections.abc import Mapping, Sequence
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from bookstore.shop.checks import clusters, dates, links, witnesses
 from bookstore.shop.checks.clusters import FormatCommand, plain_command
 from shop_rules.record.order_number import order_number
 from utils.cluster.node_status import ask_each
-from utils.pb.introspection_pb2 import GetCountersRequest
+from utils.pb.introspection_pb2 import GetCountersRequest, GetCountersResponse
 from utils.pb.introspection_pb2_grpc import IntrospectionServiceStub
-from utils.pb.order_executor_pb2 import GetExecutorStatusRequest
+from utils.pb.order_executor_pb2 import GetExecutorStatusRequest, GetExecutorStatusResponse
 from utils.pb.order_executor_pb2_grpc import OrderExecutorServiceStub
 from utils.pb.order_queue_pb2 import GetOrderRequest, ListPendingOrdersRequest
 from utils.pb.order_queue_pb2_grpc import OrderQueueServiceStub
 from utils.pb.witness_pb2_grpc import CrossCheckServiceStub
+from utils.rpc.channel import StubChannel
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.errors import ServiceError
 from utils.rpc.transport import Credentials
@@ -76,8 +77,8 @@ async def _about_links(addresses: Mapping[str, Sequence[str]], credentials: Cred
 
 
 async def _about_journal(payment: Sequence[str], credentials: Credentials | None) -> list[Advice]:
-    def ask(node: Any) -> Any:
-        return IntrospectionServiceStub(node).GetCounters(GetCountersRequest(), timeout=TIMEOUT_S)
+    async def ask(node: StubChannel) -> GetCountersResponse:
+        return await IntrospectionServiceStub(node).GetCounters(GetCountersRequest(), timeout=TIMEOUT_S)
 
     found: list[Advice] = []
     for response in await ask_each(payment, ask, credentials):
@@ -86,7 +87,7 @@ async def _about_journal(payment: Sequence[str], credentials: Credentials | None
     return found
 
 
-async def _about_witnesses(channel: Any, command: FormatCommand) -> list[Advice]:
+async def _about_witnesses(channel: StubChannel, command: FormatCommand) -> list[Advice]:
     verdict = await witnesses.ask(CrossCheckServiceStub(channel))
     if waiting := witnesses.why_waiting(verdict):
         return [Advice(waiting)]
@@ -99,9 +100,9 @@ async def _about_witnesses(channel: Any, command: FormatCommand) -> list[Advice]
     return [Advice(text, needs_owner=True) for text in witnesses.losses(verdict, command)]
 
 
-async def _about_pending_orders(channel: Any) -> list[Advice]:
+async def _about_pending_orders(channel: StubChannel) -> list[Advice]:
     """Needs only the queue's leader. If there is none, the advice about its cluster says so."""
-    queue: Any = OrderQueueServiceStub(channel)
+    queue = OrderQueueServiceStub(channel)
     try:
         listed = await queue.ListPendingOrders(ListPendingOrdersRequest(max_orders=_LISTED_MAX), timeout=TIMEOUT_S)
         if not listed.orders:
@@ -121,8 +122,8 @@ async def _about_pending_orders(channel: Any) -> list[Advice]:
 
 
 async def _about_failing_steps(executors: Sequence[str], credentials: Credentials | None) -> list[Advice]:
-    def ask(node: Any) -> Any:
-        return OrderExecutorServiceStub(node).GetExecutorStatus(GetExecutorStatusRequest(), timeout=TIMEOUT_S)
+    async def ask(node: StubChannel) -> GetExecutorStatusResponse:
+        return await OrderExecutorServiceStub(node).GetExecutorStatus(GetExecutorStatusRequest(), timeout=TIMEOUT_S)
 
     statuses = [it for it in await ask_each(executors, ask, credentials) if not isinstance(it, ServiceError)]
     if not statuses:
@@ -131,5 +132,5 @@ async def _about_failing_steps(executors: Sequence[str], credentials: Credential
     return [Advice(text) for text in leader.problems]
 
 
-async def _about_dates(channel: Any, command: FormatCommand) -> list[Advice]:
+async def _about_dates(channel: StubChannel, command: FormatCommand) -> list[Advice]:
     return [Advice(text) for text in await dates.future_dates(channel, command, TIMEOUT_S)]

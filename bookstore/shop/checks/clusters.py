@@ -4,13 +4,13 @@ import shlex
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Any
 
 from babel.lists import format_list
 
 from utils.cluster.node_status import ask_each
 from utils.pb import raft_pb2
 from utils.pb.raft_pb2_grpc import RaftAdminServiceStub
+from utils.rpc.channel import StubChannel
 from utils.rpc.errors import PermissionDenied, Unimplemented
 from utils.rpc.transport import Credentials
 
@@ -93,8 +93,8 @@ async def describe(
     """Also asks the members that `addresses` leaves out. Raises PermissionDenied, or Unimplemented without Raft."""
     state = ClusterState(name, len(set(addresses)), {}, {})
 
-    def ask(node: Any) -> Any:
-        return RaftAdminServiceStub(node).DescribeCluster(raft_pb2.DescribeClusterRequest(), timeout=timeout_s)
+    async def ask(node: StubChannel) -> raft_pb2.DescribeClusterResponse:
+        return await RaftAdminServiceStub(node).DescribeCluster(raft_pb2.DescribeClusterRequest(), timeout=timeout_s)
 
     async def add(these: Sequence[str]) -> None:
         for address, found in zip(these, await ask_each(these, ask, credentials), strict=True):

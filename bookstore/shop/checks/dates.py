@@ -4,7 +4,7 @@ import contextlib
 import time
 from collections.abc import Callable
 from datetime import timedelta
-from typing import Any, Final
+from typing import Final
 
 from shop_rules.accounts.ledger import entries_of
 from shop_rules.convert import order_record_from_proto
@@ -12,6 +12,7 @@ from utils.pb.archive_pb2 import CheckArchiveRequest
 from utils.pb.archive_pb2_grpc import ArchiveServiceStub
 from utils.pb.fulfilment_pb2 import ListOrdersRequest, ListOrdersResponse
 from utils.pb.fulfilment_pb2_grpc import FulfilmentServiceStub
+from utils.rpc.channel import StubChannel
 from utils.rpc.errors import ServiceError
 
 # A date may be this far ahead, because the clocks of two machines differ.
@@ -23,10 +24,10 @@ def is_future(at_ms: int) -> bool:
     return at_ms > _horizon_ms()
 
 
-async def future_dates(queue: Any, command: Callable[..., str], timeout_s: float) -> list[str]:
+async def future_dates(queue: StubChannel, command: Callable[..., str], timeout_s: float) -> list[str]:
     """Returns warnings with their remedies. `queue` is a channel, and `command` formats a command of `bookstore`."""
-    archive: Any = ArchiveServiceStub(queue)
-    fulfilment: Any = FulfilmentServiceStub(queue)
+    archive = ArchiveServiceStub(queue)
+    fulfilment = FulfilmentServiceStub(queue)
     found = []
     # Other checks report that the queue or PostgreSQL is unavailable.
     with contextlib.suppress(ServiceError):

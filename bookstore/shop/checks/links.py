@@ -15,7 +15,7 @@ from babel.lists import format_list
 
 from utils.pb import links_pb2 as pb
 from utils.pb.links_pb2_grpc import LinkServiceStub
-from utils.rpc.channel import LATE_S, Channel
+from utils.rpc.channel import LATE_S, Channel, StubChannel
 from utils.rpc.detours import responds
 from utils.rpc.errors import ServiceError
 from utils.rpc.transport import Credentials
@@ -74,9 +74,9 @@ async def _is_late(node: _Node) -> bool:
     return await responds(node.channel, _TIMEOUT_S / 2) and loop.time() - sent_at > LATE_S
 
 
-async def _check(channel: Any, suspects: Iterable[str] = ()) -> pb.CheckLinksResponse:
+async def _check(channel: StubChannel, suspects: Iterable[str] = ()) -> pb.CheckLinksResponse:
     """The response is empty if the node is down, or runs an earlier release."""
-    stub: Any = LinkServiceStub(channel)
+    stub = LinkServiceStub(channel)
     try:
         report: pb.CheckLinksResponse = await stub.CheckLinks(
             pb.CheckLinksRequest(suspects=suspects), timeout=_TIMEOUT_S

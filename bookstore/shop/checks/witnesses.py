@@ -1,13 +1,14 @@
 """What the stores know of one another's losses, and the owner's way to accept one (docs/operate/runbook.md)."""
 
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
 
 from bookstore.shop.checks.clusters import FormatCommand
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import RefusedError, ShopError
 from utils.identity.permissions import ORDER_QUEUE
 from utils.pb import witness_pb2 as pb
+from utils.pb.witness_pb2_grpc import CrossCheckServiceStub
 from utils.rpc.errors import ServiceError
 from utils.witnesses import ABSTAINS, KEY, POSTGRES, VERDICT_TIMEOUT_S, names
 
@@ -41,8 +42,8 @@ def why_waiting(verdict: pb.Verdict) -> str:
     return f"The shop takes no orders until it has compared its data with {names(verdict.unreachable)}."
 
 
-async def ask(stub: Any) -> pb.Verdict:
-    """Compares the stores now. `stub` is a CrossCheckServiceStub of the queue, which need not have a leader.
+async def ask(stub: CrossCheckServiceStub) -> pb.Verdict:
+    """Compares the stores now. `stub` calls the queue, which need not have a leader.
 
     If the queue is among the unreachable stores, its own loss cannot be found.
     """

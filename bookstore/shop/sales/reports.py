@@ -5,7 +5,7 @@ money counts only in a shop that has never been live.
 """
 
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Sequence
 from datetime import date, datetime, timedelta
 from typing import Final, TypeVar
 from zoneinfo import ZoneInfo
@@ -18,6 +18,7 @@ from shop_rules.accounts.sales import Sales
 from shop_rules.record.bill import Bill
 from shop_rules.record.order_record import OrderRecord
 from utils.pb.fulfilment_pb2 import SumSalesRequest
+from utils.rpc.channel import UnaryMethod
 from utils.rpc.mirror import struct_from_proto
 
 DAYS_MAX: Final = 366
@@ -44,7 +45,9 @@ def days_until(last_day: date, days: int, time_zone: str = "") -> tuple[list[dat
     return [first_day + timedelta(number) for number in range(days)], boundaries
 
 
-def request_sums(shop: Shop, method: Callable[..., Awaitable[_Response]], boundaries_ms: Sequence[int]) -> _Response:
+def request_sums(
+    shop: Shop, method: UnaryMethod[SumSalesRequest, _Response], boundaries_ms: Sequence[int]
+) -> _Response:
     """Calls SumSales or SumEntries. Raises UnavailableError if the queue is too old to have the method."""
     try:
         return shop.run(method, SumSalesRequest(boundaries_ms=boundaries_ms), timeout=FULFILMENT_TIMEOUT_S)

@@ -69,7 +69,7 @@ def start_mailer(
     """
     account = hmac.new(key.encode(), f"mail account\0{smtp_url}".encode(), "sha256").hexdigest()[:32]
     queue = runtime.open(ClusterChannel, queue_addresses, origin=Origin(ORCHESTRATOR))
-    outbox = Outbox(OutboxServiceStub(queue), account)  # type: ignore[arg-type]
+    outbox = Outbox(OutboxServiceStub(queue), account)
 
     if not smtp_url:
         return MailTasks(runtime, [no_server.keep_reporting(outbox, settings, no_server.NO_SERVER)])

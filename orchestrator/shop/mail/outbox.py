@@ -2,10 +2,11 @@
 
 import secrets
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
 
 from shop_rules.record.mail import MailState
 from utils.pb import outbox_pb2 as pb
+from utils.pb.outbox_pb2_grpc import OutboxServiceStub
 from utils.rpc.errors import ServiceError, Unimplemented
 
 # A new leader of the queue knows nothing about the mail server until the next report.
@@ -15,7 +16,7 @@ _RPC_TIMEOUT_S: Final = 15.0
 
 
 class Outbox:
-    def __init__(self, stub: Any, account: str) -> None:
+    def __init__(self, stub: OutboxServiceStub, account: str) -> None:
         """`account` identifies SMTP_URL, and must not reveal it."""
         self._stub, self._account, self._mailer_id = stub, account, secrets.token_hex(8)
 

@@ -59,7 +59,7 @@ async def join_cluster(config: RaftConfig, credentials: Credentials | None) -> N
         cluster_id=config.cluster_id, node_id=config.node_id, address=config.peers[config.node_id]
     )
     async with contextlib.aclosing(ClusterChannel(config.join, credentials)) as channel:
-        stub = raft_pb2_grpc.RaftAdminServiceStub(channel)  # type: ignore[arg-type]
+        stub = raft_pb2_grpc.RaftAdminServiceStub(channel)
         logged = ""
         while True:
             try:

@@ -6,7 +6,7 @@ Raft tolerates lost, delayed and duplicated messages. Sending therefore never bl
 import asyncio
 import contextlib
 from collections.abc import Collection, Iterator, Sequence
-from typing import Any, Protocol
+from typing import Protocol
 
 import grpc
 
@@ -111,7 +111,7 @@ class _Connection:
     def __init__(self, address: str, credentials: Credentials) -> None:
         self.credentials_version = credentials.version
         self._channel = open_channel(address, credentials)
-        self.stream: Any = raft_pb2_grpc.RaftServiceStub(self._channel).Deliver()
+        self.stream = raft_pb2_grpc.RaftServiceStub(self._channel).Deliver()
 
     async def close(self) -> None:
         self.stream.cancel()

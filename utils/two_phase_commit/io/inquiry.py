@@ -31,7 +31,7 @@ class InDoubtInquiry:
     ) -> None:
         """`name` identifies the participant in the lab's recording."""
         self._name = name
-        self._stub = two_phase_commit_pb2_grpc.CoordinatorServiceStub(executors)  # type: ignore[arg-type]
+        self._stub = two_phase_commit_pb2_grpc.CoordinatorServiceStub(executors)
         self._participant = participant
         self._in_doubt_s = in_doubt_s
         # When the coordinator was last asked about each in-doubt attempt. Initially, when the attempt was first seen.

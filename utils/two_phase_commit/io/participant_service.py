@@ -79,7 +79,7 @@ class ParticipantClient:
     def __init__(self, channel: ClusterChannel, *, timeout_s: float, name: str = "") -> None:
         """`name` identifies the participant in the lab's recording."""
         self._name = name
-        self._stub = two_phase_commit_pb2_grpc.ParticipantServiceStub(channel)  # type: ignore[arg-type]
+        self._stub = two_phase_commit_pb2_grpc.ParticipantServiceStub(channel)
         self._timeout_s = timeout_s
 
     async def prepare(self, transactions: Sequence[Transaction], finished_below: int) -> Sequence[Vote]:
