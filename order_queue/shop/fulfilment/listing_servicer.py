@@ -9,12 +9,11 @@ from collections import Counter
 from collections.abc import Awaitable, Callable
 from typing import Any, Final, TypeVar
 
-import msgspec
 from msgspec.structs import replace
 
 from order_queue.shop import commands
 from order_queue.shop.node_servicer import NodeServicer, now_ms
-from order_queue.shop.records.record_search import sum_committed, sum_entries
+from order_queue.shop.records.record_store import CommittedSums, EntrySums, RecordStore
 from shop_rules.accounts.ledger import entries_of, sum_of
 from shop_rules.accounts.sales import sales_from
 from shop_rules.convert import order_record_to_proto
@@ -39,6 +38,7 @@ _BOOK_KEYS_MAX: Final = 1_000
 # The number of books on a page of sums. A key has at most 800 bytes, so a page has at most about 4 MB.
 _SUMMED_MAX: Final = 5_000
 _T = TypeVar("_T")
+_Sums = TypeVar("_Sums", CommittedSums, EntrySums)
 
 
 class ListingServicer(NodeServicer):
@@ -95,9 +95,10 @@ class ListingServicer(NodeServicer):
             raise InvalidArgument(f"a book key can have at most {TEXT_LENGTH_MAX} characters, and no NUL")
         unarchived = await self._unarchived(context)
         # One book more than a page shows whether another page follows.
-        rows = await self._sums(lambda cursor: sum_committed(cursor, wanted, after, _SUMMED_MAX + 1, [*unarchived]))
-        committed = Counter[str]({row["book_key"]: row["committed"] for row in rows})
-        changing = Counter[str]({row["book_key"]: row["changing"] for row in rows})
+        count = _SUMMED_MAX + 1
+        archived = await self._complete_sums(lambda store: store.committed(wanted, after, count, list(unarchived)))
+        committed = Counter(archived.committed if archived else {})
+        changing = Counter(archived.changing if archived else {})
         for record in unarchived.values():
             committed.update(committed_copies(record))
             changing.update(changing_copies(record))
@@ -124,25 +125,27 @@ class ListingServicer(NodeServicer):
             for entry in entries_of(record)
             if boundaries[0] <= entry.at_ms < boundaries[-1]
         ]
-        rows = await self._sums(lambda cursor: sum_entries(cursor, boundaries, [*unarchived]))
-        return merged([*sums, *msgspec.convert(rows, list[EntrySum])])
+        archived = await self._complete_sums(lambda store: store.entry_sums(boundaries, list(unarchived)))
+        if archived is not None:
+            sums += archived.sums
+        return merged(sums)
 
-    async def _sums(self, query: Callable[[Any], Awaitable[list[Any]]]) -> list[Any]:
-        """Returns PostgreSQL's sums, or no rows without PostgreSQL. Raises Unavailable if they might lack an order."""
+    async def _complete_sums(self, read: Callable[[RecordStore], Awaitable[_Sums | None]]) -> _Sums | None:
+        """Returns PostgreSQL's sums, or None without PostgreSQL. Raises Unavailable if they might lack an order."""
         if self._archive is None:
             if self._machine.completed_count > self._machine.unrecorded_count:
                 raise Unavailable("some orders are in PostgreSQL, but the queue's DATABASE_URL is not set")
-            return []
+            return None
         # The keeper first writes the orders in memory that a restarted or replaced PostgreSQL has lost.
         checked = await self._from_postgres(self._keeper.complete_incarnation()) if self._keeper else ""
         if checked is None:
             raise Unavailable("PostgreSQL has lost order records: restore them from a backup, or accept their loss")
-        rows, incarnation = await self._from_postgres(self._archive.sums(query))
-        if not incarnation:
+        sums = await self._from_postgres(read(self._archive))
+        if sums is None:
             raise Unavailable("the orders of an earlier version are still being prepared: try again in a few minutes")
-        if checked and incarnation != checked:
+        if checked and sums.incarnation != checked:
             raise Unavailable("PostgreSQL has just been restarted or replaced: try again later")
-        return rows
+        return sums
 
     async def _from_postgres(self, query: Awaitable[_T]) -> _T:
         message = "PostgreSQL cannot list the orders now: try again later"

@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from datetime import UTC, datetime
 from typing import Any, Final
 
@@ -18,6 +18,7 @@ from order_queue.shop.records import record_search as search
 from order_queue.shop.records.record_schema import COMPONENT as COMPONENT, STEPS as STEPS  # noqa: PLC0414
 from shop_rules.orders.order_filter import OrderFilter as OrderFilter  # noqa: PLC0414
 from shop_rules.orders.order_lists import TO_ERASE_AGAIN
+from shop_rules.record.entries import EntrySum
 from shop_rules.record.order_record import OrderRecord
 from utils.domain.order import QueuedOrder
 from utils.observe import metrics
@@ -119,6 +120,22 @@ WHERE ended_index <= %s AND order_id <> ALL(%s) GROUP BY 1, 2
 INCARNATION: Final = "SELECT concat(pg_postmaster_start_time(), pg_relation_filenode('order_records')) AS incarnation"
 
 
+class CommittedSums(msgspec.Struct, frozen=True):
+    """The copies that the recorded orders hold, by book key. See shop_rules/orders/copies.py."""
+
+    committed: dict[str, int]
+    changing: dict[str, int]
+    # Identifies the table that was read. See `ArchiveStore.incarnation`.
+    incarnation: str
+
+
+class EntrySums(msgspec.Struct, frozen=True):
+    """The sums of the recorded orders' ledger entries."""
+
+    sums: list[EntrySum]
+    incarnation: str
+
+
 class RecordStore:
     """Connects on first use, and reconnects after any failure. Calls are serialized on one connection.
 
@@ -161,20 +178,29 @@ class RecordStore:
             rows = await search.find(cursor, wanted, count, is_derived=is_derived)
         return [_record(row) for row in rows]
 
-    async def sums(self, query: Callable[[Any], Awaitable[list[Any]]]) -> tuple[list[Any], str]:
-        """Returns the query's rows and the table's incarnation. Both are empty while some rows are not derived."""
-        if not await self._is_derived() and self._deriving is not None:
-            await asyncio.wait([self._deriving], timeout=TIMEOUT_S / 2)
-        async with self._cursor() as cursor, cursor.connection.transaction():
-            # A restore or an earlier version can write a row at any time, so the check and the sum share a snapshot.
-            # PostgreSQL overestimates the rows in a JSON column, and would spend more time compiling than summing.
-            await cursor.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
-            await cursor.execute("SET LOCAL jit = off")
-            if await (await cursor.execute(_UNDERIVED, (1,), prepare=False)).fetchall():
-                return [], ""
-            rows = await query(cursor)
-            (table,) = await (await cursor.execute(INCARNATION)).fetchall()
-        return rows, table["incarnation"]
+    async def entry_sums(self, boundaries_ms: Sequence[int], excluding: Sequence[str]) -> EntrySums | None:
+        """Sums each period, without the orders in `excluding`. Returns None while some rows are not derived."""
+        async with self._derived_snapshot() as cursor:
+            if cursor is None:
+                return None
+            rows = await search.sum_entries(cursor, boundaries_ms, excluding)
+            incarnation = await _incarnation(cursor)
+        return EntrySums(sums=msgspec.convert(rows, list[EntrySum]), incarnation=incarnation)
+
+    async def committed(
+        self, book_keys: Collection[str], after: str, count: int, excluding: Sequence[str]
+    ) -> CommittedSums | None:
+        """Sums the first `count` books after the key `after`. Returns None while some rows are not derived."""
+        async with self._derived_snapshot() as cursor:
+            if cursor is None:
+                return None
+            rows = await search.sum_committed(cursor, book_keys, after, count, excluding)
+            incarnation = await _incarnation(cursor)
+        return CommittedSums(
+            committed={row["book_key"]: row["committed"] for row in rows},
+            changing={row["book_key"]: row["changing"] for row in rows},
+            incarnation=incarnation,
+        )
 
     async def erasable(self, age_s: float, count: int, test_below: int = 0) -> list[str]:
         """Returns the ids of orders whose personal data is due for erasure.
@@ -203,6 +229,20 @@ class RecordStore:
             self._deriving.cancel()
             await asyncio.wait([self._deriving])
         await self._disconnect()
+
+    @contextlib.asynccontextmanager
+    async def _derived_snapshot(self) -> AsyncIterator[psycopg.AsyncCursor[dict[str, Any]] | None]:
+        """Yields a cursor on a read-only snapshot, or None if some rows of that snapshot are not derived."""
+        if not await self._is_derived() and self._deriving is not None:
+            await asyncio.wait([self._deriving], timeout=TIMEOUT_S / 2)
+        async with self._cursor() as cursor, cursor.connection.transaction():
+            # A restore or an earlier version can write a row at any time, so the check and the sum share a snapshot.
+            await cursor.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
+            # PostgreSQL overestimates the rows in a JSON column, and would spend more time compiling than summing.
+            await cursor.execute("SET LOCAL jit = off")
+            await cursor.execute(_UNDERIVED, (1,), prepare=False)
+            underived = await cursor.fetchall()
+            yield None if underived else cursor
 
     async def _is_derived(self) -> bool:
         """Returns whether all rows have current search columns. If not, the rest is derived in the background."""
@@ -267,6 +307,12 @@ def is_cancelled() -> bool:
     """A loop must check this, because a PostgreSQL error that coincides with a cancellation hides CancelledError."""
     task = asyncio.current_task()
     return task is not None and task.cancelling() > 0
+
+
+async def _incarnation(cursor: psycopg.AsyncCursor[dict[str, Any]]) -> str:
+    await cursor.execute(INCARNATION)
+    (table,) = await cursor.fetchall()
+    return str(table["incarnation"])
 
 
 def _row(record: OrderRecord) -> dict[str, Any]:

@@ -75,12 +75,12 @@ class Queue(MemoryQueue):
     def before_the_sum(self, monkeypatch: pytest.MonkeyPatch, action: Callable[[], Awaitable[None]]) -> None:
         """Runs `action` once, after the queue has read its own orders and the keeper has checked PostgreSQL."""
 
-        async def sums(*arguments: Any) -> Any:
+        async def committed(*arguments: Any) -> Any:
             monkeypatch.undo()
             await action()
-            return await self.store.sums(*arguments)
+            return await self.store.committed(*arguments)
 
-        monkeypatch.setattr(self.store, "sums", sums)
+        monkeypatch.setattr(self.store, "committed", committed)
 
 
 @pytest.fixture
