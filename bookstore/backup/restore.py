@@ -22,7 +22,7 @@ from db_node.database_machine import DatabaseMachine
 from order_queue.shop import commands, log_format
 from order_queue.shop.machine import SNAPSHOT, ShopMachine
 from order_queue.witnesses import marks_store
-from shop_rules.billing.bill_events import new_bill
+from shop_rules.billing.bill_rules import new_bill
 from shop_rules.billing.bill_steps import Step, StepKind, next_step
 from shop_rules.changes.outbox import FinishMail
 from shop_rules.record.mail import MailState

@@ -19,7 +19,7 @@ from order_queue.shop.completed.ledger_state import LedgerState
 from order_queue.shop.completed.mail_rules import with_mails
 from order_queue.shop.completed.retention import RetainedOrders
 from shop_rules.accounts.ledger import Posting
-from shop_rules.billing.bill_events import new_bill
+from shop_rules.billing.bill_rules import new_bill
 from shop_rules.changes.change import Cause, ChangeRefusedError, changed, timeline_item
 from shop_rules.orders.timeline import timeline_of, with_item
 from shop_rules.record.log_versions import LAST_FORMAT

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from payment.config import StripeConfig
 from payment.shop.provider import BilledOrder
 from payment.shop.stripe_provider import StripeProvider
-from shop_rules.billing import bill_events
+from shop_rules.billing import bill_events, bill_rules
 from shop_rules.billing.bill_events import BillEvent, Received, Refund, RefundReported, Report
 from shop_rules.record.bill import BillRefund, BillState, RefundState
 from shop_rules.text.money_text import display_amount, parse_amount
@@ -92,7 +92,7 @@ class _Trial:
             currency=currency,
             terms=BillTerms(now_ms + _LIFETIME_MS, shop_name="Bookstore payment check", return_url=_RETURN_URL),
         )
-        self._billed = BilledOrder(order, number, bill_events.new_bill(order))
+        self._billed = BilledOrder(order, number, bill_rules.new_bill(order))
 
     async def open(self) -> None:
         self._apply(await self._provider.create_page(self._billed))
@@ -154,7 +154,7 @@ class _Trial:
 
     def _apply(self, event: BillEvent | None) -> None:
         if event is not None:
-            bill = bill_events.apply(self._billed.order, self._billed.bill, event, int(time.time() * 1_000))
+            bill = bill_rules.apply(self._billed.order, self._billed.bill, event, int(time.time() * 1_000))
             self._billed = replace(self._billed, bill=bill)
 
     def _expect(self, holds: bool, claim: str, found: object) -> None:

@@ -8,7 +8,8 @@ from collections.abc import Sequence
 import msgspec
 from msgspec.structs import replace
 
-from shop_rules.billing.bill_events import BillRefusedError, amount_text, refund_id_of, refund_if_closed
+from shop_rules.billing.bill_events import BillRefusedError, refund_id_of
+from shop_rules.billing.bill_rules import amount_text, refund_if_closed
 from shop_rules.record.bill import RETURNED, Bill, BillRefund, RefundState
 from shop_rules.record.entries import Entry, EntryKind
 from utils.domain.order import QueuedOrder, Tender

@@ -1,11 +1,11 @@
-"""Changes to an order's money. bill_events.py and bookings.py have the rules of the bill itself."""
+"""Changes to an order's money. bill_rules.py and bookings.py have the rules of the bill itself."""
 
 from typing import Final
 
 from msgspec.structs import replace
 
 from shop_rules.accounts.ledger import Posting, entries_of
-from shop_rules.billing import bill_events, bookings
+from shop_rules.billing import bill_events, bill_rules, bookings
 from shop_rules.billing.bill_events import BillEvent
 from shop_rules.changes.change import Cause, Change, ChangeRefusedError, Role, item_of, require_text
 from shop_rules.record.bill import REVIEW, Bill
@@ -178,7 +178,7 @@ class Book(Change, frozen=True, tag="book"):
 def with_event(record: OrderRecord, event: BillEvent, cause: Cause) -> OrderRecord:
     """Applies an event to the order's bill, with its consequences for the rest. Raises ChangeRefusedError."""
     order, before = _billed(record)
-    bill = bill_events.apply(order, before, event, cause.at_ms, cause.format)
+    bill = bill_rules.apply(order, before, event, cause.at_ms, cause.format)
     if bill == before:
         return record
     if bill.closing and record.fulfilment in WITH_CUSTOMER:
@@ -188,7 +188,7 @@ def with_event(record: OrderRecord, event: BillEvent, cause: Cause) -> OrderReco
         _require_room(record)
     if isinstance(event, bill_events.CustomerCancel) and record.ready:
         # The copies go back on sale, and only the owner can take them out of the parcel.
-        bill = bill_events.apply(order, bill, _UNPACK, cause.at_ms, cause.format)
+        bill = bill_rules.apply(order, bill, _UNPACK, cause.at_ms, cause.format)
     if bill.is_paid and record.has_withdrawal_notice:
         # The payment has won the race. The order is not cancelled after all, and the withdrawal itself holds it.
         bill = bill.with_released(*(notice.key for notice in bill.notices if notice.is_about_withdrawal))

@@ -8,7 +8,7 @@ import re
 
 from msgspec.structs import replace
 
-from shop_rules.billing import bill_events
+from shop_rules.billing import bill_rules
 from shop_rules.changes.change import Cause, Change, ChangeRefusedError, Role
 from shop_rules.record.mail import MailKind, MailState
 from shop_rules.record.order_record import OrderRecord, OrderState, TimelineItem
@@ -139,7 +139,7 @@ def _erased(record: OrderRecord) -> OrderRecord:
         else mail
         for mail in record.mails
     )
-    return erased(replace(record, bill=record.bill and bill_events.without_texts(record.bill), mails=mails))
+    return erased(replace(record, bill=record.bill and bill_rules.without_texts(record.bill), mails=mails))
 
 
 def has_texts(record: OrderRecord) -> bool:

@@ -1,6 +1,6 @@
 """The bill of an order that is paid with real money. Two-phase commit takes the stock; the bill collects the money.
 
-A bill stores facts, and its state is derived from them. bill_events.py and bookings.py have the rules by which the
+A bill stores facts, and its state is derived from them. bill_rules.py and bookings.py have the rules by which the
 facts change. Only the owner's reversal of a mistaken entry goes against the arrows.
 
     DUE ──▶ PAID ──▶ REFUNDING ──▶ PAID (after a partial refund), REFUNDED or REFUND_OWED
@@ -100,7 +100,7 @@ class Notice(msgspec.Struct, frozen=True, omit_defaults=True):
     """Something that the owner must see, such as a dispute. The order is not packed until the owner releases it."""
 
     key: str
-    # An open notice outlives an erasure. See `bill_events.without_texts`.
+    # An open notice outlives an erasure. See `bill_rules.without_texts`.
     text: str
     released: bool = False
 

@@ -27,7 +27,7 @@ from bookstore.shop.sales.orders import iter_orders
 from bookstore.shop.settings import read_settings
 from shop_rules.accounts import audit as rules
 from shop_rules.accounts.audit import Broken, Rule, Sale
-from shop_rules.billing import bill_events
+from shop_rules.billing import bill_events, bill_rules
 from shop_rules.record.order_record import OrderRecord, OrderState
 from shop_rules.text.money_text import display_amount
 
@@ -216,7 +216,7 @@ def _is_behind(record: OrderRecord, events: Sequence[bill_events.BillEvent]) -> 
         return False
     for event in events:
         with contextlib.suppress(bill_events.BillRefusedError):
-            after = msgspec.structs.replace(record, bill=bill_events.apply(record.order, record.bill, event, 0))
+            after = msgspec.structs.replace(record, bill=bill_rules.apply(record.order, record.bill, event, 0))
             if rules.through_provider(after) != rules.through_provider(record):
                 return True
     return False

@@ -6,7 +6,7 @@ from typing import NamedTuple, Protocol, TypeVar
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from shop_rules.billing import bill_events as events
+from shop_rules.billing import bill_events as events, bill_rules
 from shop_rules.billing.bill_steps import Step, StepKind, next_step
 from shop_rules.record.bill import Bill, Closing, DisputeState, RefundState
 from shop_rules.record.order_record import OrderRecord
@@ -32,7 +32,7 @@ def on(kind: type[EventT], mistake: Callable[[Bill, EventT, RealRule], Bill]) ->
 
     def apply(order: QueuedOrder, bill: Bill, event: events.BillEvent, at_ms: int) -> Bill:
         def real(bill: Bill, event: events.BillEvent = event) -> Bill:
-            return events.apply(order, bill, event, at_ms)
+            return bill_rules.apply(order, bill, event, at_ms)
 
         return mistake(bill, event, real) if isinstance(event, kind) else real(bill)
 

@@ -19,7 +19,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from shop_rules.billing import bill_events as events, bill_steps
+from shop_rules.billing import bill_events as events, bill_rules, bill_steps
 from shop_rules.billing.bill_steps import Step, StepKind
 from shop_rules.record.bill import OWED, Bill, BillState, DisputeState, RefundState
 from shop_rules.record.order_record import OrderRecord, OrderState
@@ -49,7 +49,7 @@ REQUESTS: dict[str, tuple[str, events.BillEvent]] = {
 class BillRules:
     """The code under test. A mutant replaces one part."""
 
-    apply: Callable[[QueuedOrder, Bill, events.BillEvent, int], Bill] = events.apply
+    apply: Callable[[QueuedOrder, Bill, events.BillEvent, int], Bill] = bill_rules.apply
     next_step: Callable[[Bill], Step | None] = bill_steps.next_step
     is_to_be_sent: Callable[[OrderRecord], bool] = attrgetter("is_to_be_sent")
 
@@ -149,7 +149,7 @@ class BillWorld:
         self._applied: dict[tuple[int, object], int] = {}
 
     def initial(self) -> State:
-        return self._with_bill(State(0), self._index(events.new_bill(self.order)))
+        return self._with_bill(State(0), self._index(bill_rules.new_bill(self.order)))
 
     def record(self, state: State) -> OrderRecord:
         bill = self.bills[state.bill]

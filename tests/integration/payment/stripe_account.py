@@ -8,7 +8,7 @@ import pytest
 from payment.config import StripeConfig
 from payment.shop.provider import BilledOrder
 from payment.shop.stripe_provider import StripeProvider
-from shop_rules.billing.bill_events import new_bill
+from shop_rules.billing.bill_rules import new_bill
 from tests.support.fake_stripe import FakeStripe
 from utils.domain.order import BillTerms, PaymentInstrument, PaymentMethod, QueuedOrder
 

@@ -15,15 +15,8 @@ from payment.config import StripeConfig
 from payment.shop import stripe_health, stripe_objects, stripe_provider
 from payment.shop.provider import BilledOrder
 from payment.shop.stripe_provider import StripeProvider
-from shop_rules.billing.bill_events import (
-    Expired,
-    NotOpened,
-    Received,
-    Refund,
-    RefundReported,
-    Report,
-    apply,
-)
+from shop_rules.billing.bill_events import Expired, NotOpened, Received, Refund, RefundReported, Report
+from shop_rules.billing.bill_rules import apply
 from shop_rules.record.bill import BillRefund, RefundState
 from shop_rules.record.disputes import Case, Disputed, DisputeState
 from tests.integration.payment.stripe_account import DAY_S, HOUR_S, MINUTE_S, RETURN_URL, new_order, provider

@@ -27,7 +27,8 @@ from payment.shop.provider import BilledOrder
 from payment.shop.provider_servicer import ProviderServicer
 from payment.shop.stripe_provider import StripeProvider
 from shop_rules.accounts.audit import Rule
-from shop_rules.billing.bill_events import BillEvent, Received, RefundReported, new_bill
+from shop_rules.billing.bill_events import BillEvent, Received, RefundReported
+from shop_rules.billing.bill_rules import new_bill
 from shop_rules.changes.fulfilment import Ship
 from shop_rules.changes.money import FinishRefund
 from shop_rules.record.bill import RefundState

@@ -22,10 +22,9 @@ from shop_rules.billing.bill_events import (
     Repaid,
     Restocked,
     Withdraw,
-    apply,
-    new_bill,
     refund_id_of,
 )
+from shop_rules.billing.bill_rules import apply, new_bill
 from shop_rules.billing.bill_steps import Step, StepKind, next_step
 from shop_rules.convert import event_from_proto, event_to_proto
 from shop_rules.record.bill import Bill, BillState, Closing, DisputeState, RefundState

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from order_queue.shop import commands, log_format
 from order_queue.shop.completed.mail_rules import with_mails
 from shop_rules.accounts.ledger import Posting, posted
-from shop_rules.billing import bill_events as events
+from shop_rules.billing import bill_events as events, bill_rules
 from shop_rules.changes.change import Cause, ChangeRefusedError
 from shop_rules.changes.fulfilment import Pack, Ship
 from shop_rules.changes.money import ReportOnBill
@@ -39,7 +39,7 @@ def in_dashboard(cents: int) -> events.RefundReported:
 
 class Paid:
     def __init__(self) -> None:
-        bill = events.new_bill(ORDER)
+        bill = bill_rules.new_bill(ORDER)
         self.record = OrderRecord(ORDER.order_id, OrderState.APPROVED, 1, b"", order=ORDER, bill=bill, delivery=b"x")
         self.then(events.Opened("cs_1", "https://pay.example"), events.Received(10_000, "cs_1", "pi_1"))
 
@@ -55,8 +55,8 @@ class Paid:
         """Applies each event twice. The repeat must change nothing."""
         for event in happened:
             assert not isinstance(event, Disputed) or event_from_proto(event_to_proto(event)) == event
-            bill = events.apply(ORDER, self.bill, event, 1, version)
-            assert events.apply(ORDER, bill, event, 2, version) == bill
+            bill = bill_rules.apply(ORDER, self.bill, event, 1, version)
+            assert bill_rules.apply(ORDER, bill, event, 2, version) == bill
             after = with_mails(self.record, replace(self.record, bill=bill))
             self.record = replace(after, entries=posted(after, after.entries, Posting(1)))
         return self

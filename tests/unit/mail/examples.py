@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from orchestrator.shop.mail.message import Composer
 from orchestrator.shop.mail.smtp_url import parse_smtp_url
 from orchestrator.shop.order_links import OrderLinks
-from shop_rules.billing import bill_events
+from shop_rules.billing import bill_events, bill_rules
 from shop_rules.record.mail import Mail, MailKind
 from shop_rules.record.order_record import OrderRecord, OrderState
 from shop_rules.settings.schema import Prepayment, ShopSettings, Texts
@@ -63,9 +63,9 @@ def record_of(
 ) -> OrderRecord:
     """Returns the approved order 001-041, after the events have happened to its bill."""
     order = order_of(method, currency=currency)
-    bill = None if method.is_simulated else bill_events.new_bill(order)
+    bill = None if method.is_simulated else bill_rules.new_bill(order)
     for event in events:
-        bill = bill_events.apply(order, bill, event, ORDERED_AT_MS + DAY_MS)
+        bill = bill_rules.apply(order, bill, event, ORDERED_AT_MS + DAY_MS)
     sealed = SEALER.seal(delivery.encoded(), ORDER_ID)
     return OrderRecord(ORDER_ID, OrderState.APPROVED, 104, b"", order=order, bill=bill, delivery=sealed)
 

@@ -5,7 +5,7 @@ import pytest
 from msgspec.structs import replace
 
 from orchestrator.shop.mail.message import SkippedError
-from shop_rules.billing import bill_events as events
+from shop_rules.billing import bill_events as events, bill_rules
 from shop_rules.mail.outbox import is_true
 from shop_rules.record.bill import RefundState
 from shop_rules.record.mail import Mail, MailKind, MailState
@@ -327,7 +327,7 @@ def test_a_tracking_number_is_text_and_not_a_link() -> None:
 def test_only_the_owner_hears_of_a_fraud_review() -> None:
     usual = record_of(STRIPE, *PAID)
     order = replace(usual.order, review_reasons=(Reason("random_name", "the name looks random"),))
-    flagged = replace(usual, order=order, bill=replace(usual.bill, notices=events.new_bill(order).notices))
+    flagged = replace(usual, order=order, bill=replace(usual.bill, notices=bill_rules.new_bill(order).notices))
     mail = mail_about(flagged, MailKind.NEW_ORDER)
     assert mail.subject == "New order 001-041 needs a fraud review"
     expect(mail, "will not be packed until you release it", "the name looks random")
