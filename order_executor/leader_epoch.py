@@ -16,9 +16,9 @@ from order_executor.failing_steps import FailingSteps
 from order_executor.order_clock import OrderClock
 from order_executor.ports import BackgroundWork, Claimed, Election, OrderQueue
 from order_executor.recorder import record_decision
-from order_executor.refunds import Refunds
 from order_executor.retry_policy import DRAIN_TIMEOUT_S, PAUSE_S_MAX, POLL_WAIT_S, is_worth_a_line, until_answered
 from order_executor.rotation import Rotation
+from order_executor.shop.refunds import Refunds
 from utils.clocks.history import EventHistory, PackedClock, last_clock, pack_clock, unpack_clock
 from utils.domain.order import QueuedOrder
 from utils.domain.order_result import OrderResult

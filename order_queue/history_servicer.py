@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from order_queue.shop.node_servicer import NodeServicer, known
+from order_queue.shop.replica import NodeServicer, known
 from shop_rules.convert import order_record_to_proto
 from utils.pb import story_pb2 as pb, story_pb2_grpc
 from utils.rpc.convert import history_to_proto, order_id_from_proto

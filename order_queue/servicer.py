@@ -8,7 +8,7 @@ from typing import Any
 from order_queue import queue_commands as commands
 from order_queue.measures import measure
 from order_queue.shop import validation
-from order_queue.shop.node_servicer import NodeServicer, known, now_ms, poll_deadline, queue_full, remaining_s
+from order_queue.shop.replica import NodeServicer, known, now_ms, poll_deadline, queue_full, remaining_s
 from order_queue.shop.wakeups import WORK, completion_of
 from shop_rules.convert import order_record_to_proto
 from shop_rules.record.order_record import OrderRecord, OrderState

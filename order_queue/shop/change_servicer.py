@@ -7,7 +7,7 @@ log, because providers repeat their events, and anybody can use the customers' f
 from typing import Any, Final
 
 from order_queue.shop import commands, log_format, validation
-from order_queue.shop.node_servicer import (
+from order_queue.shop.replica import (
     NodeServicer,
     RecordLost,
     known,

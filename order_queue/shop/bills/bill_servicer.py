@@ -7,7 +7,7 @@ from typing import Any, Final
 from order_queue.shop import commands, validation
 from order_queue.shop.bills.read_pace import ReadPace
 from order_queue.shop.change_servicer import ChangingServicer
-from order_queue.shop.node_servicer import RecordLost, poll_deadline
+from order_queue.shop.replica import RecordLost, poll_deadline
 from order_queue.shop.schedule import Schedule
 from order_queue.shop.wakeups import BILLS, loop_time
 from shop_rules.billing import bill_events

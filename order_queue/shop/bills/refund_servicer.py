@@ -9,7 +9,7 @@ from typing import Any
 
 from order_queue.shop import validation
 from order_queue.shop.change_servicer import ChangingServicer
-from order_queue.shop.node_servicer import poll_deadline, remaining_s
+from order_queue.shop.replica import poll_deadline, remaining_s
 from order_queue.shop.wakeups import REFUNDS
 from shop_rules.changes.money import FinishRefund
 from shop_rules.record.order_record import OrderRecord

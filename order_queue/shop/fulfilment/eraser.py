@@ -8,8 +8,8 @@ import contextlib
 from typing import Final
 
 from order_queue.shop.change_servicer import ChangingServicer
-from order_queue.shop.node_servicer import RecordLost
 from order_queue.shop.records.record_store import STORE_ERRORS
+from order_queue.shop.replica import RecordLost
 from utils.observe.logging import get_logger
 from utils.rpc.errors import FailedPrecondition, ServiceError
 

@@ -12,8 +12,8 @@ from typing import Any, Final, TypeVar
 from msgspec.structs import replace
 
 from order_queue.shop import commands
-from order_queue.shop.node_servicer import NodeServicer, now_ms
 from order_queue.shop.records.record_store import CommittedSums, EntrySums, RecordStore
+from order_queue.shop.replica import NodeServicer, now_ms
 from shop_rules.accounts.ledger import entries_of, sum_of
 from shop_rules.accounts.sales import sales_from
 from shop_rules.convert import order_record_to_proto

@@ -8,7 +8,7 @@ from order_queue.shop import validation
 from order_queue.shop.change_servicer import ChangingServicer
 from order_queue.shop.mail.mail_expiry import MailExpiry
 from order_queue.shop.mail.mail_status import Job, MailStatus
-from order_queue.shop.node_servicer import poll_deadline, remaining_s
+from order_queue.shop.replica import poll_deadline, remaining_s
 from order_queue.shop.schedule import Schedule
 from order_queue.shop.wakeups import MAIL, loop_time
 from shop_rules.changes.outbox import FinishMail

@@ -7,7 +7,7 @@ from order_queue.shop.bills.bill_servicer import BillServicer
 from order_queue.shop.bills.refund_servicer import RefundServicer
 from order_queue.shop.fulfilment.customer_servicer import CustomerServicer, approved
 from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
-from order_queue.shop.node_servicer import poll_deadline
+from order_queue.shop.replica import poll_deadline
 from shop_rules.billing import bill_events
 from shop_rules.changes import customer, fulfilment, money, outbox, personal_data
 from shop_rules.changes.change import Change, Role

@@ -7,7 +7,7 @@ import pytest
 
 from db_node.database_machine import DatabaseMachine, Restock
 from order_executor.ports import UnfinishedRefund
-from order_executor.refunds import Refunds
+from order_executor.shop.refunds import Refunds
 from order_queue.shop.change_servicer import ChangingServicer
 from order_queue.shop.commands import Changed, Evicted
 from order_queue.shop.machine import ShopMachine

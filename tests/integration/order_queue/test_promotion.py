@@ -10,10 +10,10 @@ from structlog.testing import capture_logs
 from order_queue.shop.change_servicer import ChangeServicer
 from order_queue.shop.commands import ChangeOrder, Enqueue
 from order_queue.shop.fulfilment.eraser import Eraser
-from order_queue.shop.node_servicer import RecordLost
 from order_queue.shop.records.archive_keeper import ArchiveKeeper
 from order_queue.shop.records.record_store import RecordStore
 from order_queue.shop.records.recorder import OrderRecorder
+from order_queue.shop.replica import RecordLost
 from shop_rules.changes.fulfilment import Ship
 from shop_rules.changes.money import FinishRefund
 from shop_rules.changes.personal_data import Erase
