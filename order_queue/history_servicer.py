@@ -2,19 +2,24 @@
 
 from typing import Any
 
-from order_queue.shop.replica import NodeServicer, known
+from order_queue.shop.replica import Replica, known
 from shop_rules.convert import order_record_to_proto
 from utils.pb import story_pb2 as pb, story_pb2_grpc
 from utils.rpc.convert import history_to_proto, order_id_from_proto
 
 
-class HistoryServicer(NodeServicer, story_pb2_grpc.StoryServiceServicer):
+class HistoryServicer(story_pb2_grpc.StoryServiceServicer):
+    def __init__(self, replica: Replica) -> None:
+        self._replica = replica
+
     async def GetStory(self, request: pb.GetStoryRequest, context: Any) -> pb.GetStoryResponse:
         """The history is read linearizably. The executor's name may be stale, because claims are not replicated."""
         order_id = order_id_from_proto(request.order_id)
-        await self._confirm_leadership(context)
-        record = known(order_id, await self._read(order_id))
+        await self._replica.confirm_leadership(context)
+        record = known(order_id, await self._replica.read(order_id))
         response = pb.GetStoryResponse(events=history_to_proto(record.story), record=order_record_to_proto(record))
-        if not record.ended_index and order_id in self._claims.held:
-            response.claimed_by, response.claimed_in_epoch = self._claims.executor_id, self._claims.epoch
+        claims = self._replica.claims
+        if not record.ended_index and order_id in claims.held:
+            response.claimed_by = claims.executor_id
+            response.claimed_in_epoch = claims.epoch
         return response

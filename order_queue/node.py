@@ -23,6 +23,7 @@ from order_queue.shop.records.record_store import RecordStore
 from order_queue.shop.records.recorder import OrderRecorder
 from order_queue.shop.records.totals import CountingMachine
 from order_queue.shop.released import rpcs
+from order_queue.shop.replica import Replica
 from order_queue.shop.wakeups import Wakeups
 from order_queue.witnesses.cross_check import CrossCheck
 from order_queue.witnesses.marks_store import MarksStore
@@ -52,6 +53,8 @@ _ENGINE_CHANGE_ADVICE = (
 
 
 class QueueNode:
+    """One process of the queue's cluster. Every node runs the same tasks, and most of them act only on the leader."""
+
     def __init__(self, config: QueueConfig) -> None:
         self.machine = ShopMachine(ageing=config.ageing)
         self.claims = Claims()
@@ -91,12 +94,22 @@ class QueueNode:
             "keeper": self._keeper,
             "awaits_postgres": self._stand_in.is_active,
         }
-        self._eraser = Eraser(*shared, **records)
-        self._outbox = OutboxServicer(*shared, **records)
-        shop = rpcs.ReleasedServicer(*shared, **records, read_interval_s=config.bill_read_interval_s)
-        orders = OrderQueueServicer(*shared, **records, check_bill=shop.check_soon)
-        others = (servicer(*shared, **records) for servicer in (ChangeServicer, HistoryServicer, ArchiveServicer))
-        add_servicers(self._server, orders, shop, self._outbox, *others)
+        replica = Replica(*shared, **records)
+        self._eraser = Eraser(replica)
+        self._outbox = OutboxServicer(replica)
+        bills = rpcs.ReleasedBillServicer(replica, read_interval_s=config.bill_read_interval_s)
+        add_servicers(
+            self._server,
+            OrderQueueServicer(*shared, **records, check_bill=bills.check_soon),
+            HistoryServicer(replica),
+            ChangeServicer(replica),
+            ArchiveServicer(replica),
+            rpcs.ReleasedFulfilmentServicer(replica),
+            rpcs.ReleasedCustomerServicer(replica),
+            rpcs.ReleasedRefundServicer(replica),
+            bills,
+            self._outbox,
+        )
         QueueBackupServicer(self._node, self.machine, self.wakeups).add_to(self._server)
         self._tasks: list[asyncio.Task[None]] = []
         self.failed: asyncio.Future[None] = asyncio.get_running_loop().create_future()

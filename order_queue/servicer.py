@@ -8,7 +8,7 @@ from typing import Any
 from order_queue import queue_commands as commands
 from order_queue.measures import measure
 from order_queue.shop import validation
-from order_queue.shop.replica import NodeServicer, known, now_ms, poll_deadline, queue_full, remaining_s
+from order_queue.shop.replica import Replica, known, now_ms, poll_deadline, queue_full, remaining_s
 from order_queue.shop.wakeups import WORK, completion_of
 from shop_rules.convert import order_record_to_proto
 from shop_rules.record.order_record import OrderRecord, OrderState
@@ -24,12 +24,19 @@ from utils.rpc.errors import NotLeader, ResourceExhausted
 log = get_logger()
 
 
-class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceServicer):
-    """Every method is idempotent, because ClusterChannel may retry a call."""
+class OrderQueueServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
+    """Serves the orchestrators and the executors. Every method is idempotent, because ClusterChannel may retry."""
 
     def __init__(self, *shared: Any, check_bill: Callable[[str], None] = lambda _: None, **options: Any) -> None:
-        """`check_bill` brings forward the next read of an order's payment page."""
-        super().__init__(*shared, **options)
+        """Takes the arguments of `Replica`. `check_bill` brings forward the next read of an order's payment page."""
+        replica = Replica(*shared, **options)
+        self._replica = replica
+        self._node = replica.node
+        self._machine = replica.machine
+        self._queue = replica.machine.queue
+        self._claims = replica.claims
+        self._wakeups = replica.wakeups
+        self._bounds = replica.bounds
         self._check_bill = check_bill
 
     async def Enqueue(self, request: pb.EnqueueRequest, context: Any) -> pb.EnqueueResponse:
@@ -76,18 +83,18 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         deadline = poll_deadline(request.wait_ms, context)
         is_known = self._machine.record(order_id) is not None or self._machine.is_evicted(order_id)
         if request.may_be_stale:
-            self._leading_term()
+            self._replica.leading_term()
         elif not is_known:
-            await self._confirm_leadership(context)
+            await self._replica.confirm_leadership(context)
         if request.check_bill:
             self._check_bill(order_id)
         # The second lookup finds an evicted order. A restarted leader may also have replayed an Evict meanwhile.
-        record = await self._until_completed(order_id, deadline) or await self._read(order_id)
+        record = await self._until_completed(order_id, deadline) or await self._replica.read(order_id)
         is_shown = request.with_delivery or request.check_bill
         can_change = record is not None and (is_shown or record.bill or not record.ended_index)
         if can_change and not request.may_be_stale:
-            await self._confirm_leadership(context)
-            record = await self._read(order_id)
+            await self._replica.confirm_leadership(context)
+            record = await self._replica.read(order_id)
         record = known(order_id, record)
         response = pb.GetOrderResponse(record=order_record_to_proto(record, with_delivery=request.with_delivery))
         if not record.ended_index:
@@ -102,14 +109,14 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         held = validation.held_order_ids(request.held_order_ids)
         orders_max = validation.handed_out_max("max_orders", request.max_orders)
         deadline = poll_deadline(request.wait_ms, context)
-        term = self._leading_term()
+        term = self._replica.leading_term()
         poll = self._claims.begin(executor_id, epoch, held)
         # Wake the previous poll, if it is still waiting, so that it returns.
         self._wakeups.wake(WORK)
         while True:
             if self._next_orders(1):
                 if not self._claims.is_confirmed(poll):
-                    await self._confirm_leadership(context)
+                    await self._replica.confirm_leadership(context)
                 if self._is_current(poll, term) and (records := self._hand_out(poll, orders_max)):
                     return self._poll_response(records)
             elif (remaining := remaining_s(deadline)) > 0:
@@ -119,12 +126,12 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
             else:
                 return self._poll_response(())
             if not self._is_current(poll, term):
-                self._leading_term()
+                self._replica.leading_term()
                 return pb.DequeueResponse()
 
     async def Complete(self, request: pb.CompleteRequest, context: Any) -> pb.CompleteResponse:
         results = validation.results(request.results)
-        result = await self._propose(commands.CompleteOrders(results, now_ms()), context)
+        result = await self._replica.propose(commands.CompleteOrders(results, now_ms()), context)
         assert isinstance(result, commands.Completed)
         if recording.is_on():
             for record in filter(None, (self._machine.record(one.order_id) for one in results)):
@@ -146,7 +153,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         return pb.CompleteResponse()
 
     async def GetQueueStats(self, request: pb.GetQueueStatsRequest, context: Any) -> pb.GetQueueStatsResponse:
-        await self._confirm_leadership(context)
+        await self._replica.confirm_leadership(context)
         claimed = sum(self._queue.pending_record(order_id) is not None for order_id in self._claims.held)
         return pb.GetQueueStatsResponse(
             waiting=self._queue.pending_count - claimed,
@@ -158,7 +165,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
     async def ListPendingOrders(
         self, request: pb.ListPendingOrdersRequest, context: Any
     ) -> pb.ListPendingOrdersResponse:
-        self._leading_term()
+        self._replica.leading_term()
         held = self._claims.held
         return pb.ListPendingOrdersResponse(
             orders=[
@@ -178,7 +185,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         """Returns the record once the order is no longer in progress, or the deadline has passed. Raises NotLeader."""
         record = self._machine.record(order_id)
         while record is not None and record.is_in_progress and (remaining := remaining_s(deadline)) > 0:
-            self._leading_term()
+            self._replica.leading_term()
             await self._wakeups.wait(completion_of(order_id), remaining)
             record = self._machine.record(order_id)
         return record
@@ -192,7 +199,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
         if full is not None and self._machine.record(order_id) is None and not self._machine.is_evicted(order_id):
             raise queue_full(full)
         poll = self._claims.latest_poll
-        result: commands.Registration = await self._propose(command, context)
+        result: commands.Registration = await self._replica.propose(command, context)
         # A majority stored this entry after the poll had arrived, which is all that a read barrier would prove.
         self._claims.confirm(poll)
         match result:
@@ -204,7 +211,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
                     _record_for_lab(record)
                 return record
             case commands.InArchive():
-                return await self._read_archived(order_id)
+                return await self._replica.read_archived(order_id)
             case commands.TooManyUnpaid(limit):
                 raise ResourceExhausted(f"too many copies are unpaid ({limit})", unpaid=limit)
         raise queue_full(result)
@@ -218,7 +225,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
             # An order that has just completed is still pending in the backup, which needs its decision.
             return pb.DequeueResponse()
         first_pending = self._queue.first_pending_position()
-        ended_below = first_pending if first_pending is not None else self._last_applied + 1
+        ended_below = first_pending if first_pending is not None else self._replica.last_applied + 1
         return pb.DequeueResponse(orders=_claimed_orders(records), ended_below=ended_below)
 
     def _is_current(self, poll: int, term: int) -> bool:

@@ -8,8 +8,8 @@ from typing import Any, Final
 
 from order_queue.shop import commands, log_format, validation
 from order_queue.shop.replica import (
-    NodeServicer,
     RecordLost,
+    Replica,
     known,
     now_ms,
     poll_deadline,
@@ -33,8 +33,12 @@ log = get_logger()
 _CALLERS: Final = {Role.OWNER: (OPERATOR, BACK_OFFICE), Role.CUSTOMER: (ORCHESTRATOR,)}
 
 
-class ChangingServicer(NodeServicer):
-    """The base class of the servicers that change orders."""
+class OrderChanger:
+    """Changes completed orders, for the servicers and for background work. It has no state of its own."""
+
+    def __init__(self, replica: Replica) -> None:
+        self._replica = replica
+        self._machine = replica.machine
 
     async def change(
         self,
@@ -50,7 +54,7 @@ class ChangingServicer(NodeServicer):
         The request proves that all nodes know `known_format`. Raises NotFound, FailedPrecondition if the change is
         refused, and ResourceExhausted if the queue is full.
         """
-        await self._confirm_leadership(context)
+        await self._replica.confirm_leadership(context)
         while True:
             record, is_archived = await self._current(order_id)
             at_ms, version = now_ms(), max(self._machine.format, known_format)
@@ -60,12 +64,12 @@ class ChangingServicer(NodeServicer):
                     return commands.Changed(record, is_new=False)
             except ChangeRefusedError as error:
                 raise _refusal(record, str(error)) from None
-            bounds = None if change.is_always_accepted else self._bounds
+            bounds = None if change.is_always_accepted else self._replica.bounds
             archived = change.logged(record) if is_archived else None
             starts_timelines = self._machine.format < log_format.TIMELINES <= version
             command = commands.ChangeOrder(order_id, change, at_ms, operator, bounds, archived, starts_timelines)
             logged = log_format.as_logged(command, record, version)
-            match await self._propose(logged, context):
+            match await self._replica.propose(logged, context):
                 case commands.Full() as full:
                     raise queue_full(full)
                 case commands.ChangeRefused(refused, cause):
@@ -76,19 +80,29 @@ class ChangingServicer(NodeServicer):
                     return result
             # The order was evicted after it was read, so the next command must carry its record.
 
-    def _erasure(self) -> Erase:
+    def erasure(self) -> Erase:
         """Returns the most thorough erasure that all nodes are known to support."""
         return EraseAll() if self._machine.format >= EraseAll.since else Erase()
 
+    async def until_settled(self, record: OrderRecord, deadline: float) -> OrderRecord:
+        """Waits until the executors have closed the order's bill, refunded it and restocked it. Raises NotLeader."""
+        while _awaits_executors(record):
+            record = await self._replica.read(record.order_id) or record
+            if not _awaits_executors(record) or remaining_s(deadline) <= 0:
+                break
+            self._replica.leading_term()
+            await self._replica.wakeups.wait(completion_of(record.order_id), remaining_s(deadline))
+        return record
+
     async def _current(self, order_id: str) -> tuple[OrderRecord, bool]:
         """Returns the order, and whether it comes from PostgreSQL."""
-        self._leading_term()
+        self._replica.leading_term()
         if not self._machine.is_evicted(order_id):
             return known(order_id, self._machine.record(order_id)), False
-        if self._keeper is not None:
-            with self._keeper_errors():
-                await self._keeper.check_once_per_term()
-        archived = await self._read_archived(order_id)
+        if self._replica.keeper is not None:
+            with self._replica.keeper_errors():
+                await self._replica.keeper.check_once_per_term()
+        archived = await self._replica.read_archived(order_id)
         # Another change may have brought the order back into memory meanwhile.
         if (record := self._machine.record(order_id)) is not None:
             return record, False
@@ -98,18 +112,11 @@ class ChangingServicer(NodeServicer):
             raise RecordLost(f"PostgreSQL has lost the latest change of order {number}: run the audit")
         return archived, True
 
-    async def _until_settled(self, record: OrderRecord, deadline: float) -> OrderRecord:
-        """Waits until the executors have closed the order's bill, refunded it and restocked it. Raises NotLeader."""
-        while _awaits_executors(record):
-            record = await self._read(record.order_id) or record
-            if not _awaits_executors(record) or remaining_s(deadline) <= 0:
-                break
-            self._leading_term()
-            await self._wakeups.wait(completion_of(record.order_id), remaining_s(deadline))
-        return record
 
+class ChangeServicer(change_pb2_grpc.ChangeServiceServicer):
+    def __init__(self, replica: Replica) -> None:
+        self._changer = OrderChanger(replica)
 
-class ChangeServicer(ChangingServicer, change_pb2_grpc.ChangeServiceServicer):
     async def ChangeOrder(self, request: pb.ChangeOrderRequest, context: Any) -> pb.ChangeOrderResponse:
         deadline = poll_deadline(request.wait_ms, context)
         order_id, change = validation.order_id(request.order_id), validation.change(request.change)
@@ -120,8 +127,8 @@ class ChangeServicer(ChangingServicer, change_pb2_grpc.ChangeServiceServicer):
         operator = validation.required_text("operator", request.operator) if change.by is Role.OWNER else ""
         # Callers are upgraded after the queue (docs/operate/upgrading.md).
         known_format = max(change.since, log_format.TIMELINES if request.knows_timelines else 0)
-        result = await self.change(order_id, change, operator, context, known_format=known_format)
-        record = await self._until_settled(result.record, deadline)
+        result = await self._changer.change(order_id, change, operator, context, known_format=known_format)
+        record = await self._changer.until_settled(result.record, deadline)
         return pb.ChangeOrderResponse(record=order_record_to_proto(record, with_delivery=True), is_new=result.is_new)
 
 

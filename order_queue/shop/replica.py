@@ -1,4 +1,4 @@
-"""The base class of the queue's gRPC servicers."""
+"""What the queue's gRPC servicers share: this node's copy of the state, the log, and the records in PostgreSQL."""
 
 import contextlib
 import time
@@ -32,8 +32,11 @@ class RecordLost(Unavailable):
     """PostgreSQL responds, but lacks an evicted order or its latest change. Only a backup can bring that back."""
 
 
-class NodeServicer:
-    """Methods raise NotLeader on a follower, and Unavailable if a command's outcome is unknown."""
+class Replica:
+    """One node's access to the orders: it proposes commands, confirms its leadership, and reads records.
+
+    Methods raise NotLeader on a follower, and Unavailable if a command's outcome is unknown.
+    """
 
     def __init__(
         self,
@@ -51,66 +54,65 @@ class NodeServicer:
 
         The same holds while a new demonstration `awaits_postgres`.
         """
-        self._node = node
-        self._machine = machine
-        self._queue = machine.queue
-        self._claims = claims
-        self._wakeups = wakeups
-        self._bounds = bounds
-        self._configured_archive = archive
+        self.node = node
+        self.machine = machine
+        self.claims = claims
+        self.wakeups = wakeups
+        self.bounds = bounds
+        self.configured_archive = archive
         self._configured_keeper = keeper
-        self._awaits_postgres = awaits_postgres
+        self.awaits_postgres = awaits_postgres
         self._outage = Outage()
 
     @property
-    def _archive(self) -> RecordStore | None:
-        return None if self._awaits_postgres() else self._configured_archive
+    def archive(self) -> RecordStore | None:
+        return None if self.awaits_postgres() else self.configured_archive
 
     @property
-    def _keeper(self) -> ArchiveKeeper | None:
-        return None if self._awaits_postgres() else self._configured_keeper
+    def keeper(self) -> ArchiveKeeper | None:
+        return None if self.awaits_postgres() else self._configured_keeper
 
     @property
-    def _last_applied(self) -> int:
-        return self._node.status.last_applied + self._machine.skipped
+    def last_applied(self) -> int:
+        return self.node.status.last_applied + self.machine.skipped
 
-    async def _propose(self, command: log_format.LoggedCommand, context: CallContext | None) -> Any:
+    async def propose(self, command: log_format.LoggedCommand, context: CallContext | None) -> Any:
         with raft_errors():
-            return await self._node.propose(log_format.encode(command), timeout_s=_raft_timeout_s(context))
+            return await self.node.propose(log_format.encode(command), timeout_s=_raft_timeout_s(context))
 
-    async def _confirm_leadership(self, context: CallContext | None) -> None:
+    async def confirm_leadership(self, context: CallContext | None) -> None:
         with raft_errors():
-            await self._node.read_barrier(timeout_s=_raft_timeout_s(context))
+            await self.node.read_barrier(timeout_s=_raft_timeout_s(context))
 
-    def _leading_term(self) -> int:
+    def leading_term(self) -> int:
         """Returns the current term. Raises NotLeader if this node is not the leader."""
-        status = self._node.status
+        status = self.node.status
         with raft_errors():
             if status.leader_id != status.node_id:
                 raise NotLeaderError(status.leader_id, status.leader_address)
         return status.term
 
-    async def _read(self, order_id: str) -> OrderRecord | None:
+    async def read(self, order_id: str) -> OrderRecord | None:
         """Returns the record from memory or PostgreSQL, or None for an unknown order. Raises Unavailable."""
-        if self._machine.is_evicted(order_id):
-            return await self._read_archived(order_id)
-        return self._machine.record(order_id)
+        if self.machine.is_evicted(order_id):
+            return await self.read_archived(order_id)
+        return self.machine.record(order_id)
 
-    async def _read_archived(self, order_id: str) -> OrderRecord:
+    async def read_archived(self, order_id: str) -> OrderRecord:
         """Reads an evicted order's record from PostgreSQL. Raises Unavailable."""
-        assert self._archive is not None, "only recorded orders are evicted"
+        assert self.archive is not None, "only recorded orders are evicted"
         message = f"order {order_id} was evicted from the queue, and PostgreSQL cannot return it now"
-        with self._postgres_errors("cannot read an old order from PostgreSQL", message):
-            record = await self._archive.read(order_id)
+        with self.postgres_errors("cannot read an old order from PostgreSQL", message):
+            record = await self.archive.read(order_id)
         if record is None:
             raise RecordLost(message)
-        return self._machine.marked(record)
+        return self.machine.marked(record)
 
-    def _keeper_errors(self) -> contextlib.AbstractContextManager[None]:
-        return self._postgres_errors("cannot check the order records", "PostgreSQL is unavailable: try again later")
+    def keeper_errors(self) -> contextlib.AbstractContextManager[None]:
+        return self.postgres_errors("cannot check the order records", "PostgreSQL is unavailable: try again later")
 
     @contextlib.contextmanager
-    def _postgres_errors(self, event: str, message: str) -> Iterator[None]:
+    def postgres_errors(self, event: str, message: str) -> Iterator[None]:
         """Logs `event`, and raises Unavailable with `message`. Callers retry, so not every failure is logged."""
         try:
             yield

@@ -12,7 +12,8 @@ from order_queue.shop.backup.archive_servicer import ArchiveServicer
 from order_queue.shop.change_servicer import ChangeServicer
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.records.record_store import RecordStore
-from order_queue.shop.released.rpcs import ReleasedServicer
+from order_queue.shop.released import rpcs
+from order_queue.shop.replica import Replica
 from order_queue.shop.wakeups import Wakeups, WakingMachine
 from shop_rules.record.order_record import OrderRecord
 from tests.unit.db_node.fake_consensus import FakeConsensus
@@ -61,10 +62,14 @@ class MemoryQueue:
         self.consensus = FakeConsensus(WakingMachine(self.machine, self.wakeups))
         self.shared = (self.consensus, self.machine, self.claims, self.wakeups, bounds)
         self.servicer = OrderQueueServicer(*self.shared, archive=archive)
+        self.replica = Replica(*self.shared, archive=archive)
         self._other_servicers = (
-            ChangeServicer(*self.shared, archive=archive),
-            ReleasedServicer(*self.shared, archive=archive, read_interval_s=30),
-            ArchiveServicer(*self.shared, archive=archive),
+            ChangeServicer(self.replica),
+            ArchiveServicer(self.replica),
+            rpcs.ReleasedBillServicer(self.replica, read_interval_s=30),
+            rpcs.ReleasedCustomerServicer(self.replica),
+            rpcs.ReleasedFulfilmentServicer(self.replica),
+            rpcs.ReleasedRefundServicer(self.replica),
         )
 
     async def call(self, method: str, request: Any, timeout_s: float = 30.0) -> Any:

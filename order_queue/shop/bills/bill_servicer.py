@@ -6,8 +6,8 @@ from typing import Any, Final
 
 from order_queue.shop import commands, validation
 from order_queue.shop.bills.read_pace import ReadPace
-from order_queue.shop.change_servicer import ChangingServicer
-from order_queue.shop.replica import RecordLost, poll_deadline
+from order_queue.shop.change_servicer import OrderChanger
+from order_queue.shop.replica import RecordLost, Replica, poll_deadline
 from order_queue.shop.schedule import Schedule
 from order_queue.shop.wakeups import BILLS, loop_time
 from shop_rules.billing import bill_events
@@ -29,10 +29,13 @@ _LEASE_S: Final = 20.0
 _ALERT_PAUSE_S: Final = 3_600.0
 
 
-class BillServicer(ChangingServicer, billing_pb2_grpc.BillServiceServicer):
-    def __init__(self, *shared: Any, read_interval_s: float, **options: Any) -> None:
-        """`read_interval_s` is the pause between the first reads of a page. NodeServicer has the other arguments."""
-        super().__init__(*shared, **options)
+class BillServicer(billing_pb2_grpc.BillServiceServicer):
+    def __init__(self, replica: Replica, *, read_interval_s: float) -> None:
+        """`read_interval_s` is the pause between the first reads of a page."""
+        self._replica = replica
+        self._machine = replica.machine
+        self._wakeups = replica.wakeups
+        self._changer = OrderChanger(replica)
         self._pace = ReadPace(read_interval_s)
         # For each recent reason why no page was opened: the order that has alerted the owner, and when.
         self._alerted: dict[str, tuple[str, float]] = {}
@@ -47,23 +50,23 @@ class BillServicer(ChangingServicer, billing_pb2_grpc.BillServiceServicer):
             self._schedule.pause((order_id, Step(StepKind.READ)), pause_s)
 
     async def SetLive(self, request: pb.SetLiveRequest, context: Any) -> pb.SetLiveResponse:
-        await self._confirm_leadership(context)
-        if request.live and self._awaits_postgres():
+        await self._replica.confirm_leadership(context)
+        if request.live and self._replica.awaits_postgres():
             raise FailedPrecondition("the shop cannot go live without PostgreSQL: `bookstore status` says what to do")
         if request.live != self._machine.is_live:
-            await self._propose(commands.SetLive(request.live), context)
+            await self._replica.propose(commands.SetLive(request.live), context)
             log.info("the shop is live" if request.live else "the shop is no longer live")
         return pb.SetLiveResponse()
 
     async def PollBills(self, request: pb.PollBillsRequest, context: Any) -> pb.PollBillsResponse:
         tasks_max = validation.handed_out_max("max_tasks", request.max_tasks)
-        leaders = (self._leading_term(), self._claims.resets, validation.epoch(request.epoch))
+        leaders = (self._replica.leading_term(), self._replica.claims.resets, validation.epoch(request.epoch))
         if leaders > self._scheduled_for:
             self._scheduled_for = leaders
             self._schedule.clear()
 
         def jobs() -> Iterable[tuple[str, Step]]:
-            self._leading_term()
+            self._replica.leading_term()
             if self._wakeups.is_paused:
                 return ()
             # A deposed leader's poll may outlive its caller, and would lease steps that nobody performs.
@@ -74,7 +77,7 @@ class BillServicer(ChangingServicer, billing_pb2_grpc.BillServiceServicer):
 
     async def ReportBill(self, request: pb.ReportBillRequest, context: Any) -> pb.ReportBillResponse:
         order_id, event = validation.order_id(request.order_id), validation.report(request.event)
-        self._leading_term()
+        self._replica.leading_term()
         if isinstance(event, bill_events.NotOpened) and event.reason:
             event = bill_events.NotOpened(event.reason, self._is_repeat(order_id, event.reason))
         if event is not None:
@@ -92,9 +95,9 @@ class BillServicer(ChangingServicer, billing_pb2_grpc.BillServiceServicer):
     async def MarkEventsRead(self, request: pb.MarkEventsReadRequest, context: Any) -> pb.MarkEventsReadResponse:
         """A deposed leader may move the mark back, which only makes the next leader read some events again."""
         if request.read_to_ms:
-            await self._propose(commands.MarkEventsRead(request.read_to_ms), context)
+            await self._replica.propose(commands.MarkEventsRead(request.read_to_ms), context)
         else:
-            await self._confirm_leadership(context)
+            await self._replica.confirm_leadership(context)
         return pb.MarkEventsReadResponse(read_to_ms=self._machine.events_read_to_ms)
 
     def _read_again(self, order_id: str, step: Step, *, has_failed: bool) -> None:
@@ -122,12 +125,12 @@ class BillServicer(ChangingServicer, billing_pb2_grpc.BillServiceServicer):
 
     async def _apply_report(self, order_id: str, event: bill_events.Report, context: Any) -> None:
         """The executor repeats a report while it gets Unavailable, and reads no later event meanwhile."""
-        if self._queue.pending_record(order_id) is not None:
+        if self._machine.queue.pending_record(order_id) is not None:
             # Only a restored shop hears of an order this early. The event must wait for the bill.
             raise Unavailable(f"order {order_id} has no bill yet")
         fields = {"order_id": order_id, "change": type(event).__name__}
         try:
-            result = await self.change(order_id, ReportOnBill(event), context=context)
+            result = await self._changer.change(order_id, ReportOnBill(event), context=context)
         except RecordLost as error:
             count("order_queue.alarms")
             log.error("alarm: the provider's event is skipped, because PostgreSQL has lost its order", **fields)  # noqa: TRY400

@@ -8,8 +8,8 @@ if two executors carry out the same refund, each participant still acts once.
 from typing import Any
 
 from order_queue.shop import validation
-from order_queue.shop.change_servicer import ChangingServicer
-from order_queue.shop.replica import poll_deadline, remaining_s
+from order_queue.shop.change_servicer import OrderChanger
+from order_queue.shop.replica import Replica, poll_deadline, remaining_s
 from order_queue.shop.wakeups import REFUNDS
 from shop_rules.changes.money import FinishRefund
 from shop_rules.record.order_record import OrderRecord
@@ -23,13 +23,19 @@ from utils.rpc.errors import FailedPrecondition, NotFound
 log = get_logger()
 
 
-class RefundServicer(ChangingServicer, refund_pb2_grpc.RefundServiceServicer):
+class RefundServicer(refund_pb2_grpc.RefundServiceServicer):
+    def __init__(self, replica: Replica) -> None:
+        self._replica = replica
+        self._machine = replica.machine
+        self._wakeups = replica.wakeups
+        self._changer = OrderChanger(replica)
+
     async def PollRefunds(self, request: pb.PollRefundsRequest, context: Any) -> pb.PollRefundsResponse:
         held = validation.held_order_ids(request.held_order_ids)
         refunds_max = validation.handed_out_max("max_refunds", request.max_refunds)
         deadline = poll_deadline(request.wait_ms, context)
         while True:
-            self._leading_term()
+            self._replica.leading_term()
             unfinished = (
                 [] if self._wakeups.is_paused else self._machine.unfinished_refunds(refunds_max, excluding=held)
             )
@@ -41,11 +47,11 @@ class RefundServicer(ChangingServicer, refund_pb2_grpc.RefundServiceServicer):
         order_id = validation.order_id(request.order_id)
         code = validation.required_text("refund_code", request.refund_code)
         change = FinishRefund(code, packed_history_from_proto(request.story))
-        self._leading_term()
+        self._replica.leading_term()
         try:
             # An evicted order has no unfinished refund, so a repeated report need not wait for PostgreSQL.
             if not self._machine.is_evicted(order_id):
-                await self.change(order_id, change, context=context)
+                await self._changer.change(order_id, change, context=context)
         except (NotFound, FailedPrecondition):
             count("order_queue.alarms")
             fields = {"order_id": order_id, "refund_code_refused": code}

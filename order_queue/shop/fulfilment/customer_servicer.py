@@ -3,7 +3,7 @@
 from typing import Any
 
 from order_queue.shop import validation
-from order_queue.shop.change_servicer import ChangingServicer
+from order_queue.shop.replica import Replica
 from shop_rules.convert import order_record_to_proto
 from shop_rules.orders.order_filter import OrderFilter
 from shop_rules.record.order_record import OrderRecord, OrderState
@@ -11,19 +11,23 @@ from utils.pb import customer_pb2 as pb, customer_pb2_grpc
 from utils.rpc.errors import NotFound
 
 
-class CustomerServicer(ChangingServicer, customer_pb2_grpc.CustomerServiceServicer):
+class CustomerServicer(customer_pb2_grpc.CustomerServiceServicer):
+    def __init__(self, replica: Replica) -> None:
+        self._replica = replica
+        self._machine = replica.machine
+
     async def FindOrder(self, request: pb.FindOrderRequest, context: Any) -> pb.FindOrderResponse:
         position = validation.position(request.position)
-        await self._confirm_leadership(context)
+        await self._replica.confirm_leadership(context)
         record = self._machine.completed_at(position) or await self._archived_at(position)
         return pb.FindOrderResponse(record=order_record_to_proto(approved(record), with_delivery=True))
 
     async def _archived_at(self, position: int) -> OrderRecord | None:
-        if self._archive is None:
+        if self._replica.archive is None:
             return None
         message = "PostgreSQL cannot find the order now: try again later"
-        with self._postgres_errors("cannot find an order in PostgreSQL", message):
-            found = await self._archive.find(OrderFilter(after=position - 1, before=position + 1), 1)
+        with self._replica.postgres_errors("cannot find an order in PostgreSQL", message):
+            found = await self._replica.archive.find(OrderFilter(after=position - 1, before=position + 1), 1)
         # A queue that has lost its data uses positions again. The earlier orders are then no longer its own.
         own = next((record for record in found if self._machine.is_evicted(record.order_id)), None)
         # A change may have brought the order back into memory meanwhile.

@@ -7,9 +7,9 @@ import asyncio
 import contextlib
 from typing import Final
 
-from order_queue.shop.change_servicer import ChangingServicer
+from order_queue.shop.change_servicer import OrderChanger
 from order_queue.shop.records.record_store import STORE_ERRORS
-from order_queue.shop.replica import RecordLost
+from order_queue.shop.replica import RecordLost, Replica
 from utils.observe.logging import get_logger
 from utils.rpc.errors import FailedPrecondition, ServiceError
 
@@ -22,10 +22,15 @@ _INTERVAL_S: Final = 60.0
 _ORDERS_MAX: Final = 500
 
 
-class Eraser(ChangingServicer):
+class Eraser:
+    def __init__(self, replica: Replica) -> None:
+        self._replica = replica
+        self._machine = replica.machine
+        self._changer = OrderChanger(replica)
+
     async def run(self, after_days: float) -> None:
         while True:
-            if self._node.status.ready:
+            if self._replica.node.status.ready:
                 try:
                     await self.erase_old(after_days)
                 except (*STORE_ERRORS, ServiceError) as error:
@@ -33,10 +38,10 @@ class Eraser(ChangingServicer):
             await asyncio.sleep(_INTERVAL_S)
 
     async def erase_old(self, after_days: float) -> None:
-        archive = self._configured_archive
+        archive = self._replica.configured_archive
         assert archive is not None
         for order_id in await archive.erasable(after_days * _DAY_S, _ORDERS_MAX, self._machine.test_below):
             # The keeper reports a lost record. It must not hold up the erasure of other orders.
             # An order that has changed since it was written to PostgreSQL may need its data again.
             with contextlib.suppress(RecordLost, FailedPrecondition):
-                await self.change(order_id, self._erasure())
+                await self._changer.change(order_id, self._changer.erasure())

@@ -5,10 +5,10 @@ from collections.abc import Iterable
 from typing import Any, Final
 
 from order_queue.shop import validation
-from order_queue.shop.change_servicer import ChangingServicer
+from order_queue.shop.change_servicer import OrderChanger
 from order_queue.shop.mail.mail_expiry import MailExpiry
 from order_queue.shop.mail.mail_status import Job, MailStatus
-from order_queue.shop.replica import poll_deadline, remaining_s
+from order_queue.shop.replica import Replica, poll_deadline, remaining_s
 from order_queue.shop.schedule import Schedule
 from order_queue.shop.wakeups import MAIL, loop_time
 from shop_rules.changes.outbox import FinishMail
@@ -27,12 +27,15 @@ _EXPIRY_INTERVAL_S: Final = 600.0
 _STATUS: Final = "mail status"
 
 
-class OutboxServicer(ChangingServicer, outbox_pb2_grpc.OutboxServiceServicer):
-    def __init__(self, *shared: Any, **options: Any) -> None:
-        super().__init__(*shared, **options)
+class OutboxServicer(outbox_pb2_grpc.OutboxServiceServicer):
+    def __init__(self, replica: Replica) -> None:
+        self._replica = replica
+        self._machine = replica.machine
+        self._wakeups = replica.wakeups
+        self._changer = OrderChanger(replica)
         self._schedule: Schedule[Job] = Schedule(self._wakeups, MAIL, lease_s=_LEASE_S, backoff_s_max=_BACKOFF_S_MAX)
         self._status = MailStatus()
-        self._expiry = MailExpiry(self._machine, self._configured_archive)
+        self._expiry = MailExpiry(self._machine, self._replica.configured_archive)
         self._expiry_lock = asyncio.Lock()
         self._expire_at = 0.0
 
@@ -40,7 +43,7 @@ class OutboxServicer(ChangingServicer, outbox_pb2_grpc.OutboxServiceServicer):
         """Runs on every node, because nobody polls the outbox while there is no working mail server."""
         while True:
             await asyncio.sleep(_EXPIRY_INTERVAL_S)
-            if self._node.status.ready:
+            if self._replica.node.status.ready:
                 try:
                     await self._expire()
                 except ServiceError as error:
@@ -48,12 +51,12 @@ class OutboxServicer(ChangingServicer, outbox_pb2_grpc.OutboxServiceServicer):
 
     async def PollMail(self, request: pb.PollMailRequest, context: Any) -> pb.PollMailResponse:
         def jobs() -> Iterable[Job]:
-            self._leading_term()
+            self._replica.leading_term()
             return self._machine.work.mails() if self._status.may_log_in(request.account) else ()
 
         mails_max = validation.handed_out_max("max_mails", request.max_mails)
         # A leader that is deposed, or still replays its log, would hand out messages that were already sent.
-        await self._confirm_leadership(context)
+        await self._replica.confirm_leadership(context)
         # The shop may have been stopped for months.
         await self._expire()
         response = pb.PollMailResponse()
@@ -70,7 +73,7 @@ class OutboxServicer(ChangingServicer, outbox_pb2_grpc.OutboxServiceServicer):
         except ValueError:
             raise InvalidArgument(f"state must be one of {', '.join(MailState)}") from None
         if state is MailState.WAITING:
-            self._leading_term()
+            self._replica.leading_term()
             self._schedule.back_off(job)
             self._note_refusal(job, request.refusal)
             return pb.ReportMailResponse()
@@ -80,14 +83,14 @@ class OutboxServicer(ChangingServicer, outbox_pb2_grpc.OutboxServiceServicer):
         return pb.ReportMailResponse()
 
     async def ReportMailer(self, request: pb.ReportMailerRequest, context: Any) -> pb.ReportMailerResponse:
-        self._leading_term()
+        self._replica.leading_term()
         self._wakeups.wake(_STATUS)
         return self._status.note_mailer(request)
 
     async def GetMailStatus(self, request: pb.GetMailStatusRequest, context: Any) -> pb.GetMailStatusResponse:
         deadline = poll_deadline(request.wait_ms, context)
         while True:
-            self._leading_term()
+            self._replica.leading_term()
             status = self._status.summary(self._machine.work.is_next_mail)
             if status.is_known or remaining_s(deadline) <= 0:
                 return status
@@ -96,7 +99,7 @@ class OutboxServicer(ChangingServicer, outbox_pb2_grpc.OutboxServiceServicer):
     async def _finish(self, job: Job, state: MailState, context: Any) -> Mail:
         order_id, number = job
         try:
-            result = await self.change(order_id, FinishMail(number, state), context=context)
+            result = await self._changer.change(order_id, FinishMail(number, state), context=context)
         except FailedPrecondition:
             raise NotFound(f"order {order_id} has no message {number}") from None
         self._schedule.finish(job)

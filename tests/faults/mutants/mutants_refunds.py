@@ -8,7 +8,7 @@ import pytest
 from db_node.database_machine import DatabaseMachine, Restock
 from order_executor.ports import UnfinishedRefund
 from order_executor.shop.refunds import Refunds
-from order_queue.shop.change_servicer import ChangingServicer
+from order_queue.shop.change_servicer import OrderChanger
 from order_queue.shop.commands import Changed, Evicted
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.records import record_store
@@ -129,15 +129,15 @@ def refunds_a_rejected_order(patch: pytest.MonkeyPatch) -> None:
 @mutant(killer=f"{_QUEUE}a_repeated_request_is_answered_with_the_first")
 def confirms_a_refund_before_it_is_durable(patch: pytest.MonkeyPatch) -> None:
     """Mutant: the queue confirms a refund before logging it, so a leader crash loses the refund."""
-    change = ChangingServicer.change
+    change = OrderChanger.change
 
-    async def eager(self: ChangingServicer, order_id: str, *arguments: Any, **options: Any) -> Changed:
+    async def eager(self: OrderChanger, order_id: str, *arguments: Any, **options: Any) -> Changed:
         try:
             return await change(self, order_id, *arguments, **options)
         except Unavailable:
             return Changed(self._machine.record(order_id), is_new=True)
 
-    patch.setattr(ChangingServicer, "change", eager)
+    patch.setattr(OrderChanger, "change", eager)
 
 
 @mutant(killer=f"{_QUEUE}a_restored_machine_knows_its_refunds")

@@ -12,6 +12,7 @@ from order_queue.shop.commands import SetLive
 from order_queue.shop.records.archive_keeper import ArchiveKeeper
 from order_queue.shop.records.archive_store import ArchiveStore
 from order_queue.shop.records.recorder import OrderRecorder
+from order_queue.shop.replica import Replica
 from tests.integration.order_queue.archiving_queue import Queue
 from tests.support.postgres import PostgresServer
 from tests.support.waiting import eventually_async
@@ -146,7 +147,7 @@ async def test_a_failed_backup_is_no_backup_and_the_next_leader_reports_it_until
     with pytest.raises(InvalidArgument, match="no NUL"):
         await queue.fail_backup("\0")
     keeper = ArchiveKeeper(queue.consensus, queue.machine, queue.wakeups, queue.store)
-    queue.service = ArchiveServicer(*queue.shared, archive=queue.store, keeper=keeper)
+    queue.service = ArchiveServicer(Replica(*queue.shared, archive=queue.store, keeper=keeper))
     status = await queue.status()
     assert (status.backup_location, status.backup_problem) == ("/mnt/shop.backup", "The folder is missing.")
 

@@ -9,12 +9,13 @@ from msgspec.structs import replace
 
 from bookstore.backup import tables
 from bookstore.backup.archive import Table
-from order_queue.shop.fulfilment import listing_servicer
-from order_queue.shop.fulfilment.listing_servicer import ListingServicer
+from order_queue.shop.fulfilment import fulfilment_servicer
+from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
 from order_queue.shop.records import record_search
 from order_queue.shop.records.archive_keeper import ArchiveKeeper
 from order_queue.shop.records.archive_store import ArchiveStore
 from order_queue.shop.records.record_store import RecordStore
+from order_queue.shop.replica import Replica
 from shop_rules.billing import bill_events as events
 from shop_rules.changes.fulfilment import Ship
 from shop_rules.orders.order_filter import OrderFilter
@@ -38,7 +39,7 @@ class Queue(MemoryQueue):
         super().__init__()
         self.store, self.keepers_store = RecordStore(postgres.dsn), ArchiveStore(postgres.dsn)
         self.keeper = ArchiveKeeper(self.consensus, self.machine, self.wakeups, self.keepers_store)
-        self.service = ListingServicer(*self.shared, archive=self.store, keeper=self.keeper)
+        self.service = FulfilmentServicer(Replica(*self.shared, archive=self.store, keeper=self.keeper))
 
     def place(self, number: int, *, is_billed: bool = False, **copies: int) -> None:
         order = words.billed(number, PaymentMethod.PREPAYMENT) if is_billed else words.order(number)
@@ -146,7 +147,7 @@ async def test_orders_that_move_during_the_call_count_once(queue: Queue, monkeyp
 
 
 async def test_pages_have_every_book_once_with_its_whole_sum(queue: Queue, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(listing_servicer, "_SUMMED_MAX", 2)
+    monkeypatch.setattr(fulfilment_servicer, "_SUMMED_MAX", 2)
     queue.sell(1, a=1, B=1, Z=1, é=1, Я=1, z=1)
     await queue.record()
     queue.sell(2, A=2, Z=2, Я=2)

@@ -7,13 +7,13 @@ from collections.abc import AsyncIterator
 import pytest
 from structlog.testing import capture_logs
 
-from order_queue.shop.change_servicer import ChangeServicer
+from order_queue.shop.change_servicer import OrderChanger
 from order_queue.shop.commands import ChangeOrder, Enqueue
 from order_queue.shop.fulfilment.eraser import Eraser
 from order_queue.shop.records.archive_keeper import ArchiveKeeper
 from order_queue.shop.records.record_store import RecordStore
 from order_queue.shop.records.recorder import OrderRecorder
-from order_queue.shop.replica import RecordLost
+from order_queue.shop.replica import RecordLost, Replica
 from shop_rules.changes.fulfilment import Ship
 from shop_rules.changes.money import FinishRefund
 from shop_rules.changes.personal_data import Erase
@@ -75,7 +75,7 @@ async def test_lost_changes_of_evicted_orders_are_reported_until_restored_or_acc
     replicated: tuple[Queue, Standby],
 ) -> None:
     queue, standby = replicated
-    servicer = ChangeServicer(*queue.shared, archive=queue.store)
+    changer = OrderChanger(Replica(*queue.shared, archive=queue.store))
     await sell_with_address(queue, 1, 2, 3)
     queue.commit(ship(3), words.request_refund(1), words.change(order_id(1), FinishRefund("R-1")))
     await queue.record()
@@ -94,9 +94,9 @@ async def test_lost_changes_of_evicted_orders_are_reported_until_restored_or_acc
     queue.machine.evicted_changes.indexes.clear()
     next_leader = ArchiveKeeper(queue.consensus, queue.machine, queue.wakeups, queue.store)
     with pytest.raises(RecordLost):
-        await ChangeServicer(*queue.shared, archive=queue.store, keeper=next_leader).change(order_id(1), Erase())
+        await OrderChanger(Replica(*queue.shared, archive=queue.store, keeper=next_leader)).change(order_id(1), Erase())
     assert next_leader.missing == 3
-    await Eraser(*queue.shared, archive=queue.store).erase_old(after_days=0)
+    await Eraser(Replica(*queue.shared, archive=queue.store)).erase_old(after_days=0)
     assert queue.in_memory() == [3]
 
     await queue.store.write([in_backup])
@@ -104,7 +104,7 @@ async def test_lost_changes_of_evicted_orders_are_reported_until_restored_or_acc
     await queue.accept_loss(2)
     status = await queue.status(thorough=True)
     assert (status.missing, status.has_accepted_loss, queue.keeper.has_accepted_changes) == (0, True, True)
-    assert (await servicer.change(order_id(1), Erase())).record.erased_index
+    assert (await changer.change(order_id(1), Erase())).record.erased_index
 
 
 async def test_a_write_that_still_reaches_the_old_primary_is_repeated(replicated: tuple[Queue, Standby]) -> None:

@@ -22,11 +22,12 @@ from bookstore.shop.errors import InvalidInputError, UnavailableError
 from bookstore.shop.sales import accounts, exports, ledger_export, orders, reports
 from bookstore.shop.sales.orders import OrderFilter
 from order_queue.shop import commands
-from order_queue.shop.fulfilment.listing_servicer import ListingServicer
+from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
 from order_queue.shop.records import record_search, record_store
 from order_queue.shop.records.archive_keeper import ArchiveKeeper
 from order_queue.shop.records.archive_store import ArchiveStore
 from order_queue.shop.records.record_store import RecordStore
+from order_queue.shop.replica import Replica
 from shop_rules.accounts.sales import Sales
 from shop_rules.billing import bill_events as events, bookings
 from shop_rules.changes.customer import Withdraw
@@ -56,7 +57,7 @@ class History:
 
     def __init__(self, queue: LocalQueue, shop: Shop, store: RecordStore) -> None:
         self.queue, self.shop, self.store = queue, shop, store
-        self.servicer = ListingServicer(*queue.harness.shared, archive=store)
+        self.servicer = FulfilmentServicer(Replica(*queue.harness.shared, archive=store))
         self.page_sizes: list[int] = []
         shop.fulfilment = self
         harness = queue.harness
@@ -270,7 +271,7 @@ def test_an_old_order_is_found_by_its_exact_phone_number_and_always_by_a_complet
     history: History, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     history.record()
-    monkeypatch.setattr("order_queue.shop.fulfilment.listing_servicer._LISTED_MAX", 2)
+    monkeypatch.setattr("order_queue.shop.fulfilment.fulfilment_servicer._LISTED_MAX", 2)
     monkeypatch.setattr(orders, "_ADDRESSES_COMPARED_MAX", 2)
     respaced = OrderFilter(contact="+442079460000")
     page = orders.find_orders(history.shop, respaced)
@@ -364,7 +365,7 @@ def test_sums_follow_the_days_of_the_shop_and_equal_those_of_the_export(history:
 def test_the_queue_postgres_and_rows_of_an_earlier_version_give_the_same_ledger_and_collections(
     history: History, postgres: PostgresServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("order_queue.shop.fulfilment.listing_servicer._LISTED_MAX", 2)
+    monkeypatch.setattr("order_queue.shop.fulfilment.fulfilment_servicer._LISTED_MAX", 2)
     queue, shop, days = history.queue, history.shop, [DAY + timedelta(number) for number in range(3)]
     # These two orders store their entries. Those of the others are implied, as before the ledger.
     for name in ("ready", "unpacked"):
@@ -393,7 +394,7 @@ def test_the_queue_postgres_and_rows_of_an_earlier_version_give_the_same_ledger_
 def test_lost_records_refuse_a_report(history: History, postgres: PostgresServer) -> None:
     harness, store = history.queue.harness, ArchiveStore(postgres.dsn)
     keeper = ArchiveKeeper(harness.consensus, harness.machine, harness.wakeups, store)
-    history.servicer = ListingServicer(*harness.shared, archive=history.store, keeper=keeper)
+    history.servicer = FulfilmentServicer(Replica(*harness.shared, archive=history.store, keeper=keeper))
     history.record()
     harness.commit(words.evict(harness.consensus.status.last_applied))
     try:

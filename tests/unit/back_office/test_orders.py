@@ -230,7 +230,7 @@ def test_a_reversed_range_of_days_is_not_exported(office: LocalOffice) -> None:
 def test_a_search_for_a_name_says_how_far_it_looked_and_continues(
     office: LocalOffice, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("order_queue.shop.fulfilment.listing_servicer._LISTED_MAX", 2)
+    monkeypatch.setattr("order_queue.shop.fulfilment.fulfilment_servicer._LISTED_MAX", 2)
     monkeypatch.setattr("bookstore.shop.sales.orders._ADDRESSES_COMPARED_MAX", 2)
     old, reached, new = (office.queue.order(delivery=delivery) for delivery in (GRACE, ADA, GRACE))
     page = office.submit(office.get("/office/orders"), "Search", q="grace")

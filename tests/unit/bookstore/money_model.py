@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from bookstore.shop.connection import Shop
 from bookstore.shop.sales import accounts, counter, exports, ledger_export, reports
 from order_queue.shop import commands
-from order_queue.shop.fulfilment import listing_servicer
+from order_queue.shop.fulfilment import fulfilment_servicer
 from order_queue.shop.released.commands import AddBooking, ChangeBill
 from shop_rules.accounts import audit
 from shop_rules.accounts.ledger import entries_of, is_simulated
@@ -76,7 +76,7 @@ class Accountant:
     def calendar(self) -> Iterator[None]:
         """Each month's work happens on its first day, so a report closes only the earlier months."""
         with (
-            mock.patch.object(listing_servicer, "now_ms", side_effect=lambda: START_MS + self.month * MONTH_MS),
+            mock.patch.object(fulfilment_servicer, "now_ms", side_effect=lambda: START_MS + self.month * MONTH_MS),
             mock.patch.object(reports, "today", side_effect=lambda _: self.today),
         ):
             yield

@@ -19,7 +19,9 @@ from bookstore.shop.shop_book import ShopBook
 from db_node.database_machine import Decide, OrderedCopies, Prepare, Restock
 from order_queue.shop.backup.archive_servicer import ArchiveServicer
 from order_queue.shop.completed.ledger_state import LedgerState
+from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
 from order_queue.shop.records.archive_store import LastBackup
+from order_queue.shop.replica import Replica
 from payment.config import StripeConfig
 from payment.payments import Charge, Payment, PaymentState
 from payment.shop import stripe_provider
@@ -52,7 +54,8 @@ class Books:
             return LocalPayment()
 
         self.shop, self.queue, self.payment = shop, Harness(), shop.run(create)
-        shop.archive = shop.fulfilment = Stub(ArchiveServicer(*self.queue.shared, archive=None))
+        replica = Replica(*self.queue.shared, archive=None)
+        shop.archive = shop.fulfilment = Stub(ArchiveServicer(replica), FulfilmentServicer(replica))
         shop.payments, shop.provider = Stub(self.payment.servicer), Stub(ProviderServicer(None))
         self.stripe: StripeProvider | None = None
 
@@ -236,9 +239,8 @@ def test_after_a_loss_is_accepted_only_the_payments_of_the_lost_orders_are_excus
     keeper.last_backup.return_value = LastBackup()
     keeper.accept_loss.side_effect = lambda orders: setattr(keeper, "missing", keeper.missing - orders)
     postgres = AsyncMock(**{"find.return_value": []})
-    books.shop.archive = books.shop.fulfilment = Stub(
-        ArchiveServicer(*books.queue.shared, archive=postgres, keeper=keeper)
-    )
+    replica = Replica(*books.queue.shared, archive=postgres, keeper=keeper)
+    books.shop.archive = books.shop.fulfilment = Stub(ArchiveServicer(replica), FulfilmentServicer(replica))
     assert command()[0] == 1
     assert command(accept_lost_orders=1) == (0, ["No lost order is reported any more. Make a backup now."])
     assert command() == (0, ["Not checked: payments for lost orders (1).", "Orders: 0. Payments: 1. Mismatches: 0."])

@@ -11,7 +11,7 @@ import pytest
 from bookstore.shop.checks import advice, dates, health
 from order_queue.shop import commands, log_format
 from order_queue.shop.backup.archive_servicer import ArchiveServicer
-from order_queue.shop.fulfilment import listing_servicer
+from order_queue.shop.fulfilment import fulfilment_servicer
 from order_queue.shop.machine import ShopMachine
 from shop_rules.billing.bookings import Payment
 from shop_rules.record.entries import Entry
@@ -27,7 +27,7 @@ AHEAD_MS = NOW_MS + 400 * DAY_MS
 @pytest.fixture
 def queue(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> LocalQueue:
     monkeypatch.setattr(dates, "time", mock.Mock(wraps=time, time=lambda: NOW_MS / 1_000))
-    monkeypatch.setattr(listing_servicer, "now_ms", lambda: NOW_MS)
+    monkeypatch.setattr(fulfilment_servicer, "now_ms", lambda: NOW_MS)
     return LocalQueue(tmp_path)
 
 
@@ -59,7 +59,7 @@ def test_a_small_skew_and_a_period_that_has_ended_are_left_alone(queue: LocalQue
 
 def test_reopening_gives_new_invoices_the_right_date_and_changes_no_issued_one(queue: LocalQueue) -> None:
     issued = [invoice(queue, AHEAD_MS)]
-    with mock.patch.object(listing_servicer, "now_ms", return_value=AHEAD_MS):
+    with mock.patch.object(fulfilment_servicer, "now_ms", return_value=AHEAD_MS):
         ledger(queue, "totals", "--from", "2027-04-21", "--to", "2027-04-21")
     issued.append(invoice(queue, NOW_MS))
     closed, entries = warnings(queue)
@@ -83,7 +83,7 @@ def test_a_reopening_closes_nothing_and_is_no_command_for_an_earlier_version() -
 
 
 def test_many_entries_are_counted_from_one_page(queue: LocalQueue, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(listing_servicer, "_LISTED_MAX", 6)
+    monkeypatch.setattr(fulfilment_servicer, "_LISTED_MAX", 6)
     for _ in range(7):
         invoice(queue, AHEAD_MS)
     (text,) = warnings(queue)

@@ -14,7 +14,7 @@ from openpyxl import load_workbook
 
 from bookstore.shop.sales import reports
 from order_queue.shop import commands
-from order_queue.shop.fulfilment import listing_servicer
+from order_queue.shop.fulfilment import fulfilment_servicer
 from shop_rules.accounts import sales
 from shop_rules.billing import bill_events as events, bookings
 from shop_rules.changes.money import Book
@@ -32,7 +32,7 @@ MARCH = ("--from", "2030-03-01", "--to", "2030-03-31")
 def queue(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> LocalQueue:
     """Orders are placed on 18 March in Tokyo, and reports are made on 17 April."""
     monkeypatch.setattr(reports, "today", lambda _: date(2030, 4, 17))
-    monkeypatch.setattr(listing_servicer, "now_ms", lambda: NOW_MS + 30 * DAY_MS)
+    monkeypatch.setattr(fulfilment_servicer, "now_ms", lambda: NOW_MS + 30 * DAY_MS)
     queue = LocalQueue(tmp_path)
     queue.settings = ShopSettings(time_zone="Asia/Tokyo")
     return queue

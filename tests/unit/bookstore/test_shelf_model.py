@@ -12,7 +12,7 @@ from hypothesis.stateful import (
 
 from bookstore.shop.books import stock
 from db_node.keyspace import Keyspace
-from order_queue.shop.fulfilment import listing_servicer
+from order_queue.shop.fulfilment import fulfilment_servicer
 from tests.unit.bookstore.shelf_model import CALM, Bookshop
 from utils.db_client.keys import stock_key
 
@@ -65,7 +65,7 @@ def restock_ignoring_missing_copies(keyspace: Keyspace, quantities: dict[str, in
 MUTANTS = {
     "a count ignores committed copies": (stock, "count_baseline", lambda _, book: stock.Baseline.of(book)),
     "a restock ignores missing copies": (Keyspace, "restock", restock_ignoring_missing_copies),
-    "a level ignores changing orders": (listing_servicer, "changing_copies", lambda _: Counter()),
+    "a level ignores changing orders": (fulfilment_servicer, "changing_copies", lambda _: Counter()),
 }
 
 

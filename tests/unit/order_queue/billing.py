@@ -6,7 +6,8 @@ from typing import Any
 from order_queue.servicer import OrderQueueServicer
 from order_queue.shop import commands
 from order_queue.shop.mail.outbox_servicer import OutboxServicer
-from order_queue.shop.released.rpcs import ReleasedServicer
+from order_queue.shop.released.rpcs import ReleasedBillServicer
+from order_queue.shop.replica import Replica
 from shop_rules.billing import bill_events as events
 from shop_rules.changes.fulfilment import Ship
 from shop_rules.changes.personal_data import Erase
@@ -30,9 +31,9 @@ LONG = Context(10_000)
 class Queue(Harness):
     def __init__(self, *orders: QueuedOrder) -> None:
         super().__init__()
-        self.bills = ReleasedServicer(*self.shared, archive=self.archive, read_interval_s=30)
+        self.bills = ReleasedBillServicer(Replica(*self.shared, archive=self.archive), read_interval_s=30)
         self.servicer = OrderQueueServicer(*self.shared, archive=self.archive, check_bill=self.bills.check_soon)
-        self.outbox = OutboxServicer(*self.shared, archive=self.archive)
+        self.outbox = OutboxServicer(Replica(*self.shared, archive=self.archive))
         for order in orders:
             self.approve(order)
 

@@ -9,6 +9,7 @@ from order_queue.shop import commands
 from order_queue.shop.bills.refund_servicer import RefundServicer
 from order_queue.shop.change_servicer import ChangeServicer
 from order_queue.shop.released import commands as released_commands
+from order_queue.shop.replica import Replica
 from shop_rules.convert import order_record_from_proto
 from shop_rules.record.order_record import OrderRecord
 from tests.integration.formats.samples import QUEUE_COMMANDS
@@ -46,7 +47,7 @@ class Queue(MemoryQueue):
         request = change_pb2.ChangeOrderRequest(**{"order_id": ID, "change": text, "operator": operator} | fields)
         context = Context()
         context.caller = Identity(caller, caller)
-        response = await ChangeServicer(*self.shared, archive=None).ChangeOrder(request, context)
+        response = await ChangeServicer(Replica(*self.shared, archive=None)).ChangeOrder(request, context)
         return order_record_from_proto(response.record)
 
 
@@ -118,7 +119,7 @@ async def test_a_released_rpc_logs_an_old_command_until_the_log_has_a_new_one() 
 
 async def test_no_timeline_is_stored_until_a_caller_shows_that_all_nodes_are_upgraded() -> None:
     queue, other = Queue(), words.order_id(2)
-    refunds = RefundServicer(*queue.shared, archive=None)
+    refunds = RefundServicer(Replica(*queue.shared, archive=None))
     assert not (await queue.change(PAY)).timeline
     await queue.change({"type": "refund_all", "reason": "Lost.", "restock": True}, order_id=other)
     await refunds.CompleteRefund(refund_pb2.CompleteRefundRequest(order_id=other, refund_code="R-1"), Context())

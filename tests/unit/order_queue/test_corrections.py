@@ -7,7 +7,9 @@ import pytest
 from msgspec.structs import replace
 
 from order_queue.shop import commands
-from order_queue.shop.released.rpcs import ReleasedServicer
+from order_queue.shop.change_servicer import OrderChanger
+from order_queue.shop.released.rpcs import ReleasedFulfilmentServicer
+from order_queue.shop.replica import Replica
 from shop_rules.billing import bill_events as events
 from shop_rules.changes.money import FinishRefund, RefundAll
 from shop_rules.changes.outbox import FinishMail, ResendMail
@@ -32,7 +34,7 @@ REFUND = words.change(FIRST, RefundAll(REASON, restock=True), 1_900_000_000_000,
 class Owner(Queue):
     def __init__(self, order: QueuedOrder | None = None) -> None:
         super().__init__(order or replace(words.order(1), notify=True))
-        self.fulfilment = ReleasedServicer(*self.shared, archive=self.archive, read_interval_s=30)
+        self.fulfilment = ReleasedFulfilmentServicer(Replica(*self.shared, archive=self.archive))
 
     async def ship(self, link: str = "", packing_list: str = "monday") -> Any:
         request = pb.MarkSentRequest(order_id=FIRST, operator="ada", packing_list=packing_list, tracking_url=link)
@@ -105,7 +107,7 @@ async def test_a_shipped_or_erased_order_gets_no_new_address() -> None:
     await queue.ship()
     with pytest.raises(FailedPrecondition):
         await queue.correct(b"sealed", b"late")
-    await queue.fulfilment.change(FIRST, Erase())
+    await OrderChanger(queue.replica).change(FIRST, Erase())
     with pytest.raises(FailedPrecondition):
         await queue.correct(b"", b"late")
     with pytest.raises(FailedPrecondition):
@@ -123,7 +125,7 @@ async def test_erasing_removes_all_free_text_but_keeps_amounts_and_open_warnings
         events.Repaid((refund_id,)),
         events.Noticed("dp_1", "Respond to dp_1 in Stripe."),
     )
-    await queue.fulfilment.change(FIRST, Erase())
+    await OrderChanger(queue.replica).change(FIRST, Erase())
     assert b"Lovelace" not in queue.machine.snapshot()
     bill = queue.record.bill
     assert (bill.received_cents, bill.refunded_cents) == (2_999, 500)
@@ -139,12 +141,12 @@ async def test_the_text_of_an_evicted_order_is_erased_without_entering_the_log(w
     queue.evict_all()
     stored, log = queue.archive.records[FIRST], queue.spy_on_log()
     assert stored.refund.reason == REASON
-    await queue.fulfilment.change(FIRST, Erase())
+    await OrderChanger(queue.replica).change(FIRST, Erase())
     (rewritten,) = queue.machine.first_unrecorded(9)
     assert rewritten.changed_index > stored.changed_index
     assert len(log) == 1
     assert b"Lovelace" not in log[0] + msgspec.msgpack.encode(rewritten)
-    assert not (await queue.fulfilment.change(FIRST, Erase())).is_new
+    assert not (await OrderChanger(queue.replica).change(FIRST, Erase())).is_new
 
 
 @pytest.mark.parametrize("first_format", [13], indirect=True)
@@ -159,7 +161,7 @@ async def test_an_erasure_is_readable_by_older_nodes_unless_a_refund_overtakes_i
         return await propose(command, **options)
 
     queue.consensus.propose = overtaken
-    await queue.fulfilment.change(FIRST, Erase())
+    await OrderChanger(queue.replica).change(FIRST, Erase())
     assert [command[0] for command in log] == [6, 6, 9]
     assert queue.record.refund.reason == ""
 

@@ -8,10 +8,11 @@ import psycopg
 import pytest
 
 from order_queue.shop.commands import Bounds, Enqueue
-from order_queue.shop.fulfilment import listing_servicer
+from order_queue.shop.fulfilment import fulfilment_servicer
 from order_queue.shop.fulfilment.eraser import Eraser
 from order_queue.shop.records.record_store import OrderFilter
-from order_queue.shop.released.rpcs import ReleasedServicer
+from order_queue.shop.released.rpcs import ReleasedFulfilmentServicer
+from order_queue.shop.replica import Replica
 from shop_rules.record.order_record import OrderRecord
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context, FakeArchive, Harness
@@ -44,7 +45,7 @@ class Fulfilment(Harness):
 
     def __init__(self, *approved: int, bounds: Bounds = words.BOUNDS) -> None:
         super().__init__(bounds, Archive())
-        self.fulfilment = ReleasedServicer(*self.shared, archive=self.archive, read_interval_s=30)
+        self.fulfilment = ReleasedFulfilmentServicer(Replica(*self.shared, archive=self.archive))
         self.commit(*map(enqueue, approved), words.complete(*map(words.approved, approved)))
 
     async def list(self, **wanted: Any) -> list[int]:
@@ -196,7 +197,7 @@ async def test_erasing_an_evicted_order_puts_no_personal_data_into_the_log() -> 
 async def test_pages_miss_nothing_and_repeat_nothing(
     in_archive: Sequence[int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(listing_servicer, "_LISTED_MAX", 2)
+    monkeypatch.setattr(fulfilment_servicer, "_LISTED_MAX", 2)
     queue = Fulfilment(1, 2, 3, 4, 5)
     queue.commit(enqueue(6), enqueue(7), words.rejection(8))
     for number in in_archive:
@@ -231,7 +232,7 @@ async def test_only_an_evicted_order_needs_postgresql_to_be_found_by_its_positio
 async def test_the_eraser_erases_old_shipped_orders() -> None:
     queue = Fulfilment(1)
     queue.evict(1)
-    eraser = Eraser(*queue.shared, archive=queue.archive)
+    eraser = Eraser(Replica(*queue.shared, archive=queue.archive))
     await eraser.erase_old(after_days=30)
     assert queue.machine.is_evicted(words.order_id(1))
     await queue.send(1)

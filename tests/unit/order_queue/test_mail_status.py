@@ -16,6 +16,7 @@ from orchestrator.shop.mail.outbox import Outbox
 from orchestrator.shop.mail.smtp_url import parse_smtp_url
 from order_queue.shop import commands
 from order_queue.shop.mail.outbox_servicer import OutboxServicer
+from order_queue.shop.replica import Replica
 from shop_rules.record.mail import MailState
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.withdrawal import Statement
@@ -77,7 +78,7 @@ class Queue(Harness):
         self.change_leader()
 
     def change_leader(self) -> None:
-        self.outbox = OutboxServicer(*self.shared, archive=self.archive)
+        self.outbox = OutboxServicer(Replica(*self.shared, archive=self.archive))
 
     async def PollMail(self, request: pb.PollMailRequest, timeout: float) -> pb.PollMailResponse:
         return await self.outbox.PollMail(request, Context(timeout))

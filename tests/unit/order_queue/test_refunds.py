@@ -18,7 +18,8 @@ from order_queue.shop.commands import (
     encode,
 )
 from order_queue.shop.machine import ShopMachine
-from order_queue.shop.released.rpcs import ReleasedServicer
+from order_queue.shop.released.rpcs import ReleasedRefundServicer
+from order_queue.shop.replica import Replica
 from shop_rules.changes.money import FinishRefund
 from tests.support.waiting import eventually_async
 from tests.unit.order_queue import words
@@ -128,7 +129,7 @@ def test_a_restored_machine_knows_its_refunds() -> None:
 class RefundHarness(Harness):
     def __init__(self, bounds: Bounds = words.BOUNDS) -> None:
         super().__init__(bounds)
-        self.refunds = ReleasedServicer(*self.shared, archive=self.archive, read_interval_s=30)
+        self.refunds = ReleasedRefundServicer(Replica(*self.shared, archive=self.archive))
 
     async def request(self, number: int, *, wait_ms: int = 0, **fields: Any) -> Any:
         fields = {"operator": "ada", "reason": "The parcel was lost.", "restock": True, **fields}
