@@ -18,7 +18,6 @@ from order_executor.ports import BackgroundWork, Claimed, Election, OrderQueue
 from order_executor.recorder import record_decision
 from order_executor.retry_policy import DRAIN_TIMEOUT_S, PAUSE_S_MAX, POLL_WAIT_S, is_worth_a_line, until_answered
 from order_executor.rotation import Rotation
-from order_executor.shop.refunds import Refunds
 from utils.clocks.history import EventHistory, PackedClock, last_clock, pack_clock, unpack_clock
 from utils.domain.order import QueuedOrder
 from utils.domain.order_result import OrderResult
@@ -52,6 +51,8 @@ FINISHED_DELAY_S = 0.05
 
 @dataclass(frozen=True)
 class _Order:
+    """An order in flight, from its dequeue until every participant has acknowledged its decision."""
+
     coordinator: Coordinator
     position: int
     # This field is None if an earlier leader has already decided the order, because a decided order is not prepared
@@ -61,7 +62,8 @@ class _Order:
 
     def transaction(self, attempt: Attempt) -> Transaction:
         assert self.order is not None
-        order, clock = self.order, self.clock.prepare(attempt)
+        order = self.order
+        clock = self.clock.prepare(attempt)
         payment = (order.amount_cents, order.instrument)
         return Transaction(attempt, self.position, order.items, *payment, clock, order.customer_hash)
 
@@ -72,6 +74,13 @@ def _step_name(action: Action) -> str:
 
 
 class LeaderEpoch:
+    """The executors' leader for the length of one epoch: the I/O around one `Coordinator` for each order in flight.
+
+    `_poll` dequeues orders, and `_take` starts a coordinator for each. `_perform` runs every action that a coordinator
+    asks for as a task, in which `_send` makes the call and passes the response back. Nothing here is durable: the next
+    leader continues from the decision log and the queue.
+    """
+
     def __init__(
         self,
         epoch: int,
@@ -81,7 +90,7 @@ class LeaderEpoch:
         participants: Mapping[str, Participant],
         in_flight_max: int,
         rotate_after: int | None = None,
-        bills: BackgroundWork | None = None,
+        background: Sequence[BackgroundWork] = (),
         failing: FailingSteps | None = None,
     ) -> None:
         """The leadership is transferred after `rotate_after` orders, or never if it is None."""
@@ -94,7 +103,7 @@ class LeaderEpoch:
         self._decisions = election.decisions
         self._queue = queue
         self._participants = participants
-        self._bills = bills
+        self._background = background
         self._in_flight_max = in_flight_max
         self._rotation = Rotation(rotate_after)
         self._orders: dict[str, _Order] = {}
@@ -140,9 +149,8 @@ class LeaderEpoch:
                 self._take(decision.order_id, decision.position, None, pack_clock(last_clock(decision.story)))
             if not self._is_retiring:
                 self._polling = tasks.create_task(self._poll())
-            tasks.create_task(Refunds(self._queue, self._participants, tasks, self.failing).run())
-            if self._bills is not None:
-                tasks.create_task(self._bills.run(self.epoch))
+            for work in self._background:
+                tasks.create_task(work.run(self.epoch))
             # Even after polling has stopped, the leader keeps processing the orders it holds until the epoch ends.
             await asyncio.Event().wait()
 
@@ -299,7 +307,8 @@ class LeaderEpoch:
 
     async def _send(self, order: _Order, action: actions.Request | actions.TryAgain) -> list[Action]:
         """Sends the action's request, and passes the response to the coordinator."""
-        coordinator, clock = order.coordinator, order.clock
+        coordinator = order.coordinator
+        clock = order.clock
         match action:
             case actions.SendPrepare(participant, attempt):
                 tracing.annotate({"bookstore.participant": participant})

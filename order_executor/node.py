@@ -17,6 +17,7 @@ from order_executor.retry_policy import OPERATION_TIMEOUT_S
 from order_executor.rotation import rotate_after
 from order_executor.servicer import ExecutorServicer
 from order_executor.shop.bills import Bills
+from order_executor.shop.refunds import Refunds
 from order_executor.witness import ExecutorWitness
 from utils.clocks.history import DATABASE, PAYMENT
 from utils.cluster.backup_service import BackupServicer
@@ -49,6 +50,8 @@ def _elect(config: ExecutorConfig, database: ClusterChannel) -> tuple[Election, 
 
 
 class ExecutorNode:
+    """Assembles one executor: its election, its clients of the queue and the participants, and its gRPC server."""
+
     def __init__(self, config: ExecutorConfig) -> None:
         claim(Path(config.data_dir), "election", "EXECUTOR_ELECTION", config.election, _HOW_TO_SWITCH)
         self._server = RpcServer(f"{config.bind_host}:{config.port}", node_id=config.node_id)
@@ -82,14 +85,15 @@ class ExecutorNode:
         billing = BillServiceStub(queue)
         bills = Bills(billing, provider, clients, events_interval_s=config.provider_events_interval_s, failing=failing)
         gate = gate_of_store(queue, ORDER_EXECUTOR) if config.recovery == "on" else None
+        queue_client = OrderQueueClient(queue, config.node_id, gate)
         new_epoch = partial(
             LeaderEpoch,
             election=self.election,
-            queue=OrderQueueClient(queue, config.node_id, gate),
+            queue=queue_client,
             participants=clients,
             in_flight_max=config.in_flight_max,
             rotate_after=rotate_after(config.leadership_rotation),
-            bills=bills,
+            background=(Refunds(queue_client, clients, failing), bills),
             failing=failing,
         )
         self.executor = Executor(self.election, new_epoch)

@@ -27,30 +27,29 @@ REFUNDS_MAX = 1_000
 
 
 class Refunds:
+    """The `BackgroundWork` that polls the queue for refunds, and runs their sagas concurrently."""
+
     def __init__(
-        self,
-        queue: OrderQueue,
-        participants: Mapping[str, Participant],
-        tasks: asyncio.TaskGroup,
-        failing: FailingSteps,
+        self, queue: OrderQueue, participants: Mapping[str, Participant], failing: FailingSteps | None = None
     ) -> None:
-        """Refunds run in `tasks`, so they are cancelled when the leader's epoch ends."""
         self._queue = queue
         self._participants = participants
-        self._tasks = tasks
-        self._failing = failing
+        self._failing = failing or FailingSteps()
         self._held: set[str] = set()
         self._has_room = asyncio.Event()
 
-    async def run(self) -> None:
-        """Runs until it is cancelled."""
-        while True:
-            for refund in await until_answered("poll for refunds", self._poll):
-                self._held.add(refund.compensation.order_id)
-                self._tasks.create_task(self._traced(refund))
-            if len(self._held) >= REFUNDS_MAX:
-                self._has_room.clear()
-                await self._has_room.wait()
+    async def run(self, epoch: int) -> None:
+        """Runs until it is cancelled, which also cancels the refunds in progress."""
+        # The queue must hand out the refunds that this node's previous epoch left unfinished.
+        self._held.clear()
+        async with asyncio.TaskGroup() as tasks:
+            while True:
+                for refund in await until_answered("poll for refunds", self._poll):
+                    self._held.add(refund.compensation.order_id)
+                    tasks.create_task(self._traced(refund))
+                if len(self._held) >= REFUNDS_MAX:
+                    self._has_room.clear()
+                    await self._has_room.wait()
 
     async def _poll(self) -> Sequence[UnfinishedRefund]:
         return await self._queue.poll_refunds(sorted(self._held), REFUNDS_MAX - len(self._held), REFUND_POLL_WAIT_S)
@@ -63,14 +62,16 @@ class Refunds:
             await self._carry_out(refund)
 
     async def _carry_out(self, refund: UnfinishedRefund) -> None:
-        compensation, order_id = refund.compensation, refund.compensation.order_id
+        compensation = refund.compensation
+        order_id = compensation.order_id
         refunded = await until_answered(
             "refund",
             partial(self._participants[PAYMENT].compensate, compensation),
             order_id=order_id,
             failing=self._failing,
         )
-        code, history = refunded.refund_code, refunded.story
+        code = refunded.refund_code
+        history = refunded.story
         for name, participant in self._participants.items():
             if name != PAYMENT and (name != DATABASE or refund.restock):
                 compensation = msgspec.structs.replace(compensation, clock=pack_clock(last_clock(history)))

@@ -16,6 +16,7 @@ from db_node.keyspace import Entry
 from lab.faults.in_process import POINTS, Point
 from order_executor.executor import Executor
 from order_executor.leader_epoch import LeaderEpoch
+from order_executor.shop.refunds import Refunds
 from payment.payments import PaymentState
 from shop_rules.record.order_record import OrderRecord, OrderState
 from tests.faults.crashes.services import Database, Log, Payment, Queue, Trap
@@ -85,7 +86,12 @@ class System:
     def _executor(self) -> Executor:
         participants: dict[str, Participant] = {"database": self.database, "payment": self.payment}
         new_epoch = partial(
-            LeaderEpoch, election=self.log, queue=self.queue, participants=participants, in_flight_max=8
+            LeaderEpoch,
+            election=self.log,
+            queue=self.queue,
+            participants=participants,
+            in_flight_max=8,
+            background=[Refunds(self.queue, participants)],
         )
         return Executor(self.log, new_epoch)
 

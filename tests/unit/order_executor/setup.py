@@ -14,6 +14,7 @@ from order_executor.executor import Executor
 from order_executor.leader_epoch import LeaderEpoch
 from order_executor.ports import OrderQueue
 from order_executor.queue_client import OrderQueueClient
+from order_executor.shop.refunds import Refunds
 from tests.support.waiting import eventually_async
 from tests.unit.order_executor.world import ParticipantDouble, World
 from utils.raft.errors import NotLeaderError, OutcomeUnknownError, ProposalRefusedError, TransferFailedError
@@ -139,11 +140,14 @@ class Setup:
         self.decisions = decisions or DecisionLog()
         self.node = MemoryNode(self.decisions, term=term)
         election = ConsensusElection(self.node, self.decisions)
+        queue = queue or OrderQueueClient(world.queue, "order_executor_1")
+        participants = {"database": world.database, "payment": world.payment, **joined}
         new_epoch = partial(
             LeaderEpoch,
             election=election,
-            queue=queue or OrderQueueClient(world.queue, "order_executor_1"),
-            participants={"database": world.database, "payment": world.payment, **joined},
+            queue=queue,
+            participants=participants,
+            background=[Refunds(queue, participants)],
             in_flight_max=in_flight_max,
             rotate_after=rotate_after,
         )
