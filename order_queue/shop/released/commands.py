@@ -6,7 +6,7 @@ Each tag and field name is part of the on-disk format, and must never change.
 from typing import Any, Final
 
 import msgspec
-from msgspec.structs import asdict, replace
+from msgspec.structs import replace
 
 from order_queue.shop.commands import Bounds, ChangeOrder
 from shop_rules.billing import bill_events
@@ -180,43 +180,41 @@ class _EraseWithoutTexts(personal_data.Erase, frozen=True):
         return replace(personal_data.without_personal_data(record), erased_index=cause.index)
 
 
-# These commands have the fields of their change and of ChangeOrder, under the same names.
-_CHANGES: Final[dict[type[Change], type[TypedChange]]] = {
-    CompleteRefund: money.FinishRefund,
-    TakeBackSent: fulfilment.Unship,
-    SetNote: personal_data.SetNote,
-    CorrectContact: personal_data.CorrectContact,
-    CorrectDelivery: personal_data.CorrectAddress,
-    EraseWithTexts: personal_data.Erase,
-    ErasePersonalData: _EraseWithoutTexts,
-    AddBooking: money.Book,
-    FinishMail: outbox.FinishMail,
-    SendMailAgain: outbox.ResendMail,
-    SendLink: customer.SendLink,
-    CloseWithdrawals: customer.CloseWithdrawals,
-}
-_COMMANDS: Final = {change: command for command, change in _CHANGES.items()}
-
-
 def upgraded(old: Change) -> ChangeOrder:
     change, at_ms, operator = _parts(old)
-    return ChangeOrder(
-        old.order_id, change, at_ms, operator, getattr(old, "bounds", None), getattr(old, "archived", None)
-    )
+    bounds = None if isinstance(old, AlwaysAccepted | CompleteRefund) else old.bounds
+    archived = None if isinstance(old, CompleteRefund) else old.archived
+    return ChangeOrder(old.order_id, change, at_ms, operator, bounds, archived)
 
 
-def _parts(old: Change) -> tuple[TypedChange, int, str]:
+def _parts(old: Change) -> tuple[TypedChange, int, str]:  # noqa: C901 - one case each
     """Returns the change, its time and its operator."""
     match old:
         case RequestRefund():
             return money.RefundAll(old.reason, old.restock), old.requested_at_ms, old.operator
+        case CompleteRefund():
+            return money.FinishRefund(old.refund_code, old.story), old.at_ms, ""
         case MarkSent(sent=sent):
             ship = fulfilment.Ship(sent.packing_list, sent.tracking_url, sent.is_collected)
             return ship, sent.sent_at_ms, sent.operator
+        case TakeBackSent():
+            return fulfilment.Unship(old.packing_list), 0, ""
         case MarkReady(ready=ready):
             if ready is None:
                 return fulfilment.Unpack(), 0, ""
             return fulfilment.Pack(ready.packing_list), ready.at_ms, ready.operator
+        case SetNote():
+            return personal_data.SetNote(old.before_digest, old.after), 0, ""
+        case CorrectContact():
+            return personal_data.CorrectContact(old.before_digest, old.after, old.customer_hash), 0, ""
+        case CorrectDelivery():
+            return personal_data.CorrectAddress(old.before_digest, old.after), 0, ""
+        case EraseWithTexts():
+            return personal_data.Erase(), 0, ""
+        case ErasePersonalData():
+            return _EraseWithoutTexts(), 0, ""
+        case AddBooking():
+            return money.Book(old.booking), old.at_ms, old.operator
         case ChangeBill(event=bill_events.Withdraw() | bill_events.CustomerCancel()):
             return customer.GiveUp(isinstance(old.event, bill_events.CustomerCancel)), old.at_ms, old.operator
         case ChangeBill():
@@ -224,42 +222,69 @@ def _parts(old: Change) -> tuple[TypedChange, int, str]:
             event: Any = old.event
             is_owners = old.operator and not isinstance(event, bill_events.Disputed)
             return (money.EditBill if is_owners else money.ReportOnBill)(event), old.at_ms, old.operator
+        case FinishMail():
+            return outbox.FinishMail(old.number, old.state), 0, ""
+        case SendMailAgain():
+            return outbox.ResendMail(old.number), 0, ""
+        case SendLink():
+            return customer.SendLink(), old.at_ms, ""
         case AddWithdrawal(withdrawal=new):
             return customer.Withdraw(new.is_verified, new.key, new.statement, new.notify), new.at_ms, ""
-    return _filled(_CHANGES[type(old)], asdict(old)), getattr(old, "at_ms", 0), getattr(old, "operator", "")
+        case CloseWithdrawals():
+            return customer.CloseWithdrawals(old.count), old.at_ms, old.operator
 
 
-def downgraded(command: ChangeOrder, record: OrderRecord) -> Change | None:
+def downgraded(command: ChangeOrder, record: OrderRecord) -> Change | None:  # noqa: C901
     """Returns None if only a later format has the change. `record` is the order before the change."""
-    order_id, at_ms, operator, archived = command.order_id, command.at_ms, command.operator, command.archived
+    order_id = command.order_id
+    at_ms = command.at_ms
+    operator = command.operator
+    archived = command.archived
     bounds = command.bounds or Bounds(0, 0)
     match command.change:
         case money.RefundAll(reason, restock):
             return RequestRefund(order_id, operator, reason, restock, at_ms, bounds, archived)
+        case money.FinishRefund(refund_code, story):
+            return CompleteRefund(order_id, refund_code, story, at_ms)
         case fulfilment.Ship(packing_list, tracking_url, is_collected):
             sent = Sent(operator, packing_list, at_ms, tracking_url=tracking_url, is_collected=is_collected)
             return MarkSent(order_id, sent, bounds, archived)
+        case fulfilment.Unship(packing_list):
+            return TakeBackSent(order_id, bounds, archived, packing_list)
         case fulfilment.Pack(packing_list):
             return MarkReady(order_id, Ready(operator, packing_list, at_ms), bounds, archived)
         case fulfilment.Unpack():
             return MarkReady(order_id, None, bounds, archived)
-        case personal_data.Erase() if not personal_data.has_texts(record):
-            return ErasePersonalData(order_id, bounds, archived)
-        case money.Book(booking) if not _is_released(booking):
+        case personal_data.SetNote(before_digest, after):
+            return SetNote(order_id, before_digest, after, bounds, archived)
+        case personal_data.CorrectContact(before_digest, after, customer_hash):
+            return CorrectContact(order_id, before_digest, after, bounds, archived, customer_hash=customer_hash)
+        case personal_data.CorrectAddress(before_digest, after):
+            return CorrectDelivery(order_id, before_digest, after, bounds, archived)
+        case personal_data.EraseAll():
+            # It is an Erase too, but no released command erases the discount code.
             return None
+        case personal_data.Erase():
+            kind = EraseWithTexts if personal_data.has_texts(record) else ErasePersonalData
+            return kind(order_id, bounds, archived)
+        case money.Book(booking) if _is_released(booking):
+            return AddBooking(order_id, booking, at_ms, operator, archived)
         case money.EditBill(event) | money.ReportOnBill(event) if _is_released(event):
             return ChangeBill(order_id, _without_payment_id(event), at_ms, archived, operator)
         case customer.GiveUp(any_method):
             given_up = bill_events.CustomerCancel() if any_method else bill_events.Withdraw()
             return ChangeBill(order_id, given_up, at_ms, archived)
+        case outbox.FinishMail(number, state):
+            return FinishMail(order_id, number, state, archived)
+        case outbox.ResendMail(number):
+            return SendMailAgain(order_id, number, bounds, archived)
+        case customer.SendLink():
+            return SendLink(order_id, at_ms, archived)
         case customer.Withdraw(is_verified, key, statement, notify):
             return AddWithdrawal(order_id, Withdrawal(at_ms, is_verified, key, statement, notify=notify), archived)
-    kind = _COMMANDS.get(type(command.change))
-    return None if kind is None else _filled(kind, asdict(command) | asdict(command.change) | {"bounds": bounds})
-
-
-def _filled(kind: type[msgspec.Struct], values: dict[str, Any]) -> Any:
-    return kind(**{name: value for name, value in values.items() if name in kind.__struct_fields__})
+        case customer.CloseWithdrawals(count):
+            return CloseWithdrawals(order_id, count, at_ms, operator, bounds, archived)
+    return None
 
 
 def _is_released(value: BillEvent | Booking) -> bool:
