@@ -173,13 +173,13 @@ docs: setup ## Builds the manual as a website in build/docs, with the recordings
 	@$(PYTHON) -m docs.builder
 
 site: setup ## Records all experiments of the lab as a static site in build/site
-	@$(PYTHON) -m tests.browser.lab.static_site build/site
+	@$(PYTHON) -m docs.builder.lab_site build/site
 
 animation: setup ## Draws the README's animation from the site's first experiment (RECORDING=file)
-	@$(PYTHON) -m tests.browser.lab.animation "$(or $(RECORDING),build/site/lab-queue-leader.html)" docs/images/lab.gif
+	@$(PYTHON) -m docs.builder.animation "$(or $(RECORDING),build/site/lab-queue-leader.html)" docs/images/lab.gif
 
 screenshots: setup ## Takes the screenshots of the manual and the README in docs/images
-	@$(PYTHON) -m tests.browser.shop.screenshots docs/images
+	@$(PYTHON) -m docs.builder.screenshots docs/images
 
 ##@ Measure
 
@@ -259,11 +259,11 @@ model: setup ## Explores every interleaving of two-phase commit, in a model and 
 ##@ Teach
 
 mark: setup ## Marks a student's assignment (ASSIGNMENT=vector_clocks, raft_rules, participant or raft_node; FILE=path, STAGE=name, JSON=1)
-	@$(PYTHON) -m tests.faults.marking $(ASSIGNMENT) $(if $(FILE),"$(FILE)") $(if $(STAGE),--stage $(STAGE)) $(if $(JSON),--json)
+	@$(PYTHON) -m assignments.marking $(ASSIGNMENT) $(if $(FILE),"$(FILE)") $(if $(STAGE),--stage $(STAGE)) $(if $(JSON),--json)
 
 handout: setup ## Builds the students' folder in build/handout: the tasks, the marker and the player, without answers
 	@rm -rf build/handout
-	@$(PYTHON) -m tests.faults.marking.handout build/handout
+	@$(PYTHON) -m assignments.marking.handout build/handout
 
 grades: setup ## Marks a folder of submissions into a CSV file (ASSIGNMENT=name FOLDER=path; CSV=file)
-	@$(PYTHON) -m tests.faults.marking.grades $(ASSIGNMENT) $(if $(FOLDER),"$(FOLDER)") $(if $(CSV),--csv "$(CSV)")
+	@$(PYTHON) -m assignments.marking.grades $(ASSIGNMENT) $(if $(FOLDER),"$(FOLDER)") $(if $(CSV),--csv "$(CSV)")

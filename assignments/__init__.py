@@ -1,1 +1,1 @@
-"""Files for students to complete. Only the marker, tests/faults/marking, loads them."""
+"""The course: one file for each task that students complete, and the marker in `marking`."""

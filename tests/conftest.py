@@ -55,7 +55,7 @@ EARLY_TESTS = (
     "tests/e2e/",
     "tests/browser/",
     "tests/faults/model/",
-    "tests/faults/marking/",
+    "tests/faults/assignments/",
     # A build changes the host's network, which aborts Chromium's requests. So it comes well after the browser tests.
     "tests/deploy/test_images.py",
     "tests/faults/simulation/",

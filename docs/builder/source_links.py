@@ -24,7 +24,12 @@ from sphinx.util import logging
 from docs.builder.pages import ROOT, read
 
 # Besides the model answers, the marker's tests and lists of mistakes quote them. The model has a whole participant.
-_ANSWERS: Final = ("tests/faults/marking", "tests/faults/model/participant.py", "tests/faults/model/rules.py")
+_ANSWERS: Final = (
+    "assignments/marking",
+    "tests/faults/assignments",
+    "tests/faults/model/participant.py",
+    "tests/faults/model/rules.py",
+)
 
 
 def setup(app: Sphinx) -> None:

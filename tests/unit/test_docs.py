@@ -6,6 +6,7 @@ from textwrap import indent
 import pytest
 import yaml
 
+from assignments.marking.tasks import ASSIGNMENT_NAMES
 from docs.builder import python, source_links, variables
 from docs.builder.pages import HOME, INDEX, PROJECT, ROOT, navigation, read, written_pages
 from shop_rules.record.disputes import DisputeStatus
@@ -144,14 +145,16 @@ def test_a_linked_folder_publishes_no_answer_to_an_assignment():
     assert "tests/faults/model/scenarios.py" in files
     answer = r"def grants_vote\(voted_for|def on_request_vote|class (Model)?Participant\b|>= \(own_term, "
     assert [file for file in files if "solutions" in file or re.search(answer, read(file))] == []
+    tasks = {f"assignments/{name}.py" for name in ("__init__", *ASSIGNMENT_NAMES)}
+    assert set(source_links.published_files("assignments")) == tasks
 
 
 def test_a_zip_download_publishes_a_folders_code_without_secrets_or_answers(tmp_path, monkeypatch):
-    (tmp_path / "tests/faults/marking").mkdir(parents=True)
-    for name in ("chaos.py", "secrets.yaml", ".env", "marking/mistakes.py"):
-        (tmp_path / "tests/faults" / name).touch()
+    (tmp_path / "assignments/marking").mkdir(parents=True)
+    for name in ("task.py", "secrets.yaml", ".env", "marking/mistakes.py"):
+        (tmp_path / "assignments" / name).touch()
     monkeypatch.setattr(source_links, "ROOT", tmp_path)
-    assert source_links.published_files("tests") == ["tests/faults/chaos.py"]
+    assert source_links.published_files("assignments") == ["assignments/task.py"]
 
 
 def test_a_variable_of_several_services_has_one_meaning_and_each_default_once():
@@ -165,7 +168,7 @@ def test_a_variable_of_several_services_has_one_meaning_and_each_default_once():
 def test_the_site_fails_on_each_kind_of_broken_link():
     working = ["#home", "other.md#a-heading", "Makefile", "utils/raft", "utils/config.py#L1"]
     broken = ["absent.md", "other.md#no-heading", "utils/absent.py", "#nowhere", "#other", "#tests"]
-    broken += ["tests/faults/marking/solutions", "tests/faults/marking/raft_node/solutions/plain.py"]
+    broken += ["assignments/marking/solutions", "assignments/marking/raft_node/solutions/plain.py"]
     links = " ".join(f"[link]({target})" for target in working + broken)
     pages = {
         HOME: f"# Home\n{links} ![image](absent.png)\n```{{toctree}}\nother\n```",

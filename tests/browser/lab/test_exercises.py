@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import Browser, Locator, Page, expect
 
+from assignments.marking.mistakes import MISTAKES
+from assignments.marking.watchdog import mark_in_child
 from bookstore.testing.running import RunningSystem
 from tests.browser.lab.saved import opened, save, steps_of
-from tests.faults.marking.mistakes import MISTAKES
-from tests.faults.marking.watchdog import mark_in_child
 from tests.faults.model.rules import Rule
 from tests.faults.model.saving import save_counterexample
 from tests.faults.model.scenarios import explore_without, world_without

@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
+from docs.builder.lab_site import link_to_index
 from tests.browser.lab.saved import frames_of, opened, picture_of, save
-from tests.browser.lab.static_site import link_to_index
 from tests.browser.lab_page.conftest import show_last
 from tests.support.chromium import needs_chromium
 from tests.unit.lab import scenes
