@@ -22,7 +22,7 @@ _STATES_FROM_PROTO = {number: state for state, number in _STATES_TO_PROTO.items(
 _SAME = ("order_id", "position", "fingerprint", "confirmation_code", "risk_score")
 # Those that are converted by hand below, or never leave the queue.
 _CORE = "state order reasons ended_index story refund delivery erased_index orders_ahead revised_index is_test note"
-# The defaults of all other fields. What the protobuf message lacks of these travels in its `more_fields`.
+# All other fields are called parts. This maps each part to its default.
 _PARTS = {field.name: field.default for field in fields(OrderRecord) if field.name not in (*_SAME, *_CORE.split())}
 _PART_TYPES = {field.name: field.type for field in fields(OrderRecord)}
 
@@ -30,12 +30,9 @@ _PART_TYPES = {field.name: field.type for field in fields(OrderRecord)}
 def order_record_to_proto(record: OrderRecord, *, with_delivery: bool = False) -> order_queue_pb2.OrderRecord:
     """Omits the encrypted delivery details, note and statements unless `with_delivery` is set."""
     refund = record.refund or _whole_refund(record)
-    parts = {name: value for name, default in _PARTS.items() if (value := getattr(record, name)) != default}
-    if record.sent is not None:
-        parts["sent"] = replace(record.sent, sent_index=0) if record.is_sent else None
-    if record.withdrawals and not with_delivery:
-        parts["withdrawals"] = [replace(one, statement=b"") for one in record.withdrawals]
-    known, more = split(msgspec.to_builtins(parts, builtin_types=(bytes,)), order_queue_pb2.OrderRecord.DESCRIPTOR)
+    parts = _parts_to_builtins(record, with_statements=with_delivery)
+    # The parts for which the protobuf message has no field travel in `more_fields`.
+    known, more = split(parts, order_queue_pb2.OrderRecord.DESCRIPTOR)
     return order_queue_pb2.OrderRecord(
         state=_STATES_TO_PROTO[record.state],
         order=None if record.order is None else queued_order_to_proto(record.order),
@@ -67,6 +64,21 @@ def order_record_from_proto(message: order_queue_pb2.OrderRecord) -> OrderRecord
         **{name: getattr(message, name) for name in _SAME},
         **_parts_from_proto(message),
     )
+
+
+def _parts_to_builtins(record: OrderRecord, *, with_statements: bool) -> dict[str, Any]:
+    """Returns the parts that differ from their defaults, as other services may see them."""
+    parts = {}
+    for name, default in _PARTS.items():
+        value = getattr(record, name)
+        if value != default:
+            parts[name] = value
+    if record.sent is not None:
+        parts["sent"] = replace(record.sent, sent_index=0) if record.is_sent else None
+    if record.withdrawals and not with_statements:
+        parts["withdrawals"] = [replace(one, statement=b"") for one in record.withdrawals]
+    builtins: dict[str, Any] = msgspec.to_builtins(parts, builtin_types=(bytes,))
+    return builtins
 
 
 def _parts_from_proto(message: order_queue_pb2.OrderRecord) -> dict[str, Any]:

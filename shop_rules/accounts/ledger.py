@@ -50,7 +50,10 @@ class Posting(msgspec.Struct, frozen=True):
 
 def entries_of(record: OrderRecord) -> tuple[Entry, ...]:
     """Returns the stored entries. An order from before the ledger has those that its payment and refunds imply."""
-    if record.entries or record.order is None or (bill := _bill_of(record)) is None:
+    if record.entries or record.order is None:
+        return record.entries
+    bill = _bill_of(record)
+    if bill is None:
         return record.entries
     paid = Posting(bill.received_at_ms or record.accepted_at_ms)
     entries = _with_differences(record.order, replace(bill, refunds=()), (), paid)
@@ -62,7 +65,9 @@ def entries_of(record: OrderRecord) -> tuple[Entry, ...]:
 
 def posted(record: OrderRecord, entries: tuple[Entry, ...], posting: Posting) -> tuple[Entry, ...]:
     """Returns the `entries` from before the record's change, followed by those that the change causes."""
-    if (order := record.order) is None or (bill := _bill_of(record)) is None:
+    order = record.order
+    bill = _bill_of(record)
+    if order is None or bill is None:
         return entries
     after = _with_differences(order, bill, entries, posting)
     if posting.format <= LAST_FORMAT or all(it.kind.is_money for it in after[len(entries) :]):
@@ -101,19 +106,31 @@ def paid_by(record: OrderRecord) -> str:
 
 def refund_tender(record: OrderRecord) -> Tender:
     """Returns how the owner is likely to return money by hand."""
-    otherwise = Tender.CASH if (method := paid_by(record)) == PaymentMethod.ON_COLLECTION else Tender.TRANSFER
+    method = paid_by(record)
+    otherwise = Tender.CASH if method == PaymentMethod.ON_COLLECTION else Tender.TRANSFER
     return next((tender for tender in Tender if tender == method), otherwise)
 
 
 def sum_of(record: OrderRecord, entry: Entry, period: int = 0) -> EntrySum:
     assert record.order is not None, "an order with entries has its content"
-    group = (record.currency, is_simulated(record), entry.method, record.order.tax_percent, country_of(record))
-    return EntrySum(entry.kind, period, *group, -1 if entry.reverses else 1, entry.amount_cents, entry.tax_cents)
+    return EntrySum(
+        kind=entry.kind,
+        period=period,
+        currency=record.currency,
+        is_simulated=is_simulated(record),
+        method=entry.method,
+        tax_percent=record.order.tax_percent,
+        country=country_of(record),
+        count=-1 if entry.reverses else 1,
+        amount_cents=entry.amount_cents,
+        tax_cents=entry.tax_cents,
+    )
 
 
 def _bill_of(record: OrderRecord) -> Bill | None:
     """Describes a simulated payment as a bill, too. Returns None for an order that is not in the ledger."""
-    order, refund = record.order, record.refund
+    order = record.order
+    refund = record.refund
     if order is None or record.state is not OrderState.APPROVED or is_lab_order(order):
         return None
     if record.bill is not None:
@@ -130,17 +147,23 @@ def _described(
     record: OrderRecord, order: QueuedOrder, bill: Bill, entries: tuple[Entry, ...], posting: Posting
 ) -> Entry:
     """Returns the last entry with the facts that its document needs, and that could change in the record."""
-    if (entry := entries[-1]).reverses:
+    entry = entries[-1]
+    if entry.reverses:
         return entry
     if entry.kind is EntryKind.CANCELLATION and record.bill:
         return replace(entry, lines=cancellation_lines(order, bill, entries))
     if entry.kind is EntryKind.SALE and record.sent and record.is_sent:
         return replace(entry, supplied_at_ms=record.sent.sent_at_ms)
-    return replace(entry, supplied_at_ms=entry.at_ms) if entry.kind is EntryKind.SALE and posting.is_handover else entry
+    if entry.kind is EntryKind.SALE and posting.is_handover:
+        return replace(entry, supplied_at_ms=entry.at_ms)
+    return entry
 
 
 def _misrounded(entries: tuple[Entry, ...]) -> list[int]:
-    """A reversal negates a rounded share, so a sale of 0 can keep some tax. Its last entry is then renewed."""
+    """Returns the number of the entry to renew if the sales add up to 0, but their tax does not.
+
+    That can happen because a reversal negates a rounded share of the tax.
+    """
     sales = {number: entry for number, entry in standing(entries).items() if not entry.kind.is_money}
     is_off = sum(it.tax_cents for it in sales.values()) and not sum(it.amount_cents for it in sales.values())
     return [max(sales)] if is_off else []
@@ -149,28 +172,54 @@ def _misrounded(entries: tuple[Entry, ...]) -> list[int]:
 def _with_differences(
     order: QueuedOrder, bill: Bill, before: tuple[Entry, ...], posting: Posting, renewed: Collection[int] = ()
 ) -> tuple[Entry, ...]:
-    """The entries with the numbers `renewed` are reversed, and entered again as far as the bill still has them."""
-    entries, current = list(before), standing(before)
-    # An order's entries stay in sequence, even if a new leader's clock is behind.
-    stamp = {"at_ms": max(posting.at_ms, before[-1].at_ms if before else 0), "author": posting.author}
-    for number in (posting.reverses, *renewed):
-        current.pop(number, None)
-    totals = {_group(total): total for total in _totals(order, bill, list(current.values()), posting)}
-    missing = {group: total.amount_cents for group, total in totals.items()}
-    for number, entry in standing(before).items():
-        left = missing.get(_group(entry))
-        if number in current and left is not None and min(0, left) <= entry.amount_cents <= max(0, left):
-            missing[_group(entry)] -= entry.amount_cents
+    """Returns the entries `before`, followed by the reversals and new entries that make them add up to the bill.
+
+    The entries with the numbers `renewed` are always reversed. What the bill still has of them is entered again.
+    """
+    to_reverse = {posting.reverses, *renewed}
+    old_entries = standing(before)
+    current = [entry for number, entry in old_entries.items() if number not in to_reverse]
+    totals = {_group(total): total for total in _totals(order, bill, current, posting)}
+    missing_cents = {group: total.amount_cents for group, total in totals.items()}
+    entries = list(before)
+
+    # Keep each entry that still fits into the total of its group, and reverse the others.
+    for number, entry in old_entries.items():
+        group = _group(entry)
+        fits = group in totals and _is_part_of(entry.amount_cents, missing_cents[group])
+        if fits and number not in to_reverse:
+            missing_cents[group] -= entry.amount_cents
         else:
-            opposite = Entry(entry.kind, 0, -entry.amount_cents, -entry.tax_cents, entry.method, "", entry.reference)
-            entries.append(replace(opposite, reverses=number, **stamp))
-    for group, amount_cents in missing.items():
-        kind = totals[group].kind
+            entries.append(_reversal(entry, number))
+
+    # Enter what each group still lacks.
+    for group, total in totals.items():
+        amount_cents = missing_cents[group]
         # A free order is a sale, too.
-        if amount_cents or (kind is EntryKind.SALE and not before):
-            tax_cents = 0 if kind.is_money else _tax_cents(order, entries, amount_cents)
-            entries.append(replace(totals[group], amount_cents=amount_cents, tax_cents=tax_cents, **stamp))
-    return tuple(entries)
+        if amount_cents or (total.kind is EntryKind.SALE and not before):
+            tax_cents = 0 if total.kind.is_money else _tax_cents(order, entries, amount_cents)
+            entries.append(replace(total, amount_cents=amount_cents, tax_cents=tax_cents))
+
+    # An order's entries stay in sequence, even if a new leader's clock is behind.
+    at_ms = max(posting.at_ms, before[-1].at_ms if before else 0)
+    added = [replace(entry, at_ms=at_ms, author=posting.author) for entry in entries[len(before) :]]
+    return (*before, *added)
+
+
+def _is_part_of(part_cents: int, whole_cents: int) -> bool:
+    """Whether the part lies between 0 and the whole, which may be negative."""
+    return min(0, whole_cents) <= part_cents <= max(0, whole_cents)
+
+
+def _reversal(entry: Entry, number: int) -> Entry:
+    return Entry(
+        entry.kind,
+        amount_cents=-entry.amount_cents,
+        tax_cents=-entry.tax_cents,
+        method=entry.method,
+        reference=entry.reference,
+        reverses=number,
+    )
 
 
 def _main_method(order: QueuedOrder, entries: Iterable[Entry]) -> str:
@@ -199,8 +248,9 @@ def _totals(order: QueuedOrder, bill: Bill, current: list[Entry], posting: Posti
 
     # What lowers a sale has the sale's method, even after a correction of its payment. Otherwise, a refund would leave
     # sales under one method, and negative sales under another.
-    sold_by = next((entry.method for entry in current if entry.kind is EntryKind.SALE), method)
-    sold_by = method if posting.format <= LAST_FORMAT else sold_by
+    sold_by = method
+    if posting.format > LAST_FORMAT:
+        sold_by = next((entry.method for entry in current if entry.kind is EntryKind.SALE), method)
 
     def total(kind: EntryKind, amount_cents: int, reference: str = "", how: str = sold_by) -> Entry:
         return Entry(kind, amount_cents=amount_cents, method=how, reference=reference)
@@ -224,9 +274,15 @@ def _totals(order: QueuedOrder, bill: Bill, current: list[Entry], posting: Posti
         yield total(EntryKind.WRITE_OFF, cancelled - reduction, LOST_DISPUTE)
     for refund in bill.refunds:
         if refund.state in RETURNED:
-            is_outside = refund.state is RefundState.REPAID and order.instrument.method.is_hosted
-            how = refund.tender.value if refund.tender else BY_HAND if is_outside else method
+            how = _refund_method(order, refund, method)
             yield total(EntryKind.REFUND, -refund.amount_cents, refund.refund_id, how)
+
+
+def _refund_method(order: QueuedOrder, refund: BillRefund, payment_method: str) -> str:
+    if refund.tender:
+        return refund.tender.value
+    bypassed_provider = refund.state is RefundState.REPAID and order.instrument.method.is_hosted
+    return BY_HAND if bypassed_provider else payment_method
 
 
 def _tax_cents(order: QueuedOrder, entries: list[Entry], amount_cents: int) -> int:

@@ -121,12 +121,14 @@ def _not_opened(bill: Bill, event: NotOpened) -> Bill:
         return bill
     if event.reason and not bill.closing:
         bill = _noticed(bill, _NO_PAGE, f"The customer could not pay. {event.reason}")
-        bill = bill.with_released(_NO_PAGE) if event.is_repeat else bill
+        if event.is_repeat:
+            bill = bill.with_released(_NO_PAGE)
     return replace(bill, closing=bill.closing or Closing.NOT_OPENED)
 
 
 def _received(order: QueuedOrder, bill: Bill, event: Received, at_ms: int) -> Bill:
-    is_hosted, amount = order.instrument.method.is_hosted, amount_text(order, event.amount_cents)
+    is_hosted = order.instrument.method.is_hosted
+    amount = amount_text(order, event.amount_cents)
     if is_hosted and not event.session_id:
         raise BillRefusedError("only Stripe can confirm its payment")
     if event.session_id != bill.session_id:
@@ -194,11 +196,14 @@ def _refund(order: QueuedOrder, bill: Bill, request: Refund, at_ms: int) -> Bill
         raise BillRefusedError("it is not paid, so it can only be cancelled as a whole")
     left = {item.title: item.quantity - bill.refunded_copies(item.title) for item in order.items}
     if is_whole:
-        copies, amount_cents = {key: count for key, count in left.items() if count}, bill.refundable_cents
+        copies = {key: count for key, count in left.items() if count}
+        amount_cents = bill.refundable_cents
         if not copies and not amount_cents:
             return bill
     else:
-        copies, amount_cents = _part(order, bill, request, left)
+        _check_part_allowed(order, bill, request)
+        copies = _part_copies(order, request, left)
+        amount_cents = _part_amount_cents(order, bill, request, copies, left)
     refund = BillRefund(
         refund_id,
         amount_cents,
@@ -213,34 +218,46 @@ def _refund(order: QueuedOrder, bill: Bill, request: Refund, at_ms: int) -> Bill
     return replace(bill, refunds=(*bill.refunds, refund))
 
 
-def _part(order: QueuedOrder, bill: Bill, request: Refund, left: dict[str, int]) -> tuple[dict[str, int], int]:
-    """Returns the copies and the amount of a partial refund."""
+def _check_part_allowed(order: QueuedOrder, bill: Bill, request: Refund) -> None:
     if len(bill.refunds) >= REFUNDS_MAX:
         raise BillRefusedError(f"it already has {REFUNDS_MAX} refunds, so only the whole rest can be refunded")
     if not request.copies and bill.difference_cents > 0:
         # The refund would lower the sale, and the surplus would then be returned a second time.
         raise BillRefusedError(f"{amount_text(order, bill.difference_cents)} too much was paid: repay or keep it first")
+
+
+def _part_copies(order: QueuedOrder, request: Refund, left: dict[str, int]) -> dict[str, int]:
+    """Returns the copies of a partial refund. `left` has the copies that are not refunded yet, by book key."""
     if request.copies.keys() - left.keys():
         raise BillRefusedError("it does not contain that book")
-    copies, price_cents = {}, 0
+    copies = {}
     for item in order.items:
-        if (count := request.copies.get(item.title, 0)) > left[item.title]:
+        count = request.copies.get(item.title, 0)
+        if count > left[item.title]:
             raise BillRefusedError(f"it has only {left[item.title]} × {item.display_title} left to refund")
         if count:
             copies[item.title] = count
-            price_cents += count * item.unit_price_cents
+    return copies
+
+
+def _part_amount_cents(
+    order: QueuedOrder, bill: Bill, request: Refund, copies: dict[str, int], left: dict[str, int]
+) -> int:
+    """Returns the requested amount, or else the price of the refunded copies and delivery."""
+    price_cents = sum(copies.get(item.title, 0) * item.unit_price_cents for item in order.items)
     if request.delivery:
         _check_delivery(order, bill, request)
         price_cents += order.shipping_cents
-        if all(copies.get(key, 0) == count for key, count in left.items()):
-            # Nothing of the order remains, and earlier refunds may have returned a part of this price.
+        leaves_nothing = all(copies.get(key, 0) == count for key, count in left.items())
+        if leaves_nothing:
+            # Earlier refunds may already have returned a part of this price.
             price_cents = min(price_cents, bill.refundable_cents)
     amount_cents = price_cents if request.amount_cents is None else request.amount_cents
     if amount_cents > bill.refundable_cents:
         raise BillRefusedError(f"only {amount_text(order, bill.refundable_cents)} of its payment is left to refund")
     if not copies and not amount_cents:
         raise BillRefusedError("the refund has neither copies nor an amount")
-    return copies, amount_cents
+    return amount_cents
 
 
 def _check_delivery(order: QueuedOrder, bill: Bill, request: Refund) -> None:
@@ -303,16 +320,27 @@ def _with_unrequested(order: QueuedOrder, bill: Bill, report: RefundReported, re
     text = f"Stripe refunded {amount} that the shop had already returned or given up on."
     if not report.refund_id:
         text = f"{amount} was refunded in Stripe's dashboard."
-        # An owner who refunds exactly what is owed has repaid it. This holds whether or not they have confirmed that.
-        owed = [refund for refund in bill.refunds if refund.state in OWED]
-        repaid = [refund for refund in bill.refunds if refund.state is RefundState.REPAID]
-        groups = (owed, *([refund] for refund in (*owed, *repaid)), repaid)
-        replaced = next((one for one in groups if sum(r.amount_cents for r in one) == report.amount_cents), ())
-        bill = bill if replaced else dispute_rules.with_rest_refunded(bill, report.amount_cents)
+        replaced = _refunds_replaced_by(bill, report.amount_cents)
+        if not replaced:
+            bill = dispute_rules.with_rest_refunded(bill, report.amount_cents)
         for refund in replaced:
             bill = _with(bill, replace(refund, state=RefundState.REPAID, amount_cents=0))
     refund = BillRefund(refund_id, report.amount_cents, operator=DASHBOARD, requested_at_ms=at_ms)
     return _noticed(replace(bill, refunds=(*bill.refunds, refund)), refund_id, text)
+
+
+def _refunds_replaced_by(bill: Bill, amount_cents: int) -> list[BillRefund]:
+    """Returns the refunds that add up to the amount of a refund in the dashboard.
+
+    An owner who refunds exactly what is owed has repaid it, whether or not they have marked it as repaid.
+    """
+    owed = [refund for refund in bill.refunds if refund.state in OWED]
+    repaid = [refund for refund in bill.refunds if refund.state is RefundState.REPAID]
+    singles = [[refund] for refund in owed + repaid]
+    for group in (owed, *singles, repaid):
+        if sum(refund.amount_cents for refund in group) == amount_cents:
+            return group
+    return []
 
 
 def _with(bill: Bill, changed: BillRefund) -> Bill:

@@ -99,15 +99,19 @@ def _with_less_owed(bill: Bill, amount_cents: int) -> Bill:
 
 def _updated(currency: str, bill: Bill, dispute: Dispute, known: Dispute) -> Bill:
     if dispute.rank > known.rank:
-        new, old = dispute.details, known.details
+        new = dispute.details
+        old = known.details
         if new.is_appeal and known.status is DisputeStatus.LOST:
             # The customer keeps the money during the appeal, so the chargeback and its credit note stand.
             dispute = replace(dispute, status=DisputeStatus.LOST)
         if (dispute.status, new.is_appeal) != (known.status, old.is_appeal) or new.due_at_ms > old.due_at_ms:
             return _advanced(currency, bill, dispute, known)
-        # The later time alerts nobody, but keeps an older report from undoing this one.
-        bill = _stored(bill, known := replace(known, details=replace(old, at_ms=new.at_ms)))
-    return _converted(currency, bill, known) if dispute.is_converted and not known.is_converted else bill
+        # Only the report's time is new. It needs no notice, but is stored so that an older report cannot undo this one.
+        known = replace(known, details=replace(old, at_ms=new.at_ms))
+        bill = _stored(bill, known)
+    if dispute.is_converted and not known.is_converted:
+        return _converted(currency, bill, known)
+    return bill
 
 
 def _advanced(currency: str, bill: Bill, dispute: Dispute, known: Dispute | None) -> Bill:
@@ -116,19 +120,23 @@ def _advanced(currency: str, bill: Bill, dispute: Dispute, known: Dispute | None
     if dispute.status.follows(DisputeStatus.CLOSED):
         replaced += [one for one in bill.all_disputes if one.dispute_id.startswith(UNREPORTED_DISPUTE)]
     bill = bill.with_released(*map(key_of, replaced))
-    bill = _stored(replace(bill, stored_disputes=tuple(d for d in bill.stored_disputes if d not in replaced)), dispute)
+    kept = tuple(one for one in bill.stored_disputes if one not in replaced)
+    bill = _stored(replace(bill, stored_disputes=kept), dispute)
     if dispute.status in _WINS:
         bill = replace(bill, refunds_before_win=len(bill.refunds))
     # A payment has few disputes, so these notices need no limit.
-    notice = Notice(key_of(dispute), " ".join(_sentences(currency, bill, dispute)))
+    notice = Notice(key_of(dispute), _notice_text(currency, bill, dispute))
     return with_inquiries_settled(replace(bill, notices=(*bill.notices, notice)))
 
 
 def _converted(currency: str, bill: Bill, known: Dispute) -> Bill:
-    """Only some reports show a conversion. It corrects the amounts, but is no reason to hold the order again."""
-    bill = _stored(bill, dispute := replace(known, is_converted=True))
-    text = " ".join(_sentences(currency, bill, dispute))
-    return replace(bill, notices=tuple(replace(n, text=text) if n.key == key_of(known) else n for n in bill.notices))
+    """Corrects the amounts in the notice once a report shows a currency conversion. The order is not held again."""
+    dispute = replace(known, is_converted=True)
+    bill = _stored(bill, dispute)
+    key = key_of(known)
+    text = _notice_text(currency, bill, dispute)
+    notices = (replace(notice, text=text) if notice.key == key else notice for notice in bill.notices)
+    return replace(bill, notices=tuple(notices))
 
 
 def _stored(bill: Bill, dispute: Dispute) -> Bill:
@@ -136,32 +144,49 @@ def _stored(bill: Bill, dispute: Dispute) -> Bill:
     return replace(bill, stored_disputes=(*others, dispute))
 
 
-def _sentences(currency: str, bill: Bill, dispute: Dispute) -> Iterator[str]:
-    def money(cents: int) -> str:
-        return f"{format_cents(cents, currency)} {currency}"
+def _notice_text(currency: str, bill: Bill, dispute: Dispute) -> str:
+    share_cents = dispute.share_cents(bill.received_cents, bill.provider_refunded_cents) or dispute.amount_cents
+    sentences = list(_about_status(currency, bill, dispute, share_cents))
+    if dispute.status.takes_money and bill.received_cents and dispute.amount_cents:
+        sentences += _about_amounts(currency, bill, dispute, share_cents)
+    return " ".join(sentences)
 
-    status, paid, refunded = dispute.status, bill.received_cents, bill.provider_refunded_cents
-    share = dispute.share_cents(paid, refunded) or dispute.amount_cents
-    inquiry_key = key_of(replace(dispute, status=DisputeStatus.INQUIRY))
+
+def _about_status(currency: str, bill: Bill, dispute: Dispute, share_cents: int) -> Iterator[str]:
+    """Yields the sentences that say what has happened, why, and by when the owner must respond."""
     details = dispute.details
-    if status is DisputeStatus.OPEN and not details.is_appeal and any(it.key == inquiry_key for it in bill.notices):
+    inquiry_key = key_of(replace(dispute, status=DisputeStatus.INQUIRY))
+    was_inquiry = any(notice.key == inquiry_key for notice in bill.notices)
+    if was_inquiry and dispute.status is DisputeStatus.OPEN and not details.is_appeal:
         yield "The inquiry has become a chargeback."
-    text = _APPEAL if details.is_appeal else _TEXTS[status]
-    yield text.format(money(share) if share and dispute.amount_cents else "the payment")
+    template = _APPEAL if details.is_appeal else _TEXTS[dispute.status]
+    is_amount_known = share_cents and dispute.amount_cents
+    yield template.format(_money(share_cents, currency) if is_amount_known else "the payment")
     if details.reason:
         yield f"The bank's reason is “{details.reason.replace('_', ' ')}”."
     if details.due_at_ms:
-        # The nodes' databases of time zones may differ, and all nodes must write the same text.
-        yield f"Your response is due by {datetime.fromtimestamp(details.due_at_ms // 1_000, UTC):%Y-%m-%d %H:%M} (UTC)."
-    if not (status.takes_money and paid and dispute.amount_cents):
-        return
-    if share != dispute.amount_cents:
+        # All nodes must write the same text, and their time zone databases may differ.
+        due = datetime.fromtimestamp(details.due_at_ms // 1_000, UTC)
+        yield f"Your response is due by {due:%Y-%m-%d %H:%M} (UTC)."
+
+
+def _about_amounts(currency: str, bill: Bill, dispute: Dispute, share_cents: int) -> Iterator[str]:
+    """Yields the sentences that relate the disputed amount to the order's payment and refunds."""
+    if share_cents != dispute.amount_cents:
         cause = "because of a currency conversion" if dispute.is_converted else "which is more than this order covers"
-        yield f"Stripe shows {money(dispute.amount_cents)}, {cause}."
-    if status is not DisputeStatus.RESOLVED and (twice := share + bill.refunded_cents - paid) > 0:
-        advice = "Say so in your response." if status is DisputeStatus.OPEN else "The customer owes you that."
-        yield f"You had already refunded {money(twice)} of it. {advice}"
-    elif status is not DisputeStatus.OPEN and bill.owed_cents:
-        yield f"It leaves {money(bill.owed_cents)} of a refund that Stripe has not made, which you still owe."
-    elif status is not DisputeStatus.OPEN and (rest := paid - refunded - share) > 0:
-        yield f"It does not cover the other {money(rest)} of the payment."
+        yield f"Stripe shows {_money(dispute.amount_cents, currency)}, {cause}."
+    is_open = dispute.status is DisputeStatus.OPEN
+    returned_twice_cents = share_cents + bill.refunded_cents - bill.received_cents
+    undisputed_cents = bill.received_cents - bill.provider_refunded_cents - share_cents
+    if returned_twice_cents > 0 and dispute.status is not DisputeStatus.RESOLVED:
+        advice = "Say so in your response." if is_open else "The customer owes you that."
+        yield f"You had already refunded {_money(returned_twice_cents, currency)} of it. {advice}"
+    elif not is_open and bill.owed_cents:
+        owed = _money(bill.owed_cents, currency)
+        yield f"It leaves {owed} of a refund that Stripe has not made, which you still owe."
+    elif not is_open and undisputed_cents > 0:
+        yield f"It does not cover the other {_money(undisputed_cents, currency)} of the payment."
+
+
+def _money(cents: int, currency: str) -> str:
+    return f"{format_cents(cents, currency)} {currency}"

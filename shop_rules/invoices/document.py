@@ -88,40 +88,56 @@ def document_of(record: OrderRecord, number: int, delivery: Delivery | None) -> 
 
     Raises NoDocumentError, and CannotOpenError if the customer's data is needed and `delivery` is None.
     """
-    entries, order = entries_of(record), record.order
+    entries = entries_of(record)
+    order = record.order
     if not 1 <= number <= len(entries) or not entries[number - 1].document:
         raise NoDocumentError
     assert order is not None, "an order with entries has its content"
     assert order.terms is not None, "only an order with a bill gets document numbers"
     assert record.bill is not None, "an approved order with terms has a bill"
-    entry, earlier = entries[number - 1], standing(entries[: number - 1]).values()
+
+    entry = entries[number - 1]
+    earlier = standing(entries[: number - 1]).values()
     parts = lines_of(order, record.bill, entries[:number])
-    seller, has_customer = order.terms.seller or Seller(), order.terms.tender is None
-    customer: list[str] = []
+    seller = order.terms.seller or Seller()
+    is_counter_sale = order.terms.tender is not None
+    shows_customer = not is_counter_sale and not record.is_erased
     with use_language_of(seller):
         lines = tuple(_line(order, order.terms, part, is_alone=len(parts) == 1) for part in parts)
-        if has_customer and not record.is_erased:
-            if delivery is None:
-                raise CannotOpenError
-            address = delivery.billing_address or delivery.address
-            customer = address_lines(delivery.customer.name, address, street_first=order.terms.edition < 2)
+        customer = _customer_lines(delivery, order.terms.edition) if shows_customer else ()
     return Document(
         entry=entry,
         lines=lines,
-        corrects=entries[entry.reverses - 1] if entry.reverses else next(iter(_of_kind(earlier, EntryKind.SALE)), None),
+        corrects=entries[entry.reverses - 1] if entry.reverses else _sale(earlier),
         order_number=record.number,
         ordered_at_ms=order.accepted_at_ms,
         currency=order.currency,
         tax_percent=order.tax_percent,
         shop_name=order.terms.shop_name,
         seller=seller,
-        customer=tuple(customer),
-        is_erased=has_customer and record.is_erased,
+        customer=customer,
+        is_erased=record.is_erased and not is_counter_sale,
         is_test=is_simulated(record),
         edition=order.terms.edition,
-        supplements=tuple(it for it in _of_kind(earlier, EntryKind.WRITE_OFF) if it.document and not it.is_credit),
+        supplements=_supplements(earlier),
         payments=_of_kind(earlier, EntryKind.PAYMENT),
     )
+
+
+def _customer_lines(delivery: Delivery | None, edition: int) -> tuple[str, ...]:
+    if delivery is None:
+        raise CannotOpenError
+    address = delivery.billing_address or delivery.address
+    return tuple(address_lines(delivery.customer.name, address, street_first=edition < 2))
+
+
+def _sale(entries: Iterable[Entry]) -> Entry | None:
+    return next((entry for entry in entries if entry.kind is EntryKind.SALE), None)
+
+
+def _supplements(entries: Iterable[Entry]) -> tuple[Entry, ...]:
+    write_offs = _of_kind(entries, EntryKind.WRITE_OFF)
+    return tuple(entry for entry in write_offs if entry.document and not entry.is_credit)
 
 
 def _of_kind(entries: Iterable[Entry], kind: EntryKind) -> tuple[Entry, ...]:

@@ -173,9 +173,11 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def is_in_progress(self) -> bool:
         """Whether a waiting customer should keep waiting: for the outcome, the payment page, or a cancellation."""
-        if (bill := self.bill) is None:
+        bill = self.bill
+        if bill is None:
             return self.state is OrderState.PENDING
-        return bill.state is BillState.CLOSING or (bill.state is BillState.DUE and not (bill.collecting or bill.url))
+        awaits_page = bill.state is BillState.DUE and not (bill.collecting or bill.url)
+        return awaits_page or bill.state is BillState.CLOSING
 
     @property
     def items_left(self) -> tuple[PricedItem, ...]:
@@ -209,16 +211,28 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def payment(self) -> PaymentState:
-        if (bill := self.bill) is None:
-            if self.state is not OrderState.APPROVED:
-                return PaymentState.PENDING if self.state is OrderState.PENDING else PaymentState.REJECTED
-            return PaymentState.REFUNDED if self.refund else PaymentState.TEST if self.is_test else PaymentState.PAID
+        bill = self.bill
+        if bill is None:
+            return self._payment_without_bill()
         if bill.is_paid:
-            has_money = bill.cancelled_cents < bill.price_cents or not bill.price_cents
-            return PaymentState.PAID if has_money and self.items_left else PaymentState.REFUNDED
+            is_free = not bill.price_cents
+            keeps_money = bill.cancelled_cents < bill.price_cents
+            if (is_free or keeps_money) and self.items_left:
+                return PaymentState.PAID
+            return PaymentState.REFUNDED
         if bill.closing:
             return PaymentState.CANCELLED if bill.restocked else PaymentState.CANCELLING
         return PaymentState.DUE
+
+    def _payment_without_bill(self) -> PaymentState:
+        """Returns the state of an order that is not approved, or whose payment was simulated."""
+        if self.state is OrderState.PENDING:
+            return PaymentState.PENDING
+        if self.state is not OrderState.APPROVED:
+            return PaymentState.REJECTED
+        if self.refund:
+            return PaymentState.REFUNDED
+        return PaymentState.TEST if self.is_test else PaymentState.PAID
 
     @property
     def fulfilment(self) -> FulfilmentState:
