@@ -55,9 +55,20 @@ class _ObservedAuthorities(Authorities):
         return next(accepted, newest_first[0])
 
 
+@dataclass(frozen=True)
+class _Publication:
+    """The newest CA, and the time since which every round has left it in all Secrets."""
+
+    authority: Authority
+    since: datetime
+
+
 @dataclass
 class Renewer:
-    """`seed` is a directory with the first CA. `overlap` is the time that kubelets get to deliver a new CA."""
+    """Keeps the certificates in the Secrets valid, one round at a time.
+
+    `seed` is a directory with the first CA. `overlap` is the time that kubelets get to deliver a new CA.
+    """
 
     store: SecretStore
     seed: Path
@@ -65,44 +76,63 @@ class Renewer:
     lifetime: timedelta
     overlap: timedelta
     now: Callable[[], datetime] = lambda: datetime.now(UTC)
-    # The newest CA, and since when all rounds have left it in every Secret.
-    _published: tuple[Authority, datetime] | None = field(default=None, init=False)
+    _published: _Publication | None = field(default=None, init=False)
 
     def renew(self) -> None:
         """Runs one round. Raises ApiError, ConfigError, OSError, or ValueError if the CA's Secret is damaged."""
+        published = self._published
         # A round that fails restarts the overlap, because kubelets may not have reached the API server either.
-        published, self._published = self._published, None
+        self._published = None
         # The CA is read last. If another instance rotates it afterwards, its writes make those of this round conflict.
         secrets = [self.store.read(name) for name in TLS_SECRETS]
         ca = self.store.read(CA_SECRET)
+
         with tempfile.TemporaryDirectory() as temporary:
-            ca_directory, tls_directory = Path(temporary, "ca"), Path(temporary, "tls")
+            ca_directory = Path(temporary, "ca")
+            tls_directory = Path(temporary, "tls")
             _write(ca_directory, ca.data or self._read_seed())
-            # With this overlap, an old CA stays trusted until it expires.
-            authorities = _ObservedAuthorities(
-                ca_directory, lifetime=self.lifetime, overlap=AUTHORITY_LIFETIME, now=self.now
-            )
-            authorities.in_use = [
-                pem for each in secrets for key, pem in each.data.items() if key.endswith(CERTIFICATE)
-            ]
-            if published and self.now() - published[1] >= self.overlap:
-                authorities.distributed = published[0]
+            authorities = self._open_authorities(ca_directory, secrets, published)
             renewed = [(secret, _renewed(secret, authorities, tls_directory)) for secret in secrets]
-            changes = [(ca, _read_authorities(ca_directory)), *renewed]
+            ca_data = _read_authorities(ca_directory)
             newest = authorities.valid()[-1]
-        for secret, data in changes:
-            if data != secret.data:
-                self.store.replace(secret, data)
-                changed = sorted(key for key in data if data[key] != secret.data.get(key))
-                log.info("a Secret was renewed", name=secret.name, files=changed)
-        is_same = published and published[0].certificate == newest.certificate and published[1] <= self.now()
-        self._published = published if is_same else (newest, self.now())
+
+        self._store_if_changed(ca, ca_data)
+        for secret, data in renewed:
+            self._store_if_changed(secret, data)
+
+        if published and published.authority.certificate == newest.certificate and published.since <= self.now():
+            self._published = published
+        else:
+            self._published = _Publication(newest, since=self.now())
+
+    def _open_authorities(
+        self, directory: Path, secrets: Iterable[Secret], published: _Publication | None
+    ) -> Authorities:
+        # With this overlap, an old CA stays trusted until it expires.
+        authorities = _ObservedAuthorities(directory, lifetime=self.lifetime, overlap=AUTHORITY_LIFETIME, now=self.now)
+        authorities.in_use = _certificates_in(secrets)
+        if published and self.now() - published.since >= self.overlap:
+            authorities.distributed = published.authority
+        return authorities
+
+    def _store_if_changed(self, secret: Secret, data: dict[str, bytes]) -> None:
+        if data != secret.data:
+            self.store.replace(secret, data)
+            changed = sorted(key for key in data if data[key] != secret.data.get(key))
+            log.info("a Secret was renewed", name=secret.name, files=changed)
 
     def _read_seed(self) -> dict[str, bytes]:
         # A CA of our own would lock out the pods that already have certificates from the seed.
         if not (seed := _read_authorities(self.seed)):
             raise ConfigError(f"{self.seed} has no certificate authority: run `python -m deploy.kubernetes.secrets`")
         return seed
+
+
+def _certificates_in(secrets: Iterable[Secret]) -> list[bytes]:
+    certificates = []
+    for secret in secrets:
+        certificates += [pem for name, pem in secret.data.items() if name.endswith(CERTIFICATE)]
+    return certificates
 
 
 def _renewed(secret: Secret, authorities: Authorities, directory: Path) -> dict[str, bytes]:

@@ -24,17 +24,30 @@ def check_checkout(body: Mapping[str, Any], settings: ShopSettings) -> list[Reas
     if settings.pause.active:
         raise OrdersPaused(settings.pause.notice)
     draft = read_checkout(body, settings)
-    malformed = [reason for error in draft.errors if not isinstance(error, NotOffered) for reason in error.reasons]
-    not_offered = [reason for error in draft.errors if isinstance(error, NotOffered) for reason in error.reasons]
-    if "shipping" in draft.addresses:
-        # The checkout takes the billing address for the destination while the shipping address is empty.
-        not_offered = [reason for reason in not_offered if reason.field != "/billingAddress/country"]
     by_field: dict[str, Reason] = {}
     with use_locale(settings.locale):
-        # The most basic mistake wins: a malformed country counts as missing too, and a missing one as unknown.
-        for reason in (*malformed, *_broken_rules(draft), *not_offered):
-            by_field.setdefault(reason.field, Reason(reason.code, _message(reason, draft), reason.field))
+        # The most basic mistake comes first and wins. A malformed country, for example, also counts as missing.
+        for reason in (*_malformed(draft), *_broken_rules(draft), *_not_offered(draft)):
+            translated = Reason(reason.code, _message(reason, draft), reason.field)
+            by_field.setdefault(reason.field, translated)
     return sorted(by_field.values(), key=_position)
+
+
+def _malformed(draft: CheckoutDraft) -> Iterator[Reason]:
+    for error in draft.errors:
+        if not isinstance(error, NotOffered):
+            yield from error.reasons
+
+
+def _not_offered(draft: CheckoutDraft) -> list[Reason]:
+    reasons: list[Reason] = []
+    for error in draft.errors:
+        if isinstance(error, NotOffered):
+            reasons += error.reasons
+    if "shipping" in draft.addresses:
+        # While the shipping address is still empty, the checkout mistakes the billing address for the destination.
+        return [reason for reason in reasons if reason.field != "/billingAddress/country"]
+    return reasons
 
 
 def _broken_rules(draft: CheckoutDraft) -> Iterator[Reason]:

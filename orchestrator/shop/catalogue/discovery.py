@@ -10,6 +10,7 @@ from orchestrator.model.problems import ComponentUnavailable, QueryInvalid
 from orchestrator.shop.catalogue.book_finder import BookFinder
 from orchestrator.shop.catalogue.part import number_of
 from orchestrator.shop.index.book_query import BookQuery
+from orchestrator.shop.index.catalogue import Catalogue
 from utils.domain import spelling
 from utils.domain.order import ITEMS_MAX, TITLE_LENGTH_MAX
 from utils.observe.logging import get_logger
@@ -28,7 +29,7 @@ _NO_OTHERS: Final = FoundBooks((), "full-text")
 
 
 class Discovery:
-    """Thread-safe. The methods take raw query-string values and validate them."""
+    """Serves searches and recommendations. The methods validate their raw query-string values. Thread-safe."""
 
     def __init__(self, suggestions: SuggestionsClient, finder: BookFinder) -> None:
         self._finder = finder
@@ -40,28 +41,26 @@ class Discovery:
 
         Raises QueryInvalid. Raises ComponentUnavailable if the suggestions service is down and no book has the words.
         """
-        if len(queries) != 1 or not _is_line(query := queries[0].strip(), QUERY_LENGTH_MAX):
-            raise QueryInvalid(
-                f"q should be one text of 1 to {QUERY_LENGTH_MAX} characters, without control characters."
-            )
+        query = _query_of(queries)
         limit = number_of("limit", limits, FOUND_DEFAULT, 1, FOUND_MAX)
-        if (catalogue := self._finder.cached()) is None:
+        catalogue = self._finder.cached()
+        if catalogue is None:
             return self.by_meaning(query, limit)
+
         with self._slot():
-            books = [entry.book().book for entry in catalogue.search(BookQuery(text=query), range(limit)).books]
-        try:
-            similar = self.by_meaning(query, limit) if len(books) < limit else _NO_OTHERS
-        except ComponentUnavailable:
-            if not books:
-                raise
-            similar = _NO_OTHERS
-        found = {book.book_id for book in books}
-        books += [
-            book
-            for book in similar.books
-            # The service may know of a new book before the cache does.
-            if book.book_id not in found and all(entry.is_shown for entry in catalogue.with_id(book.book_id))
-        ]
+            by_words = catalogue.search(BookQuery(text=query), range(limit))
+            books = [entry.book().book for entry in by_words.books]
+
+        similar = _NO_OTHERS
+        if len(books) < limit:
+            try:
+                similar = self.by_meaning(query, limit)
+            except ComponentUnavailable:
+                if not books:
+                    raise
+        found_ids = {book.book_id for book in books}
+        others = [book for book in similar.books if book.book_id not in found_ids]
+        books += [book for book in others if not _is_hidden(catalogue, book.book_id)]
         return FoundBooks(tuple(books[:limit]), similar.ranking)
 
     def recommend(self, book_ids: Sequence[str], titles: Sequence[str], limits: Sequence[str]) -> RecommendedBooks:
@@ -93,6 +92,18 @@ class Discovery:
             raise ComponentUnavailable("Search and recommendations are temporarily unavailable.") from error
         finally:
             self._slots.release()
+
+
+def _query_of(values: Sequence[str]) -> str:
+    query = values[0].strip() if len(values) == 1 else ""
+    if not _is_line(query, QUERY_LENGTH_MAX):
+        raise QueryInvalid(f"q should be one text of 1 to {QUERY_LENGTH_MAX} characters, without control characters.")
+    return query
+
+
+def _is_hidden(catalogue: Catalogue, book_id: str) -> bool:
+    """An unknown book is not hidden, because the suggestions service may know of a new book before the cache does."""
+    return any(not entry.is_shown for entry in catalogue.with_id(book_id))
 
 
 def _is_line(text: str, length_max: int) -> bool:

@@ -3,7 +3,7 @@
 import functools
 import re
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Final
 
@@ -104,7 +104,8 @@ class Catalogue:
             self._put(row, entry)
         if entry.details != old.details and entry.title and not entry.removed:
             self._index.put(row, entry.book())
-        if (offer := _offer(entry)) != _offer(old):
+        offer = _offer(entry)
+        if offer != _offer(old):
             self._index.put(row, offer)
 
     def samples(self) -> list[Entry]:
@@ -145,9 +146,9 @@ class Catalogue:
     ) -> Results[Entry]:
         """Returns a `part` of the results. `candidates` are the ids of books that may be offered after them."""
         with self._lock:
-            exact = [row for name in _exact_names(query.text) for row in self._names.rows(name, _EXACT_MAX)]
-            rows = [row for book_id in candidates for row in self._names.rows(f"id {book_id}", 1)]
-        found = self._index.search(query, part, exact=exact, candidates=rows, with_counts=with_counts)
+            exact_rows = self._rows_named(_exact_names(query.text), limit=_EXACT_MAX)
+            candidate_rows = self._rows_named((f"id {book_id}" for book_id in candidates), limit=1)
+        found = self._index.search(query, part, exact=exact_rows, candidates=candidate_rows, with_counts=with_counts)
         with self._lock:
             return found.map(lambda row: self._entries[row])
 
@@ -182,7 +183,14 @@ class Catalogue:
 
     def _find(self, limit: int, *names: str) -> list[Entry]:
         with self._lock:
-            return [self._entries[row] for name in names for row in self._names.rows(name, limit)]
+            return [self._entries[row] for row in self._rows_named(names, limit)]
+
+    def _rows_named(self, names: Iterable[str], limit: int) -> list[int]:
+        """Returns up to `limit` rows for each name. The caller must hold the lock."""
+        rows: list[int] = []
+        for name in names:
+            rows += self._names.rows(name, limit)
+        return rows
 
     def _row(self, key: str) -> int:
         row = self._rows.setdefault(key, len(self._entries))
@@ -191,9 +199,11 @@ class Catalogue:
         return row
 
     def _put(self, row: int, entry: Entry) -> None:
-        old, self._entries[row] = self._entries[row], entry
+        old = self._entries[row]
+        self._entries[row] = entry
         if (old.title, old.details) != (entry.title, entry.details):
-            old_names, names = _names(old), _names(entry)
+            old_names = _names(old)
+            names = _names(entry)
             for name in old_names - names:
                 self._names.remove(name, row)
             for name in names - old_names:
@@ -240,7 +250,10 @@ def _names(entry: Entry) -> set[str]:
 def _exact_names(text: str) -> list[str]:
     """Returns the names of the books whose SKU, ISBN or whole title is this text."""
     number = _ISBN.fullmatch(code(text.lower()))
-    return [_sku_name(text), f"spelling {loose_title(text)}", *([f"isbn {_isbn_13(number[1])}"] if number else [])]
+    names = [_sku_name(text), f"spelling {loose_title(text)}"]
+    if number:
+        names.append(f"isbn {_isbn_13(number[1])}")
+    return names
 
 
 def _isbn_13(text: str) -> str:

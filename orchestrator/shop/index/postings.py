@@ -30,16 +30,17 @@ class Postings:
     def put(self, row: int, terms: list[int], *, replaces: bool) -> None:
         """Sets the row's terms. `replaces` must be True if the row may already have some."""
         if self._size + len(terms) > len(self._terms):
-            self._compact()
-            # Leave room, or each of the next edits would compact the arrays again.
-            length = (self._size + len(terms)) * 5 // 4
-            self._terms, self._rows = grown(self._terms, length), grown(self._rows, length)
-        start, end = self._size, self._size + len(terms)
+            self._make_room(len(terms))
+        start = self._size
         if terms:
-            self._terms[start:end], self._rows[start:end], self._size = terms, row, end
+            end = start + len(terms)
+            self._terms[start:end] = terms
+            self._rows[start:end] = row
+            self._size = end
         if replaces:
             self._starts = grown(self._starts, row + 1)
-            self._starts[row], self._has_replaced = start, True
+            self._starts[row] = start
+            self._has_replaced = True
 
     def rows_with(self, terms: Collection[int]) -> NDArray[np.int32]:
         """Returns the rows that have any of the terms. A row may be repeated."""
@@ -54,15 +55,26 @@ class Postings:
         self._compact()
         return np.bincount(self._terms[: self._size][rows[self._rows[: self._size]]], minlength=terms)
 
+    def _make_room(self, pairs: int) -> None:
+        self._compact()
+        # Without the extra quarter, each of the next edits would compact the arrays again.
+        length = (self._size + pairs) * 5 // 4
+        self._terms = grown(self._terms, length)
+        self._rows = grown(self._rows, length)
+
     def _compact(self) -> None:
+        """Drops the pairs that have been replaced."""
         if not self._has_replaced:
             return
-        terms, rows = self._terms[: self._size], self._rows[: self._size]
+        terms = self._terms[: self._size]
+        rows = self._rows[: self._size]
         starts = grown(self._starts, int(np.max(rows, initial=0)) + 1)
         is_current = np.arange(self._size, dtype=np.int32) >= starts[rows]
         self._size = int(np.count_nonzero(is_current))
-        self._terms[: self._size], self._rows[: self._size] = terms[is_current], rows[is_current]
-        self._starts, self._has_replaced = np.zeros(0, np.int32), False
+        self._terms[: self._size] = terms[is_current]
+        self._rows[: self._size] = rows[is_current]
+        self._starts = np.zeros(0, np.int32)
+        self._has_replaced = False
 
 
 def grown(values: _Array, length: int) -> _Array:

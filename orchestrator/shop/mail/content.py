@@ -38,7 +38,7 @@ from utils.i18n import translation
 
 
 class Content(Confidential, frozen=True):
-    # It has no text from customers or settings.
+    # The subject contains no text from customers or settings.
     subject: str
     text: str
     html: str
@@ -54,12 +54,14 @@ def render(
     links: OrderLinks | None,
     statement: Statement | None,
 ) -> Content:
-    """A customer's message is in the shop's language, and the owner's is English. `statement` is the withdrawal's."""
-    order, mail = record.order, record.mails[number]
+    """Renders `record.mails[number]`: in the shop's language for a customer, and in English for the owner.
+
+    `statement` is the customer's text if the message is about a withdrawal.
+    """
+    order = record.order
+    mail = record.mails[number]
     assert order is not None, "only an approved order has mail"
     locale = settings.locale
-    earlier = (it for it in record.mails[:number] if not it.kind.is_for_owner)
-    original = next((it for it in record.mails[:number] if it.resent_as == number), None)
     then = moment_of(record, mail)
     site = settings.url
     values: dict[str, object] = {
@@ -79,17 +81,29 @@ def render(
         "number": record.number,
         "office_link": back_office_url and f"{back_office_url.rstrip('/')}/office/orders/{record.number}",
         "is_for_owner": mail.kind.is_for_owner,
-        # The earlier messages may have gone to an address that the owner has corrected since.
-        "has_terms": original is not None or not any(it.state is MailState.SENT for it in earlier),
-        "is_repeat": original is not None and original.state is MailState.SENT,
+        **_history_values(record, number),
         "money": lambda cents: display_amount(cents, order.currency, locale),
         "with_amounts": lambda text: rewrite_amounts(text, functools.partial(display_amount, locale=locale)),
         "plain_amount": lambda cents: format_cents(cents, order.currency),
     }
     with translation.use_locale(translation.ENGLISH if mail.kind.is_for_owner else locale):
-        if then.document and site and links and (entry := entries_of(record)[then.document - 1]).document:
-            values["document_link"] = title_of(entry), site + links.document_path(record.order_id, then.document)
+        if then.document and site and links:
+            entry = entries_of(record)[then.document - 1]
+            if entry.document:
+                url = site + links.document_path(record.order_id, then.document)
+                values["document_link"] = (title_of(entry), url)
         return _rendered(mail.kind, values, settings)
+
+
+def _history_values(record: OrderRecord, number: int) -> dict[str, bool]:
+    """Returns the template's values that depend on the order's earlier messages."""
+    earlier = record.mails[:number]
+    original = next((mail for mail in earlier if mail.resent_as == number), None)
+    if original is not None:
+        # A resent message repeats the terms, because the earlier ones may have gone to a wrong address.
+        return {"has_terms": True, "is_repeat": original.state is MailState.SENT}
+    has_reached_customer = any(mail.state is MailState.SENT and not mail.kind.is_for_owner for mail in earlier)
+    return {"has_terms": not has_reached_customer, "is_repeat": False}
 
 
 def render_acknowledgement(
@@ -111,9 +125,10 @@ def _rendered(template: str, values: Mapping[str, object], settings: ShopSetting
         "date": lambda at_ms: display_date(at_ms, zone_of(settings), locale),
         "date_time": lambda at_ms: display_time(at_ms, zone_of(settings), locale),
     }
-    text: Any
-    text, html = (_environment(form).get_template(f"{template}.jinja").make_module(values) for form in ("text", "html"))
-    return Content(text.subject, re.sub(r"\n{3,}", "\n\n", str(text)).strip() + "\n", str(html))
+    text: Any = _environment("text").get_template(f"{template}.jinja").make_module(values)
+    html = _environment("html").get_template(f"{template}.jinja").make_module(values)
+    body = re.sub(r"\n{3,}", "\n\n", str(text)).strip() + "\n"
+    return Content(subject=text.subject, text=body, html=str(html))
 
 
 def logo_id(settings: ShopSettings) -> str:

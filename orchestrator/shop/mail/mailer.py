@@ -37,12 +37,15 @@ RETRY_S: Final = 60.0
 
 
 class Mailer:
-    """Rendering happens in a thread, because the event loop also carries orders."""
+    """Sends the shop's email. It renders each message in a thread, because the event loop also carries orders."""
 
     def __init__(self, outbox: Outbox, composer: Composer, settings: Callable[[], ShopSettings | None]) -> None:
-        self._outbox, self._composer, self._settings = outbox, composer, settings
-        self._smtp, self._connections = SmtpClient(composer.server), asyncio.Semaphore(SENDERS)
-        self._monitor = Monitor(outbox, self._smtp, lambda: composer.sender(it) if (it := settings()) else None)
+        self._outbox = outbox
+        self._composer = composer
+        self._settings = settings
+        self._smtp = SmtpClient(composer.server)
+        self._connections = asyncio.Semaphore(SENDERS)
+        self._monitor = Monitor(outbox, self._smtp, self._sender_address)
 
     def loops(self) -> list[Coroutine[Any, Any, None]]:
         """Returns the loops, which must all run until they are cancelled."""
@@ -57,11 +60,17 @@ class Mailer:
         try:
             async with asyncio.timeout(ACKNOWLEDGE_WITHIN_S):
                 while await self._monitor.is_usable.wait():
-                    if (await self._send(build, about))[0] is not MailState.WAITING:
+                    state, _ = await self._send(build, about)
+                    if state is not MailState.WAITING:
                         return
                     await asyncio.sleep(RETRY_S)
         except TimeoutError:
             about.warning("email is undeliverable", why="it has waited for an hour")
+
+    def _sender_address(self) -> str | None:
+        """Returns None while the shop's settings are unknown."""
+        settings = self._settings()
+        return self._composer.sender(settings) if settings else None
 
     async def _keep_sending(self) -> None:
         pause_s = PAUSE_S_FIRST
@@ -87,7 +96,8 @@ class Mailer:
         self, build: Callable[[ShopSettings], Message], about: Any
     ) -> tuple[MailState, pb.MailRefusal | None]:
         """Returns the message's new state, and the server's refusal if that may concern the whole shop."""
-        if (settings := self._settings()) is None or not self._monitor.is_usable.is_set():
+        settings = self._settings()
+        if settings is None or not self._monitor.is_usable.is_set():
             return MailState.WAITING, None
         try:
             message = await asyncio.to_thread(build, settings)

@@ -37,8 +37,10 @@ def parse_smtp_url(text: str) -> SmtpServer:
     """Raises ConfigError."""
     try:
         url = urlsplit(text.strip())
-        port, host = url.port, url.hostname or ""
-        username, password = (unquote(part or "", errors="strict") for part in (url.username, url.password))
+        port = url.port
+        host = url.hostname or ""
+        username = unquote(url.username or "", errors="strict")
+        password = unquote(url.password or "", errors="strict")
         is_valid = url.scheme in ("smtp", "smtps") and port != 0 and url.path in ("", "/") and "#" not in text
     except ValueError:
         is_valid = False
@@ -49,17 +51,39 @@ def parse_smtp_url(text: str) -> SmtpServer:
         )
     if bool(username) != bool(password):
         raise ConfigError("SMTP_URL must have both a user name and a password, or neither")
-    # A plus sign stays one, because addresses contain it.
-    options = {name: unquote(value) for name, _, value in (it.partition("=") for it in url.query.split("&") if it)}
-    sender, tls = options.pop("from", None), options.pop("tls", None)
-    if options or tls not in (None, "off"):
-        raise ConfigError("SMTP_URL takes only the options from=ADDRESS and tls=off")
-    if sender is not None and not (sender := mailbox(sender)):
-        raise ConfigError("SMTP_URL: the option from must be one email address")
-    security = _security(url.scheme, host, port, is_tls_off=tls is not None)
+    options = _options(url.query)
+    sender = _sender(options)
+    security = _security(url.scheme, host, port, is_tls_off="tls" in options)
+    default_port = 465 if security is Security.TLS else 587
     return SmtpServer(
-        host, port or (465 if security is Security.TLS else 587), security, username, password, sender or ""
+        host=host,
+        port=port or default_port,
+        security=security,
+        username=username,
+        password=password,
+        sender=sender,
     )
+
+
+def _options(query: str) -> dict[str, str]:
+    # `parse_qs` would turn the plus sign of an email address into a space.
+    options = {}
+    for option in filter(None, query.split("&")):
+        name, _, value = option.partition("=")
+        options[name] = unquote(value)
+    unknown = options.keys() - {"from", "tls"}
+    if unknown or options.get("tls") not in (None, "off"):
+        raise ConfigError("SMTP_URL takes only the options from=ADDRESS and tls=off")
+    return options
+
+
+def _sender(options: dict[str, str]) -> str:
+    if "from" not in options:
+        return ""
+    sender = mailbox(options["from"])
+    if not sender:
+        raise ConfigError("SMTP_URL: the option from must be one email address")
+    return sender
 
 
 def _security(scheme: str, host: str, port: int | None, *, is_tls_off: bool) -> Security:

@@ -57,7 +57,8 @@ def _polygon(outline: Sequence[Point]) -> Iterator[complex]:
             centre = (start + end + (end - start) * 1j * point.bend) / 2
             turn = cmath.rect(1, point.bend * math.pi / 2 / _ARC_STEPS)
             yield from (centre + (start - centre) * turn**step for step in range(1, _ARC_STEPS))
-        yield (start := end)
+        yield end
+        start = end
 
 
 def _runs(line: Line) -> list[tuple[str, ImageFont.FreeTypeFont]]:
@@ -65,16 +66,27 @@ def _runs(line: Line) -> list[tuple[str, ImageFont.FreeTypeFont]]:
     if is_right_to_left(line.text) and not features.check("raqm"):
         return []
     fonts = _fonts(is_bold=line.is_title)
-    # A name is still recognized without its accents, but a word of the title could change its meaning.
-    for text in [line.text] if line.is_title else [line.text, without_accents(line.text)]:
-        usable = {character: [font for font in fonts if _has(font, character)] for character in set(text)}
-        # One font for the whole line keeps letters joined, and words in the order of their script.
-        if font := next((font for font in fonts if all(font in found for found in usable.values())), None):
-            return [(text, font)]
-        if all(found or not character.isalnum() for character, found in usable.items()):
-            runs = [(character, usable[character][0]) for character in text if usable[character]]
-            return [] if is_right_to_left(text) else runs
+    spellings = [line.text]
+    if not line.is_title:
+        # A name is still recognized without its accents, but a word of the title could change its meaning.
+        spellings.append(without_accents(line.text))
+    for text in spellings:
+        usable = {character: _fonts_with(character, fonts) for character in set(text)}
+        # Prefer one font for the whole line. It keeps letters joined, and words in the order of their script.
+        for font in fonts:
+            if all(font in found for found in usable.values()):
+                return [(text, font)]
+        # Otherwise mix fonts, and drop the punctuation that none of them has.
+        has_all_letters = all(usable[character] for character in text if character.isalnum())
+        if has_all_letters:
+            if is_right_to_left(text):
+                return []
+            return [(character, usable[character][0]) for character in text if usable[character]]
     return []
+
+
+def _fonts_with(character: str, fonts: Sequence[ImageFont.FreeTypeFont]) -> list[ImageFont.FreeTypeFont]:
+    return [font for font in fonts if _has(font, character)]
 
 
 def _write(
@@ -83,7 +95,8 @@ def _write(
     size = line.size * _SCALE
     width = sum(font.getlength(text) for text, font in runs) * size / _FONT_SIZE
     size *= _TEXT_WIDTH_MAX / max(width, _TEXT_WIDTH_MAX)
-    sized = {font: font.font_variant(size=size) for font in {font for _, font in runs}}
+    fonts = {font for _, font in runs}
+    sized = {font: font.font_variant(size=size) for font in fonts}
     x = (WIDTH * _SCALE - sum(sized[font].getlength(text) for text, font in runs)) / 2
     for text, font in runs:
         draw.text((x, line.y * _SCALE), text, colour, sized[font], anchor="ls")
