@@ -41,7 +41,8 @@ class SameSiteOnly:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "http":
             headers = Request(scope).headers
-            host, origin = headers.get("Host"), headers.get("Origin")
+            host = headers.get("Host")
+            origin = headers.get("Origin")
             if host not in self._hosts or origin not in (None, f"http://{host}"):
                 await Response("Open the link that `make up` prints.", 403)(scope, receive, send)
                 return

@@ -38,6 +38,8 @@ class Audience:
 
 
 class Board:
+    """Everything that the open pages show: the latest value of each named part, and the timeline of events."""
+
     def __init__(self, recording_file: Path | None = None) -> None:
         self.timeline = Timeline(recording_file, self._announce)
         # Counts the open lab pages, so that the lab can stop polling the bookstore when there are none.
@@ -53,7 +55,8 @@ class Board:
             self._announce()
 
     def _announce(self) -> None:
-        changed, self._changed = self._changed, asyncio.Event()
+        changed = self._changed
+        self._changed = asyncio.Event()
         changed.set()
 
     async def changes(self) -> AsyncGenerator[dict[str, Any], None]:
@@ -63,9 +66,10 @@ class Board:
         """
         with self.pages:
             seen: dict[str, Any] = {}
-            recorded, number = self.timeline.present(), self.timeline.number
+            recorded = self.timeline.present()
+            number = self.timeline.number
             while True:
-                news = {name: part for name, part in self._parts.items() if name not in seen or seen[name] is not part}
+                news = self._parts_changed_since(seen)
                 if recorded:
                     news["recorded"] = recorded
                 if news:
@@ -74,4 +78,8 @@ class Board:
                 else:
                     await self._changed.wait()
                     await asyncio.sleep(GATHER_S)
-                recorded, number = self.timeline.since(number), self.timeline.number
+                recorded = self.timeline.since(number)
+                number = self.timeline.number
+
+    def _parts_changed_since(self, seen: dict[str, Any]) -> dict[str, Any]:
+        return {name: part for name, part in self._parts.items() if name not in seen or seen[name] is not part}

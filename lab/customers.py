@@ -190,7 +190,8 @@ class Customers:
         if reply.get("status") == _APPROVED:
             purchase.state = "approved"
         elif reply.get("status") == _REJECTED or (purchase.state == "asking" and error):
-            purchase.state, purchase.reason = "rejected", reasons[0].get("message", "")
+            purchase.state = "rejected"
+            purchase.reason = reasons[0].get("message", "")
         elif reply["httpStatus"] == httpx.codes.NOT_FOUND:
             purchase.state = "lost"
         else:

@@ -30,7 +30,8 @@ async def serve_unless_live(database_nodes: Sequence[str], serve: Callable[[], C
     async with contextlib.aclosing(DatabaseClient(database_nodes)) as database:
         if await _wait_for_mode(database, (True, False)):
             return True
-        serving, going_live = asyncio.create_task(serve()), asyncio.create_task(_wait_for_mode(database, (True,)))
+        serving = asyncio.create_task(serve())
+        going_live = asyncio.create_task(_wait_for_mode(database, (True,)))
         try:
             done, _ = await asyncio.wait((serving, going_live), return_when=asyncio.FIRST_COMPLETED)
         finally:

@@ -13,6 +13,8 @@ LANDMARKS_MAX: Final = 2_000
 
 
 class OrderEvents:
+    """The recorded events of the latest orders, by order id."""
+
     def __init__(self) -> None:
         self._orders: OrderedDict[str, list[Event]] = OrderedDict()
         # For each order, the faults and exits that were in effect at its first event.
@@ -22,7 +24,8 @@ class OrderEvents:
 
     def add(self, order_id: str, event: Event, in_effect: Iterable[Event]) -> None:
         if order_id not in self._orders:
-            self._orders[order_id], self._preceding[order_id] = [], list(in_effect)
+            self._orders[order_id] = []
+            self._preceding[order_id] = list(in_effect)
             if len(self._orders) > ORDERS_MAX:
                 del self._preceding[self._orders.popitem(last=False)[0]]
         events = self._orders[order_id]
@@ -39,6 +42,7 @@ class OrderEvents:
         if not events:
             return []
         is_completed = self.has(order_id, "completed")
-        first, last = events[0]["number"], events[-1]["number"] if is_completed else float("inf")
+        first = events[0]["number"]
+        last = events[-1]["number"] if is_completed else float("inf")
         during = [event for event in self.landmarks if first < event["number"] < last]
         return sorted([*self._preceding[order_id], *events, *during], key=lambda event: event["number"])

@@ -44,7 +44,8 @@ class Pairing:
             sent = self._delivered[content]
         else:
             return
-        event["sent"], event["peer"] = sent["number"], sent["node"]
+        event["sent"] = sent["number"]
+        event["peer"] = sent["node"]
 
 
 def _content(event: Event, sender: str | None, recipient: str | None) -> Hashable:

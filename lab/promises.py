@@ -91,7 +91,8 @@ class Promises:
             return Promise("nothing sold yet")
         # Copy the counts before reading the stock. The stock must then reflect every order in the copy. It may or may
         # not reflect orders that are still open or are approved later.
-        approved, stocked = customers.sold.copy(), customers.stocked.copy()
+        approved = customers.sold.copy()
+        stocked = customers.stocked.copy()
         try:
             entries = await self._database.read_all(STOCK_PREFIX + customers.edition, timeout_s=_TIMEOUT_S)
         except ServiceError:
@@ -102,8 +103,9 @@ class Promises:
         stock = {entry.key: int(entry.value) for entry in entries}
         gone = {title: copies - stock.get(stock_key(title), 0) for title, copies in stocked.items()}
         broken = [title for title, copies in gone.items() if not approved[title] <= copies <= possible[title]]
-        start, left = sum(stocked.values()), sum(stocked.values()) - sum(gone.values())
-        return Promise(f"{start:,} initially = {left:,} in stock + {sum(gone.values()):,} sold", ", ".join(broken))
+        initial = sum(stocked.values())
+        sold = sum(gone.values())
+        return Promise(f"{initial:,} initially = {initial - sold:,} in stock + {sold:,} sold", ", ".join(broken))
 
     async def _check_charges(self, payment: payment_pb2_grpc.PaymentServiceStub) -> Promise:
         """Checks each completed order's payment only once, so the cost does not grow with the number of past orders."""

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+from itertools import chain
 from pathlib import Path
 from typing import Final
 
@@ -61,7 +62,7 @@ class RecordingFile:
         # Read the newest part first. The causes of its events were written earlier, so they are in the older parts by
         # the time that those are read.
         batches = [part.read() for part in reversed(self._parts)]
-        lines = [line for batch in reversed(batches) for line in batch]
+        lines = list(chain.from_iterable(reversed(batches)))
         is_missing = not self._parts or self._parts[-1].is_deleted
         if is_missing or self._parts[-1].size >= REPLACE_BYTES:
             with contextlib.suppress(OSError):

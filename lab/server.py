@@ -80,10 +80,9 @@ class Lab:
         from lab import session  # noqa: PLC0415
 
         addresses = {name: f"{HOST}:{process.port}" for name, process in self._processes.items()}
-        nodes = {
-            cluster: {name: address for name, address in addresses.items() if cluster_of(name) == cluster}
-            for cluster in session.CLUSTERS
-        }
+        nodes = {}
+        for cluster in session.CLUSTERS:
+            nodes[cluster] = {name: address for name, address in addresses.items() if cluster_of(name) == cluster}
         services = session.Addresses(nodes, addresses[ORCHESTRATOR], addresses[PAYMENT])
         try:
             # Give uvicorn a duplicate socket, because uvicorn closes its socket on exit. The original socket keeps the

@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 import socket
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
@@ -60,10 +60,9 @@ async def run(
     customers = Customers(shop_url, database, lambda: board.put("customers", customers.summary()), board.timeline)
     board.put("customers", customers.summary())
     promises = Promises(board, customers, database, addresses.payment)
-    nodes = [node for cluster in addresses.nodes.values() for node in cluster.items()]
     watches = [
         board.timeline.run,
-        *(partial(watch_if_etcd, board.timeline, name, address) for name, address in nodes),
+        *_etcd_watches(board, addresses),
         lambda: watch_queue(board, addresses.nodes["order_queue"].values()),
         promises.run,
         *watches,
@@ -91,6 +90,12 @@ async def run(
             server.should_exit = True
             await serving
             await database.close()
+
+
+def _etcd_watches(board: Board, addresses: Addresses) -> Iterator[Watch]:
+    for nodes in addresses.nodes.values():
+        for name, address in nodes.items():
+            yield partial(watch_if_etcd, board.timeline, name, address)
 
 
 async def _watch_while_open(pages: Audience, watches: Sequence[Watch], leave: Callable[[], None]) -> None:

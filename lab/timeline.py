@@ -43,7 +43,10 @@ class Step(msgspec.Struct, frozen=True):
 
 
 class Timeline:
-    """An event is one of utils/observe/recording.py as JSON, with a `number` that is one more than the last one."""
+    """The latest events of all processes, in causal order.
+
+    Each is an event of utils/observe/recording.py as JSON, with a consecutive `number`.
+    """
 
     def __init__(self, path: Path | None = None, on_change: Callable[[], None] = lambda: None) -> None:
         """`path` is the processes' RECORDING_FILE. Without it, the timeline has only the lab's own events."""
@@ -133,7 +136,8 @@ class Timeline:
         return list(itertools.islice(reversed(self.events), max(0, self.number - number)))[::-1]
 
     def _announce(self) -> None:
-        grown, self._grown = self._grown, asyncio.Event()
+        grown = self._grown
+        self._grown = asyncio.Event()
         grown.set()
         self._on_change()
 
@@ -177,14 +181,16 @@ class Timeline:
         return state | {"at_ms": previous["at_ms"], "number": previous["number"]} != previous
 
     def _take_state(self, state: Event) -> None:
-        previous, self.states[state["node"]] = self.states.get(state["node"], state), state
+        previous = self.states.get(state["node"], state)
+        self.states[state["node"]] = state
         # Bully's leader cannot act until it has raised the epoch, so that event is its landmark.
         is_leading = state["role"] == "leader" and state.get("engine") != "bully"
         if is_leading and (previous["role"], previous["term"]) != ("leader", state["term"]):
             self.orders.landmarks.append(state)
 
     def _take_landmark(self, event: Event) -> None:
-        node, topic = event["node"], _TOPICS[event["what"]]
+        node = event["node"]
+        topic = _TOPICS[event["what"]]
         self._latest[node, topic] = event
         self.orders.landmarks.append(event)
         if topic == "process":

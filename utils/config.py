@@ -57,8 +57,10 @@ def from_environment(config_type: type[_T], environment: Mapping[str, str] | Non
     for field in dataclasses.fields(config_type):  # type: ignore[arg-type]
         name = field.metadata["variable"]
         text = _text(name, environment)
-        if text is None and (alias := field.metadata["alias"]) is not None:
-            name, text = alias, _text(alias, environment)
+        alias = field.metadata["alias"]
+        if text is None and alias is not None:
+            name = alias
+            text = _text(alias, environment)
         # An empty variable counts as unset, unless the field is a string with no fixed choices.
         is_text = hints[field.name] is str and not field.metadata["choices"]
         if text is None or (text == "" and not is_text):
@@ -101,12 +103,22 @@ def _parse(name: str, text: str, hint: Any, limits: Mapping[str, Any]) -> Any:
         if len(dict(nodes)) < len(nodes):
             raise ConfigError(f"{name} names a node twice: {shown}")
         return dict(nodes)
+    return _number(name, text, hint, limits, shown)
+
+
+def _number(name: str, text: str, hint: type[int | float], limits: Mapping[str, Any], shown: str) -> float:
+    """An error quotes `shown` instead of `text`, which may be a secret."""
     try:
         number = hint(text)
     except ValueError:
-        raise ConfigError(f"{name} must be {'a whole number' if hint is int else 'a number'}, not {shown}") from None
-    lowest, highest = limits["minimum"], limits["maximum"]
-    if (lowest is not None and not number >= lowest) or (highest is not None and not number <= highest):
+        expected = "a whole number" if hint is int else "a number"
+        raise ConfigError(f"{name} must be {expected}, not {shown}") from None
+    lowest = limits["minimum"]
+    highest = limits["maximum"]
+    # NaN fails both comparisons.
+    is_high_enough = lowest is None or number >= lowest
+    is_low_enough = highest is None or number <= highest
+    if not (is_high_enough and is_low_enough):
         raise ConfigError(f"{name} must be from {lowest} to {highest}, not {shown}")
     return number
 
@@ -115,7 +127,8 @@ def _node(name: str, text: str) -> tuple[str, str]:
     """Parses `name=host:port` or `name:port` into a node's name and address."""
     node, separator, address = text.partition("=")
     if not separator:
-        node, address = text.rpartition(":")[0], text
+        node = text.rpartition(":")[0]
+        address = text
         # The host also serves as the node name here, so it cannot contain dots or be an IPv6 address.
         if "." in node or ":" in node:
             raise ConfigError(f"{name} must say the name of the node at {text}: <name>={text}")

@@ -63,15 +63,17 @@ def check(fault: Fault) -> None:
     """Raises ValueError if the fault cannot be applied to its process."""
     if reason := unavailable_faults().get(fault.kind):
         raise ValueError(f"this fault is unavailable: {reason}")
-    points = [str(point) for point in in_process.points_of(cluster_of(fault.process))]
+    cluster = cluster_of(fault.process)
+    points = [str(point) for point in in_process.points_of(cluster)]
     if fault.kind is FaultKind.DISK and not points:
         raise ValueError(f"{fault.process} writes nothing that an order waits for")
     needs_point = fault.kind in _AT_POINTS or (fault.kind is FaultKind.PARTITION and fault.point != "")
     if (fault.point in points) is not needs_point:
         raise ValueError(f"{fault.process} has no crash point {fault.point!r}")
-    if fault.message not in (messages_of(cluster_of(fault.process)) if fault.kind is FaultKind.DROP else ("",)):
+    valid_messages = messages_of(cluster) if fault.kind is FaultKind.DROP else ("",)
+    if fault.message not in valid_messages:
         raise ValueError(f"this fault of {fault.process} cannot drop the message {fault.message!r}")
-    if fault.kind in (FaultKind.TIMEOUT, FaultKind.CAMPAIGN) and cluster_of(fault.process) not in NODE_PREFIXES:
+    if fault.kind in (FaultKind.TIMEOUT, FaultKind.CAMPAIGN) and cluster not in NODE_PREFIXES:
         raise ValueError(f"{fault.process} takes part in no election")
 
 

@@ -103,7 +103,8 @@ def has_sprung(directory: Path) -> bool:
 
 def install() -> None:
     """Installs the fault hooks if INNER_FAULTS is set and this process has crash points."""
-    directory, node_id = os.environ.get("INNER_FAULTS"), os.environ.get("NODE_ID", "")
+    directory = os.environ.get("INNER_FAULTS")
+    node_id = os.environ.get("NODE_ID", "")
     cluster = cluster_of(node_id)
     if directory is None or not points_of(cluster):
         return
@@ -112,10 +113,19 @@ def install() -> None:
     in_protocols.wrap_raft(trap.springs)
     in_protocols.wrap_commit(trap.springs)
     if cluster == "order_executor":
-        _wrap_calls(trap, {address: name for name in _ADDRESSES for address in os.environ[_ADDRESSES[name]].split(",")})
+        _wrap_calls(trap, _services_by_address())
         _wrap_log(trap)
     else:
-        _wrap_service(trap, next(name for name, module in _SERVICES.items() if module == cluster))
+        service = next(name for name, module in _SERVICES.items() if module == cluster)
+        _wrap_service(trap, service)
+
+
+def _services_by_address() -> dict[str, str]:
+    services = {}
+    for service, variable in _ADDRESSES.items():
+        for address in os.environ[variable].split(","):
+            services[address] = service
+    return services
 
 
 class _Trap:

@@ -4,7 +4,7 @@ A message is dropped before the process records it, so the lab shows it as sent 
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from typing import Any, Final
 
 from utils.cluster.topology import PAYMENT
@@ -38,7 +38,8 @@ def wrap_raft(springs: Springs) -> None:
     from utils.raft.io.owner import Owner  # noqa: PLC0415
 
     owner: Any = Owner
-    receive, run_round = owner.receive, owner._round  # noqa: SLF001
+    receive = owner.receive
+    run_round = owner._round  # noqa: SLF001
 
     def kind_of(body: Any) -> str:
         name = type(body).__name__.removesuffix("Request")
@@ -53,7 +54,11 @@ def wrap_raft(springs: Springs) -> None:
                 core.tick()
             run_round(self, core)
 
-    owner.receive = lambda self, messages: receive(self, [one for one in messages if not springs(kind_of(one.body))])
+    def drop_and_receive(self: Owner, messages: Iterable[Any]) -> Any:
+        delivered = [message for message in messages if not springs(kind_of(message.body))]
+        return receive(self, delivered)
+
+    owner.receive = drop_and_receive
     owner._round = round_and_time_out  # noqa: SLF001
 
 

@@ -75,7 +75,8 @@ class Faults:
     def note_restarts(self) -> None:
         """Notes the exits and starts since the last call on the timeline, whether or not a fault caused them."""
         for name, process in self.processes.items():
-            previous, self._pids[name] = self._pids.get(name, process.pid), process.pid
+            previous = self._pids.get(name, process.pid)
+            self._pids[name] = process.pid
             if previous not in (None, process.pid):
                 is_preparing = name in self._runs and self._runs[name].is_preparing
                 self._timeline.note(name, "exited", **({"preparing": True} if is_preparing else {}))

@@ -114,8 +114,10 @@ def _tcp_sockets(pid: int, known: set[str]) -> Iterator[socket.socket]:
 
 def _duplicate(process: int, descriptor: int) -> Iterator[socket.socket]:
     libc = ctypes.CDLL(None, use_errno=True)
-    if (duplicate := libc.syscall(_PIDFD_GETFD, process, descriptor, 0)) < 0:
-        if (error := ctypes.get_errno()) in {errno.EBADF, errno.ESRCH}:
+    duplicate = libc.syscall(_PIDFD_GETFD, process, descriptor, 0)
+    if duplicate < 0:
+        error = ctypes.get_errno()
+        if error in {errno.EBADF, errno.ESRCH}:
             # The socket was closed, or the process exited, after the descriptors were listed.
             return
         raise OSError(error, os.strerror(error))

@@ -50,11 +50,13 @@ async def restarted_with_hooks(
     must_lead = must_lead or await is_leader(process)
     with tempfile.TemporaryDirectory(prefix="bookstore-fault-") as folder:
         try:
-            run.is_preparing, run.why_not = True, "the process had not yet restarted with its hooks"
+            run.is_preparing = True
+            run.why_not = "the process had not yet restarted with its hooks"
             with process.wrapped(in_process.__name__, {"INNER_FAULTS": folder}):
                 await kill(process)
                 await restart(process)
-            run.is_preparing, run.why_not = False, "the process had not yet become the leader"
+            run.is_preparing = False
+            run.why_not = "the process had not yet become the leader"
             if must_lead:
                 await transfer_leadership(process, others)
             yield Path(folder)

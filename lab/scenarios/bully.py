@@ -9,7 +9,8 @@ from lab.scenarios.run import Run, listed, short
 
 
 async def leader_returns(run: Run) -> None:
-    *lower, successor, highest = nodes = list(run.clusters[EXECUTORS])
+    nodes = list(run.clusters[EXECUTORS])
+    *lower, successor, highest = nodes
     killed = await run.inject(FaultKind.DOWN, highest)
     last = run.timeline.states[highest]
     run.require(f"{highest} to lead until it is killed", last["role"] == "leader")
@@ -55,18 +56,22 @@ async def leader_returns(run: Run) -> None:
 
 def _tell_campaigns(run: Run, nodes: Sequence[str], *, after: Event, before: Event) -> None:
     """Tells each node's first Election, and the Answer that made it wait. `nodes` are in ascending order of rank."""
-    first = next(iter(run.seen(state(nodes, role="candidate"), after=after, before=before)), None)
-    # A node that the announcement reaches before its own timeout starts no election.
+    all_campaigns = run.seen(state(nodes, role="candidate"), after=after, before=before)
     for place, node in enumerate(nodes):
         higher = nodes[place + 1 :]
-        if not (campaigns := run.seen(state(node, role="candidate"), after=after, before=before)):
+        campaigns = run.seen(state(node, role="candidate"), after=after, before=before)
+        if not campaigns:
+            # The announcement has reached this node before its own timeout.
             continue
-        elections = run.seen(sent("Election", node), after=campaigns[0])[: len(higher)]
+        campaign = campaigns[0]
+        elections = run.seen(sent("Election", node), after=campaign)[: len(higher)]
         run.require(f"{node} to ask every higher node", {event["peer"] for event in elections} == set(higher))
-        cause = "is the first to miss its leader" if campaigns[0] is first else "starts an election too"
-        run.tell(f"{node} {cause}. It sends Election to every higher node: {listed(higher)}.", campaigns[0], *elections)
-        for waits in run.seen(state(node, role="waiting"), after=campaigns[0], before=before)[:1]:
-            answer = run.last("an Answer", received("Answer", node), after=campaigns[0], before=waits)
+        cause = "is the first to miss its leader" if campaign is all_campaigns[0] else "starts an election too"
+        run.tell(f"{node} {cause}. It sends Election to every higher node: {listed(higher)}.", campaign, *elections)
+        waiting = run.seen(state(node, role="waiting"), after=campaign, before=before)
+        if waiting:
+            waits = waiting[0]
+            answer = run.last("an Answer", received("Answer", node), after=campaign, before=waits)
             run.tell(f"{node} gets an Answer from {answer['peer']}, so it waits for an announcement.", answer, waits)
     run.require("a node to get an Answer", run.seen(state(nodes, role="waiting"), after=after, before=before))
 

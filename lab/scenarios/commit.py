@@ -71,8 +71,10 @@ async def late_leader(run: Run) -> None:
 
 async def partitioned_leader(run: Run) -> None:
     order = await _interrupt(run, FaultKind.PARTITION, "before")
-    leader, term = order.leader, order.term
+    leader = order.leader
+    term = order.term
     run.tell(f"{leader} is partitioned from all other processes, before it has recorded a decision.", order.fault)
+
     steps_down = await run.expect(f"{leader} to step down", state(leader, role="follower"), after=order.fault)
     what = f"{leader} to append an entry that cannot commit"
     appended = run.last(what, state(leader, role="leader", term=term), after=order.fault, before=steps_down)
@@ -82,8 +84,10 @@ async def partitioned_leader(run: Run) -> None:
         f"{leader} appends entry {index} in term {term}. No follower receives it, so it cannot be committed.", appended
     )
     run.tell(f"{leader} hears from no majority, and steps down in term {term}.", steps_down)
+
     decided = await _new_attempt(run, order)
     successor = run.timeline.states[decided["node"]]
+
     healed = await run.heal(leader)
     truncated = await run.expect(f"the repair of {leader}'s log", happened("log truncated", leader), after=healed)
     run.require(what, truncated["fields"]["first_index"] <= index <= truncated["fields"]["last_index"])
@@ -151,12 +155,16 @@ async def _interrupt(run: Run, kind: FaultKind, moment: str) -> _Interrupted:
 
 def _voting(run: Run, attempt: Event, *, before: Event) -> tuple[list[Event], list[Event]]:
     """Returns the Prepares and the votes to commit of the attempt that a coordinator's event names."""
-    node, fields = attempt["node"], {name: attempt["fields"][name] for name in ("order_id", "epoch", "attempt")}
-    prepares, votes = [], []
+    node = attempt["node"]
+    fields = {name: attempt["fields"][name] for name in ("order_id", "epoch", "attempt")}
+    prepares = []
+    votes = []
     for name in _participants(run):
         what = f"{name} to vote to commit"
-        votes.append(run.last(what, received("Vote", node, participant=name, vote="commit", **fields), before=before))
-        prepares.append(run.last(what, sent("Prepare", node, participant=name, **fields), before=votes[-1]))
+        vote = run.last(what, received("Vote", node, participant=name, vote="commit", **fields), before=before)
+        prepare = run.last(what, sent("Prepare", node, participant=name, **fields), before=vote)
+        votes.append(vote)
+        prepares.append(prepare)
     return prepares, votes
 
 
@@ -164,7 +172,8 @@ async def _new_attempt(run: Run, order: _Interrupted) -> Event:
     """Tells how a successor completes the undecided order. Returns the event of its decision."""
     outcome = await run.outcome(order.purchase)
     decided = run.last("a new leader to decide", happened("decided", order_id=run.order_id, commit=True))
-    successor, term = decided["node"], decided["fields"]["epoch"]
+    successor = decided["node"]
+    term = decided["fields"]["epoch"]
     run.require("a decision in a later term", term > order.term)
     tell_election(run, EXECUTORS, successor, term, after=order.fault)
     prepares, votes = _voting(run, decided, before=decided)

@@ -27,7 +27,10 @@ class Disturbed(NotObserved):
 
 @dataclass
 class Run:
-    """Calls `on_change` when `steps` or `order_id` changes. A `what` argument completes the sentence "Expected …"."""
+    """One run of an experiment, through which its scenario injects faults, waits for events and narrates them.
+
+    Calls `on_change` when `steps` or `order_id` changes. A `what` argument completes the sentence "Expected …".
+    """
 
     timeline: Timeline
     faults: Faults
@@ -62,13 +65,15 @@ class Run:
         except TimeoutError:
             raise NotObserved(f"Expected {what}, but it did not happen within {WAIT_S_MAX:.0f} s.") from None
         if not condition(event):
-            why = f": {why}" if (why := event["fields"].get("why")) else ""
-            raise Disturbed(f"Expected {what}, but the fault of {event['node']} ended first{why}.")
+            why = event["fields"].get("why")
+            explanation = f": {why}" if why else ""
+            raise Disturbed(f"Expected {what}, but the fault of {event['node']} ended first{explanation}.")
         return event
 
     def seen(self, condition: Condition, *, after: Event | None = None, before: Event | None = None) -> list[Event]:
         """Returns the matching events that this run has recorded so far."""
-        low, high = self._number(after), before["number"] if before else self.timeline.number + 1
+        low = self._number(after)
+        high = before["number"] if before else self.timeline.number + 1
         # An empty result must mean that nothing happened, and not that the timeline has dropped the events.
         self.require("the recording to hold the whole run", self.timeline.events[0]["number"] <= low + 1)
         return [event for event in self.timeline.events if low < event["number"] < high and condition(event)]
@@ -139,7 +144,8 @@ class Run:
         purchase = await self.customers.order()
         await self.accepted(purchase)
         self.order_id = purchase.order_id
-        what, begins = f"the order to reach the crash point of {process}", happened("fault began", process)
+        what = f"the order to reach the crash point of {process}"
+        begins = happened("fault began", process)
         event = await self.expect(what, either(begins, _outcome(purchase)))
         self.require(what, begins(event))
         return purchase, event

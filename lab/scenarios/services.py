@@ -80,26 +80,34 @@ async def last_copy(run: Run) -> None:
 async def majority(run: Run) -> None:
     leader = (await run.leader(QUEUE))["node"]
     nodes = sorted(run.clusters[QUEUE], key=lambda node: node != leader)
-    victims, survivors = nodes[: len(nodes) // 2 + 1], nodes[len(nodes) // 2 + 1 :]
+    quorum = len(nodes) // 2 + 1
+    victims = nodes[:quorum]
+    survivors = nodes[quorum:]
     kills = await asyncio.gather(*(run.inject(FaultKind.DOWN, victim) for victim in victims))
     down = max(kills, key=lambda event: event["number"])
     run.tell(f"{listed(victims)} are killed. The queue has {len(survivors)} of {len(nodes)} nodes left.", *kills)
+
     purchase = await run.customers.order()
     first = await run.expect("a pre-vote", sent("PreVote", survivors), after=down)
-    node, term = first["node"], first["fields"]["term"] - 1
+    node = first["node"]
+    term = first["fields"]["term"] - 1
     tell_probes(run, [node], after=kills[0], before=first)
     # A pre-vote has one request for each peer, so another request to the same peer belongs to the next pre-vote.
-    second = await run.expect("a second pre-vote", to(first["peer"], sent("PreVote", node, term=term + 1)), after=first)
+    repeats_request = to(first["peer"], sent("PreVote", node, term=term + 1))
+    second = await run.expect("a second pre-vote", repeats_request, after=first)
     run.tell(
         f"{node} starts one pre-vote after another. No majority responds, so its term stays {term}.", first, second
     )
+
     refusal = await run.expect("a response", happened("response", CUSTOMERS, purchase=purchase.key))
     is_refused = refusal["fields"]["status"] >= 500 and not run.seen(happened("accepted"), after=down)
     run.require("the shop to refuse the order", is_refused)
     run.tell(f"A customer has ordered, but the queue has no leader. The request {_response(refusal)}.", refusal)
+
     healed = await run.heal(victims[-1])
     back = await run.expect(f"{victims[-1]} to restart", state(victims[-1]), after=healed)
     run.tell(f"{victims[-1]} restarts. Now a majority of the queue is running.", back)
+
     response = await run.accepted(purchase)
     run.order_id = purchase.order_id
     accepted = run.last("the queue to accept the order", happened("accepted", order_id=run.order_id), after=back)

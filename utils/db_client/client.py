@@ -138,7 +138,8 @@ class DatabaseClient:
 
     async def read_stock_histories(self, title: str = "", *, timeout_s: float) -> list[BookStock]:
         """Returns the stock of the book with this key, or else of all books. `timeout_s` applies to each page."""
-        request, books = pb.ReadStockHistoriesRequest(book=title), []
+        request = pb.ReadStockHistoriesRequest(book=title)
+        books = []
         while True:
             page = await self._any_node.ReadStockHistories(request, timeout=timeout_s)
             books += [BookStock(_entry(book.entry), _history(book)) for book in page.books]
@@ -280,17 +281,22 @@ async def _scan(
     """Returns all entries, and the highest staleness bound among the pages (None if one is unknown)."""
     deadline = asyncio.get_running_loop().time() + timeout_s
     entries: list[DatabaseEntry] = []
-    oldest: int | None = 0
-    more, after_key = True, ""
-    while more:
+    stale_ms: int | None = 0
+    while True:
+        after_key = entries[-1].key if entries else ""
         request = pb.ReadAllRequest(prefix=prefix, after_key=after_key, max_entries=_PAGE, consistency=consistency)
-        remaining = deadline - asyncio.get_running_loop().time()
-        is_stale = consistency == pb.CONSISTENCY_STALE
-        page = await node.ReadAll(request, timeout=min(remaining, STALE_TRY_TIMEOUT_S) if is_stale else remaining)
+        page_timeout_s = deadline - asyncio.get_running_loop().time()
+        if consistency == pb.CONSISTENCY_STALE:
+            page_timeout_s = min(page_timeout_s, STALE_TRY_TIMEOUT_S)
+        page = await node.ReadAll(request, timeout=page_timeout_s)
+
         entries += [_entry(entry) for entry in page.entries]
-        oldest = max(oldest, page.stale_ms) if oldest is not None and page.HasField("stale_ms") else None
-        more, after_key = page.more, entries[-1].key if entries else ""
-    return StaleEntries(tuple(entries), oldest)
+        if not page.HasField("stale_ms"):
+            stale_ms = None
+        elif stale_ms is not None:
+            stale_ms = max(stale_ms, page.stale_ms)
+        if not page.more:
+            return StaleEntries(tuple(entries), stale_ms)
 
 
 def _staleness_ms(response: StaleEntries) -> float:

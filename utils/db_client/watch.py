@@ -83,28 +83,35 @@ class Watcher:
             if page.entries:
                 yield Changes(page.entries)
             assert page.revision is not None
-            self.revision, more = page.revision, page.more
+            self.revision = page.revision
+            more = page.more
         self._caught_up(_fresh_at(asked_at, page.stale_ms))
 
     async def _read_all(self, read: _FullRead) -> AsyncIterator[Changes]:
         while read.prefixes:
-            asked_at, oldest = time.monotonic(), read.revision or self.revision
+            asked_at = time.monotonic()
+            min_revision = read.revision or self.revision
             page = await self._database.read_page_stale(
-                read.prefixes[0], read.after_key, min_revision=oldest, timeout_s=PAGE_TIMEOUT_S
+                read.prefixes[0], read.after_key, min_revision=min_revision, timeout_s=PAGE_TIMEOUT_S
             )
             if page.entries:
                 yield Changes(page.entries)
             if not read.has_begun:
-                read.revision, read.fresh_at, read.has_begun = page.revision, _fresh_at(asked_at, page.stale_ms), True
+                read.revision = page.revision
+                read.fresh_at = _fresh_at(asked_at, page.stale_ms)
+                read.has_begun = True
             if page.revision is None:
                 read.revision = None
-            read.after_key = page.entries[-1].key if page.more else ""
-            if not page.more:
+            if page.more:
+                read.after_key = page.entries[-1].key
+            else:
+                read.after_key = ""
                 del read.prefixes[0]
         if read.revision is None:
             self._full_read = _FullRead(list(self._prefixes))
         else:
-            self.revision, self._full_read = read.revision, None
+            self.revision = read.revision
+            self._full_read = None
         self._caught_up(read.fresh_at)
 
     def _caught_up(self, fresh_at: float | None) -> None:

@@ -69,9 +69,14 @@ def translated_country_name(code: str) -> str:
 
 @cache
 def _in_english() -> dict[str, str]:
-    names = [(name, code) for code in CODES for name in (code, country_name(code), *_NAMES.get(code, ()))]
+    names = []
+    for code in CODES:
+        names += [(name, code) for name in (code, country_name(code), *_NAMES.get(code, ()))]
     names += [(country.alpha_3, country.alpha_2) for country in pycountry.countries]
-    return _ALIASES | _unambiguous((_english_key(each), code) for name, code in names for each in _spellings(name))
+    keys = []
+    for name, code in names:
+        keys += [(_english_key(spelling), code) for spelling in _spellings(name)]
+    return _ALIASES | _unambiguous(keys)
 
 
 def _spellings(name: str) -> Iterator[str]:
@@ -81,8 +86,14 @@ def _spellings(name: str) -> Iterator[str]:
 
 @cache
 def _in_storefront_languages() -> dict[str, str]:
-    names = [(Locale(language).territories.get(code, code), code) for language in LANGUAGES for code in CODES]
-    return _unambiguous((key(each), code) for name, code in names for each in (name, name.lower().translate(_UMLAUTS)))
+    keys = []
+    for language in LANGUAGES:
+        territories = Locale(language).territories
+        for code in CODES:
+            name = territories.get(code, code)
+            without_umlauts = name.lower().translate(_UMLAUTS)
+            keys += [(key(name), code), (key(without_umlauts), code)]
+    return _unambiguous(keys)
 
 
 @cache

@@ -30,7 +30,10 @@ _EXTRACTORS: Final[dict[str, tuple[str, dict[str, Any]]]] = {
 def source_messages() -> Catalog:
     """Returns every marked text, with the files that contain it. Line numbers would change with every commit."""
     messages = Catalog()
-    for path in sorted(path for directory in _DIRECTORIES for path in (_ROOT / directory).rglob("*")):
+    paths: list[Path] = []
+    for directory in _DIRECTORIES:
+        paths += (_ROOT / directory).rglob("*")
+    for path in sorted(paths):
         if path.suffix in _EXTRACTORS and "_pb2" not in path.name:
             method, options = _EXTRACTORS[path.suffix]
             for _line, text, _comments, context in extract_from_file(method, path, DEFAULT_KEYWORDS, (), options):

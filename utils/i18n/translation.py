@@ -49,7 +49,8 @@ def current_language() -> str:
 
 def names_locale() -> Locale:
     """Returns the locale for the names of countries, languages and months, which must match the text around them."""
-    locale, language = Locale.parse(_locale.get(), sep="-"), current_language()
+    locale = Locale.parse(_locale.get(), sep="-")
+    language = current_language()
     return locale if locale.language == language else Locale(language)
 
 
@@ -74,7 +75,8 @@ def N_(message: str) -> str:
 
 def environment_for(package: str, *, autoescape: bool = True, **options: Any) -> jinja2.Environment:
     """Returns the package's templates, in which an undefined name is an error. Only plain text needs no escaping."""
-    loader, undefined = jinja2.PackageLoader(package), jinja2.StrictUndefined
+    loader = jinja2.PackageLoader(package)
+    undefined = jinja2.StrictUndefined
     environment = jinja2.Environment(loader=loader, autoescape=autoescape, undefined=undefined, **options)  # noqa: S701
     install(environment)
     return environment

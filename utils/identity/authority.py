@@ -141,7 +141,8 @@ class Authorities:
         This is the newest CA that is at least `overlap` old, so every process should already trust it.
         """
         # A caller that backdates a certificate, and so skips `refresh`, has no valid CA.
-        now, valid = self.now(), self.valid() or self.trusted()
+        now = self.now()
+        valid = self.valid() or self.trusted()
         return next((each for each in reversed(valid) if each.made_at + self.overlap <= now), valid[0])
 
     @property
@@ -151,7 +152,8 @@ class Authorities:
 
     def issue(self, identity: Identity, hosts: Collection[str]) -> Issued:
         """Creates a key and its certificate. `hosts` are the host names and IP addresses of the owner."""
-        signer, now = self.signer, self.now()
+        signer = self.signer
+        now = self.now()
         key = ec.generate_private_key(ec.SECP256R1())
         subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, identity.node_id)])
         names = [x509.UniformResourceIdentifier(identity.uri), *(_host_name(host) for host in sorted(hosts))]

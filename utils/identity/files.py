@@ -32,7 +32,8 @@ class TlsFiles:
     def __init__(self, directory: Path) -> None:
         """Raises ConfigError if a file is missing or broken, or if the certificate has expired."""
         self._directory = directory
-        self._trusted, self._certificate = str(directory / TRUSTED), str(directory / CERTIFICATE)
+        self._trusted = str(directory / TRUSTED)
+        self._certificate = str(directory / CERTIFICATE)
         self._lock = threading.Lock()
         self._stamp = self._stamp_now()
         self._material = self._read()

@@ -87,9 +87,12 @@ async def connect(database_url: str, application: str, *, options: str = "", sil
         while winner is None:
             if len(attempts) < len(hosts):
                 attempts.append(asyncio.create_task(_connect_to(hosts[len(attempts)])))
-            if not (running := [attempt for attempt in attempts if not attempt.done()]):
+            running = [attempt for attempt in attempts if not attempt.done()]
+            if not running:
                 causes = (f"{_name(host)}: {one.exception()}" for host, one in zip(hosts, attempts, strict=True))
-                raise psycopg.OperationalError(" ".join(f"no writable server: {'; '.join(causes)}".split()))
+                message = f"no writable server: {'; '.join(causes)}"
+                on_one_line = " ".join(message.split())
+                raise psycopg.OperationalError(on_one_line)
             head_start_s = HEAD_START_S if len(attempts) < len(hosts) else None
             await asyncio.wait(running, timeout=head_start_s, return_when=asyncio.FIRST_COMPLETED)
             winner = next((attempt for attempt in attempts if attempt.done() and not attempt.exception()), None)
@@ -131,19 +134,15 @@ def _parameters_by_host(database_url: str, application: str, options: str, silen
     except (psycopg.Error, UnicodeError):
         # libpq's message quotes the URL.
         raise psycopg.OperationalError(_INVALID_URL) from None
-    lists = {name: str(given[name]).split(",") for name in _PER_HOST if name in given}
+    lists: dict[str, list[str]] = {name: str(given[name]).split(",") for name in _PER_HOST if name in given}
     count = max(map(len, lists.values()), default=1)
     if len(lists.get("port", ())) == 1:
         lists["port"] *= count
-    # An @ or a / in the password moves a part of it into a host, a port or the database name, which errors quote.
-    if (
-        any(len(values) != count for values in lists.values())
-        or any("@" in host[1:] and not host.startswith("/") for host in lists.get("host", ()))
-        or any(port and not port.isdecimal() for port in lists.get("port", ()))
-        or ("@" in str(given.get("dbname", "")) and "%40" not in database_url.rpartition("/")[2])
-    ):
+    has_uneven_lists = any(len(values) != count for values in lists.values())
+    if has_uneven_lists or _has_misplaced_password(database_url, lists, str(given.get("dbname", ""))):
         raise psycopg.OperationalError(_INVALID_URL)
-    idle_s, timeout_ms = max(1, silence_s - 3), silence_s * 1_000
+    idle_s = max(1, silence_s - 3)
+    timeout_ms = silence_s * 1_000
     defaults = {
         "application_name": application,
         "connect_timeout": CONNECT_TIMEOUT_S,
@@ -162,4 +161,16 @@ def _parameters_by_host(database_url: str, application: str, options: str, silen
         "client_encoding": "UTF8",
         "options": f"{server_side} {given.get('options', '')} {options}",
     }
-    return [defaults | given | fixed | {name: lists[name][n] for name in lists} for n in range(count)]
+    hosts = []
+    for index in range(count):
+        own = {name: values[index] for name, values in lists.items()}
+        hosts.append(defaults | given | fixed | own)
+    return hosts
+
+
+def _has_misplaced_password(database_url: str, lists: dict[str, list[str]], database: str) -> bool:
+    """An @ or a / in the password moves a part of it into a host, a port or the database name, which errors quote."""
+    is_in_host = any("@" in host[1:] and not host.startswith("/") for host in lists.get("host", ()))
+    is_in_port = any(port and not port.isdecimal() for port in lists.get("port", ()))
+    is_in_database = "@" in database and "%40" not in database_url.rpartition("/")[2]
+    return is_in_host or is_in_port or is_in_database

@@ -38,7 +38,9 @@ class Sealer:
 
     def open(self, sealed: bytes, owner: str) -> bytes:
         """Decrypts `sealed`, or raises CannotOpenError."""
-        version, nonce, data = sealed[:1], sealed[1 : 1 + _NONCE_BYTES], sealed[1 + _NONCE_BYTES :]
+        version = sealed[:1]
+        nonce = sealed[1 : 1 + _NONCE_BYTES]
+        data = sealed[1 + _NONCE_BYTES :]
         if version == _VERSION and len(nonce) == _NONCE_BYTES:
             for cipher in self._ciphers:
                 try:
