@@ -20,7 +20,7 @@ from utils.domain.order import Tender
 _REQUESTS_KEPT: Final = 8
 
 
-class Payment(msgspec.Struct, frozen=True):
+class TillPayment(msgspec.Struct, frozen=True):
     key: str
     copies: dict[str, int]
     tender: Tender
@@ -46,7 +46,7 @@ class Till(msgspec.Struct):
     # Quantities by book id, in the order of their first scans.
     basket: dict[str, int] = {}
     # Set while the outcome of a sale is unknown. Scans meanwhile fill the next basket.
-    payment: Payment | None = None
+    payment: TillPayment | None = None
     last_sale: LastSale | None = None
     requests: list[str] = []
 
@@ -64,7 +64,7 @@ class Till(msgspec.Struct):
         self.basket, self.requests = dict(basket), [*self.requests, digest][-_REQUESTS_KEPT:]
 
     def start_payment(self, tender: Tender, total_cents: int, change_cents: int | None, currency: str) -> None:
-        self.payment = Payment(self.key, self.basket, tender, total_cents, change_cents, currency)
+        self.payment = TillPayment(self.key, self.basket, tender, total_cents, change_cents, currency)
         self.key, self.basket, self.last_sale = secrets.token_hex(16), {}, None
 
     def abort_payment(self, *, is_key_used: bool) -> None:

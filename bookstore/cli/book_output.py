@@ -11,7 +11,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress
 from bookstore.cli.table import print_table, table_of
 from bookstore.shop.books.catalogue import EDITABLE
 from bookstore.shop.books.levels import Level
-from bookstore.shop.shop_book import Change, ShopBook
+from bookstore.shop.shop_book import BookChange, ShopBook
 from shop_rules.text.money_text import display_amount
 
 LISTED_MAX: Final = 200
@@ -58,7 +58,7 @@ def warn(text: str) -> None:
     print(text, file=sys.stderr)
 
 
-def describe_change(change: Change, on_hand: Mapping[str, tuple[int, int]] = {}) -> str:
+def describe_change(change: BookChange, on_hand: Mapping[str, tuple[int, int]] = {}) -> str:
     """`on_hand` has the copies on hand before and after, by the key of each book that was counted."""
     after, before = change.after, change.before
     if before is None or change.is_new:

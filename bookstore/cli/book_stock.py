@@ -20,7 +20,7 @@ from bookstore.shop.books.levels import Level
 from bookstore.shop.checks.dates import in_utc
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, ShopError
-from bookstore.shop.shop_book import Change, ShopBook
+from bookstore.shop.shop_book import BookChange, ShopBook
 
 _MOVEMENTS_SHOWN: Final = 10
 ANSWERS: Final = (
@@ -124,12 +124,12 @@ def _save_count(shop: Shop, book: ShopBook, on_hand: int, seen: stock.Baseline, 
         console.print(claims, style="red" if book.missing else None)
 
 
-def _print_edit(change: Change) -> None:
+def _print_edit(change: BookChange) -> None:
     is_changed = change.after != change.before
     console.print(describe_change(change) if is_changed else f"“{change.after.title}” is unchanged.")
 
 
-def _describe_movement(line: movements.Line) -> str:
+def _describe_movement(line: movements.MovementLine) -> str:
     at = in_utc(line.at_ms) if line.at_ms else "time unknown"
     order = f"order {line.order.number}" if line.order else ""
     return f"{at:<20}  {line.kind:<10} {line.difference:>+5}  {', '.join(filter(None, (line.author, order)))}".rstrip()

@@ -15,7 +15,7 @@ from bookstore.shop.sales import bills, orders, refunds
 from bookstore.shop.sales.order_facts import due_cents, money, unshipped_leftovers
 from shop_rules.accounts.ledger import entries_of
 from shop_rules.changes.money import KeepRest
-from shop_rules.orders.order_status import Problem, has_problem
+from shop_rules.orders.order_status import OrderProblem, has_problem
 from shop_rules.record.bill import OWED, RETURNED, BillState, RefundState
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.order_states import FulfilmentState, Transition
@@ -128,7 +128,7 @@ def _reverse(shop: Shop, given: argparse.Namespace, operator: str) -> None:
 def _settle(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     record = orders.get_order(shop, given.order_id)
     cents = bills.amount_in_currency_of(record, given.write_off or given.keep or given.repay or "")
-    if given.keep and has_problem(record, Problem.MONEY_LEFT):
+    if given.keep and has_problem(record, OrderProblem.MONEY_LEFT):
         record = shop.change(given.order_id, KeepRest(cents), operator=operator)
     elif not (difference := bills.require_bill(record).difference_cents):
         print("No difference is left to settle.")

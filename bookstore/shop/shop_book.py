@@ -93,7 +93,7 @@ class ShopBook(msgspec.Struct, frozen=True, gc=False):
         return f"“{self.title}”{author} ({', '.join(filter(None, (*marks, f'id {self.book_id}')))})"
 
 
-class Change(msgspec.Struct, frozen=True, gc=False):
+class BookChange(msgspec.Struct, frozen=True, gc=False):
     """A planned change to one book. `before` is None if the catalogue has never had the book."""
 
     before: ShopBook | None

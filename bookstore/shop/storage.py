@@ -10,7 +10,7 @@ import msgspec
 
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import NotFoundError, RefusedError
-from bookstore.shop.shop_book import Change, ShopBook
+from bookstore.shop.shop_book import BookChange, ShopBook
 from shop_rules.catalogue import CatalogueBook, load_catalogue
 from shop_rules.catalogue.details import BookDetails, decode, details_of, encode, own_book_id
 from shop_rules.settings import stored as stored_settings
@@ -196,7 +196,7 @@ def with_current_details(shop: Shop, book: ShopBook) -> ShopBook:
     return msgspec.structs.replace(book, details=details, details_version=version)
 
 
-def _operations_of(change: Change) -> list[Operation]:
+def _operations_of(change: BookChange) -> list[Operation]:
     """Returns the operations for a change. Stock is written as a delta, so that a concurrent sale is not undone."""
     before, after = change.before, change.after
     if after.details_version is None:
@@ -217,9 +217,9 @@ def _operations_of(change: Change) -> list[Operation]:
     return operations
 
 
-def batches(changes: Iterable[Change]) -> Iterator[list[Change]]:
+def batches(changes: Iterable[BookChange]) -> Iterator[list[BookChange]]:
     """Splits the changes into batches that each fit into one transaction."""
-    batch: list[Change] = []
+    batch: list[BookChange] = []
     size = 0
     for change in changes:
         if len(batch) == _BATCH_BOOKS or size > _BATCH_BYTES:
@@ -256,7 +256,7 @@ class Writer:
         self._settings_version = settings_version
         self._identities_version = identities_version
 
-    def write(self, changes: Sequence[Change], *others: Operation, kind: MovementKind | None = None) -> None:
+    def write(self, changes: Sequence[BookChange], *others: Operation, kind: MovementKind | None = None) -> None:
         """Applies everything atomically. Raises ConflictError, or RefusedError if too few copies are left.
 
         `kind` overrides the writer's own.

@@ -14,7 +14,7 @@ from shop_rules.record.order_states import WITH_CUSTOMER, FulfilmentState, HoldR
 Status = Literal["pending", "approved", "rejected", "unpaid", "lapsed"]
 
 
-class Problem(enum.Enum):
+class OrderProblem(enum.Enum):
     HELD = enum.auto()
     # The order has a notice, but no parcel to hold.
     NOTICE = enum.auto()
@@ -40,7 +40,7 @@ class Problem(enum.Enum):
 
 
 class Finding(NamedTuple):
-    problem: Problem
+    problem: OrderProblem
     amount_cents: int = 0
     # A notice's text, or the kinds of the undeliverable messages.
     detail: str = ""
@@ -63,51 +63,51 @@ def findings(record: OrderRecord) -> Iterator[Finding]:
         yield from _money_findings(record, record.bill)
         yield from _leftover_findings(record, record.bill)
     if failed := undelivered(record):
-        yield Finding(Problem.MAIL_UNDELIVERABLE, detail=", ".join(mail.kind for mail in failed))
+        yield Finding(OrderProblem.MAIL_UNDELIVERABLE, detail=", ".join(mail.kind for mail in failed))
 
 
 def _hold_findings(record: OrderRecord) -> Iterator[Finding]:
     if record.open_withdrawals and not record.is_withdrawn:
-        yield Finding(Problem.WITHDRAWAL_UNVERIFIED)
+        yield Finding(OrderProblem.WITHDRAWAL_UNVERIFIED)
     for hold in record.holds:
         is_held = record.fulfilment is FulfilmentState.HELD
         if hold.reason is HoldReason.WITHDRAWAL:
-            yield Finding(Problem.RETURN_AWAITED if record.fulfilment in WITH_CUSTOMER else Problem.WITHDRAWN)
+            yield Finding(OrderProblem.RETURN_AWAITED if record.fulfilment in WITH_CUSTOMER else OrderProblem.WITHDRAWN)
         elif hold.reason is not HoldReason.REVIEW or needs_review(record):
-            yield Finding(Problem.HELD if is_held else Problem.NOTICE, detail=hold.text)
+            yield Finding(OrderProblem.HELD if is_held else OrderProblem.NOTICE, detail=hold.text)
 
 
 def _money_findings(record: OrderRecord, bill: Bill) -> Iterator[Finding]:
     if bill.owed_cents:
-        yield Finding(Problem.REFUND_OWED, bill.owed_cents)
+        yield Finding(OrderProblem.REFUND_OWED, bill.owed_cents)
     if bill.suspended_cents:
-        yield Finding(Problem.REFUND_SUSPENDED, bill.suspended_cents)
+        yield Finding(OrderProblem.REFUND_SUSPENDED, bill.suspended_cents)
     if record.payment is PaymentState.DUE:
         if bill.received_cents:
-            yield Finding(Problem.WRONG_AMOUNT, bill.received_cents)
+            yield Finding(OrderProblem.WRONG_AMOUNT, bill.received_cents)
         if record.fulfilment in WITH_CUSTOMER and bill.difference_cents < 0:
-            yield Finding(Problem.SENT_UNPAID, -bill.difference_cents)
+            yield Finding(OrderProblem.SENT_UNPAID, -bill.difference_cents)
     elif bill.difference_cents > 0:
-        yield Finding(Problem.SURPLUS, bill.difference_cents)
+        yield Finding(OrderProblem.SURPLUS, bill.difference_cents)
 
 
 def _leftover_findings(record: OrderRecord, bill: Bill) -> Iterator[Finding]:
     payment, fulfilment, _ = record.states
     if payment is PaymentState.PAID and fulfilment is FulfilmentState.NONE:
-        yield Finding(Problem.NO_ADDRESS)
+        yield Finding(OrderProblem.NO_ADDRESS)
     if payment is not PaymentState.REFUNDED or bill.difference_cents > 0:
         return
     rest_cents = bill.rest_cents
     if fulfilment in WITH_CUSTOMER:
         if rest_cents and any(one.is_verified and not one.closed_at_ms for one in record.withdrawals):
-            yield Finding(Problem.WITHDRAWAL_UNREFUNDED, rest_cents)
+            yield Finding(OrderProblem.WITHDRAWAL_UNREFUNDED, rest_cents)
     elif rest_cents > bill.kept_cents:
-        yield Finding(Problem.MONEY_LEFT, rest_cents)
+        yield Finding(OrderProblem.MONEY_LEFT, rest_cents)
     elif record.items_left:
-        yield Finding(Problem.COPIES_LEFT)
+        yield Finding(OrderProblem.COPIES_LEFT)
 
 
-def has_problem(record: OrderRecord, *problems: Problem) -> bool:
+def has_problem(record: OrderRecord, *problems: OrderProblem) -> bool:
     return any(finding.problem in problems for finding in findings(record))
 
 

@@ -308,9 +308,13 @@ MOVED: Final = {
 
 # Names that have left a module that still exists, as "module:name". The old module may be given by any of its paths.
 MOVED_NAMES: Final = {
+    "bookstore.shop.books.movements:Line": "bookstore.shop.books.movements:MovementLine",
+    "bookstore.shop.checks.health:Problem": "bookstore.shop.checks.health:HealthProblem",
+    "bookstore.shop.settings_file.problems:Problem": "bookstore.shop.settings_file.problems:SettingsProblem",
     "bookstore.shop.settings_file.reading:STRIPE_MINUTES_MAX": "shop_rules.settings.schema:STRIPE_MINUTES_MAX",
     "bookstore.shop.settings_file.reading:STRIPE_MINUTES_MIN": "shop_rules.settings.schema:STRIPE_MINUTES_MIN",
     "bookstore.shop.settings_file.reading:TEXT_LENGTH_MAX": "shop_rules.settings.schema:TEXT_LENGTH_MAX",
+    "bookstore.shop.shop_book:Change": "bookstore.shop.shop_book:BookChange",
     "bookstore.system:TRIO": "utils.cluster.topology:VERIFICATION_SERVICES",
     "fraud_detection.detector:Instrument": "fraud_detection.rules:Instrument",
     "orchestrator.checkout:Checkout": "orchestrator.shop.checkout:ShopCheckout",
@@ -348,6 +352,7 @@ MOVED_NAMES: Final = {
     "payment.stripe_api:PROBE_PAUSE_S": "payment.shop.stripe_health:PROBE_PAUSE_S",
     "payment.stripe_provider:LIFETIME_S_MAX": "payment.shop.stripe_pages:LIFETIME_S_MAX",
     "payment.stripe_provider:LIFETIME_S_MIN": "payment.shop.stripe_pages:LIFETIME_S_MIN",
+    "shop_rules.orders.order_status:Problem": "shop_rules.orders.order_status:OrderProblem",
     "utils.clocks.story:Event": "utils.clocks.history:HistoryEvent",
     "utils.clocks.story:Story": "utils.clocks.history:EventHistory",
     "utils.clocks.story:StoryEvent": "utils.clocks.history:HistoryEvent",

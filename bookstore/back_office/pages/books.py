@@ -59,7 +59,7 @@ class _Stock(msgspec.Struct):
     level: levels.Level | None = None
     checkpoint: checkpoints.Checkpoint | None = None
     holders: Sequence[levels.Holder] = ()
-    lines: Sequence[movements.Line] | None = None
+    lines: Sequence[movements.MovementLine] | None = None
     problem: str = ""
 
 

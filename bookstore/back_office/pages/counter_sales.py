@@ -13,7 +13,7 @@ from bookstore.back_office.context import office, operator, record, settings, sh
 from bookstore.back_office.display import count, money, moved
 from bookstore.back_office.pages.counter import adjust, blueprint, index, report_adjustment
 from bookstore.back_office.stock_display import stock_text
-from bookstore.back_office.till import LastSale, Payment, current_till
+from bookstore.back_office.till import LastSale, TillPayment, current_till
 from bookstore.shop.books import browsing, levels
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError
 from bookstore.shop.sales import bills, counter, owner_orders, reports
@@ -166,7 +166,7 @@ def _change_cents(total_cents: int, currency: str) -> int | None:
     return received_cents - total_cents
 
 
-def _keep_unsold(payment: Payment, sale: OrderRecord) -> None:
+def _keep_unsold(payment: TillPayment, sale: OrderRecord) -> None:
     till, sold = current_till(), {item.title: item.quantity for item in sale.items}
     # The read can fail, so it comes before any change to the till.
     lines = owner_orders.price_lines(shop(), payment.copies)

@@ -17,7 +17,7 @@ from bookstore.shop.checks.settings_checklist import checklist, stripe_problem
 from bookstore.shop.connection import Shop
 from bookstore.shop.settings import SettingsPreview
 from bookstore.shop.settings_file import form, values
-from bookstore.shop.settings_file.problems import Problem
+from bookstore.shop.settings_file.problems import SettingsProblem
 from shop_rules.settings.schema import SETTINGS, OnCollection, Prepayment, Setting, ShopSettings, Stripe, settings_in
 from utils.domain import spelling
 from utils.i18n.countries import CODES, country_name
@@ -85,7 +85,7 @@ def rows(table: str, but: Collection[str] = ()) -> Iterator[list[str]]:
         yield from [names] if is_narrow else ([name] for name in names)
 
 
-def problem(field: str, cause: Problem, section: str) -> str:
+def problem(field: str, cause: SettingsProblem, section: str) -> str:
     """The message also appears at the top of the page, so it names its field, and its section if that is another."""
     text, home = cause.in_form(f"“{setting(field).label}”"), form.section_of(field)
     return text if home == section else f"{text} See {SECTIONS[home]}."

@@ -68,9 +68,9 @@ def index() -> str:
     pool.shutdown(wait=False)
     parts = results(calls, _WAIT_S)
     if parts["https"]:
-        parts["problems"] = [health.Problem("node", parts["https"]), *(parts["problems"] or ())]
+        parts["problems"] = [health.HealthProblem("node", parts["https"]), *(parts["problems"] or ())]
     if notice := from_environment(StandIn).notice():
-        parts["problems"] = [health.Problem("records", notice), *(parts["problems"] or ())]
+        parts["problems"] = [health.HealthProblem("records", notice), *(parts["problems"] or ())]
     return render_template(
         "today/index.html",
         **parts,

@@ -9,7 +9,7 @@ from bookstore.shop.book_lists.counts import Counts
 from bookstore.shop.book_lists.matching import BookIndex, MatchError, corrected_title
 from bookstore.shop.book_lists.problems import RowProblem
 from bookstore.shop.book_lists.rows import BookRow
-from bookstore.shop.shop_book import Change, ShopBook, suffixed_key
+from bookstore.shop.shop_book import BookChange, ShopBook, suffixed_key
 from shop_rules.catalogue.attributes import DETAIL_FIELDS
 from shop_rules.catalogue.details import BookDetails, own_book_id
 from utils.domain.lab_orders import is_lab_key
@@ -51,10 +51,10 @@ class Comparison:
         self._other_keys, self._again, self._restore, self._layout = other_keys, again, restore, layout
         self._rows_by_key: dict[str, int] = {}
         self._left_out = 0
-        self.changes: list[Change] = []
+        self.changes: list[BookChange] = []
         # `writes` holds everything in `changes`, plus the changes that only record an imported stock count. For each
         # book key in `writes`, `positions` says how many rows of the import are complete after that write.
-        self.writes: list[Change] = []
+        self.writes: list[BookChange] = []
         self.positions: dict[str, int] = {}
         self.problems: list[RowProblem] = []
         self.notes: list[str] = []
@@ -102,7 +102,7 @@ class Comparison:
         else:
             after = self._updated(_without_needless_defaults(row, before), before) if before else self._new(row)
         self._rows_by_key[after.key] = row.row
-        change = Change(before, after)
+        change = BookChange(before, after)
         if change.is_visible:
             self.changes.append(change)
             self._index.put(after)

@@ -22,7 +22,7 @@ from bookstore.shop.books.lookup import find_book, search
 from bookstore.shop.books.stock import StockChange, adjust_stock
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError, RefusedError
-from bookstore.shop.shop_book import Change, ShopBook
+from bookstore.shop.shop_book import BookChange, ShopBook
 from shop_rules.catalogue.attributes import DETAIL_FIELDS, TEXT_FIELDS
 from shop_rules.catalogue.details import BookDetails
 from utils.domain.movements import MovementKind
@@ -116,7 +116,7 @@ def edit_book(
     seen: Mapping[str, str] | None = None,
     operator: str = "",
     **fields: Unpack[BookFields],
-) -> Change:
+) -> BookChange:
     """Changes the given fields of a book. An empty value clears an optional field. `copies` are the available ones.
 
     As in `get_book`, a part of the title suffices. The result has `after == before` if no value differs.
@@ -135,7 +135,7 @@ def edit_book(
     }
     sku = names.sku_key(row.sku)
 
-    def edit() -> Change:
+    def edit() -> BookChange:
         inventory = _inventory_in(shop, currency)
         book = catalogue_cache.cached_book(shop, name) or find_book(inventory.books, name, partial=True)
         for other in inventory.books if sku else ():
@@ -143,7 +143,7 @@ def edit_book(
                 raise RefusedError(f"that SKU belongs to {other.describe()}")
         price_cents, copies = values.get("price", book.price_cents), values.get("copies", book.copies)
         after = replace(book.with_details(**details).with_available(copies), price_cents=price_cents)
-        change = Change(book, replace(after, currency=currency) if "price" in values else after)
+        change = BookChange(book, replace(after, currency=currency) if "price" in values else after)
         now, wanted = book.as_typed(), change.after.as_typed()
         if seen and (stale := [field for field in given if now[field] not in (seen.get(field), wanted[field])]):
             raise StaleEditError(book, stale)
@@ -174,7 +174,7 @@ def restore_book(shop: Shop, name: str) -> ShopBook:
             raise RefusedError(f"“{book.title}” is already on sale")
         if objection := book.why_not_restorable(inventory.currency):
             raise RefusedError(f"{objection}: edit its price first")
-        change = Change(book, book.with_details(removed=False))
+        change = BookChange(book, book.with_details(removed=False))
         _write(shop, inventory, change)
         return change.after
 
@@ -208,7 +208,7 @@ def take_copies(shop: Shop, title: str, copies: int) -> int:
     return shop.run(shop.database.decrement_stock, title, copies, timeout_s=TIMEOUT_S)
 
 
-def check_limit(books: Sequence[ShopBook], changes: Sequence[Change]) -> None:
+def check_limit(books: Sequence[ShopBook], changes: Sequence[BookChange]) -> None:
     """Raises RefusedError if the changes would take the catalogue beyond BOOKS_MAX."""
     added = sum(change.before is None for change in changes)
     if added and added + sum(not book.sample_id for book in books) > BOOKS_MAX:
@@ -230,7 +230,7 @@ def _inventory_in(shop: Shop, currency: str) -> storage.Inventory:
 
 
 def _write(
-    shop: Shop, inventory: storage.Inventory, change: Change, kind: MovementKind | None = None, operator: str = ""
+    shop: Shop, inventory: storage.Inventory, change: BookChange, kind: MovementKind | None = None, operator: str = ""
 ) -> None:
     writer = storage.Writer(shop, inventory.identities_version, inventory.settings_version, operator=operator)
     writer.write([change], storage.PUBLISH, kind=kind)
@@ -253,14 +253,14 @@ def _on_sale(book: ShopBook) -> ShopBook:
 def _set_details(shop: Shop, updates: Sequence[tuple[ShopBook, Mapping[str, object]]]) -> None:
     """Updates the books' details. If another writer has changed a book in the meantime, rereads it and retries."""
     fields = {book.key: values for book, values in updates}
-    planned = {book.key: Change(book, book.with_details(**values)) for book, values in updates}
+    planned = {book.key: BookChange(book, book.with_details(**values)) for book, values in updates}
 
-    def write(batch: list[Change]) -> None:
+    def write(batch: list[BookChange]) -> None:
         try:
             storage.Writer(shop).write(batch, storage.PUBLISH)
         except storage.ConflictError:
             books = [storage.with_current_details(shop, change.after) for change in batch]
-            batch[:] = [Change(book, book.with_details(**fields[book.key])) for book in books]
+            batch[:] = [BookChange(book, book.with_details(**fields[book.key])) for book in books]
             raise
 
     for batch in storage.batches(change for change in planned.values() if change.after != change.before):

@@ -16,7 +16,7 @@ from bookstore.shop.books.cover_files import CoverFile, FileProblem, list_files,
 from bookstore.shop.books.cover_images import encode_cover
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
-from bookstore.shop.shop_book import Change, ShopBook
+from bookstore.shop.shop_book import BookChange, ShopBook
 from shop_rules.catalogue.covers import digest_of
 from utils.pb.covers_pb2 import GetCoverRequest, PutCoverRequest
 from utils.rpc.errors import PermissionDenied, Unimplemented
@@ -43,7 +43,7 @@ class FolderReport(msgspec.Struct, frozen=True):
     problems: Sequence[FileProblem]
 
 
-def set_cover(shop: Shop, name: str, file: IO[bytes]) -> Change:
+def set_cover(shop: Shop, name: str, file: IO[bytes]) -> BookChange:
     """Sets a book's cover. `name` is as in `catalogue.get_book`. Raises InvalidInputError if the image is unusable."""
     image = encode_cover(file)
     book = catalogue.get_book(shop, name)
@@ -51,7 +51,7 @@ def set_cover(shop: Shop, name: str, file: IO[bytes]) -> Change:
     return _change(shop, book, digest_of(image))
 
 
-def clear_cover(shop: Shop, name: str) -> Change:
+def clear_cover(shop: Shop, name: str) -> BookChange:
     """Restores the book's generated cover. The uploaded image is not deleted. For `name`, see `catalogue.get_book`."""
     return _change(shop, catalogue.get_book(shop, name), "")
 
@@ -128,6 +128,6 @@ def _store(shop: Shop, image: bytes) -> None:
     shop.run(put)
 
 
-def _change(shop: Shop, book: ShopBook, digest: str) -> Change:
+def _change(shop: Shop, book: ShopBook, digest: str) -> BookChange:
     catalogue.set_covers(shop, [(book, digest)])
-    return Change(book, book.with_details(cover=digest))
+    return BookChange(book, book.with_details(cover=digest))

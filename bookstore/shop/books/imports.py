@@ -29,7 +29,7 @@ from bookstore.shop.books import catalogue, catalogue_cache, totals
 from bookstore.shop.books.levels import Level
 from bookstore.shop.connection import TIMEOUT_S, Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
-from bookstore.shop.shop_book import Change, ShopBook
+from bookstore.shop.shop_book import BookChange, ShopBook
 from utils.db_client.client import Operation
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.movements import MovementKind
@@ -62,7 +62,7 @@ class _Progress(msgspec.Struct, frozen=True):
 class _Plan(msgspec.Struct, frozen=True):
     """Holds the changes that `apply_import` will write, and the database versions that the writes expect."""
 
-    writes: Sequence[Change]
+    writes: Sequence[BookChange]
     positions: Mapping[str, int]
     rows: int
     progress: _Progress
@@ -80,7 +80,7 @@ class _Plan(msgspec.Struct, frozen=True):
 class ImportPreview(msgspec.Struct, frozen=True):
     """`problems` explains each rejected row. `notes` are warnings that do not prevent the import."""
 
-    changes: Sequence[Change]
+    changes: Sequence[BookChange]
     unchanged: int
     problems: Sequence[RowProblem]
     notes: Sequence[str]
@@ -284,7 +284,7 @@ def apply_import(
     writer = storage.Writer(shop, plan.identities_version, plan.settings_version, operator=operator)
     version = plan.progress_version
 
-    def write(changes: Sequence[Change], rows_done: int, *others: Operation) -> None:
+    def write(changes: Sequence[BookChange], rows_done: int, *others: Operation) -> None:
         nonlocal version
         now = f"{dt.datetime.now(dt.UTC):%Y-%m-%d at %H:%M} UTC"
         progress = msgspec.structs.replace(plan.progress, rows_done=rows_done, written_at=now)
@@ -404,9 +404,9 @@ def _on_hand(compared: Comparison, levels: Mapping[str, Level]) -> dict[str, tup
     }
 
 
-def _runs(plan: _Plan) -> Iterator[list[Change]]:
+def _runs(plan: _Plan) -> Iterator[list[BookChange]]:
     """Splits the writes where the kind of movement changes, because a transaction has only one kind."""
-    run: list[Change] = []
+    run: list[BookChange] = []
     current = None
     for change in plan.writes:
         kind = plan.kinds.get(change.after.key) or current
@@ -428,10 +428,10 @@ def _changes_stock(compared: Comparison, *, restore: bool) -> bool:
     return offers_a_book or compared.counts_ignored > 0 or any(change.copies_added for change in compared.changes)
 
 
-def _without_count(change: Change) -> Change:
+def _without_count(change: BookChange) -> BookChange:
     """Returns a copy of the change that leaves `counted` alone, so that an old list cannot overwrite a newer count."""
     counted = change.before.details.counted if change.before else None
-    return Change(change.before, change.after.with_details(counted=counted))
+    return BookChange(change.before, change.after.with_details(counted=counted))
 
 
 def _delivered(row: BookRow) -> tuple[str, int]:

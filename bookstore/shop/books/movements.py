@@ -14,7 +14,7 @@ from utils.domain.movements import MovementKind
 SHOWN_MAX: Final = 50
 
 
-class Line(NamedTuple):
+class MovementLine(NamedTuple):
     """`at_ms` is 0, and `author` is empty, if they were not recorded."""
 
     kind: MovementKind
@@ -24,9 +24,11 @@ class Line(NamedTuple):
     order: OrderRecord | None = None
 
 
-def list_movements(shop: Shop, book: ShopBook) -> list[Line]:
+def list_movements(shop: Shop, book: ShopBook) -> list[MovementLine]:
     """Returns the latest movements, newest first. One without a time follows the movement that came before it."""
-    own = [Line(it.kind, it.difference, it.at_ms, it.author) for it in checkpoints.stored_movements(shop, book.key)]
+    own = [
+        MovementLine(it.kind, it.difference, it.at_ms, it.author) for it in checkpoints.stored_movements(shop, book.key)
+    ]
     records = levels.orders_of(shop, book.key)
     timed = []
     for lines in (own, *(_of_order(record, book.key) for record in reversed(records))):
@@ -40,19 +42,19 @@ def list_movements(shop: Shop, book: ShopBook) -> list[Line]:
     return [line for at_ms, line in reversed(timed[-SHOWN_MAX:]) if at_ms >= since_ms]
 
 
-def _of_order(record: OrderRecord, key: str) -> Iterator[Line]:
+def _of_order(record: OrderRecord, key: str) -> Iterator[MovementLine]:
     if record.state is not OrderState.APPROVED:
         return
     copies, bill = ordered_copies(record)[key], record.bill
     operator = record.order.terms.operator if record.order and record.order.terms else ""
-    yield Line(MovementKind.SALE, -copies, record.accepted_at_ms, operator or "Customer", record)
+    yield MovementLine(MovementKind.SALE, -copies, record.accepted_at_ms, operator or "Customer", record)
     if record.refund and not taken_copies(record):
-        yield Line(MovementKind.RETURN, copies, record.refund.requested_at_ms, record.refund.operator, record)
+        yield MovementLine(MovementKind.RETURN, copies, record.refund.requested_at_ms, record.refund.operator, record)
     if bill and bill.restocked:
         # A bill from before the ledger does not record when it was closed, or by whom.
         at_ms = bill.closed_at_ms or (bill.due_at_ms if bill.closing is Closing.EXPIRED else 0)
         author = "Customer" if bill.closing is Closing.WITHDRAWN else bill.closed_by
-        yield Line(MovementKind.RETURN, copies, at_ms, author, record)
+        yield MovementLine(MovementKind.RETURN, copies, at_ms, author, record)
     for refund in bill.refunds if bill else ():
         if refund.restocked and key in refund.copies:
-            yield Line(MovementKind.RETURN, refund.copies[key], refund.requested_at_ms, refund.operator, record)
+            yield MovementLine(MovementKind.RETURN, refund.copies[key], refund.requested_at_ms, refund.operator, record)

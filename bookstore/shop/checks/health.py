@@ -59,25 +59,25 @@ _SERVICES: Final = {
 _CLUSTERS: Final = {"database": "db_node", "queue": "order_queue", "executors": "order_executor", "payment": "payment"}
 
 
-class Problem(msgspec.Struct, frozen=True):
+class HealthProblem(msgspec.Struct, frozen=True):
     kind: Literal["node", "backup", "records", "cards", "email"]
     text: str
 
 
-def problems(shop: Shop, nodes: Nodes, settings: ShopSettings | None = None) -> list[Problem]:
+def problems(shop: Shop, nodes: Nodes, settings: ShopSettings | None = None) -> list[HealthProblem]:
     """Returns what the owner should know, within a few seconds. A service that does not respond is such a problem.
 
     Stripe and the mail server are checked only if `settings` are given.
     """
 
-    async def ask_all() -> list[Problem]:
+    async def ask_all() -> list[HealthProblem]:
         clusters = {name: split_addresses(",".join(getattr(nodes, field))) for field, name in _CLUSTERS.items()}
         advised = asyncio.create_task(advise(clusters, credentials=shop.credentials))
         services = (_service_problems(shop, nodes, field, advised) for field in _SERVICES)
         stored = (_archive_problems(shop), _cover_problems(shop, nodes.suggestions))
         outside = (_card_problems(shop, nodes, settings), _mail_problems(shop, nodes, settings)) if settings else ()
         others = [problem for found in await asyncio.gather(*services, *outside, *stored) for problem in found]
-        return [*(Problem("node", advice.text) for advice in await advised), *others]
+        return [*(HealthProblem("node", advice.text) for advice in await advised), *others]
 
     return shop.run(ask_all) + _certificate_problems(shop)
 
@@ -110,22 +110,22 @@ def last_backup(shop: Shop) -> tuple[int, str]:
     return (0, "") if dates.is_future(status.last_backup_ms) else (status.last_backup_ms, status.backup_location)
 
 
-def archive_problems(status: CheckArchiveResponse) -> list[Problem]:
+def archive_problems(status: CheckArchiveResponse) -> list[HealthProblem]:
     found = []
     if status.missing:
         text = f"The order history has lost {_orders(status.missing)}. Restore the history from your last backup."
-        found.append(Problem("records", text))
+        found.append(HealthProblem("records", text))
     if status.unprotected:
         text = f"Only one disk has the history of {_orders(status.unprotected)}. Make a backup now."
-        found.append(Problem("records", text))
+        found.append(HealthProblem("records", text))
     if status.backup_problem:
-        found.append(Problem("backup", status.backup_problem))
+        found.append(HealthProblem("backup", status.backup_problem))
     days = int(time.time() * 1_000 - status.last_backup_ms) // _DAY_MS
     # A demonstration shop that was never backed up has nothing to lose.
     if not status.last_backup_ms and status.is_live:
-        found.append(Problem("backup", "The shop has no backup yet."))
+        found.append(HealthProblem("backup", "The shop has no backup yet."))
     elif status.last_backup_ms and days >= BACKUP_DAYS_MAX:
-        found.append(Problem("backup", f"The last backup is {days} days old."))
+        found.append(HealthProblem("backup", f"The last backup is {days} days old."))
     return found
 
 
@@ -133,46 +133,52 @@ def _orders(count: int) -> str:
     return "1 older order" if count == 1 else f"{count:,} older orders"
 
 
-def _certificate_problems(shop: Shop) -> list[Problem]:
+def _certificate_problems(shop: Shop) -> list[HealthProblem]:
     """One authority renews all certificates, so this process's own stands for the others."""
     certificate = (shop.credentials or own_credentials()).certificate
     if certificate is None or not certificate.is_overdue(datetime.now(UTC)):
         return []
     end = f"{certificate.not_after:%Y-%m-%d %H:%M} UTC"
     text = f"Internal certificates are not being renewed, so the shop will stop at {end}. Check the authority's log."
-    return [Problem("node", text)]
+    return [HealthProblem("node", text)]
 
 
-async def _card_problems(shop: Shop, nodes: Nodes, settings: ShopSettings) -> list[Problem]:
+async def _card_problems(shop: Shop, nodes: Nodes, settings: ShopSettings) -> list[HealthProblem]:
     if not settings.stripe:
         return []
     payment = [address for address in await _addresses(nodes.payment) if not address.startswith(DNS_PREFIX)]
     request = providers.card_request(settings.currency, fresh=True)
-    return [Problem("cards", text) for text in await providers.card_problems(payment, request, shop.credentials)]
+    return [HealthProblem("cards", text) for text in await providers.card_problems(payment, request, shop.credentials)]
 
 
-async def _mail_problems(shop: Shop, nodes: Nodes, settings: ShopSettings) -> list[Problem]:
+async def _mail_problems(shop: Shop, nodes: Nodes, settings: ShopSettings) -> list[HealthProblem]:
     try:
         found = await providers.mail_problems(shop.outbox, is_live=settings.is_live) if nodes.queue else []
     except ServiceError:
         found = ["Email cannot be checked, because the order storage is not responding."]
-    return [Problem("email", text) for text in found]
+    return [HealthProblem("email", text) for text in found]
 
 
-async def _archive_problems(shop: Shop) -> list[Problem]:
+async def _archive_problems(shop: Shop) -> list[HealthProblem]:
     try:
         return archive_problems(await shop.archive.CheckArchive(CheckArchiveRequest(), timeout=_PROBE_TIMEOUT_S))
     except (ServiceError, ShopError):
-        return [Problem("records", "The order history is unavailable, so the last backup cannot be checked.")]
+        return [HealthProblem("records", "The order history is unavailable, so the last backup cannot be checked.")]
 
 
-async def _cover_problems(shop: Shop, entries: tuple[str, ...]) -> list[Problem]:
+async def _cover_problems(shop: Shop, entries: tuple[str, ...]) -> list[HealthProblem]:
     if all((await _serving(shop, await _addresses(entries), ALL_COVERS)).values()):
         return []
-    return [Problem("records", "Some cover images are lost. Restore them from your last backup, or upload them again.")]
+    return [
+        HealthProblem(
+            "records", "Some cover images are lost. Restore them from your last backup, or upload them again."
+        )
+    ]
 
 
-async def _service_problems(shop: Shop, nodes: Nodes, field: str, advised: Awaitable[list[Advice]]) -> list[Problem]:
+async def _service_problems(
+    shop: Shop, nodes: Nodes, field: str, advised: Awaitable[list[Advice]]
+) -> list[HealthProblem]:
     name, effect = _SERVICES[field]
     addresses = await _addresses(getattr(nodes, field))
     # A node of a cluster is healthy only while it knows a leader, so one healthy node means that the cluster works.
@@ -180,12 +186,14 @@ async def _service_problems(shop: Shop, nodes: Nodes, field: str, advised: Await
     if not (down := [address for address in addresses if not serving.get(address)]):
         return []
     if down == addresses:
-        return [Problem("node", f"The {name} is down. {effect}")]
+        return [HealthProblem("node", f"The {name} is down. {effect}")]
     if any(advice.cluster == _CLUSTERS.get(field) for advice in await advised):
         # The advice names these servers, and says why they do not count.
         return []
     servers = f"{len(down)} of the {len(addresses)} servers for {name} {'is' if len(down) == 1 else 'are'} down"
-    return [Problem("node", f"{servers} ({', '.join(down)}). The shop still works, but another failure may stop it.")]
+    return [
+        HealthProblem("node", f"{servers} ({', '.join(down)}). The shop still works, but another failure may stop it.")
+    ]
 
 
 async def _addresses(entries: tuple[str, ...]) -> list[str]:

@@ -7,32 +7,36 @@ from zoneinfo import ZoneInfo
 
 from bookstore.shop import owner_money
 from shop_rules.accounts.ledger import country_of
-from shop_rules.orders.order_status import Finding, Problem, findings, is_due_before
+from shop_rules.orders.order_status import Finding, OrderProblem, findings, is_due_before
 from shop_rules.record.order_record import OrderRecord
 from utils.domain.order import IN_SHOP
 
 _SENTENCES: Final = {
-    Problem.HELD: "held: {detail}",
-    Problem.NOTICE: "{detail}",
-    Problem.REFUND_OWED: "a refund of {amount} is owed",
-    Problem.REFUND_SUSPENDED: "a refund of {amount} waits for a dispute: look at its outcome in Stripe's dashboard",
-    Problem.WRONG_AMOUNT: "{amount} was received instead of {total}",
-    Problem.MONEY_LEFT: "nothing is left to ship, but {amount} is not refunded",
-    Problem.COPIES_LEFT: "all money is refunded, but the copies are not back in stock",
-    Problem.SURPLUS: "{amount} too much was received: repay it, keep it, or reverse the payment",
-    Problem.SENT_UNPAID: "the books have left the shop, but {amount} is not paid",
-    Problem.MAIL_UNDELIVERABLE: "email was undeliverable: {detail}",
-    Problem.WITHDRAWN: "held: the customer has withdrawn from the order",
-    Problem.RETURN_AWAITED: "the customer has withdrawn from the order, and will return the books",
-    Problem.WITHDRAWAL_UNVERIFIED: "an unverified withdrawal names this order, so ask the customer about it",
-    Problem.WITHDRAWAL_UNREFUNDED: "the customer has withdrawn, but {amount} is not refunded",
-    Problem.NO_ADDRESS: "the order is paid, but its address is erased",
+    OrderProblem.HELD: "held: {detail}",
+    OrderProblem.NOTICE: "{detail}",
+    OrderProblem.REFUND_OWED: "a refund of {amount} is owed",
+    OrderProblem.REFUND_SUSPENDED: (
+        "a refund of {amount} waits for a dispute: look at its outcome in Stripe's dashboard"
+    ),
+    OrderProblem.WRONG_AMOUNT: "{amount} was received instead of {total}",
+    OrderProblem.MONEY_LEFT: "nothing is left to ship, but {amount} is not refunded",
+    OrderProblem.COPIES_LEFT: "all money is refunded, but the copies are not back in stock",
+    OrderProblem.SURPLUS: "{amount} too much was received: repay it, keep it, or reverse the payment",
+    OrderProblem.SENT_UNPAID: "the books have left the shop, but {amount} is not paid",
+    OrderProblem.MAIL_UNDELIVERABLE: "email was undeliverable: {detail}",
+    OrderProblem.WITHDRAWN: "held: the customer has withdrawn from the order",
+    OrderProblem.RETURN_AWAITED: "the customer has withdrawn from the order, and will return the books",
+    OrderProblem.WITHDRAWAL_UNVERIFIED: "an unverified withdrawal names this order, so ask the customer about it",
+    OrderProblem.WITHDRAWAL_UNREFUNDED: "the customer has withdrawn, but {amount} is not refunded",
+    OrderProblem.NO_ADDRESS: "the order is paid, but its address is erased",
 }
 _COMMANDS: Final = {
-    Problem.MONEY_LEFT: ": `orders refund {number}` refunds it, and `orders settle {number} --keep AMOUNT` keeps it",
-    Problem.COPIES_LEFT: ": `orders refund {number}` returns them",
-    Problem.WITHDRAWAL_UNREFUNDED: ": `orders refund {number}` refunds it",
-    Problem.NO_ADDRESS: ": `orders refund {number}` ends it",
+    OrderProblem.MONEY_LEFT: (
+        ": `orders refund {number}` refunds it, and `orders settle {number} --keep AMOUNT` keeps it"
+    ),
+    OrderProblem.COPIES_LEFT: ": `orders refund {number}` returns them",
+    OrderProblem.WITHDRAWAL_UNREFUNDED: ": `orders refund {number}` refunds it",
+    OrderProblem.NO_ADDRESS: ": `orders refund {number}` ends it",
 }
 _LAST_DAY: Final = date(9000, 1, 1)
 
@@ -74,7 +78,11 @@ def problems(record: OrderRecord, *, with_commands: bool = True) -> list[str]:
 
 def unshipped_leftovers(record: OrderRecord, *, with_commands: bool = True) -> str:
     """Describes the money or copies that partial refunds have left in an order that will never be shipped, or ""."""
-    left = (finding for finding in findings(record) if finding.problem in (Problem.MONEY_LEFT, Problem.COPIES_LEFT))
+    left = (
+        finding
+        for finding in findings(record)
+        if finding.problem in (OrderProblem.MONEY_LEFT, OrderProblem.COPIES_LEFT)
+    )
     return next((_sentence(record, finding, with_commands) for finding in left), "")
 
 

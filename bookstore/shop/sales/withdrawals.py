@@ -5,7 +5,7 @@ from typing import Final
 from bookstore.shop.connection import Shop
 from bookstore.shop.sales.order_facts import day_start_ms, local_datetime
 from shop_rules.changes.customer import CloseWithdrawals
-from shop_rules.orders.order_status import Problem, has_problem
+from shop_rules.orders.order_status import OrderProblem, has_problem
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.withdrawal import Withdrawal
 
@@ -15,7 +15,7 @@ _REFUND_WITHIN_DAYS: Final = 14
 
 def unsettled(record: OrderRecord) -> tuple[Withdrawal, ...]:
     """Returns the open withdrawals, or those for which the copies are refunded but some money is not."""
-    if record.withdrawals and has_problem(record, Problem.WITHDRAWAL_UNREFUNDED):
+    if record.withdrawals and has_problem(record, OrderProblem.WITHDRAWAL_UNREFUNDED):
         return tuple(one for one in record.withdrawals if not one.closed_at_ms)
     return record.open_withdrawals
 

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import msgspec
 
-from bookstore.shop.settings_file.problems import Problem, problem
+from bookstore.shop.settings_file.problems import SettingsProblem, problem
 from bookstore.shop.settings_file.reading import InvalidSettingsError, read_document
 from bookstore.shop.settings_file.writing import as_document, leaves
 from shop_rules.settings.schema import EVERYWHERE, SETTINGS, Publisher, ShopSettings, publisher_key, settings_in
@@ -72,7 +72,7 @@ def fingerprint(settings: ShopSettings, section: str) -> str:
 def read_form(settings: ShopSettings, section: str, fields: Fields) -> ShopSettings:
     """Returns `settings` with one section replaced. Raises InvalidSettingsError, with a sentence for each field."""
     document = as_document(settings)
-    problems: dict[str, Problem] = {}
+    problems: dict[str, SettingsProblem] = {}
     match section:
         case "delivery":
             document |= {"currency": fields.get("currency", ""), "delivery": _options(fields)}
@@ -161,7 +161,7 @@ def _countries(text: str) -> Iterator[str]:
         yield from (country_code(each) or each for each in codes)
 
 
-def _rates(fields: Fields, problems: dict[str, Problem]) -> dict[str, str]:
+def _rates(fields: Fields, problems: dict[str, SettingsProblem]) -> dict[str, str]:
     rates = {key.removeprefix(RATE_PREFIX): rate for key, rate in fields.items() if key.startswith(RATE_PREFIX)}
     rates = {country: rate for country, rate in rates.items() if rate.strip()}
     country, rate = fields.get("tax.new_country", ""), fields.get("tax.new_percent", "")

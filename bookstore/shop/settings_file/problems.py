@@ -85,26 +85,28 @@ _IN_A_FORM: Final = {
 }
 
 
-class Problem(str):
+class SettingsProblem(str):
     """A message that keeps its code and its details, so that it can be worded again. `problem` creates one."""
 
     __slots__ = ("code", "details")
     code: str
     details: Mapping[str, Any]
 
-    def in_form(self, field: str = "This") -> "Problem":
+    def in_form(self, field: str = "This") -> "SettingsProblem":
         """Returns the problem as a sentence for a form."""
         text = _words(self.code, self.details, MESSAGES | _IN_A_FORM, field)
         return _with_code(text[0].upper() + text[1:] + ("" if text.endswith("?") else "."), self.code, self.details)
 
 
-def problem(code: str, **details: object) -> Problem:
+def problem(code: str, **details: object) -> SettingsProblem:
     """Returns a problem in the words of the file. A parser raises it as the argument of a ValueError."""
     return _with_code(_words(code, details, MESSAGES, ""), code, details)
 
 
-def problem_of(error: ValueError) -> Problem:
-    return error.args[0] if error.args and isinstance(error.args[0], Problem) else problem("invalid", cause=error)
+def problem_of(error: ValueError) -> SettingsProblem:
+    return (
+        error.args[0] if error.args and isinstance(error.args[0], SettingsProblem) else problem("invalid", cause=error)
+    )
 
 
 def _words(code: str, details: Mapping[str, Any], messages: Mapping[str, str], field: str) -> str:
@@ -112,7 +114,7 @@ def _words(code: str, details: Mapping[str, Any], messages: Mapping[str, str], f
     return messages[code].format_map({**details, "field": field, "problems": parts}).lstrip()
 
 
-def _with_code(text: str, code: str, details: Mapping[str, Any]) -> Problem:
-    coded = Problem(text)
+def _with_code(text: str, code: str, details: Mapping[str, Any]) -> SettingsProblem:
+    coded = SettingsProblem(text)
     coded.code, coded.details = code, details
     return coded

@@ -11,7 +11,7 @@ from typing import IO, Any, Final
 from bookstore.shop.book_lists.encodings import unicode_encoding
 from bookstore.shop.errors import InvalidInputError
 from bookstore.shop.settings_file import values
-from bookstore.shop.settings_file.problems import Problem, problem, problem_of
+from bookstore.shop.settings_file.problems import SettingsProblem, problem, problem_of
 from bookstore.shop.settings_file.table import Parse, Table
 from shop_rules.settings import stored
 from shop_rules.settings.schema import (
@@ -42,7 +42,7 @@ DELIVERY_OPTIONS_MAX: Final = 500
 class InvalidSettingsError(InvalidInputError):
     """`problems` maps each wrong key, such as "delivery[2].price", to the cause, which is a text with a `code`."""
 
-    def __init__(self, message: str, problems: Mapping[str, Problem]) -> None:
+    def __init__(self, message: str, problems: Mapping[str, SettingsProblem]) -> None:
         super().__init__(message)
         self.problems = problems
 
@@ -57,7 +57,7 @@ def read_file(file: IO[bytes], directory: Path | None = None) -> ShopSettings:
 
 def read_document(document: Mapping[str, Any], directory: Path | None = None) -> ShopSettings:
     """Validates the tables of a settings file, which may also come from a form. Raises InvalidSettingsError."""
-    problems: dict[str, Problem] = {}
+    problems: dict[str, SettingsProblem] = {}
     settings = _settings(Table(document, "", problems), directory)
     if problems:
         count = "a problem" if len(problems) == 1 else f"{len(problems):,} problems"

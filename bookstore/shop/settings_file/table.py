@@ -5,7 +5,7 @@ import re
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, Final
 
-from bookstore.shop.settings_file.problems import Problem, problem, problem_of
+from bookstore.shop.settings_file.problems import SettingsProblem, problem, problem_of
 from bookstore.shop.settings_file.values import quoted
 from utils.domain import spelling
 
@@ -24,13 +24,15 @@ class Table:
     All tables of a file share `problems`, which maps keys to causes.
     """
 
-    def __init__(self, content: Mapping[str, Any], path: str, problems: dict[str, Problem], number: int = 0) -> None:
+    def __init__(
+        self, content: Mapping[str, Any], path: str, problems: dict[str, SettingsProblem], number: int = 0
+    ) -> None:
         self.content = content
         self.path = path
         self.number = number
         self._problems = problems
 
-    def refuse(self, key: str, cause: Problem) -> None:
+    def refuse(self, key: str, cause: SettingsProblem) -> None:
         """Keeps only a key's first problem, because later problems are usually its consequences."""
         self._problems.setdefault(self._name(key), cause)
 
@@ -83,7 +85,7 @@ class Table:
             key = quoted(key)
         return f"{self.path}.{key}" if self.path else key
 
-    def _unknown(self, key: str, known: Collection[str]) -> Problem:
+    def _unknown(self, key: str, known: Collection[str]) -> SettingsProblem:
         by_lower_case = {name.lower(): name for name in known}
         if similar := difflib.get_close_matches(key.lower(), by_lower_case, 1):
             return problem("misspelled_key", similar=by_lower_case[similar[0]])

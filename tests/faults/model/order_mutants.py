@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from shop_rules.changes.change import Cause, Change, changed
 from shop_rules.changes.fulfilment import Pack, ReturnUnpaid, Ship
 from shop_rules.changes.money import KeepRest, RefundAll, ReportOnBill
-from shop_rules.orders.order_status import Problem, findings
+from shop_rules.orders.order_status import OrderProblem, findings
 from shop_rules.record.disputes import Disputed, DisputeStatus
 from shop_rules.record.order_record import OrderRecord
 from tests.faults.model import order_explorer as guarantees
@@ -30,7 +30,7 @@ def on(kind: type[ChangeT], mistake: Callable[[OrderRecord, ChangeT, Cause], Ord
     return OrderRules(changed=rule)
 
 
-def without(problem: Problem) -> OrderRules:
+def without(problem: OrderProblem) -> OrderRules:
     return OrderRules(findings=lambda record: (it for it in findings(record) if it.problem is not problem))
 
 
@@ -67,6 +67,6 @@ ORDER_MUTANTS = {
     "refunds_the_rest_only_once": OrderMutant(
         "order-erased", guarantees.NO_DEAD_END, on(RefundAll, refunds_the_rest_only_once)
     ),
-    "forgets_the_delivery": OrderMutant("order-stripe", guarantees.LISTED, without(Problem.WITHDRAWAL_UNREFUNDED)),
-    "forgets_an_erased_sale": OrderMutant("order-erased", guarantees.LISTED, without(Problem.NO_ADDRESS)),
+    "forgets_the_delivery": OrderMutant("order-stripe", guarantees.LISTED, without(OrderProblem.WITHDRAWAL_UNREFUNDED)),
+    "forgets_an_erased_sale": OrderMutant("order-erased", guarantees.LISTED, without(OrderProblem.NO_ADDRESS)),
 }

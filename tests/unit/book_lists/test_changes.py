@@ -12,7 +12,7 @@ from bookstore.shop.book_lists.changes import Comparison
 from bookstore.shop.book_lists.rows import BookRow, read_rows
 from bookstore.shop.book_lists.tables import FileTable, FileTables, read_tables
 from bookstore.shop.books.exports import export_books
-from bookstore.shop.shop_book import Change, ShopBook
+from bookstore.shop.shop_book import BookChange, ShopBook
 from shop_rules.catalogue.details import BookDetails
 
 SOLARIS = ShopBook("Solaris", BookDetails("Stanisław Lem", 1961, ("space",), "A planet.", "9780156027601"), 1_250, 5)
@@ -42,7 +42,7 @@ def after(changes: Comparison) -> list[ShopBook]:
 )
 def test_restocking_needs_the_title_or_the_isbn(known: BookRow) -> None:
     (change,) = Comparison([known], SHOP).changes
-    assert change == Change(SOLARIS, replace(SOLARIS.with_details(counted=7), copies=7))
+    assert change == BookChange(SOLARIS, replace(SOLARIS.with_details(counted=7), copies=7))
 
 
 def test_an_author_may_be_written_in_another_way() -> None:

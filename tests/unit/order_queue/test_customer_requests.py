@@ -19,7 +19,7 @@ from shop_rules.changes.customer import (
 from shop_rules.changes.fulfilment import Pack, Ship
 from shop_rules.changes.outbox import FinishMail, ResendMail
 from shop_rules.mail.outbox import is_current
-from shop_rules.orders.order_status import Problem, findings
+from shop_rules.orders.order_status import OrderProblem, findings
 from shop_rules.record.bill import BillState, RefundState
 from shop_rules.record.mail import MailState
 from shop_rules.record.order_record import OrderRecord
@@ -125,7 +125,7 @@ def test_the_same_words_are_a_new_withdrawal_only_well_after_the_first_was_close
 def test_a_shipped_order_waits_for_its_whole_refund() -> None:
     queue = Queue(PaymentMethod.STRIPE)
     queue.commit(SHIP, withdraw(), happens(events.Refund("one", copies={"Book A": 1})))
-    assert [finding.problem for finding in findings(queue.record)] == [Problem.RETURN_AWAITED]
+    assert [finding.problem for finding in findings(queue.record)] == [OrderProblem.RETURN_AWAITED]
     assert not list(findings(queue.commit(happens(events.Refund())).record))
 
 
@@ -135,7 +135,7 @@ def test_a_withdrawal_cancels_an_unpaid_order(method: PaymentMethod) -> None:
     record = queue.commit(withdraw(), withdraw(), happens(events.Restocked())).record
     assert (record.bill.state, record.open_withdrawals, len(record.withdrawals)) == (BillState.LAPSED, (), 1)
     assert queue.send_mail() == ["withdrawal", "newWithdrawal", "lapsed"]
-    assert [finding.problem for finding in findings(record)] == [Problem.NOTICE]
+    assert [finding.problem for finding in findings(record)] == [OrderProblem.NOTICE]
 
 
 @pytest.mark.parametrize("is_verified", [False, True])
@@ -150,7 +150,7 @@ def test_a_payment_that_wins_the_race_against_a_withdrawal_leaves_the_order_held
     assert queue.commit(withdraw()).record.bill.state is BillState.CLOSING
     assert queue.commit(happens(events.Received(TOTAL, "cs_1"))).record.bill.is_paid
     assert isinstance(queue.commit(SHIP), commands.ChangeRefused)
-    assert [finding.problem for finding in findings(queue.record)] == [Problem.WITHDRAWN]
+    assert [finding.problem for finding in findings(queue.record)] == [OrderProblem.WITHDRAWN]
 
 
 def test_unverified_withdrawals_only_alert_the_owner_and_never_block_the_customer() -> None:
@@ -158,7 +158,7 @@ def test_unverified_withdrawals_only_alert_the_owner_and_never_block_the_custome
     queue.commit(*(withdraw(key, is_verified=False) for key in range(9)))
     assert (len(queue.record.withdrawals), queue.send_mail()) == (OPEN_UNVERIFIED_MAX, [])
     assert queue.record.is_to_be_packed
-    assert [finding.problem for finding in findings(queue.record)] == [Problem.WITHDRAWAL_UNVERIFIED]
+    assert [finding.problem for finding in findings(queue.record)] == [OrderProblem.WITHDRAWAL_UNVERIFIED]
     for key in range(9, 30):
         queue.commit(close(99), withdraw(key, is_verified=False))
     assert len(queue.record.withdrawals) == WITHDRAWALS_MAX
