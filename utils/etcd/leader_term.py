@@ -160,12 +160,14 @@ class LeaderTerm:
     async def _save(self, index: int, encode: Callable[[], bytes], keep_after: int) -> None:
         data = await asyncio.to_thread(encode)
         self._replica.schedule.encoded(len(data))
-        chunks = [data[start : start + CHUNK_BYTES] for start in range(0, len(data), CHUNK_BYTES)]
-        requests = [self._layout.write_chunk(self.term, index, number, chunk) for number, chunk in enumerate(chunks)]
-        requests.append(self._layout.adopt_snapshot(self.term, SnapshotPointer(index, len(chunks)), keep_after))
-        for request in requests:
-            if not (await self._txn(request)).succeeded:
+        starts = range(0, len(data), CHUNK_BYTES)
+        for number, start in enumerate(starts):
+            write = self._layout.write_chunk(self.term, index, number, data[start : start + CHUNK_BYTES])
+            if not (await self._txn(write)).succeeded:
                 return
+        adopt = self._layout.adopt_snapshot(self.term, SnapshotPointer(index, len(starts)), keep_after)
+        if not (await self._txn(adopt)).succeeded:
+            return
         log.info("snapshot written to etcd", index=index, size_bytes=len(data), term=self.term)
 
     async def _txn(self, request: TxnRequest) -> TxnResponse:

@@ -1,6 +1,7 @@
 """Applies the log in etcd to a node's state machine."""
 
 import asyncio
+import io
 from typing import Any
 
 from utils.etcd.client import EtcdClient
@@ -20,6 +21,8 @@ class LogLostError(Exception):
 
 
 class Replica:
+    """A node's state machine, and how far it has applied the log in etcd."""
+
     def __init__(self, client: EtcdClient, layout: Layout, machine: StateMachine, schedule: SnapshotSchedule) -> None:
         self._client = client
         self._layout = layout
@@ -66,15 +69,15 @@ class Replica:
     async def _restore(self, view: View) -> None:
         pointer = view.snapshot
         assert pointer is not None, f"the log continues after {self.last_applied}, and there is no snapshot"
-        chunks = []
+        received = io.BytesIO()
         for number in range(pointer.chunks):
             response = await self._client.txn(self._layout.read_chunk(pointer, number), timeout_s=CALL_TIMEOUT_S)
             chunk = self._layout.chunk(response)
             if chunk is None:
                 # A newer snapshot has replaced this one, and the next call of `look` will find the newer snapshot.
                 return
-            chunks.append(chunk)
-        data = b"".join(chunks)
+            received.write(chunk)
+        data = received.getvalue()
         self.machine.restore(data)
         log.info("snapshot restored from etcd", index=pointer.last_included_index, size_bytes=len(data))
         self.schedule.restored(len(data))

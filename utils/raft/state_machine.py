@@ -29,7 +29,7 @@ class Capturing(Protocol):
     """
 
     def capture(self) -> Callable[[], bytes]:
-        """Makes a quick copy of the state, and returns a function that encodes the copy in the format of `snapshot`.
+        """Makes a quick copy of the state, and returns a function that encodes the copy for `restore`.
 
         The function is called once, in another thread, while further commands are applied.
         """

@@ -61,32 +61,52 @@ def scan(path: str, data: bytes, start: int, first_sequence: int) -> Scan:
     Raises LogDamagedError, which names `path`, if a frame other than the last one is corrupt.
     """
     frames: list[Frame] = []
-    position, sequence = start, first_sequence
+    position = start
+    sequence = first_sequence
     while (frame := read_frame(data, position)) is not None and frame.sequence == sequence:
         frames.append(frame)
-        position, sequence = frame.end, sequence + 1
+        position = frame.end
+        sequence += 1
     if _NOT_ZERO.search(data, position) is None:
-        return Scan(tuple(frames), position, 0)
-    candidate = data.find(_MAGIC, position)
+        return Scan(tuple(frames), position, torn_bytes=0)
+    later = _find_frame(data, position)
+    if later is not None:
+        raise LogDamagedError(path, position, f"record {sequence} is broken, and record {later.sequence} follows")
+    return Scan(tuple(frames), position, torn_bytes=len(data.rstrip(b"\0")) - position)
+
+
+def _find_frame(data: bytes, start: int) -> Frame | None:
+    """Returns the first intact frame that begins at or after byte `start`."""
+    candidate = data.find(_MAGIC, start)
     while candidate >= 0:
-        if (later := read_frame(data, candidate)) is not None:
-            raise LogDamagedError(path, position, f"record {sequence} is broken, and record {later.sequence} follows")
+        frame = read_frame(data, candidate)
+        if frame is not None:
+            return frame
         candidate = data.find(_MAGIC, candidate + 1)
-    return Scan(tuple(frames), position, len(data.rstrip(b"\0")) - position)
+    return None
 
 
 def read_frame(data: bytes, position: int) -> Frame | None:
     """Returns None if no intact frame begins at byte `position`."""
+    end = frame_end(data, position)
+    if end is None:
+        return None
+    _, _, sequence, _, _ = _HEADER.unpack_from(data, position)
+    return Frame(sequence, data[position + HEADER_BYTES : end], end)
+
+
+def frame_end(data: bytes, position: int) -> int | None:
+    """Checks the frame at byte `position` without copying it. Returns its end offset, or None if it is not intact."""
     if position + HEADER_BYTES > len(data):
         return None
-    magic, length, sequence, payload_crc, header_crc = _HEADER.unpack_from(data, position)
+    magic, length, _, payload_crc, header_crc = _HEADER.unpack_from(data, position)
     if magic != _MAGIC or zlib.crc32(data[position : position + _CHECKED_BYTES]) != header_crc:
         return None
     end = position + HEADER_BYTES + length
-    payload = data[position + HEADER_BYTES : end]
+    payload = memoryview(data)[position + HEADER_BYTES : end]
     if end > len(data) or zlib.crc32(payload) != payload_crc:
         return None
-    return Frame(sequence, payload, end)
+    return end
 
 
 def read_header(path: Path, data: bytes, kind: type[_Header], *, what: str, known: int) -> tuple[_Header, int]:

@@ -5,6 +5,10 @@ from collections import deque
 # Compaction keeps the newest entries, so that a follower that is slightly behind can catch up without a snapshot. The
 # amount kept is at most a tenth of the amount that triggers a snapshot.
 _KEPT_DIVISOR = 10
+# A node keeps its log in memory, so a large state postpones a snapshot only until the log takes this much.
+LOG_MEMORY_BYTES_MAX = 64 * 1024 * 1024
+# The memory of an entry, apart from its command.
+_ENTRY_BYTES = 150
 
 
 class SnapshotSchedule:
@@ -12,7 +16,7 @@ class SnapshotSchedule:
 
     A snapshot is due when the log's growth since the last snapshot meets two conditions. First, the growth has reached
     the entry limit (`entries`) or the size limit (`log_bytes`). Second, the growth is at least the size of the last
-    snapshot, which keeps the cost of snapshots proportional to the work done.
+    snapshot, which keeps the cost of snapshots proportional to the work done, or it fills LOG_MEMORY_BYTES_MAX.
     """
 
     def __init__(self, *, entries: int, log_bytes: int) -> None:
@@ -27,7 +31,8 @@ class SnapshotSchedule:
     @property
     def is_due(self) -> bool:
         is_long = self._entries >= self._entries_max or self._log_bytes >= self._log_bytes_max
-        return is_long and self._log_bytes >= self._snapshot_bytes
+        memory_bytes = self._log_bytes + self._entries * _ENTRY_BYTES
+        return is_long and (self._log_bytes >= self._snapshot_bytes or memory_bytes >= LOG_MEMORY_BYTES_MAX)
 
     @property
     def kept_entries(self) -> int:

@@ -1,5 +1,6 @@
 """Tests snapshot files and log compaction. For power cuts at every step, see tests/faults/simulation."""
 
+import random
 import tracemalloc
 from pathlib import Path
 
@@ -12,6 +13,7 @@ from utils.raft.core.messages import LogBase, RaftSnapshot
 from utils.raft.core.ready import HardState
 from utils.raft.errors import LogDamagedError
 from utils.raft.io import snapshot_file
+from utils.raft.io.files import OsFiles
 from utils.raft.io.frames import encode_frame
 from utils.raft.io.log_file import StorageFullError
 from utils.raft.io.snapshot_file import SnapshotHeader
@@ -182,3 +184,16 @@ def test_a_snapshot_that_does_not_fit_leaves_everything_as_it_was(tmp_path: Path
     storage.save_snapshot(RaftSnapshot(3, 1, b"", bytes(2_000_000)))
     storage.close()
     assert reopened(tmp_path).snapshot.last_included_index == 3
+
+
+def test_a_snapshot_of_several_pieces_is_read_without_a_second_copy(tmp_path: Path) -> None:
+    written = RaftSnapshot(2, 1, b"", random.randbytes(2 * snapshot_file.PIECE_BYTES + 7))
+    snapshot_file.write_snapshot(OsFiles(), tmp_path / "snapshot", written, cluster_id="test", node_id="n1")
+    tracemalloc.start()
+    try:
+        _, found = snapshot_file.read_snapshot(OsFiles(), tmp_path / "snapshot")
+        _, peak_bytes = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert found == written
+    assert peak_bytes < 1.1 * len(written.data)

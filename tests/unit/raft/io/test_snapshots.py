@@ -2,7 +2,7 @@
 
 import pytest
 
-from utils.raft.io.snapshots import SnapshotSchedule
+from utils.raft.io.snapshots import LOG_MEMORY_BYTES_MAX, SnapshotSchedule
 
 
 @pytest.fixture
@@ -53,4 +53,12 @@ def test_a_restore_resets_the_schedule_and_keeps_no_earlier_entries(
     apply(schedule, 20)
     before = schedule.is_due
     apply(schedule, 480)
+    assert (before, schedule.is_due) == (False, True)
+
+
+def test_a_large_state_does_not_let_the_log_outgrow_its_memory(schedule: SnapshotSchedule) -> None:
+    schedule.encoded(10 * LOG_MEMORY_BYTES_MAX)
+    apply(schedule, 1, LOG_MEMORY_BYTES_MAX - 1_000)
+    before = schedule.is_due
+    apply(schedule, 10, 0)
     assert (before, schedule.is_due) == (False, True)
