@@ -1,5 +1,5 @@
 # Each target installs what it needs. It requires only Python 3.11+, make and a package registry.
-.PHONY: bench-ratios bench-rush bench-against bench-catalogue bench-orders bench-pages bench-growth bench-telemetry sbom audit help setup up up-bully site animation screenshots down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-outages chaos-compose chaos-machines last-copy sim mutants planted model mark handout grades linearizability golden messages
+.PHONY: bench-ratios bench-rush bench-against bench-catalogue bench-orders bench-pages bench-growth bench-memory bench-telemetry sbom audit help setup up up-bully site animation screenshots down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-outages chaos-compose chaos-machines last-copy sim mutants planted model mark handout grades linearizability golden messages
 .DEFAULT_GOAL := help
 
 export UV_PYTHON_DOWNLOADS := never
@@ -208,6 +208,9 @@ bench-orders: setup ## Compares lists of orders and a month's report in a small 
 
 bench-growth: setup ## Shows the load of each process when a bookstore is saturated, also with more orchestrators
 	@$(PYTHON) -m benchmarks.growth $(if $(SECONDS),--seconds $(SECONDS)) $(if $(CELLS),--cells $(CELLS)) $(if $(CLIENTS),--clients $(CLIENTS))
+
+bench-memory: setup ## Fills a queue node to its limits, and shows its peak memory and longest pauses (ITEMS=n)
+	@$(PYTHON) -m benchmarks.memory $(if $(ITEMS),--items $(ITEMS))
 
 bench-telemetry: setup ## Shows what it costs to trace 1 % of the orders, or all, and to log them (SECONDS=n, ROUNDS=n)
 	@$(PYTHON) -m benchmarks.telemetry $(if $(SECONDS),--seconds $(SECONDS)) $(if $(ROUNDS),--rounds $(ROUNDS))

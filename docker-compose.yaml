@@ -136,7 +136,8 @@ x-raft: &raft
 x-order-queue: &order-queue
   <<: *grpc-service
   command: python -m order_queue
-  mem_limit: 512m
+  # Change QUEUE_MEMORY_MIB together with this limit.
+  mem_limit: 1024m
   networks: [core, order_records]
 
 x-order-queue-environment: &order-queue-environment

@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 
+from order_queue.shop.memory import DEFAULT_MIB
 from utils.cluster.engines import ENGINES, RAFT
 from utils.config import variable
 from utils.etcd.config import EtcdConfig
@@ -19,7 +20,7 @@ class QueueConfig(EtcdConfig):
     # With RAFT_RECOVERY=on, the queue compares its data with these clusters (docs/operate/runbook.md).
     db_nodes: tuple[str, ...] = variable("DB_NODES", default=())
     order_executor: tuple[str, ...] = variable("ORDER_EXECUTOR", default=())
-    # With this many pending orders, new ones get 503. A pending order takes about 3 KB of memory.
+    # With this many pending orders, new ones get 503.
     pending_max: int = variable("QUEUE_WAITING_MAX", default=10_000, minimum=1)
     # At most this many completed orders may wait for PostgreSQL. The default covers a half-hour outage at 60 orders/s.
     unrecorded_max: int = variable("QUEUE_UNRECORDED_MAX", default=100_000, minimum=1)
@@ -28,8 +29,7 @@ class QueueConfig(EtcdConfig):
     # How long a completed order stays in memory, so that a retry with the same Idempotency-Key can be answered from
     # there. Later retries are answered from PostgreSQL.
     keys_remembered_s: float = variable("IDEMPOTENCY_WINDOW_S", default=86_400.0, minimum=1, maximum=31_536_000)
-    # At most this many completed orders stay in memory. An order takes 1.6 KB, or three times as much during a
-    # snapshot.
+    # Above this many completed orders in memory, the oldest that PostgreSQL has are evicted.
     remembered_max: int = variable("QUEUE_REMEMBERED_MAX", default=50_000, minimum=1)
     # Ageing prevents starvation of small orders. Each time the log grows by this many entries, a waiting order is
     # ranked as if it contained one more book. The value 0 disables ageing, so larger orders always come first.
@@ -41,6 +41,8 @@ class QueueConfig(EtcdConfig):
     bill_read_interval_s: float = variable("BILL_READ_INTERVAL_S", default=30.0, minimum=0.05, maximum=3_600)
     # The longest backoff before the recorder retries PostgreSQL.
     record_backoff_ms_max: int = variable("QUEUE_RECORD_BACKOFF_MS_MAX", default=10_000, minimum=1, maximum=600_000)
+    # The memory of a node's container. The queue refuses new orders before its peak would pass two thirds of this.
+    memory_mib: int = variable("QUEUE_MEMORY_MIB", default=DEFAULT_MIB, minimum=384)
 
     def __post_init__(self) -> None:
         super().__post_init__()

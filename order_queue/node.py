@@ -56,7 +56,7 @@ class QueueNode:
     """One process of the queue's cluster. Every node runs the same tasks, and most of them act only on the leader."""
 
     def __init__(self, config: QueueConfig) -> None:
-        self.machine = ShopMachine(ageing=config.ageing)
+        self.machine = ShopMachine(ageing=config.ageing, memory_mib=config.memory_mib)
         self.claims = Claims()
         self.wakeups = Wakeups()
         claim(Path(config.data_dir), "engine", "QUEUE", config.engine, _ENGINE_CHANGE_ADVICE)

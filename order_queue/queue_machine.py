@@ -13,6 +13,7 @@ Everything that happens to an order after its completion is behind the `Shop` in
 from collections.abc import Collection, Iterable
 from typing import Protocol
 
+from msgspec import msgpack
 from msgspec.structs import replace
 
 from order_queue.order_heap import OrderHeap
@@ -65,6 +66,9 @@ class QueueCore:
         self._shop = shop
         self._heap = OrderHeap(ageing=ageing)
         self._pending: dict[str, OrderRecord] = {}
+        # The encoded size of each pending order, and their sum.
+        self._sizes: dict[str, int] = {}
+        self.pending_bytes = 0
 
     def apply(self, index: int, command: QueueCommand) -> Registration | Completed:
         match command:
@@ -99,8 +103,7 @@ class QueueCore:
 
     def discard(self, order_id: str) -> None:
         """Removes an order, if it is pending, without a result. This is only for the recovery from a loss of data."""
-        if self._pending.pop(order_id, None) is not None:
-            self._heap.remove(order_id)
+        self._pop(order_id)
 
     def snapshot(self) -> list[OrderRecord]:
         """Returns the pending orders, sorted by position. They are the whole state, because they define the heap."""
@@ -108,6 +111,8 @@ class QueueCore:
 
     def restore(self, pending: Iterable[OrderRecord]) -> None:
         self._pending = {}
+        self._sizes = {}
+        self.pending_bytes = 0
         self._heap.clear()
         for record in pending:
             self._push(record)
@@ -140,7 +145,16 @@ class QueueCore:
         assert record.order is not None, "a pending order has its content"
         self._pending[record.order_id] = record
         self._heap.push(record.order_id, quantity=record.order.quantity, position=record.position)
+        self._sizes[record.order_id] = len(msgpack.encode(record))
+        self.pending_bytes += self._sizes[record.order_id]
         self._shop.on_pending(record)
+
+    def _pop(self, order_id: str) -> OrderRecord | None:
+        record = self._pending.pop(order_id, None)
+        if record is not None:
+            self._heap.remove(order_id)
+            self.pending_bytes -= self._sizes.pop(order_id)
+        return record
 
     def _reject(self, index: int, command: RecordRejection) -> Registered:
         record = OrderRecord(
@@ -160,8 +174,8 @@ class QueueCore:
         completed: list[OrderRecord] = []
         alarms: list[ResultAlarm] = []
         for result in command.results:
-            if (pending := self._pending.pop(result.order_id, None)) is not None:
-                self._heap.remove(result.order_id)
+            pending = self._pop(result.order_id)
+            if pending is not None:
                 completed.append(self._shop.on_completed(pending, _with_result(pending, result, index), command))
             elif not self._shop.is_evicted(result.order_id):
                 # A new leader of the executors may repeat a result, but it must be the same one.

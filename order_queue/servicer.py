@@ -8,6 +8,7 @@ from typing import Any
 from order_queue import queue_commands as commands
 from order_queue.measures import measure
 from order_queue.shop import validation
+from order_queue.shop.capacity import capacity_problem
 from order_queue.shop.replica import Replica, known, now_ms, poll_deadline, queue_full, remaining_s
 from order_queue.shop.wakeups import WORK, completion_of
 from shop_rules.convert import order_record_to_proto
@@ -179,6 +180,7 @@ class OrderQueueServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
             ],
             pending=self._queue.pending_count,
             ended=self._machine.completed_count,
+            capacity_problem=capacity_problem(self._machine, self._bounds),
         )
 
     async def _until_completed(self, order_id: str, deadline: float) -> OrderRecord | None:
@@ -195,9 +197,10 @@ class OrderQueueServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
     ) -> OrderRecord:
         # If the queue is full, refuse a new order before it reaches the log. Only the leader makes this check, because
         # a follower's count of orders may be stale.
-        full = self._machine.full(self._bounds) if self._node.status.ready else None
-        if full is not None and self._machine.record(order_id) is None and not self._machine.is_evicted(order_id):
-            raise queue_full(full)
+        if self._node.status.ready:
+            full = self._machine.full(self._bounds) or self._machine.out_of_memory()
+            if full is not None and self._machine.record(order_id) is None and not self._machine.is_evicted(order_id):
+                raise queue_full(full)
         poll = self._claims.latest_poll
         result: commands.Registration = await self._replica.propose(command, context)
         # A majority stored this entry after the poll had arrived, which is all that a read barrier would prove.

@@ -10,7 +10,6 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
 
-from msgspec import msgpack
 from msgspec.structs import replace
 from psycopg.sql import SQL, Identifier
 
@@ -20,7 +19,7 @@ from bookstore.backup.target import Target
 from bookstore.shop.errors import InvalidInputError, RefusedError
 from db_node.database_machine import DatabaseMachine
 from order_queue.shop import commands, log_format
-from order_queue.shop.machine import SNAPSHOT, ShopMachine
+from order_queue.shop.machine import ShopMachine
 from order_queue.witnesses import marks_store
 from shop_rules.billing.bill_rules import new_bill
 from shop_rules.billing.bill_steps import Step, StepKind, next_step
@@ -206,16 +205,17 @@ def restored_queue(state: bytes, index: int, restored: Restored) -> tuple[bytes,
     After the backup, the old shop may have opened a payment page for each card order that had none. A second page
     would let the customer pay twice, so those orders lapse.
     """
-    snapshot, machine = SNAPSHOT.decode(state), ShopMachine()
-    pending = [_lapsing(record, restored) for record in snapshot.pending]
-    ended = [msgpack.encode(_lapsing(msgpack.decode(data, type=OrderRecord), restored)) for data in snapshot.ended]
-    machine.restore(SNAPSHOT.encode(replace(snapshot, pending=pending, ended=ended)))
+    machine = ShopMachine()
+    machine.restore(state)
+    machine.queue.restore([_lapsing(record, restored) for record in machine.queue.snapshot()])
+    machine.rewrite_completed(lambda record: _lapsing(record, restored))
     restored.lapsed.sort()
     restored.is_live = machine.is_live
     # A counter would repeat if the same backup were restored twice, so the series is named after the time.
     machine.ledger.series = f"{datetime.now(UTC):%y%m%d%H%M%S}"
     index = _drop_waiting_mail(machine, index, restored)
-    return machine.snapshot(), index + SKIPPED_INDEXES
+    encode = machine.capture()
+    return encode(), index + SKIPPED_INDEXES
 
 
 def _lapsing(record: OrderRecord, restored: Restored) -> OrderRecord:

@@ -65,6 +65,9 @@ class OrderChanger:
             except ChangeRefusedError as error:
                 raise _refusal(record, str(error)) from None
             bounds = None if change.is_always_accepted else self._replica.bounds
+            out_of_memory = self._machine.out_of_memory()
+            if out_of_memory and not change.is_always_accepted:
+                raise queue_full(out_of_memory)
             archived = change.logged(record) if is_archived else None
             starts_timelines = self._machine.format < log_format.TIMELINES <= version
             command = commands.ChangeOrder(order_id, change, at_ms, operator, bounds, archived, starts_timelines)

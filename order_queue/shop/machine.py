@@ -7,54 +7,37 @@
   outcomes of email and customers' requests are always accepted.
 """
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from typing import Final
 
-import msgspec
 from msgspec.structs import replace
 
 from order_queue.queue_machine import QueueCore
-from order_queue.shop import commands, log_format
+from order_queue.shop import commands, log_format, snapshot_format
 from order_queue.shop.completed.ledger_state import LedgerState
 from order_queue.shop.completed.mail_rules import with_mails
 from order_queue.shop.completed.retention import RetainedOrders
+from order_queue.shop.memory import DEFAULT_MIB, MIB, MemoryUse
+from order_queue.shop.snapshot_format import CapturedState, QueueState
 from shop_rules.accounts.ledger import Posting
 from shop_rules.billing.bill_rules import new_bill
 from shop_rules.changes.change import Cause, ChangeRefusedError, changed, timeline_item
 from shop_rules.orders.timeline import timeline_of, with_item
 from shop_rules.record.log_versions import LAST_FORMAT
 from shop_rules.record.order_record import OrderRecord, OrderState, Sent
-from utils.storage.formats import Format
-
-
-class _QueueState(msgspec.Struct, frozen=True):
-    # The records of the pending orders, sorted by position.
-    pending: list[OrderRecord]
-    # The encoded records of completed orders, in the sequence in which they completed or were reloaded from PostgreSQL.
-    ended: list[bytes]
-    # A (log index, order id) pair for each change that may not have been written to PostgreSQL yet.
-    unrecorded: list[tuple[int, str]]
-    # The ids of evicted orders, from OrderIds.dump.
-    forgotten: bytes = b""
-    # See `ShopMachine.test_below`.
-    test_below: int = 0
-    events_read_to_ms: int = 0
-    ledger: LedgerState = msgspec.field(default_factory=LedgerState)
-    format: int = LAST_FORMAT
-    skipped: int = 0
-
 
 _ALL_POSITIONS: Final = 2**63 - 1
-# Nodes of this version can read a snapshot until the log has a newer command. Only such a command sets `skipped`.
-_SNAPSHOT_SINCE: Final = 14
-SNAPSHOT: Format[_QueueState] = Format("a snapshot of the order queue", _QueueState, version=log_format.VERSION)
+# A state within both limits, about 2,000 orders, takes only milliseconds to encode as a flat snapshot.
+_FLAT_PAGES_MAX: Final = 100
+_FLAT_PEAK_BYTES_MAX: Final = 16 * MIB
 
 
 class ShopMachine(RetainedOrders):
-    """Raft sees it as a `StateMachine`, and `queue` sees it as its `Shop`."""
+    """The whole replicated state of a queue node. Raft sees it as a `StateMachine`, and `queue` as its `Shop`."""
 
-    def __init__(self, *, ageing: int = 0) -> None:
+    def __init__(self, *, ageing: int = 0, memory_mib: int = DEFAULT_MIB) -> None:
         super().__init__()
+        self._memory_mib = memory_mib
         self.queue = QueueCore(self, ageing=ageing)
         # An order with a simulated payment is a test order if its position is below this index. The index is infinite
         # while the shop is live, and afterwards it is the index at which the shop stopped being live.
@@ -100,17 +83,25 @@ class ShopMachine(RetainedOrders):
         return None
 
     def snapshot(self) -> bytes:
-        """Serializes the state deterministically: equal states give equal bytes."""
-        state = _QueueState(self.queue.snapshot(), *self._dump(), self.test_below, self.events_read_to_ms, self.ledger)
-        state = replace(state, format=self.format, skipped=self.skipped)
-        return SNAPSHOT.encode(state, version=max(_SNAPSHOT_SINCE, self.format))
+        """Serializes the state deterministically: equal states give equal bytes. Nodes use `capture` instead."""
+        return self._captured().encode_flat()
+
+    def capture(self) -> Callable[[], bytes]:
+        """Implements utils.raft.state_machine.Capturing."""
+        captured = self._captured()
+        is_small = len(captured.pages) <= _FLAT_PAGES_MAX and self.memory.peak_bytes <= _FLAT_PEAK_BYTES_MAX
+        return captured.encode_flat if is_small else captured.encode_paged
 
     def restore(self, snapshot: bytes) -> None:
         """Raises FormatTooNewError, without changing the state, if a later version wrote the snapshot."""
-        state = SNAPSHOT.decode(snapshot)
-        self.test_below, self.events_read_to_ms, self.ledger = state.test_below, state.events_read_to_ms, state.ledger
-        self.format, self.skipped, self.last_command = state.format, state.skipped, None
-        self._reload(state.ended, state.unrecorded, state.forgotten)
+        state, pages = snapshot_format.decode(snapshot)
+        self.test_below = state.test_below
+        self.events_read_to_ms = state.events_read_to_ms
+        self.ledger = state.ledger
+        self.format = state.format
+        self.skipped = state.skipped
+        self.last_command = None
+        self._reload(state, pages)
         self.queue.restore(state.pending)
 
     def record(self, order_id: str) -> OrderRecord | None:
@@ -141,6 +132,21 @@ class ShopMachine(RetainedOrders):
         if (full := self.queue.full(bounds)) is None and self.unrecorded_count >= bounds.unrecorded_max:
             return commands.Full("completed orders that are not recorded yet", bounds.unrecorded_max)
         return full
+
+    @property
+    def memory(self) -> MemoryUse:
+        """It can differ between nodes, so no command may depend on it."""
+        return MemoryUse(
+            limit_mib=self._memory_mib,
+            pending_bytes=self.queue.pending_bytes,
+            completed_orders=self.remembered_count,
+            completed_bytes=self._completed.compressed_bytes,
+            evicted_orders=len(self._evicted),
+        )
+
+    def out_of_memory(self) -> commands.Full | None:
+        """The leader checks this before it proposes a new order or a change."""
+        return commands.Full("MiB of memory", self._memory_mib) if self.memory.is_full else None
 
     # The `Shop` interface of queue_machine.py.
 
@@ -198,6 +204,20 @@ class ShopMachine(RetainedOrders):
     @property
     def pending_count(self) -> int:
         return self.queue.pending_count
+
+    def _captured(self) -> CapturedState:
+        state = QueueState(
+            pending=self.queue.snapshot(),
+            ended=[],
+            unrecorded=[],
+            forgotten=self._evicted.dump(),
+            test_below=self.test_below,
+            events_read_to_ms=self.events_read_to_ms,
+            ledger=replace(self.ledger, issued=self.ledger.issued.copy()),
+            format=self.format,
+            skipped=self.skipped,
+        )
+        return CapturedState(state, self._completed.capture(), self._unrecorded.copy())
 
     def _change(self, index: int, command: commands.ChangeOrder) -> commands.ChangeResult:
         order_id, bounds = command.order_id, command.bounds

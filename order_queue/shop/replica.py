@@ -8,7 +8,7 @@ from typing import Any
 from order_queue.claims import Claims
 from order_queue.shop import commands, log_format
 from order_queue.shop.machine import ShopMachine
-from order_queue.shop.records.archive_keeper import ArchiveKeeper
+from order_queue.shop.records.archive_keeper import ArchiveKeeper, CatchingUpError
 from order_queue.shop.records.record_store import STORE_ERRORS, RecordStore
 from order_queue.shop.wakeups import Wakeups, loop_time
 from shop_rules.record.order_record import OrderRecord
@@ -116,6 +116,8 @@ class Replica:
         """Logs `event`, and raises Unavailable with `message`. Callers retry, so not every failure is logged."""
         try:
             yield
+        except CatchingUpError as error:
+            raise Unavailable(f"{error}: try again later") from None
         except STORE_ERRORS as error:
             if self._outage.should_log():
                 log.warning(event, error=str(error))

@@ -111,6 +111,9 @@ class WakingMachine:
     def snapshot(self) -> bytes:
         return self._machine.snapshot()
 
+    def capture(self) -> Callable[[], bytes]:
+        return self._machine.capture()
+
     def restore(self, snapshot: bytes) -> None:
         self._machine.restore(snapshot)
         self._wakeups.wake_all()

@@ -347,7 +347,7 @@ MOVED_NAMES: Final = {
     "order_queue.order_filter:needs_attention": "shop_rules.orders.order_status:needs_attention",
     "order_queue.order_filter:needs_review": "shop_rules.orders.order_status:needs_review",
     "order_queue.queue_machine:QueueMachine": "order_queue.shop.released.machine:QueueMachine",
-    "order_queue.queue_machine:SNAPSHOT": "order_queue.shop.machine:SNAPSHOT",
+    "order_queue.queue_machine:SNAPSHOT": "order_queue.shop.snapshot_format:SNAPSHOT",
     "order_queue.queue_machine:without_personal_data": "shop_rules.changes.personal_data:without_personal_data",
     "payment.stripe_api:PROBE_PAUSE_S": "payment.shop.stripe_health:PROBE_PAUSE_S",
     "payment.stripe_provider:LIFETIME_S_MAX": "payment.shop.stripe_pages:LIFETIME_S_MAX",

@@ -54,6 +54,7 @@ async def advise(
             channel = await stack.enter_async_context(contextlib.aclosing(ClusterChannel(queue, credentials)))
             checks += [
                 _about_witnesses(channel, command),
+                _about_capacity(channel),
                 _about_pending_orders(channel),
                 _about_dates(channel, command),
             ]
@@ -98,6 +99,15 @@ async def _about_witnesses(channel: StubChannel, command: FormatCommand) -> list
         )
         return [Advice(text)]
     return [Advice(text, needs_owner=True) for text in witnesses.losses(verdict, command)]
+
+
+async def _about_capacity(channel: StubChannel) -> list[Advice]:
+    queue = OrderQueueServiceStub(channel)
+    try:
+        listed = await queue.ListPendingOrders(ListPendingOrdersRequest(max_orders=1), timeout=TIMEOUT_S)
+    except ServiceError:
+        return []
+    return [Advice(listed.capacity_problem)] if listed.capacity_problem else []
 
 
 async def _about_pending_orders(channel: StubChannel) -> list[Advice]:

@@ -32,7 +32,7 @@ spec:
               value: order_queue_1=order-queue-1.order-queue:50054,order_queue_2=order-queue-2.order-queue:50054,order_queue_3=order-queue-3.order-queue:50054
           resources:
             requests: {cpu: 200m, memory: 96Mi}
-            limits: {cpu: "1", memory: 512Mi}
+            limits: {cpu: "1", memory: 1024Mi}
           volumeMounts:
             - {name: tls, mountPath: /run/tls, readOnly: true}
             - {name: secrets, mountPath: /run/secrets, readOnly: true}

@@ -4,7 +4,7 @@ The indexes are derived from the records, so they are not part of a snapshot.
 """
 
 import itertools
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from shop_rules.billing.bill_steps import Step, next_step
@@ -17,6 +17,8 @@ _MAILS_SCANNED_MAX: Final = 2_000
 
 
 class OpenWork:
+    """The work that keeps orders in memory, by order id."""
+
     def __init__(self) -> None:
         self.steps: dict[str, Step] = {}
         # For each order, the numbers of the messages that can be sent now.
@@ -27,6 +29,12 @@ class OpenWork:
 
     def __contains__(self, order_id: str) -> bool:
         return any(order_id in index for index in (self.steps, self.next_mails, self.unpaid, self._withdrawn))
+
+    def without_work(self, order_ids: Iterable[str]) -> Iterable[str]:
+        """Filters lazily and without a Python loop, because nearly all orders may be waiting for the mail server."""
+        for index in (self.next_mails, self.steps, self.unpaid, self._withdrawn):
+            order_ids = itertools.filterfalse(index.__contains__, order_ids)
+        return order_ids
 
     def track(self, record: OrderRecord) -> None:
         order_id, order, bill = record.order_id, record.order, record.bill

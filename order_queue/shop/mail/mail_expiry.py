@@ -3,6 +3,7 @@
 A message has no time of its own, but it is never newer than its order's latest change.
 """
 
+import asyncio
 from typing import Final
 
 from order_queue.shop.machine import ShopMachine
@@ -15,6 +16,8 @@ from utils.observe.logging import get_logger
 log = get_logger()
 
 WAIT_S_MAX: Final = 7 * 86_400.0
+# After an outage of the mail server, every order may have waiting email. Other tasks run after this many.
+_BATCH: Final = 100
 
 
 class MailExpiry:
@@ -30,17 +33,24 @@ class MailExpiry:
         the rest.
         """
         old_index = await self._old_index() if self._machine.work.next_mails else 0
-        now, seen_at = loop_time(), {}
+        now = loop_time()
+        seen_at: dict[int, float] = {}
         found: list[Job] = []
-        for order_id in self._machine.work.next_mails:
-            record = self._machine.record(order_id)
-            assert record is not None, "an order with waiting email is not evicted"
-            index = record.changed_index
-            seen_at[index] = self._seen_at.get(index, now)
-            if index <= old_index or now - seen_at[index] >= WAIT_S_MAX:
-                found += [(order_id, number) for number, it in enumerate(record.mails) if it.state is MailState.WAITING]
+        for count, order_id in enumerate(list(self._machine.work.next_mails), 1):
+            if order_id in self._machine.work.next_mails:
+                index = self._machine.changed_index(order_id)
+                seen_at[index] = self._seen_at.get(index, now)
+                if index <= old_index or now - seen_at[index] >= WAIT_S_MAX:
+                    found += self._waiting(order_id)
+            if count % _BATCH == 0:
+                await asyncio.sleep(0)
         self._seen_at = seen_at
         return found
+
+    def _waiting(self, order_id: str) -> list[Job]:
+        record = self._machine.record(order_id)
+        assert record is not None, "an order with waiting email is not evicted"
+        return [(order_id, number) for number, mail in enumerate(record.mails) if mail.state is MailState.WAITING]
 
     async def _old_index(self) -> int:
         try:

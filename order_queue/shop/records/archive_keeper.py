@@ -4,6 +4,7 @@
 |---|---|
 | is slow or down | clears nothing for eviction, so the orders stay in the queue |
 | has restarted, perhaps empty or from an old copy | compares every order in the queue, and writes those that differ |
+| is far behind after an outage | lets the recorder catch up first, so that no order is written twice |
 | is replaced by a standby | does the same, and again after every write that still reaches the old primary |
 | lacks evicted orders, or their latest changes | counts them and raises an alarm, until they are restored or accepted |
 
@@ -29,10 +30,16 @@ log = get_logger()
 CHECK_INTERVAL_S: Final = 5.0
 # Decoding a batch blocks the event loop.
 _BATCH: Final = 200
+# With more unrecorded orders than this, a comparison waits for the recorder.
+BACKLOG_MAX: Final = 5_000
+
+
+class CatchingUpError(TimeoutError):
+    """PostgreSQL cannot be checked yet. Callers retry, as after any of STORE_ERRORS."""
 
 
 class ArchiveKeeper:
-    """Every method except `run` may raise one of STORE_ERRORS."""
+    """Compares PostgreSQL with the queue, and repairs it. Every method except `run` may raise one of STORE_ERRORS."""
 
     def __init__(self, node: Consensus, machine: ShopMachine, wakeups: Wakeups, store: ArchiveStore) -> None:
         self._node = node
@@ -166,7 +173,10 @@ class ArchiveKeeper:
         return outdated
 
     async def _compare_all(self) -> None:
-        order_ids, expected = self._machine.completed_ids(), self._machine.completed_count
+        if self._machine.unrecorded_count > BACKLOG_MAX:
+            raise CatchingUpError(f"{self._machine.unrecorded_count} orders are not yet in PostgreSQL")
+        order_ids = self._machine.completed_ids()
+        expected = self._machine.completed_count
         # The node's status may lag behind the state machine. The orders of those last entries are still in memory.
         index = self._node.status.last_applied + self._machine.skipped
         for start in range(0, len(order_ids), _BATCH):

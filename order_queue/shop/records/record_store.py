@@ -38,6 +38,8 @@ _MIGRATION_TIMEOUT_S: Final = 120.0
 _COUNT_TIMEOUT_S: Final = 120.0
 # Deriving a batch blocks the event loop, and other calls wait for the connection.
 _DERIVE_BATCH: Final = 200
+# Converting and sending a row blocks the event loop for up to a millisecond.
+_WRITE_BATCH: Final = 25
 
 # These columns hold the record's properties of the same names, but only if the order has a bill.
 _DERIVED: Final = ("is_to_be_sent", "needs_personal_data")
@@ -157,7 +159,11 @@ class RecordStore:
         if self._before_write is not None:
             await self._before_write()
         async with self._cursor() as cursor, cursor.connection.transaction():
-            await cursor.executemany(_INSERT, [_row(record) for record in records])
+            for start in range(0, len(records), _WRITE_BATCH):
+                rows = [_row(record) for record in records[start : start + _WRITE_BATCH]]
+                await cursor.executemany(_INSERT, rows)
+                # psycopg yields to the event loop only if it has to wait for PostgreSQL.
+                await asyncio.sleep(0)
 
     async def read(self, order_id: str) -> OrderRecord | None:
         rows = await self._query("SELECT * FROM order_records WHERE order_id = %s", (order_id,))

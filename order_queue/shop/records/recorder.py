@@ -7,9 +7,10 @@ it was written, and the recorder proposes that command only after the write to P
 crashes in between, the next leader writes the same rows again, which is idempotent.
 
 An order is evicted once it has been in PostgreSQL for `keys_remembered_s`, or earlier if the queue holds more than
-`remembered_max` completed orders. Age is measured by PostgreSQL's clock, because that clock stays the same when the
-leader changes. A wrong clock only makes eviction happen earlier or later than intended. A live shop evicts by
-age only what a backup has, and no order is evicted before the keeper has seen it in PostgreSQL (archive_keeper.py).
+`remembered_max` completed orders or needs their memory (memory.py). Age is measured by PostgreSQL's clock, because that
+clock stays the same when the leader changes. A wrong clock only makes eviction happen earlier or later than intended. A
+live shop evicts by age only what a backup has, and no order is evicted before the keeper has seen it in PostgreSQL
+(archive_keeper.py).
 """
 
 import asyncio
@@ -29,10 +30,10 @@ from utils.storage.postgres import Outage
 
 log = get_logger()
 
-BATCH_MAX: Final = 500
+# Decoding a batch blocks the event loop.
+BATCH_MAX: Final = 250
+EVICT_BATCH_MAX: Final = 250
 PROPOSE_TIMEOUT_S: Final = 5.0
-# An Evict command covers at most this many orders, because applying the command blocks the event loop.
-EVICT_BATCH_MAX: Final = 500
 # The minimum interval between two searches for orders that are old enough to evict.
 _EVICT_INTERVAL_S: Final = 60.0
 
@@ -56,7 +57,6 @@ class OrderRecorder:
 
     def __post_init__(self) -> None:
         self._evict_again_at = 0.0
-        self._recorded_up_to = 0
         self._outage = Outage()
 
     async def run(self) -> None:
@@ -67,8 +67,7 @@ class OrderRecorder:
                     # Becoming the leader wakes all waiting tasks, and so does the end of a backup's pause.
                     await self.wakeups.wait(UNRECORDED)
                 elif not self.machine.unrecorded_count:
-                    await self.wakeups.wait(UNRECORDED)
-                    await asyncio.sleep(self.interval_s)
+                    await self._idle()
                 elif await self._record():
                     backoff_s = self.interval_s
                     await self._evict()
@@ -80,6 +79,23 @@ class OrderRecorder:
                     backoff_s = min(backoff_s * 2, self.backoff_s_max)
         finally:
             await self.store.close()
+
+    async def _idle(self) -> None:
+        """Waits for orders to record. It also evicts a surplus, because a full queue gets no order to trigger that."""
+        if self._surplus() and await self._evict():
+            return
+        if not self.machine.unrecorded_count:
+            await self.wakeups.wait(UNRECORDED, self.backoff_s_max if self._surplus() else None)
+        await asyncio.sleep(self.interval_s)
+
+    def _surplus(self) -> int:
+        """Returns the number of orders to evict next, whatever their age."""
+        kept = 0 if self.machine.memory.should_evict else self.remembered_max
+        return min(max(0, self.machine.remembered_count - kept), EVICT_BATCH_MAX)
+
+    def _recorded_up_to(self) -> int:
+        unrecorded = self.machine.first_unrecorded_index
+        return unrecorded - 1 if unrecorded else self.node.status.last_applied + self.machine.skipped
 
     async def _record(self) -> bool:
         """Writes one batch to PostgreSQL and marks it as recorded. Returns whether both steps succeeded."""
@@ -99,22 +115,22 @@ class OrderRecorder:
         except RaftError as error:
             log.info("order records were written but not marked", error=str(error))
             return False
-        self._recorded_up_to = up_to_index
         log.info("orders recorded", count=len(records), up_to_index=up_to_index)
         return True
 
-    async def _evict(self) -> None:
-        """Proposes the eviction of old orders, if any are due. A failed eviction is retried after a later batch."""
+    async def _evict(self) -> int:
+        """Evicts a batch of old orders, if any are due. Returns their number, which is 0 after a failure."""
         now = loop_time()
-        surplus = self.machine.remembered_count - self.remembered_max
-        if now < self._evict_again_at and surplus <= 0:
-            return
+        surplus = self._surplus()
+        if now < self._evict_again_at and not surplus:
+            return 0
         evicted = Evicted(0)
+        orders_max = surplus or EVICT_BATCH_MAX
         try:
-            if surplus > 0:
-                up_to_index, orders_max = self._recorded_up_to, min(surplus, EVICT_BATCH_MAX)
+            if surplus:
+                up_to_index = self._recorded_up_to()
             else:
-                up_to_index, orders_max = await self.store.recorded_before(self.keys_remembered_s), EVICT_BATCH_MAX
+                up_to_index = await self.store.recorded_before(self.keys_remembered_s)
             if up_to_index and self.keeper is not None:
                 up_to_index = await self.keeper.clear_for_eviction(up_to_index, orders_max, is_forced=surplus > 0)
             if up_to_index:
@@ -124,5 +140,6 @@ class OrderRecorder:
             log.info("could not evict old orders", error=str(error))
         if evicted.orders:
             log.info("orders evicted", count=evicted.orders, up_to_index=up_to_index)
-        if evicted.orders < EVICT_BATCH_MAX and surplus <= 0:
+        if evicted.orders < EVICT_BATCH_MAX and not surplus:
             self._evict_again_at = now + min(_EVICT_INTERVAL_S, self.keys_remembered_s)
+        return evicted.orders

@@ -25,7 +25,7 @@ log = get_logger()
 Outcome = tuple[str, str]
 
 # Decoding a longer backlog would stall the event loop, so a recount waits until the recorder has shortened it.
-_UNRECORDED_MAX: Final = 5_000
+_UNRECORDED_MAX: Final = 500
 _RETRY_S_FIRST: Final = 1.0
 _RETRY_S_MAX: Final = 60.0
 
@@ -78,7 +78,7 @@ class CountingMachine(WakingMachine):
     async def _recount(self, last_applied: int, store: RecordStore | None) -> bool:
         if store is not None and self._machine.unrecorded_count > _UNRECORDED_MAX:
             return False
-        unrecorded = [record for record in self._machine.unarchived() if record.ended_index]
+        unrecorded = self._machine.first_unrecorded(self._machine.unrecorded_count)
         # Commands that are applied during the query add to these counts.
         counts = self._counts = Counter(map(outcome_of, unrecorded))
         if store is not None:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from db_node.database_machine import Command as DatabaseCommand
 from order_queue.shop.commands import ChangeOrder
 from order_queue.shop.log_format import LoggedCommand as QueueCommand
-from order_queue.shop.machine import SNAPSHOT as QUEUE_SNAPSHOT
+from order_queue.shop.snapshot_format import SNAPSHOT as QUEUE_SNAPSHOT
 from payment.simulated_gateway import SimulatedGateway
 from shop_rules import changes
 from shop_rules.catalogue.details import VERSION, decode

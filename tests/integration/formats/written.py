@@ -12,8 +12,9 @@ import psycopg
 
 from db_node.database_machine import COMMAND, SNAPSHOT as DATABASE_SNAPSHOT, DatabaseMachine
 from order_queue.shop.commands import COMMAND as QUEUE_COMMAND
-from order_queue.shop.machine import SNAPSHOT as QUEUE_SNAPSHOT, ShopMachine
+from order_queue.shop.machine import ShopMachine
 from order_queue.shop.records import record_store
+from order_queue.shop.snapshot_format import SNAPSHOT as QUEUE_SNAPSHOT
 from payment import payments
 from payment.payment_machine import COMMAND as PAYMENT_COMMAND, SNAPSHOT as PAYMENT_SNAPSHOT, PaymentMachine
 from payment.simulated_gateway import SimulatedGateway

@@ -157,3 +157,13 @@ async def test_without_a_backup_every_evicted_order_is_reported(queue: Queue) ->
     await queue.evict_all()
     await queue.sell(3)
     assert (await queue.status()).unprotected == 2
+
+
+async def test_a_long_backlog_is_left_to_the_recorder(queue: Queue, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("order_queue.shop.records.archive_keeper.BACKLOG_MAX", 1)
+    queue.commit(words.rejection(1), words.rejection(2))
+    with pytest.raises(Unavailable, match="2 orders are not yet in PostgreSQL"):
+        await queue.status()
+    assert queue.stored() == []
+    await queue.record()
+    assert (await queue.status()).missing == 0

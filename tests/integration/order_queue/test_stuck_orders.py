@@ -1,4 +1,4 @@
-"""The owner is told about an order that has been pending for minutes."""
+"""The owner is told about an order that has been pending for minutes, and about a full queue."""
 
 import time
 from pathlib import Path
@@ -28,3 +28,7 @@ async def test_the_oldest_order_is_reported_after_minutes(tmp_path: Path, monkey
         assert await reported() == [f"Order {order_number(oldest.position)}"]
         monkeypatch.setattr(advice, "PENDING_MINUTES_MAX", 60)
         assert await reported() == []
+
+        monkeypatch.setattr("order_queue.shop.memory.MemoryUse.budget_bytes", 1)
+        (full,) = await reported()
+        assert "refuses new orders (QUEUE_MEMORY_MIB). Its orders: 2 waiting for the executors" in full

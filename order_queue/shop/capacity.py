@@ -1,0 +1,35 @@
+"""Tells the owner that the queue is full or nearly full, why, and what to do."""
+
+from typing import Final
+
+from order_queue.shop.commands import Bounds
+from order_queue.shop.machine import ShopMachine
+
+_NEARLY_FULL: Final = 0.8
+
+
+def capacity_problem(machine: ShopMachine, bounds: Bounds) -> str:
+    """Returns full sentences about the limit that is closest, or "" if there is ample room."""
+    memory = machine.memory
+    shares = {
+        "QUEUE_WAITING_MAX": machine.pending_count / bounds.pending_max,
+        "QUEUE_UNRECORDED_MAX": machine.unrecorded_count / bounds.unrecorded_max,
+        "QUEUE_MEMORY_MIB": memory.peak_bytes / memory.budget_bytes,
+    }
+    limit, share = max(shares.items(), key=lambda entry: entry[1])
+    if share < _NEARLY_FULL:
+        return ""
+    state = "is full, and refuses" if share >= 1 else "is nearly full, and may soon refuse"
+    remedy = "Repair what they wait for, or raise the limit and the queue's memory."
+    return f"The order queue {state} new orders ({limit}). Its orders: {_contents(machine)}. {remedy}"
+
+
+def _contents(machine: ShopMachine) -> str:
+    counts = {
+        "waiting for the executors": machine.pending_count,
+        "waiting for PostgreSQL": machine.unrecorded_count,
+        "waiting for the mail server": len(machine.work.next_mails),
+        "waiting for a payment or refund": len(machine.work.steps),
+        "in total": machine.pending_count + machine.completed_count,
+    }
+    return ", ".join(f"{count:,} {what}" for what, count in counts.items() if count)
