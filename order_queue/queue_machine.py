@@ -87,9 +87,13 @@ class QueueCore:
         """Counts the pending orders that come before the given order. Raises KeyError if that order is not pending."""
         return self._heap.ahead_of(order_id, excluding=excluding)
 
-    def first_pending_position(self) -> int | None:
+    def oldest_pending(self) -> OrderRecord | None:
         # Dictionaries keep insertion order, so the first record has the lowest position.
-        return next((record.position for record in self._pending.values()), None)
+        return next(iter(self._pending.values()), None)
+
+    def first_pending_position(self) -> int | None:
+        oldest = self.oldest_pending()
+        return None if oldest is None else oldest.position
 
     def pending_record(self, order_id: str) -> OrderRecord | None:
         return self._pending.get(order_id)

@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any
+from typing import Any, Final
 
 from order_queue import queue_commands as commands
 from order_queue.measures import measure
@@ -23,6 +23,10 @@ from utils.rpc.dispatch import CallContext
 from utils.rpc.errors import NotLeader, ResourceExhausted
 
 log = get_logger()
+
+# An order starves once the log has grown past it by this many entries for each order that the queue can hold.
+_STARVING_POSITIONS_PER_ORDER: Final = 3
+_STARVING_POSITIONS_MIN: Final = 30_000
 
 
 class OrderQueueServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
@@ -198,7 +202,7 @@ class OrderQueueServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
         # If the queue is full, refuse a new order before it reaches the log. Only the leader makes this check, because
         # a follower's count of orders may be stale.
         if self._node.status.ready:
-            full = self._machine.full(self._bounds) or self._machine.out_of_memory()
+            full = self._machine.full(self._bounds) or self._machine.out_of_memory() or self._starvation()
             if full is not None and self._machine.record(order_id) is None and not self._machine.is_evicted(order_id):
                 raise queue_full(full)
         poll = self._claims.latest_poll
@@ -218,6 +222,20 @@ class OrderQueueServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
             case commands.TooManyUnpaid(limit):
                 raise ResourceExhausted(f"too many copies are unpaid ({limit})", unpaid=limit)
         raise queue_full(result)
+
+    def _starvation(self) -> commands.Full | None:
+        """Returns a refusal while larger orders have overtaken the oldest one for too long, so that the queue drains.
+
+        The executors and the participants keep their records of all orders after the oldest pending one, so this also
+        bounds their memory. A claimed order does not count, because refusing others would not complete it.
+        """
+        oldest = self._queue.oldest_pending()
+        if oldest is None or oldest.order_id in self._claims.held:
+            return None
+        positions_max = max(_STARVING_POSITIONS_MIN, _STARVING_POSITIONS_PER_ORDER * self._bounds.pending_max)
+        if self._replica.last_applied - oldest.position <= positions_max:
+            return None
+        return commands.Full("log entries since the oldest waiting order", positions_max)
 
     def _poll_response(self, records: Sequence[OrderRecord]) -> pb.DequeueResponse:
         """Builds the response to a poll. Its `ended_below` field says that all orders at lower positions are completed.

@@ -62,6 +62,18 @@ class OrderFilter(msgspec.Struct, frozen=True):
         """The names of `lists`, and of the lists that have a released field of their own."""
         return [*self.lists, *(name for field, name in _RELEASED_FIELDS.items() if getattr(self, field))]
 
+    @property
+    def may_include_pending(self) -> bool:
+        """False if the filter asks for something that only a completed order has."""
+        needs_bill = self.bill_states or self.due_before_ms
+        needs_entry = self.document or self.entries_before_ms
+        needs_copies = self.packing_list or self.has_committed_copies
+        return self.status in ("", "pending") and not (self.all_lists or needs_bill or needs_entry or needs_copies)
+
+    def rank(self, record: OrderRecord) -> int:
+        """The key by which the list is sorted."""
+        return -record.position if self.newest_first else record.position
+
     def includes(self, record: OrderRecord) -> bool:
         bill, placed_ms = record.bill, record.accepted_at_ms
         period_ms = range(self.entries_from_ms, self.entries_before_ms)

@@ -1,4 +1,4 @@
-"""The lists that an order can be on. order_queue/shop/records/record_search.py also has SQL for most of them.
+"""The lists that a completed order can be on. order_queue/shop/records/record_search.py has SQL for most of them.
 
 Any other list is stored by name in the column `tags` whenever the order changes, so a new list needs no column, SQL or
 protobuf field. If it includes orders that exist already, a migration must set their `derived_index` to NULL.

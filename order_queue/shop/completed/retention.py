@@ -37,6 +37,14 @@ class RetainedOrders:
         """Whether the order is completed and only PostgreSQL has its record."""
         return order_id in self._evicted
 
+    def has_completed(self, order_id: str) -> bool:
+        """Whether the order is completed, in memory or evicted. This decodes no record."""
+        return order_id in self._completed or order_id in self._evicted
+
+    def unrecorded_ids(self) -> list[str]:
+        """Returns the ids of the completed orders whose latest change PostgreSQL may not have."""
+        return list(self._unrecorded)
+
     def first_unrecorded(self, count: int) -> list[OrderRecord]:
         """Returns the next `count` completed orders to write to PostgreSQL, oldest change first.
 

@@ -12,6 +12,7 @@ from typing import Any, Final, TypeVar
 from msgspec.structs import replace
 
 from order_queue.shop import commands
+from order_queue.shop.fulfilment.unarchived import UnarchivedOrders
 from order_queue.shop.records.record_store import CommittedSums, EntrySums, RecordStore
 from order_queue.shop.replica import Replica, now_ms
 from shop_rules.accounts.ledger import entries_of, sum_of
@@ -30,9 +31,6 @@ from utils.rpc.mirror import fields_of, struct_from_proto
 
 # This limit keeps a response below the message size limit. See validation.ORDER_BYTES_MAX.
 _LISTED_MAX: Final = 100
-# Calls are refused while more than this many orders are waiting to be written to PostgreSQL. Each call has to decode
-# all of them, which blocks the event loop.
-_UNRECORDED_MAX: Final = 2_000
 _BOUNDARIES_MAX: Final = 1_000
 _BOOK_KEYS_MAX: Final = 1_000
 # The number of books on a page of sums. A key has at most 800 bytes, so a page has at most about 4 MB.
@@ -51,22 +49,21 @@ class FulfilmentServicer(fulfilment_pb2_grpc.FulfilmentServiceServicer):
             await self._replica.confirm_leadership(context)
             if record := self._machine.completed_at(request.sought_position):
                 return pb.ListOrdersResponse(orders=[order_record_to_proto(record, with_delivery=True)])
-        wanted, count = _filter(request), min(request.count or _LISTED_MAX, _LISTED_MAX)
-        unarchived = await self._unarchived(context)
+        wanted = _filter(request)
+        count = min(request.count or _LISTED_MAX, _LISTED_MAX)
+        unarchived = await self._unarchived(context, with_pending=wanted.may_include_pending)
         wanted = replace(wanted, test_below=self._machine.test_below)
-        archived = await self._from_postgres(self._replica.archive.find(wanted, count)) if self._replica.archive else []
+        # One order more than a page shows whether another page follows.
+        found = await unarchived.find(wanted, count + 1)
 
-        def rank(record: OrderRecord) -> int:
-            return -record.position if wanted.newest_first else record.position
+        archive = self._replica.archive
+        archived = await self._from_postgres(archive.find(wanted, count)) if archive else []
+        current = [self._machine.marked(record) for record in archived if record.order_id not in unarchived.read_ids]
+        found += filter(wanted.includes, current)
+        found.sort(key=wanted.rank)
 
-        current = [self._machine.marked(record) for record in archived if record.order_id not in unarchived]
-        found = sorted(filter(wanted.includes, [*current, *unarchived.values()]), key=rank)
-        # If PostgreSQL returned a full page, it may have more rows, so the merged page must not go past its last row.
-        ends = [archived[-1]] if len(archived) >= count else []
-        if len(found) > count:
-            ends.append(found[count - 1])
-        last = min(ends, key=rank, default=None)
-        page = [record for record in found if last is None or rank(record) <= rank(last)]
+        last = _end_of_page(wanted, count, found, archived)
+        page = [record for record in found if last is None or wanted.rank(record) <= wanted.rank(last)]
         return pb.ListOrdersResponse(
             orders=[order_record_to_proto(record, with_delivery=True) for record in page],
             next=last.position if last else 0,
@@ -79,7 +76,9 @@ class FulfilmentServicer(fulfilment_pb2_grpc.FulfilmentServiceServicer):
 
     async def ReopenPeriod(self, request: pb.ReopenPeriodRequest, context: Any) -> pb.ReopenPeriodResponse:
         await self._replica.confirm_leadership(context)
-        if was_closed := self._machine.ledger.closed_before_ms > (now := now_ms()):
+        now = now_ms()
+        was_closed = self._machine.ledger.closed_before_ms > now
+        if was_closed:
             await self._replica.propose(commands.ReopenPeriod(now), context)
         return pb.ReopenPeriodResponse(was_closed=was_closed)
 
@@ -92,20 +91,25 @@ class FulfilmentServicer(fulfilment_pb2_grpc.FulfilmentServiceServicer):
 
     async def SumCommitted(self, request: pb.SumCommittedRequest, context: Any) -> pb.SumCommittedResponse:
         """Counts each order exactly once, in a state that it had during the call. Raises Unavailable if it cannot."""
-        wanted, after = set(request.book_keys), request.after_key
+        wanted = set(request.book_keys)
+        after = request.after_key
         if len(request.book_keys) > _BOOK_KEYS_MAX:
             raise InvalidArgument(f"book_keys can have at most {_BOOK_KEYS_MAX} keys")
         if any(len(key) > TEXT_LENGTH_MAX or "\0" in key for key in (*wanted, after)):
             raise InvalidArgument(f"a book key can have at most {TEXT_LENGTH_MAX} characters, and no NUL")
-        unarchived = await self._unarchived(context)
-        # One book more than a page shows whether another page follows.
-        count = _SUMMED_MAX + 1
-        archived = await self._complete_sums(lambda store: store.committed(wanted, after, count, list(unarchived)))
-        committed = Counter(archived.committed if archived else {})
-        changing = Counter(archived.changing if archived else {})
-        for record in unarchived.values():
+        unarchived = await self._unarchived(context, with_pending=True)
+        committed: Counter[str] = Counter()
+        changing = await unarchived.pending_copies(wanted)
+        async for record in unarchived.completed():
             committed.update(committed_copies(record))
             changing.update(changing_copies(record))
+        # One book more than a page shows whether another page follows.
+        count = _SUMMED_MAX + 1
+        counted_ids = list(unarchived.read_ids)
+        archived = await self._complete_sums(lambda store: store.committed(wanted, after, count, counted_ids))
+        if archived is not None:
+            committed.update(archived.committed)
+            changing.update(archived.changing)
         keys = sorted(key for key in {*committed, *changing} if key > after and (not wanted or key in wanted))
         page = keys[:_SUMMED_MAX]
         return pb.SumCommittedResponse(
@@ -117,19 +121,21 @@ class FulfilmentServicer(fulfilment_pb2_grpc.FulfilmentServiceServicer):
         if not 2 <= len(boundaries) <= _BOUNDARIES_MAX or boundaries != sorted(boundaries):
             raise InvalidArgument(f"boundaries_ms must be 2 to {_BOUNDARIES_MAX} ascending times")
         await self._replica.confirm_leadership(context)
-        ledger, now = self._machine.ledger, now_ms()
+        ledger = self._machine.ledger
+        now = now_ms()
         # A change that is already on its way, or comes from a leader with a slow clock, then counts in a later period.
         ended_ms = max((boundary for boundary in boundaries if boundary <= now), default=0)
         if ended_ms > ledger.closed_before_ms and (may_open or ledger.is_open):
             await self._replica.propose(commands.ClosePeriod(ended_ms), context)
-        unarchived = await self._unarchived(context)
-        sums = [
-            sum_of(record, entry, bisect.bisect_right(boundaries, entry.at_ms) - 1)
-            for record in unarchived.values()
-            for entry in entries_of(record)
-            if boundaries[0] <= entry.at_ms < boundaries[-1]
-        ]
-        archived = await self._complete_sums(lambda store: store.entry_sums(boundaries, list(unarchived)))
+        # A pending order has no entries.
+        unarchived = await self._unarchived(context, with_pending=False)
+        sums: list[EntrySum] = []
+        async for record in unarchived.completed():
+            for entry in entries_of(record):
+                if boundaries[0] <= entry.at_ms < boundaries[-1]:
+                    period = bisect.bisect_right(boundaries, entry.at_ms) - 1
+                    sums.append(sum_of(record, entry, period))
+        archived = await self._complete_sums(lambda store: store.entry_sums(boundaries, list(unarchived.read_ids)))
         if archived is not None:
             sums += archived.sums
         return merged(sums)
@@ -156,11 +162,22 @@ class FulfilmentServicer(fulfilment_pb2_grpc.FulfilmentServiceServicer):
         with self._replica.postgres_errors("cannot list orders from PostgreSQL", message):
             return await query
 
-    async def _unarchived(self, context: Any) -> dict[str, OrderRecord]:
+    async def _unarchived(self, context: Any, *, with_pending: bool) -> UnarchivedOrders:
         await self._replica.confirm_leadership(context)
-        if self._machine.unrecorded_count > _UNRECORDED_MAX:
-            raise Unavailable(f"{self._machine.unrecorded_count} orders are not yet in PostgreSQL: try again later")
-        return {record.order_id: record for record in self._machine.unarchived()}
+        return UnarchivedOrders(self._machine, with_pending=with_pending)
+
+
+def _end_of_page(
+    wanted: OrderFilter, count: int, found: list[OrderRecord], archived: list[OrderRecord]
+) -> OrderRecord | None:
+    """Returns the order after which the next page begins, or None on the last page."""
+    ends: list[OrderRecord] = []
+    if len(archived) >= count:
+        # PostgreSQL may have more rows, so the merged page must not go past its last one.
+        ends.append(archived[-1])
+    if len(found) > count:
+        ends.append(found[count - 1])
+    return min(ends, key=wanted.rank, default=None)
 
 
 def _filter(request: pb.ListOrdersRequest) -> OrderFilter:

@@ -115,7 +115,7 @@ SELECT entry.kind, width_bucket(entry.at_ms, %(boundaries)s::bigint[]) - 1 AS pe
 FROM order_records, jsonb_to_recordset(coalesce(entries, implied_entries))
     AS entry (kind text, at_ms bigint, amount_cents bigint, tax_cents bigint, method text, reverses integer)
 WHERE entry_times && int8range(%(start)s, %(end)s) AND entry.at_ms >= %(start)s AND entry.at_ms < %(end)s
-    AND order_id <> ALL(%(excluding)s)
+    AND order_id <> ALL(string_to_array(%(excluding)s, ','))
 GROUP BY 1, 2, 3, 4, 5, 6, 7
 """
 
@@ -125,7 +125,7 @@ SELECT key COLLATE "C" AS book_key, sum((committed_copies->key)::bigint)::bigint
     coalesce(sum((changing_copies->key)::bigint), 0)::bigint AS changing
 FROM (
     SELECT jsonb_object_keys(committed_copies) AS key, committed_copies, changing_copies FROM order_records
-    WHERE committed_copies IS NOT NULL AND order_id <> ALL(%(excluding)s) AND {has_book}
+    WHERE committed_copies IS NOT NULL AND order_id <> ALL(string_to_array(%(excluding)s, ',')) AND {has_book}
 ) AS copies
 WHERE key COLLATE "C" > %(after)s AND {is_wanted} GROUP BY 1 ORDER BY 1 LIMIT %(count)s
 """
@@ -194,7 +194,7 @@ async def sum_entries(cursor: _Cursor, boundaries_ms: Sequence[int], excluding: 
     await cursor.execute("SET LOCAL max_parallel_workers_per_gather = 0")
     boundaries = [min(boundary, TIME_MS_MAX) for boundary in boundaries_ms]
     values = {"boundaries": boundaries, "start": boundaries[0], "end": boundaries[-1], "currency": CURRENCY_CODE}
-    return await _rows(cursor, _ENTRY_SUMS, values | {"excluding": list(excluding)})
+    return await _rows(cursor, _ENTRY_SUMS, values | {"excluding": _joined(excluding)})
 
 
 async def sum_committed(
@@ -205,7 +205,7 @@ async def sum_committed(
         has_book=f"{_BOOK_KEYS} ?| %(keys)s" if 0 < len(book_keys) <= _INDEXED_KEYS_MAX else "true",
         is_wanted="key = ANY(%(keys)s)" if book_keys else "true",
     )
-    values = {"keys": list(book_keys), "after": after, "count": count, "excluding": list(excluding)}
+    values = {"keys": list(book_keys), "after": after, "count": count, "excluding": _joined(excluding)}
     return await _rows(cursor, query, values)
 
 
@@ -274,6 +274,11 @@ async def _first(cursor: _Cursor, where: str, order: str, unsorted: dict[str, st
 async def _rows(cursor: _Cursor, query: str, values: _Row) -> list[_Row]:
     # A prepared statement would get one plan for all values, but the best plan depends on how rare a value is.
     return await (await cursor.execute(query.encode(), values, prepare=False)).fetchall()
+
+
+def _joined(order_ids: Sequence[str]) -> str:
+    """psycopg would block the event loop while it converts thousands of ids to an array, one by one."""
+    return ",".join(order_ids)
 
 
 def _time(unix_ms: int) -> datetime:

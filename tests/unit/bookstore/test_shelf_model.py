@@ -1,6 +1,5 @@
 """Runs the model of the shelf: at random, through rare interleavings, and against mutants."""
 
-from collections import Counter
 from collections.abc import Iterator
 from unittest import mock
 
@@ -12,9 +11,10 @@ from hypothesis.stateful import (
 
 from bookstore.shop.books import stock
 from db_node.keyspace import Keyspace
-from order_queue.shop.fulfilment import fulfilment_servicer
 from tests.unit.bookstore.shelf_model import CALM, Bookshop
 from utils.db_client.keys import stock_key
+from utils.pb import fulfilment_pb2
+from utils.pb.fulfilment_pb2 import CommittedCopies
 
 SETTINGS = settings(max_examples=60, stateful_step_count=40)
 TestTheShopAgreesWithItsShelf = Bookshop.TestCase
@@ -62,10 +62,14 @@ def restock_ignoring_missing_copies(keyspace: Keyspace, quantities: dict[str, in
         keyspace._move_for_order(stock_key(key), copies + keyspace.get(stock_key(key)).missing, position)
 
 
+def without_changing_copies(book_key: str, committed: int, changing: int) -> CommittedCopies:
+    return CommittedCopies(book_key=book_key, committed=committed)
+
+
 MUTANTS = {
     "a count ignores committed copies": (stock, "count_baseline", lambda _, book: stock.Baseline.of(book)),
     "a restock ignores missing copies": (Keyspace, "restock", restock_ignoring_missing_copies),
-    "a level ignores changing orders": (fulfilment_servicer, "changing_copies", lambda _: Counter()),
+    "a level ignores changing orders": (fulfilment_pb2, "CommittedCopies", without_changing_copies),
 }
 
 

@@ -1,0 +1,105 @@
+"""Lists, sums and new orders while many orders are pending or unrecorded."""
+
+import asyncio
+from typing import Any
+from unittest import mock
+
+import pytest
+from msgspec.structs import replace
+
+from order_queue.shop.commands import Bounds
+from shop_rules.orders.order_filter import OrderFilter
+from shop_rules.orders.order_lists import LISTS
+from tests.support.order_queue import NO_BOUNDS
+from tests.unit.order_queue import words
+from tests.unit.order_queue.harness import Harness
+from utils.pb.fulfilment_pb2 import ListOrdersRequest, ListOrdersResponse
+from utils.rpc.errors import ResourceExhausted
+
+
+def backlog(*, unrecorded: int = 0, pending: int = 0) -> Harness:
+    """The number of each order is also its position."""
+    queue = Harness(NO_BOUNDS)
+    queue.put(*map(words.order, range(1, unrecorded + pending + 1)))
+    queue.commit(words.complete(*map(words.approved, range(1, unrecorded + 1))))
+    return queue
+
+
+def numbers(page: ListOrdersResponse) -> list[int]:
+    return [words.number_of(record.order_id) for record in page.orders]
+
+
+def counting_comparisons() -> Any:
+    return mock.patch.object(OrderFilter, "includes", autospec=True, side_effect=OrderFilter.includes)
+
+
+@pytest.mark.parametrize(
+    ("fields", "expected"),
+    [
+        ({"after": 50}, [51, 52]),
+        ({"newest_first": True, "before": 50}, [49, 48]),
+        ({"newest_first": True, "status": "pending"}, [100, 99]),
+        ({"lists": ["attention"]}, []),
+        ({"status": "unpaid"}, []),
+        ({"due_before_ms": 1}, []),
+    ],
+)
+async def test_a_list_reads_only_the_pending_orders_of_its_page(fields: dict[str, Any], expected: list[int]) -> None:
+    with counting_comparisons() as includes:
+        page = await backlog(pending=100).call("ListOrders", ListOrdersRequest(count=2, **fields))
+    assert numbers(page) == expected
+    assert page.next == (expected[-1] if expected else 0)
+    assert includes.call_count <= 3
+
+
+async def test_a_pending_order_is_on_no_named_list() -> None:
+    queue = Harness()
+    for order in (words.order(1), words.billed(2)):
+        queue.put(replace(order, review_reasons=(words.NO_STOCK,)), delivery=b"sealed")
+    for record in queue.records.values():
+        assert [name for name, includes in LISTS.items() if includes(record)] == []
+
+
+@pytest.mark.parametrize("kind", ["pending", "unrecorded"])
+async def test_other_tasks_run_during_a_search(kind: str) -> None:
+    queue = backlog(**{kind: 300})
+    with counting_comparisons() as includes:
+        search = asyncio.create_task(queue.call("ListOrders", ListOrdersRequest(id_prefix=words.order_id(300))))
+        while not includes.called and not search.done():  # noqa: ASYNC110 it looks at every iteration
+            await asyncio.sleep(0)
+        assert includes.call_count < 300
+        assert numbers(await search) == [300]
+
+
+async def test_orders_that_are_completed_and_evicted_during_a_list_appear_once() -> None:
+    queue = backlog(unrecorded=60, pending=1)
+
+    def archive_all() -> None:
+        queue.execute(words.order_id(61))
+        queue.archive.records |= queue.records
+        queue.evict(61)
+
+    def compare(*_: object) -> bool:
+        if includes.call_count == 1:
+            asyncio.get_running_loop().call_soon(archive_all)
+        return True
+
+    with mock.patch.object(OrderFilter, "includes", side_effect=compare) as includes:
+        page = await queue.call("ListOrders", ListOrdersRequest())
+    assert queue.machine.remembered_count == 0
+    assert numbers(page) == list(range(1, 62))
+
+
+async def test_new_orders_are_refused_until_a_starving_order_is_handed_out(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("order_queue.servicer._STARVING_POSITIONS_MIN", 0)
+    queue = Harness(Bounds(pending_max=2, unrecorded_max=100))
+    await queue.enqueue(1, quantity=1)
+    for number in range(2, 6):
+        await queue.enqueue(number, quantity=2)
+        queue.execute(words.order_id(number))
+    with pytest.raises(ResourceExhausted, match="oldest waiting order"):
+        await queue.enqueue(6, quantity=2)
+    # A retry is no new order.
+    await queue.enqueue(5, quantity=2)
+    assert await queue.poll() == [1]
+    await queue.enqueue(6, quantity=2)
