@@ -16,7 +16,7 @@ from utils.raft.consensus import Consensus
 from utils.raft.io.service_errors import raft_errors
 from utils.rpc.errors import FailedPrecondition
 from utils.two_phase_commit.convert import attempt_from_proto
-from utils.witnesses import WITNESS_TIMEOUT_S, known_order
+from utils.witnesses import WITNESS_TIMEOUT_S, known_order, newest_orders
 
 IDENTITY_KEY: Final = "identity:1"
 
@@ -41,8 +41,9 @@ class DatabaseWitness(witness_pb2_grpc.WitnessServiceServicer):
             await self._node.read_barrier(timeout_s=WITNESS_TIMEOUT_S)
         machine, approved = self._machine, request.approved
         identity = machine.keyspace.get(IDENTITY_KEY)
+        records = newest_orders(machine.records.by_order_id.values(), request.orders_max)
         return pb.Marks(
-            orders=[known_order(record) for record in machine.records.by_order_id.values() if record.position],
+            orders=[known_order(record) for record in records if record.position],
             finished_below=machine.records.finished_below,
             is_behind=bool(approved.order_id) and not machine.is_committed(approved.order_id, approved.position),
             identity=str(identity.value) if identity else "",

@@ -11,6 +11,7 @@ from utils.rpc.errors import ServiceError
 from utils.two_phase_commit.actions import OrderDecision
 from utils.two_phase_commit.convert import attempt_from_proto, attempt_to_proto
 from utils.two_phase_commit.decision_log import PublishFinished, RecordDecision
+from utils.witnesses import newest_orders
 
 _PAYMENT_TIMEOUT_S: Final = 0.5
 _INTERRUPTED: Final = (
@@ -29,7 +30,8 @@ class ExecutorWitness(witness_pb2_grpc.WitnessServiceServicer):
     async def GetMarks(self, request: pb.GetMarksRequest, context: Any) -> pb.Marks:
         if not (status := self._election.status).ready:
             raise status.not_leader()
-        log, approved = self._election.decisions, request.approved
+        log = self._election.decisions
+        approved = request.approved
 
         def is_behind() -> bool:
             is_kept = approved.position >= max(1, log.finished_below)
@@ -41,7 +43,7 @@ class ExecutorWitness(witness_pb2_grpc.WitnessServiceServicer):
         marks = pb.Marks(
             finished_below=log.finished_below, is_behind=is_behind(), election=self._kind, epoch=status.epoch
         )
-        for it in log.page(0, log.retained_count):
+        for it in newest_orders(log.page(0, log.retained_count), request.orders_max):
             attempt = attempt_to_proto(it.attempt)
             marks.orders.add(order_id=it.order_id, position=it.position, attempt=attempt, is_committed=it.commit)
         with contextlib.suppress(ServiceError):

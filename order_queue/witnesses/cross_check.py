@@ -43,9 +43,15 @@ log = get_logger()
 
 INTERVAL_S: Final = 5.0
 _STOPPED_INTERVAL_S: Final = 1.0
+# A log loses its end, so a witness's newest orders show any loss. During a backlog, a witness has thousands of others.
+_NEWEST_ORDERS: Final = 256
+# The executors hold at most this many orders with the default settings.
+_PENDING_MAX: Final = 1_024
 
 
 class CrossCheck:
+    """Runs the rounds in which the queue's leader compares the stores. `gate` is closed while one has lost data."""
+
     def __init__(
         self,
         node: Consensus,
@@ -57,7 +63,11 @@ class CrossCheck:
         postgres: MarksStore | None,
     ) -> None:
         """`stubs` has a stub of WitnessService for the database and for the executors."""
-        self.node, self.machine, self.claims, self.stubs, self.postgres = node, machine, claims, stubs, postgres
+        self.node = node
+        self.machine = machine
+        self.claims = claims
+        self.stubs = stubs
+        self.postgres = postgres
         self._wakeups = wakeups
         self.gate = Gate(self._problem)
         # One round runs at a time.
@@ -117,12 +127,12 @@ class CrossCheck:
         if self._postgres_heard_in != self.node.status.term or self.is_stopped():
             raise ConnectionError("PostgreSQL is unreachable, or has not been compared with the queue yet")
 
-    async def examine(self, pending_ids: Sequence[str] = ()) -> tuple[pb.Verdict, Heard]:
+    async def examine(self, *, with_all_orders: bool = False) -> tuple[pb.Verdict, Heard]:
         """Runs a round. The caller holds the lock. Raises RaftError."""
         await self.node.read_barrier(timeout_s=WITNESS_TIMEOUT_S)
         self._rounds += 1
         term = self.node.status.term
-        heard, unreachable = await self.collect(pending_ids)
+        heard, unreachable = await self.collect(with_all_orders=with_all_orders)
         # A deposed leader lacks the orders of its successor.
         await self.node.read_barrier(timeout_s=WITNESS_TIMEOUT_S)
         findings = rules.find(heard, self.machine, self.node.status.last_applied + self.machine.skipped)
@@ -145,34 +155,16 @@ class CrossCheck:
             self._postgres_heard_in = term
         return verdict, heard
 
-    async def collect(self, pending_ids: Sequence[str] = ()) -> tuple[dict[str, pb.Marks], list[str]]:
-        """Returns the marks by store, and the stores that are unreachable. Payment is never waited for."""
-        request = pb.GetMarksRequest(epoch=self.claims.epoch, pending_ids=pending_ids)
-        captured = self.captured_ids[-1:]
-        if (record := self.machine.last_approved()) is not None:
-            request.approved.order_id, request.approved.position = record.order_id, record.position
-            if rules.is_captured(record):
-                captured.append(record.order_id)
-        request.captured_ids.extend(captured)
-        heard: dict[str, pb.Marks] = {}
-        unreachable: list[str] = []
+    async def collect(self, *, with_all_orders: bool = False) -> tuple[dict[str, pb.Marks], list[str]]:
+        """Returns the marks by store, and the stores that are unreachable. Payment is never waited for.
 
-        async def ask(store: str) -> None:
-            try:
-                if store == POSTGRES:
-                    heard[store] = await self._read_postgres()
-                else:
-                    heard[store] = await self.stubs[store].GetMarks(request, timeout=WITNESS_TIMEOUT_S)
-            except ABSTAINS:
-                pass
-            except (ServiceError, TimeoutError):
-                unreachable.append(store)
-
-        stores = [*self.stubs, *([POSTGRES] if self.postgres else [])]
-        await asyncio.gather(*map(ask, stores))
-        heard = {store: heard[store] for store in reversed(stores) if store in heard}
+        The newest orders suffice to detect a loss. The recovery from one needs marks `with_all_orders`.
+        """
+        request = self._marks_request(with_all_orders=with_all_orders)
+        heard, unreachable = await self._ask_witnesses(request)
         if ORDER_EXECUTOR in heard and heard[ORDER_EXECUTOR].HasField("payment"):
-            heard[PAYMENT], self.captured_ids = heard[ORDER_EXECUTOR].payment, captured
+            heard[PAYMENT] = heard[ORDER_EXECUTOR].payment
+            self.captured_ids = list(request.captured_ids)
         accepted = max(rules.identity_of(heard), self.identity, key=lambda it: it.version).accepted
         for store, marks in heard.items():
             marks.is_behind &= request.approved.position > accepted.get(store, 0)
@@ -198,6 +190,41 @@ class CrossCheck:
             if (text, queue_index, database_index) != (old.identity, old.queue_index, old.database_index):
                 async with asyncio.timeout(WITNESS_TIMEOUT_S):
                     await self.postgres.write_marks(text, identity.version, queue_index, database_index)
+
+    def _marks_request(self, *, with_all_orders: bool) -> pb.GetMarksRequest:
+        request = pb.GetMarksRequest(epoch=self.claims.epoch, captured_ids=self.captured_ids[-1:])
+        if with_all_orders:
+            request.pending_ids.extend(record.order_id for record in self.machine.queue.first_pending(_PENDING_MAX))
+        else:
+            request.orders_max = _NEWEST_ORDERS
+        approved = self.machine.last_approved()
+        if approved is not None:
+            request.approved.order_id = approved.order_id
+            request.approved.position = approved.position
+            if rules.is_captured(approved):
+                request.captured_ids.append(approved.order_id)
+        return request
+
+    async def _ask_witnesses(self, request: pb.GetMarksRequest) -> tuple[dict[str, pb.Marks], list[str]]:
+        heard: dict[str, pb.Marks] = {}
+        unreachable: list[str] = []
+
+        async def ask(store: str) -> None:
+            try:
+                if store == POSTGRES:
+                    heard[store] = await self._read_postgres()
+                else:
+                    heard[store] = await self.stubs[store].GetMarks(request, timeout=WITNESS_TIMEOUT_S)
+            except ABSTAINS:
+                pass
+            except (ServiceError, TimeoutError):
+                unreachable.append(store)
+
+        stores = [*self.stubs, *([POSTGRES] if self.postgres else [])]
+        await asyncio.gather(*map(ask, stores))
+        # A finding names the first witness that objects, which must not depend on who responded first.
+        in_sequence = {store: heard[store] for store in reversed(stores) if store in heard}
+        return in_sequence, unreachable
 
     def _must_wait(self, heard: Heard, unreachable: Sequence[str]) -> bool:
         if DB_NODE in unreachable:

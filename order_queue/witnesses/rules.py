@@ -74,6 +74,9 @@ def identity_of(heard: Heard) -> Identity:
 
 def lacks(queue: ShopMachine, order: KnownOrder) -> bool:
     """Whether the queue lacks the order, or has it in an older state."""
+    if not order.changed_index:
+        # Any state will do, so the record need not be decoded.
+        return not (queue.is_pending(order.order_id) or queue.has_completed(order.order_id))
     record = queue.record(order.order_id)
     return not queue.is_evicted(order.order_id) if record is None else record.changed_index < order.changed_index
 

@@ -1,6 +1,6 @@
 """CrossCheckService: reports the verdict, and continues after a loss that the owner accepts."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from datetime import UTC, datetime
 from typing import Any, Final
 
@@ -30,8 +30,6 @@ log = get_logger()
 # Customers may have the numbers of orders that no other store has seen, so this many more are skipped.
 SKIPPED_INDEXES: Final = 100_000
 _PAGE: Final = 100
-# The executors hold at most this many orders with the default settings.
-_PENDING_MAX: Final = 1_024
 _MISSING: Final = {
     DB_NODE: "The database lacks its latest changes of books, prices, stock and settings, and the stock of the latest "
     "orders was not deducted. Check the settings, import the books that are missing, and count the stock. "
@@ -110,14 +108,8 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
     async def _accept(self, stores: Collection[str]) -> list[str]:
         """The identity is stored last, so the shop stays stopped if a step fails."""
         check = self._check
-        pending = [record.order_id for record in self._machine.queue.first_pending(_PENDING_MAX)]
-        verdict, heard = await check.examine(pending)
-        if others := [finding.cause for finding in verdict.findings if finding.store not in stores]:
-            raise FailedPrecondition(f"there is another problem. {' '.join(others)} `bookstore audit` names the remedy")
-        if unheard := verdict.unreachable or [store for store in check.stubs if store not in heard]:
-            raise FailedPrecondition(f"{names(unheard)} must run in this version, so that no number is used twice")
-        if KEY in stores and not check.key:
-            raise FailedPrecondition("the orchestrator must run, because the shop adopts its key")
+        verdict, heard = await check.examine(with_all_orders=True)
+        self._require_acceptable(stores, verdict, heard)
         if DB_NODE in stores and not rules.postgres_knows_shop(heard):
             # No store is left that would know of a recovery of the queue, so numbers are skipped in any case.
             stores = {*stores, ORDER_QUEUE}
@@ -144,32 +136,58 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
         await check.store(identity, heard, interrupted if DB_NODE in stores else ())
         return missing + [text for store, text in _MISSING.items() if store in stores]
 
+    def _require_acceptable(self, stores: Collection[str], verdict: pb.Verdict, heard: Heard) -> None:
+        """Raises FailedPrecondition unless every witness was heard, and `stores` covers all that they found."""
+        others = [finding.cause for finding in verdict.findings if finding.store not in stores]
+        if others:
+            raise FailedPrecondition(f"there is another problem. {' '.join(others)} `bookstore audit` names the remedy")
+        unheard = verdict.unreachable or [store for store in self._check.stubs if store not in heard]
+        if unheard:
+            raise FailedPrecondition(f"{names(unheard)} must run in this version, so that no number is used twice")
+        if KEY in stores and not self._check.key:
+            raise FailedPrecondition("the orchestrator must run, because the shop adopts its key")
+
     async def _recover_queue(self, heard: Heard) -> list[str]:
         """Skips the numbers that may be in use, and restores the orders that PostgreSQL has."""
-        machine, postgres = self._machine, self._check.postgres
-        marks = [max(it.queue_index, it.finished_below, *(o.position for o in it.orders), 0) for it in heard.values()]
-        applied = self._check.node.status.last_applied + machine.skipped
-        first = max(applied, *marks, *self._check.identity.accepted.values()) + SKIPPED_INDEXES
+        first = self._highest_index(heard) + SKIPPED_INDEXES
         # A counter could be lost too, so the series is named after the time, like that of a restore.
         series = f"{datetime.now(UTC):%y%m%d%H%M%S}"
-        test_below = self._check.identity.test_below if self._check.identity.version else machine.test_below
+        identity = self._check.identity
+        test_below = identity.test_below if identity.version else self._machine.test_below
         await self._propose(commands.Resume(first, series, test_below))
-        restored = after = 0
-        # The orders in PostgreSQL's marks come last, so that the finding stays if this is interrupted.
-        last_ids = {order.order_id for order in heard[POSTGRES].orders} if postgres else set()
-        last: list[OrderRecord] = []
-        while postgres is not None and (records := await postgres.page(after, _PAGE)):
-            last += [record for record in records if record.order_id in last_ids]
-            restored += await self._adopt([record for record in records if record.order_id not in last_ids])
-            after = records[-1].position
-        restored += await self._adopt(last)
-        lost = [order for it in heard.values() for order in it.orders if rules.lacks(machine, order)]
+        restored = await self._restore_orders(heard)
+        lost = [order for order in _known_orders(heard) if rules.lacks(self._machine, order)]
         return [
             f"Orders that the queue restored from PostgreSQL: {restored:,}.",
             f"These orders are lost: {_numbers(lost)}." if lost else "No other store knows an order that is lost.",
             "An order or a change that had not reached PostgreSQL may be lost without a trace.",
             f"New orders have numbers above {order_number(first)}. New invoices and credit notes have series {series}.",
         ]
+
+    def _highest_index(self, heard: Heard) -> int:
+        """Returns the highest index of the queue's log that any store has seen."""
+        indexes = [self._check.node.status.last_applied + self._machine.skipped]
+        indexes += self._check.identity.accepted.values()
+        indexes += [order.position for order in _known_orders(heard)]
+        for marks in heard.values():
+            indexes += [marks.queue_index, marks.finished_below]
+        return max(indexes)
+
+    async def _restore_orders(self, heard: Heard) -> int:
+        """Returns the number of orders that the queue has adopted from PostgreSQL."""
+        postgres = self._check.postgres
+        if postgres is None:
+            return 0
+        # The orders in PostgreSQL's marks come last, so that the finding stays if this is interrupted.
+        last_ids = {order.order_id for order in heard[POSTGRES].orders}
+        last: list[OrderRecord] = []
+        restored = 0
+        after = 0
+        while records := await postgres.page(after, _PAGE):
+            last += [record for record in records if record.order_id in last_ids]
+            restored += await self._adopt([record for record in records if record.order_id not in last_ids])
+            after = records[-1].position
+        return restored + await self._adopt(last)
 
     async def _adopt(self, records: list[OrderRecord]) -> int:
         """An order with open work goes back into memory, even if it was evicted. Of any other, the id suffices."""
@@ -193,7 +211,7 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
 
     def _interrupted(self, heard: Heard) -> list[pb.KnownOrder]:
         """Returns each pending order whose commit had begun, with its committed or highest attempt."""
-        orders = [order for marks in heard.values() for order in marks.orders if order.HasField("attempt")]
+        orders = [order for order in _known_orders(heard) if order.HasField("attempt")]
         orders.sort(key=lambda order: (order.is_committed, attempt_from_proto(order.attempt)))
         return list({it.order_id: it for it in orders if self._machine.is_pending(it.order_id)}.values())
 
@@ -205,6 +223,11 @@ def _check_claim(request: pb.CrossCheckRequest, caller: spiffe.Identity | None) 
     """With `takes_orders` and a wrong key, any caller could stop the shop. `caller` is None without TLS."""
     if request.takes_orders and caller is not None and caller.service != ORCHESTRATOR:
         raise PermissionDenied(f"{caller.uri} takes no orders: only the orchestrator may set takes_orders")
+
+
+def _known_orders(heard: Heard) -> Iterator[pb.KnownOrder]:
+    for marks in heard.values():
+        yield from marks.orders
 
 
 def _numbers(orders: Collection[pb.KnownOrder]) -> str:

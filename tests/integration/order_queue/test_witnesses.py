@@ -21,6 +21,7 @@ from order_queue.witnesses.cross_check import CrossCheck
 from order_queue.witnesses.marks_store import MarksStore
 from order_queue.witnesses.servicer import SKIPPED_INDEXES, CrossCheckServicer
 from order_queue.witnesses.stand_in_marks import StandInMarks
+from shop_rules.record.order_number import order_number
 from tests.support.order_queue import Context, MemoryQueue
 from tests.support.postgres import PostgresServer
 from tests.unit.db_node.fake_consensus import FakeConsensus
@@ -176,6 +177,19 @@ async def test_the_queue_restores_its_orders_and_uses_no_number_again(stores: St
     copy = ShopMachine()
     copy.restore(machine.snapshot())
     assert copy.skipped == machine.skipped
+
+
+async def test_a_round_compares_only_the_newest_orders_but_a_recovery_names_all(
+    stores: Stores, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("order_queue.witnesses.cross_check._NEWEST_ORDERS", 1)
+    positions = [await stores.sell(number, steps=3) for number in (1, 2, 3)]
+    heard, _ = await stores.check.collect()
+    for store in (DATABASE, EXECUTORS):
+        assert [order.position for order in heard[store].orders] == positions[-1:]
+    stores.lose(QUEUE, keeping=2)
+    assert await stores.lost() == [QUEUE]
+    assert f"are lost: {', '.join(map(order_number, positions[1:]))}." in await stores.accept(QUEUE)
 
 
 async def test_postgresql_witnesses_changes_without_orders_however_many_elections_follow(stores: Stores) -> None:
