@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Final, TypeAlias
 
 from bookstore.cli import hints
+from bookstore.cli.export_file import export_file
 from bookstore.launcher.certificates import call_as
 from bookstore.launcher.state import read_state
 from bookstore.launcher.system import PAYMENT
@@ -131,10 +132,8 @@ def exit_on(*kinds: type[Exception], prefix: str = "") -> Iterator[None]:
 
 
 def write_export(path: Path, content: bytes) -> None:
-    try:
-        path.write_bytes(content)
-    except OSError as error:
-        sys.exit(f"{path} cannot be written: {error.strerror}")
+    with export_file(path) as file:
+        file.write(content)
 
 
 def parse_address(text: str) -> str:

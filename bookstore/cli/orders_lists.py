@@ -2,13 +2,15 @@
 
 import argparse
 import sys
+from collections.abc import Iterable, Iterator
 from datetime import date
 from pathlib import Path
 from typing import get_args
 
 from msgspec.structs import replace
 
-from bookstore.cli.nodes import Commands, write_export
+from bookstore.cli.export_file import export_file
+from bookstore.cli.nodes import Commands
 from bookstore.cli.orders_output import show_list
 from bookstore.shop.connection import Shop
 from bookstore.shop.sales import exports, orders, reports
@@ -78,23 +80,39 @@ def _list(shop: Shop, arguments: argparse.Namespace, time_zone: str) -> None:
     show_list(_filtered(shop, arguments, time_zone, lab=arguments.lab), time_zone)
 
 
-def _filtered(shop: Shop, given: argparse.Namespace, time_zone: str, *, lab: bool | None) -> list[OrderRecord]:
+def _filtered(shop: Shop, given: argparse.Namespace, time_zone: str, *, lab: bool | None) -> Iterator[OrderRecord]:
     """The options of `_add_filters` are stored under the names of OrderFilter's fields."""
     fields = {name: value for name, value in vars(given).items() if name in orders.OrderFilter.__struct_fields__}
-    return orders.list_orders(shop, replace(orders.OrderFilter(**fields), lab=lab), time_zone)
+    return orders.iter_matching(shop, replace(orders.OrderFilter(**fields), lab=lab), time_zone)
+
+
+class _Counted:
+    """Counts the orders that pass through it."""
+
+    def __init__(self, records: Iterable[OrderRecord]) -> None:
+        self._records = records
+        self.count = 0
+
+    def __iter__(self) -> Iterator[OrderRecord]:
+        for record in self._records:
+            self.count += 1
+            yield record
 
 
 def _export(shop: Shop, arguments: argparse.Namespace, time_zone: str) -> None:
     # The lab's orders are fetched in any case, to report how many are left out.
     records = _filtered(shop, arguments, time_zone, lab=arguments.lab or None)
     if arguments.simulated or arguments.lab:
-        records = chosen = list(filter(exports.has_simulated_payment, records))
+        found = chosen = _Counted(filter(exports.has_simulated_payment, records))
     else:
-        chosen = list(exports.without_tests(records))
-    write_export(arguments.file, exports.export_orders(chosen, arguments.file.suffix, time_zone, with_tests=True))
-    print(f"Exported {len(chosen)} orders to {arguments.file}")
-    if tests := len(records) - len(chosen):
-        print(f"Test orders left out: {tests}")
+        is_kept = exports.export_rule(_filtered(shop, arguments, time_zone, lab=None))
+        found = _Counted(records)
+        chosen = _Counted(filter(is_kept, found))
+    with export_file(arguments.file) as file:
+        exports.write_orders(file, chosen, arguments.file.suffix, time_zone)
+    print(f"Exported {chosen.count} orders to {arguments.file}")
+    if found.count > chosen.count:
+        print(f"Test orders left out: {found.count - chosen.count}")
 
 
 def _totals(shop: Shop, given: argparse.Namespace, time_zone: str) -> None:

@@ -1,7 +1,9 @@
 """Prints orders for `bookstore orders`."""
 
+import itertools
 import re
 import sys
+from collections.abc import Iterator
 from datetime import UTC, datetime
 from typing import Final
 
@@ -69,11 +71,14 @@ def read_settings_or_warn(shop: Shop) -> ShopSettings:
         return ShopSettings()
 
 
-def show_list(records: list[OrderRecord], time_zone: str) -> None:
+def show_list(records: Iterator[OrderRecord], time_zone: str) -> None:
+    """Prints each order as it arrives."""
+    # If the first page fails, a heading alone would look like an empty list.
+    first = list(itertools.islice(records, 1))
     # Scripts read the id from the first column.
     line = "{:32}  {:>8}  {:10}  {:8}  {:11}  {:>10} {:3}  {:10}  {}"
     print(line.format("order", "number", "placed", "state", "payment", "total", "", "sent", "books"))
-    for record in records:
+    for record in itertools.chain(first, records):
         row = summary(record, time_zone)
         is_refunded = row["state"] == "approved" and (record.refund is not None or row["bill state"] == "refunded")
         # A bill's refund can fail, so it counts only once the money is back.

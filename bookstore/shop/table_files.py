@@ -1,14 +1,16 @@
 """Writes a table as CSV, TSV, Excel or JSON, so that a spreadsheet neither changes nor evaluates its cells."""
 
+import codecs
 import csv
 import functools
 import io
 import re
 import shutil
+import tempfile
 import zipfile
 from collections.abc import Iterable, Sequence
 from decimal import Decimal
-from typing import Any, Final
+from typing import IO, Any, Final
 
 import msgspec
 from babel import Locale
@@ -21,6 +23,8 @@ _TRUTH_VALUES: Final = "true|false|wahr|falsch|vrai|faux|verdadero|verdadeiro|ve
 _SURROGATE: Final = re.compile("[\ud800-\udfff]")
 # Matches the characters that XML forbids. Also matches an underscore that looks like the start of an _xHHHH_ escape.
 _NEEDS_ESCAPE: Final = re.compile("[\x00-\x08\x0b-\x1f\ufffe\uffff]|_(?=x[0-9A-Fa-f]{4}_)")
+# A container's /tmp is small, and openpyxl needs it too.
+_IN_MEMORY_BYTES_MAX: Final = 4 * 1024 * 1024
 
 Value = str | int | Decimal
 
@@ -44,13 +48,17 @@ def json_objects(columns: Sequence[str], rows: Iterable[Iterable[Value]]) -> byt
 
 def delimited(columns: Sequence[str], rows: Iterable[Iterable[Value]], separator: str) -> bytes:
     content = io.BytesIO()
+    write_delimited(content, columns, rows, separator)
+    return content.getvalue()
+
+
+def write_delimited(file: IO[bytes], columns: Sequence[str], rows: Iterable[Iterable[Value]], separator: str) -> None:
+    """Writes each row as it arrives."""
     # The byte order mark tells Excel that the file is UTF-8.
-    with io.TextIOWrapper(content, "utf-8-sig", newline="") as text:
-        writer = csv.writer(text, delimiter=separator)
-        writer.writerow(columns)
-        writer.writerows(map(_delimited_cell, row) for row in rows)
-        text.flush()
-        return content.getvalue()
+    text = codecs.getwriter("utf-8-sig")(file)
+    writer = csv.writer(text, delimiter=separator)
+    writer.writerow(columns)
+    writer.writerows(map(_delimited_cell, row) for row in rows)
 
 
 def _delimited_cell(value: Value) -> Value:
@@ -81,24 +89,33 @@ def _convertible() -> re.Pattern[str]:
 
 def workbook(name: str, columns: Sequence[str], rows: Iterable[Sequence[Value]]) -> bytes:
     """Returns an Excel workbook with one sheet. Strings are stored as text, never as formulas or errors."""
+    content = io.BytesIO()
+    write_workbook(content, name, columns, rows)
+    return content.getvalue()
+
+
+def write_workbook(file: IO[bytes], name: str, columns: Sequence[str], rows: Iterable[Sequence[Value]]) -> None:
+    """Writes what `workbook` returns. The rows pass through temporary files, so they do not stay in memory."""
     from openpyxl import Workbook  # noqa: PLC0415 - it imports numpy, which would slow down every command
 
     book = Workbook(write_only=True)
     sheet = book.create_sheet(name)
     sheet.append(columns)
-    for row in rows:
-        sheet.append([_workbook_cell(sheet, _encodable(value)) for value in row])
-    content = io.BytesIO()
-    book.save(content)
-    return _without_times(content)
+    with tempfile.SpooledTemporaryFile(_IN_MEMORY_BYTES_MAX) as saved:
+        try:
+            for row in rows:
+                sheet.append([_workbook_cell(sheet, _encodable(value)) for value in row])
+        finally:
+            # Only saving makes openpyxl delete its own temporary file.
+            book.save(saved)
+        _copy_without_times(saved, file)
 
 
-def _without_times(saved: io.BytesIO) -> bytes:
+def _copy_without_times(saved: IO[bytes], file: IO[bytes]) -> None:
     """Removes the time of writing from a workbook's properties and ZIP headers, so equal tables give equal files."""
     from openpyxl.xml.constants import ARC_CORE, COREPROPS_NS  # noqa: PLC0415
 
-    content = io.BytesIO()
-    with zipfile.ZipFile(saved) as source, zipfile.ZipFile(content, "w") as target:
+    with zipfile.ZipFile(saved) as source, zipfile.ZipFile(file, "w") as target:
         for name in source.namelist():
             header = zipfile.ZipInfo(name)
             header.compress_type = zipfile.ZIP_DEFLATED
@@ -107,7 +124,6 @@ def _without_times(saved: io.BytesIO) -> bytes:
                 continue
             with source.open(name) as original, target.open(header, "w") as copy:
                 shutil.copyfileobj(original, copy)
-    return content.getvalue()
 
 
 def _workbook_cell(sheet: Any, value: Value) -> object:

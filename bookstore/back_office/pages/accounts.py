@@ -41,8 +41,10 @@ def index() -> Response | str:
 
 def _file(what: str, kind: str, first: date, last: date, time_zone: str) -> Response:
     if what == "orders":
-        records = orders.iter_matching(shop(), orders.OrderFilter(first_day=first, last_day=last), time_zone)
-        name, content = what, exports.export_orders(records, f".{kind}", time_zone)
+        wanted = orders.OrderFilter(first_day=first, last_day=last)
+        is_kept = exports.export_rule(orders.iter_matching(shop(), wanted, time_zone))
+        records = filter(is_kept, orders.iter_matching(shop(), wanted, time_zone))
+        name, content = what, exports.export_orders(records, f".{kind}", time_zone, with_tests=True)
     else:
         file = ledger_export.export_ledger(shop(), first, last, f".{kind}", settings(), simulated=what == "simulated")
         name, content = "simulated-ledger" if file.is_simulated else "ledger", file.content

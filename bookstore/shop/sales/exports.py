@@ -1,19 +1,20 @@
 """Exports orders as they are now, one in each row. ledger_export.py writes the entries, which never change."""
 
+import io
 import itertools
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from decimal import Decimal
-from typing import Final
+from typing import IO, Final
 
 import msgspec
 
 from bookstore.shop.sales.order_facts import local_time, sandbox_warning
-from bookstore.shop.table_files import delimited, workbook
+from bookstore.shop.table_files import Value, write_delimited, write_workbook
 from shop_rules.accounts.ledger import entries_of, is_simulated
 from shop_rules.accounts.sales import sale_of_record
 from shop_rules.orders.order_status import status_of
 from shop_rules.record.bill import RETURNED
-from shop_rules.record.entries import EntryKind, standing
+from shop_rules.record.entries import Entry, EntryKind, standing
 from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.domain.money import format_cents
 
@@ -28,24 +29,44 @@ def export_orders(
     records: Iterable[OrderRecord], suffix: str, time_zone: str = "", *, with_tests: bool = False
 ) -> bytes:
     """Returns an Excel workbook if `suffix` is ".xlsx", else CSV. Unless `with_tests`, it applies `without_tests`."""
+    content = io.BytesIO()
+    write_orders(content, records if with_tests else without_tests(records), suffix, time_zone)
+    return content.getvalue()
+
+
+def write_orders(file: IO[bytes], records: Iterable[OrderRecord], suffix: str, time_zone: str = "") -> None:
+    """Writes all the records in the format of `export_orders`, and keeps only one of them in memory."""
     columns = list(summary(OrderRecord("", OrderState.PENDING, 0, b"")))
-    rows = (summary(record, time_zone) for record in (records if with_tests else without_tests(records)))
-    cells = ([Decimal(text) if text and name in _NUMBERS else text for name, text in row.items()] for row in rows)
-    return workbook("Orders", columns, cells) if suffix.lower() == ".xlsx" else delimited(columns, cells, ",")
+    rows = (_cells(summary(record, time_zone)) for record in records)
+    if suffix.lower() == ".xlsx":
+        write_workbook(file, "Orders", columns, rows)
+    else:
+        write_delimited(file, columns, rows, ",")
+
+
+def _cells(row: dict[str, str]) -> list[Value]:
+    return [Decimal(text) if text and name in _NUMBERS else text for name, text in row.items()]
 
 
 def without_tests(records: Iterable[OrderRecord]) -> Iterator[OrderRecord]:
     """Leaves out the test orders and, if any order is paid with real money, all that are paid with simulated money."""
-    remaining = (record for record in records if not record.is_test)
-    # In a demonstration shop this list gets every order, so they are encoded to save memory.
-    read, has_real = [], False
-    for record in remaining:
+    remaining = iter(records)
+    # In a demonstration shop this list gets every order. A caller that can read twice avoids it with `export_rule`.
+    read: list[bytes] = []
+
+    def remember(record: OrderRecord) -> OrderRecord:
         read.append(msgspec.msgpack.encode(record))
-        if has_real := _is_real(record):
-            break
-    for record in itertools.chain(map(msgspec.msgpack.Decoder(OrderRecord).decode, read), remaining):
-        if not (has_real and has_simulated_payment(record)):
-            yield record
+        return record
+
+    is_kept = export_rule(map(remember, remaining))
+    decoded = map(msgspec.msgpack.Decoder(OrderRecord).decode, read)
+    yield from filter(is_kept, itertools.chain(decoded, remaining))
+
+
+def export_rule(records: Iterable[OrderRecord]) -> Callable[[OrderRecord], bool]:
+    """Returns the filter of `without_tests`, for a second pass over the records. Reads up to the first real payment."""
+    has_real = any(_is_real(record) for record in records if not record.is_test)
+    return lambda record: not record.is_test and not (has_real and has_simulated_payment(record))
 
 
 def has_simulated_payment(record: OrderRecord) -> bool:
@@ -79,21 +100,12 @@ def _full_refund(record: OrderRecord) -> tuple[int, str]:
 
 def summary(record: OrderRecord, time_zone: str = "") -> dict[str, str]:
     """Returns the order's row in an export. An order that failed verification has no books or amounts."""
-    order, bill, refund, sale = record.order, record.bill, record.refund, sale_of_record(record)
-    entries = entries_of(record)
+    return _order_columns(record, time_zone) | _money_columns(record)
 
-    def amount(amount_cents: int) -> str:
-        return format_cents(amount_cents, order.currency) if order else ""
 
-    def methods(*kinds: EntryKind) -> str:
-        return "; ".join(dict.fromkeys(entry.method for entry in standing(entries).values() if entry.kind in kinds))
-
-    if bill is None:
-        to_refund = sale.net_cents if refund else 0
-    else:
-        to_refund = bill.owed_cents if bill.is_disputed else max(0, sale.net_cents - bill.refundable_cents)
-    card = f"{order.instrument.brand} {order.instrument.last_four}".strip() if order else ""
-    practice = "practice, with no real money" if order and order.terms and order.terms.is_practice else ""
+def _order_columns(record: OrderRecord, time_zone: str) -> dict[str, str]:
+    order = record.order
+    bill = record.bill
     refunded_at_ms, refund_code = _full_refund(record)
     return {
         "order": record.order_id,
@@ -101,9 +113,9 @@ def summary(record: OrderRecord, time_zone: str = "") -> dict[str, str]:
         "state": status_of(record),
         "books": "; ".join(f"{item.quantity} × {item.display_title}" for item in record.items),
         "copies": str(order.quantity) if order else "",
-        "shipping": amount(order.shipping_cents) if order else "",
-        "total": amount(order.amount_cents) if order else "",
-        "payment": sandbox_warning(record) or practice or card,
+        "shipping": _amount(record, order.shipping_cents) if order else "",
+        "total": _amount(record, order.amount_cents) if order else "",
+        "payment": sandbox_warning(record) or _instrument(record),
         "confirmation code": record.confirmation_code if bill is None or bill.is_paid else "",
         "refunded": local_time(refunded_at_ms, time_zone),
         "refund code": refund_code,
@@ -112,15 +124,52 @@ def summary(record: OrderRecord, time_zone: str = "") -> dict[str, str]:
         "currency": order.currency if order else "",
         "payment method": order.instrument.method.value if order else "",
         "bill state": bill.state.value if bill else "",
-        "amount paid": amount(sale.paid_cents),
-        "amount refunded": amount(sale.refunded_cents),
-        "net": amount(sale.net_cents),
-        "amount to refund": amount(to_refund),
+    }
+
+
+def _money_columns(record: OrderRecord) -> dict[str, str]:
+    order = record.order
+    bill = record.bill
+    sale = sale_of_record(record)
+    entries = entries_of(record)
+    net_sales_cents = sum(entry.amount_cents for entry in entries if not entry.kind.is_money)
+    return {
+        "amount paid": _amount(record, sale.paid_cents),
+        "amount refunded": _amount(record, sale.refunded_cents),
+        "net": _amount(record, sale.net_cents),
+        "amount to refund": _amount(record, _cents_to_refund(record, sale.net_cents)),
         "tax percent": order.tax_percent if order else "",
-        "tax": amount(sale.tax_cents),
-        "tax refunded": amount(sale.tax_refunded_cents),
-        "net sales": amount(sum(entry.amount_cents for entry in entries if not entry.kind.is_money)),
-        "paid by": methods(EntryKind.PAYMENT),
-        "refunded by": methods(EntryKind.REFUND, EntryKind.CHARGEBACK),
+        "tax": _amount(record, sale.tax_cents),
+        "tax refunded": _amount(record, sale.tax_refunded_cents),
+        "net sales": _amount(record, net_sales_cents),
+        "paid by": _methods(entries, EntryKind.PAYMENT),
+        "refunded by": _methods(entries, EntryKind.REFUND, EntryKind.CHARGEBACK),
         "closed because": bill.closing.value if bill and bill.closing else "",
     }
+
+
+def _amount(record: OrderRecord, amount_cents: int) -> str:
+    return format_cents(amount_cents, record.order.currency) if record.order else ""
+
+
+def _instrument(record: OrderRecord) -> str:
+    order = record.order
+    if order is None:
+        return ""
+    if order.terms and order.terms.is_practice:
+        return "practice, with no real money"
+    return f"{order.instrument.brand} {order.instrument.last_four}".strip()
+
+
+def _methods(entries: tuple[Entry, ...], *kinds: EntryKind) -> str:
+    methods = [entry.method for entry in standing(entries).values() if entry.kind in kinds]
+    return "; ".join(dict.fromkeys(methods))
+
+
+def _cents_to_refund(record: OrderRecord, net_cents: int) -> int:
+    bill = record.bill
+    if bill is None:
+        return net_cents if record.refund else 0
+    if bill.is_disputed:
+        return bill.owed_cents
+    return max(0, net_cents - bill.refundable_cents)
