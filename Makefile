@@ -191,8 +191,10 @@ bench-ratios: setup ## Measures only orders/s against DBOS, and latency against 
 	@$(call install_packages,--group rivals)
 	@$(PYTHON) -m benchmarks.comparison $(if $(SECONDS),--seconds $(SECONDS)) $(if $(RUNS),--runs $(RUNS))
 
-bench-rush: setup ## Lets 1,000 buyers order 100 copies concurrently, and checks that exactly 100 are sold
+bench-rush: setup ## Lets 1,000 buyers order 100 copies, and then overloads the shop and DBOS (SHOPS="ours polling commit ...", PLOT=file.svg)
+	@$(call install_packages,--group rivals)
 	@$(PYTHON) -m benchmarks.rush
+	@$(PYTHON) -m benchmarks.overload $(SHOPS) $(if $(PLOT),--plot $(PLOT))
 
 bench-against: setup ## Compares the speed of other commits and this checkout, each with the previous one (COMMIT="id ...", ROUNDS=n)
 	@$(PYTHON) -m benchmarks.against $(or $(COMMIT),HEAD) $(if $(ROUNDS),--rounds $(ROUNDS))
