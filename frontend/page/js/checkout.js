@@ -1,6 +1,7 @@
 // Places orders. One click places at most one order, which never costs more than the displayed total.
 
 import { basket } from "./basket.js";
+import { BusyNotice } from "./busy_notice.js";
 import { describeDevice } from "./device.js";
 import * as earlierOrders from "./earlier_orders.js";
 import { clearErrors, showError } from "./form_errors.js";
@@ -78,6 +79,8 @@ export class Checkout {
     // Read the form before any await, because the customer agreed to the values that were shown at the click.
     const body = this.#body(shownTotalCents);
     const details = { lines: basket.lines, method: body.paymentMethod };
+    const entries = this.#entries();
+    const notice = new BusyNotice(() => this.#entries() === entries);
     if (!(await this.#check(body))) {
       return;
     }
@@ -110,10 +113,11 @@ export class Checkout {
       return;
     }
     try {
-      const order = await submit(body, details);
+      const order = await submit(body, details, (seconds) => notice.wait(seconds));
       earlierOrders.dismissLapsed();
       await this.#follow(order);
     } catch (error) {
+      $("progress").replaceChildren();
       // The shop may have refused the order because its settings have changed.
       refreshSettings(true).catch(() => {});
       if (error.code === "too_many_unpaid" && unpaidOrders().length) {
@@ -300,6 +304,10 @@ export class Checkout {
     }
   }
 
+  #entries() {
+    return JSON.stringify([this.#form.fields, basket.items]);
+  }
+
   #body(shownTotalCents) {
     return {
       ...this.#form.fields,
@@ -327,6 +335,9 @@ function explain(error) {
   }
   if (error.code === "orders_paused") {
     return [_("Nothing was ordered"), error.message];
+  }
+  if (error.isBusy) {
+    return [_("The shop is very busy"), _("Nothing was ordered. Please try again in a moment.")];
   }
   if (error.isFinal) {
     return [_("We could not process your order"), error.reasons.length ? _("Please correct it and try again.") : error.message, error.reasons];

@@ -17,6 +17,9 @@ const SLOW_AFTER_MS = 30_000;
 // Matches any id, so that a truncated link shows "order not found".
 const LINK = /^#order=(.+)$/;
 
+// The final states that came with the response to a checkout. These orders need no poll.
+const outcomes = new WeakMap();
+
 // Returns the id in the URL's fragment, or in its query, where Stripe and the shop's emails put it. It may be null.
 export function linkedOrderId() {
   return location.hash.match(LINK)?.[1] ?? new URLSearchParams(location.search).get("order");
@@ -61,13 +64,17 @@ export function keepShown(order) {
 
 // Sends an order, and resolves once it is accepted. Every call uses a new idempotency key, so the caller must first
 // check the outcome of earlier orders, or the customer may buy the same books twice.
-// `details` are stored with the order.
-export async function submit(body, details) {
+// `details` are stored with the order. While the shop is busy, `waitToRetry(seconds)` resolves with whether to go on.
+export async function submit(body, details, waitToRetry) {
   const order = { key: randomKey(), items: body.items, placedAt: Date.now(), ...details };
   keep(order);
   keepShown(order);
   try {
-    keepAsAccepted(order, await placeOrder(body, order.key));
+    const state = await placePatiently(body, order.key, waitToRetry);
+    keepAsAccepted(order, state);
+    if (state.status !== "PENDING") {
+      outcomes.set(order, state);
+    }
     return order;
   } catch (error) {
     if (error.isFinal) {
@@ -81,6 +88,19 @@ export async function submit(body, details) {
       throw error.isUnknown ? new ShopError("withdrawn", "The order did not arrive.") : error;
     }
     return order;
+  }
+}
+
+// Every attempt has the same key, so another tab that withdraws the order also ends these attempts.
+async function placePatiently(body, key, waitToRetry) {
+  for (;;) {
+    try {
+      return await placeOrder(body, key);
+    } catch (error) {
+      if (!error.isBusy || !(await waitToRetry(error.retryAfterS || 1))) {
+        throw error;
+      }
+    }
   }
 }
 
@@ -112,8 +132,10 @@ export async function follow(order, onWaiting) {
   for (;;) {
     // Browsers limit the connections per host, so hidden tabs do not poll.
     await visible();
+    let pauseMs = PAUSE_MS;
     try {
-      const state = await stateOf(order, WAIT_S);
+      const state = outcomes.get(order) ?? (await stateOf(order, WAIT_S));
+      outcomes.delete(order);
       if (state?.status !== "PENDING") {
         await visible();
         return state;
@@ -124,8 +146,11 @@ export async function follow(order, onWaiting) {
         throw error;
       }
       onWaiting(order.orderId ? "unavailable" : "unknown");
+      if (error.isBusy) {
+        pauseMs += error.retryAfterS * 1_000;
+      }
     }
-    await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+    await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
 }
 

@@ -5,6 +5,8 @@ import { timeout } from "./timeout.js";
 const TIMEOUT_MS = 15_000;
 // The timeout of a probe for the orchestrator's address. A firewall may silently drop the request.
 const CONTACT_MS = 5_000;
+// Nearly every order completes in this time. For a slower one, the customer should see that it was accepted.
+const CHECKOUT_WAIT_S = 3;
 // One request may contain at most this many book ids.
 const IDS_MAX = 100;
 
@@ -13,13 +15,19 @@ let finding = null;
 
 // A failed request. `code` is the error code in the response, or "unreachable" if there was no response.
 export class ShopError extends Error {
-  constructor(code, message, { status = 0, reasons = [], orderId = null, totalCents = null } = {}) {
+  constructor(code, message, { status = 0, reasons = [], orderId = null, totalCents = null, retryAfterS = 0 } = {}) {
     super(message);
     this.code = code;
     this.status = status;
     this.reasons = reasons;
     this.orderId = orderId;
     this.totalCents = totalCents;
+    this.retryAfterS = retryAfterS;
+  }
+
+  // Whether the shop has too much to do, and asks for the same request again after `retryAfterS` seconds.
+  get isBusy() {
+    return ["overloaded", "queue_full", "too_many_requests"].includes(this.code);
   }
 
   // Whether a retry would be refused too. A timeout (408), a price change (409) or a rate limit (429) is not final.
@@ -70,9 +78,9 @@ export function recommendBooks(bookIds, limit, signal) {
   return request(`/books/recommendations?${query}`, { signal });
 }
 
-// Resolves with the accepted order's `orderId` and `orderPath`.
+// Resolves with the accepted order's `orderId` and `orderPath`, and with its whole state unless it is pending.
 export function placeOrder(body, key) {
-  return post("/v2/checkout", body, { headers: { "Idempotency-Key": key } });
+  return post("/v2/checkout", body, { headers: { "Idempotency-Key": key, Prefer: `summary, wait=${CHECKOUT_WAIT_S}` } });
 }
 
 // Resolves with the state of the order that was sent with this key. An order that has not arrived yet is withdrawn.
@@ -113,7 +121,8 @@ async function request(path, { signal, ...options } = {}) {
   if (!response.ok) {
     const { code = "unknown", message = response.statusText, reasons } = body.error ?? {};
     const { orderId, totalCents } = body;
-    throw new ShopError(code, message, { status: response.status, reasons, orderId, totalCents });
+    const retryAfterS = Number(response.headers.get("Retry-After")) || 0;
+    throw new ShopError(code, message, { status: response.status, reasons, orderId, totalCents, retryAfterS });
   }
   return body;
 }

@@ -98,6 +98,8 @@ class FakeOrchestrator(FakeCatalogue):
     unavailable: tuple[PaymentMethod, ...] = ()
     # The response to a cancellation, which also becomes the order's state.
     cancelled: dict[str, Any] = field(default_factory=dict)
+    # The Retry-After of every 503.
+    retry_after_s: int = 1
     port: int = 0
 
     def start(self) -> None:
@@ -247,7 +249,10 @@ class _Handler(BaseHTTPRequestHandler):
         super().end_headers()
 
     def _respond(self, status: int, body: dict[str, Any]) -> None:
-        self._send(status, json.dumps(body).encode(), {"Content-Type": "application/json"})
+        headers = {"Content-Type": "application/json", "Access-Control-Expose-Headers": "Retry-After"}
+        if status == 503:
+            headers["Retry-After"] = str(self.orchestrator.retry_after_s)
+        self._send(status, json.dumps(body).encode(), headers)
 
     def _send(self, status: int, body: bytes, headers: dict[str, str]) -> None:
         # The browser may have cancelled the request.
