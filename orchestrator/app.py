@@ -12,7 +12,7 @@ from werkzeug.exceptions import HTTPException
 from orchestrator.model.problems import Problem
 from orchestrator.routes import Routes
 from orchestrator.shop.responses import error_response, json_response, problem_response
-from orchestrator.web.edge import PROBLEM
+from orchestrator.web.canned import METRIC_LABELS, PROBLEM
 from orchestrator.web.origins import OWN_ORIGIN, accept_own_origin, origin_patterns
 from utils.observe import metrics, tracing
 from utils.observe.logging import get_logger
@@ -106,7 +106,7 @@ def _defect(error: Exception) -> Response:
 
 def _begin() -> None:
     g.began_at = time.monotonic()
-    # The edge (edge.py) forwards the requests it refuses, so that Flask formats all error responses the same way.
+    # The edge (edge.py) has its refusals rendered here, so that all error responses have the same format.
     if (problem := request.environ.get(PROBLEM)) is not None:
         raise problem
 
@@ -115,9 +115,11 @@ def _finish(response: Response) -> Response:
     # Nothing is cacheable: order states, stock and errors can all change at any moment.
     response.headers.setdefault("Cache-Control", "no-store")
     duration_s = time.monotonic() - g.get("began_at", time.monotonic())
-    route, status = _route(), response.status_code
-    labels: dict[str, Any] = {"http.request.method": _method(), "http.route": route}
-    metrics.record("http.server.request.duration", duration_s, labels | {"http.response.status_code": status})
+    route = _route()
+    status = response.status_code
+    labels: dict[str, Any] = request.environ.get(METRIC_LABELS, {})
+    labels.update({"http.request.method": _method(), "http.route": route, "http.response.status_code": status})
+    metrics.record("http.server.request.duration", duration_s, labels)
     # Requests that edge.py refuses are logged only as a count, so that a flood does not fill the log.
     if PROBLEM in request.environ:
         return response

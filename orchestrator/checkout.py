@@ -6,6 +6,7 @@ shop's prices, settings and terms of payment are behind the `Sale` interface.
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Final, Protocol
 
 from orchestrator.clients.groups import OrderGroups
@@ -88,7 +89,7 @@ class Ticket:
 
 
 class CheckoutFlow(OrderLookup):
-    """Thread-safe: every request runs in its own thread."""
+    """Takes a checkout from its request to its record in the queue. Thread-safe: each request has a thread."""
 
     def __init__(
         self,
@@ -111,14 +112,21 @@ class CheckoutFlow(OrderLookup):
         self._recent = RecentOrders()
         self._groups = groups or OrderGroups()
 
-    def begin(self, idempotency_key: str | None, *, waits: bool = False, client: Client = _NO_CLIENT) -> Ticket:
-        """Assigns the order id and starts the request's deadlines. Raises KeyInvalid."""
+    def begin(
+        self,
+        idempotency_key: str | None,
+        *,
+        waits: bool = False,
+        client: Client = _NO_CLIENT,
+        wait_s: float | None = None,
+    ) -> Ticket:
+        """Assigns the order id and starts the request's deadlines. `wait_s` overrides the limit. Raises KeyInvalid."""
         return Ticket(
             order_id=self._identities.order_id(idempotency_key),
             keyed=idempotency_key is not None,
             waits=waits,
             accept_by=Deadline(self._limits.accept_s, self._shutdown),
-            wait_until=Deadline(self._limits.wait_s, self._shutdown),
+            wait_until=Deadline(self._limits.wait_s if wait_s is None else wait_s, self._shutdown),
             client=client,
         )
 
@@ -192,22 +200,18 @@ class CheckoutFlow(OrderLookup):
     ) -> OrderRecord:
         """Retries Enqueue until its outcome is known. The queue deduplicates by order id."""
         delivery = self._sealer.seal(sale.request.delivery.encoded(), order.order_id)
-        history, limits = verdict.history, sale.limits
+        enqueue = partial(self._queue.enqueue, order, delivery, fingerprint, verdict.history, unpaid_limits=sale.limits)
         attempt = 0
         with self._long_poll_slot(ticket.waits) as may_wait:
             while (timeout_s := ticket.accept_by.remaining_s(CALL_TIMEOUT_S)) > 0:
                 wait_s = ticket.wait_until.remaining_s(_ENQUEUE_WAIT_S) if may_wait else 0.0
                 try:
-                    return self._queue.enqueue(
-                        order, delivery, fingerprint, history, wait_s=wait_s, timeout_s=timeout_s, unpaid_limits=limits
-                    )
+                    return enqueue(wait_s=wait_s, timeout_s=timeout_s)
                 except ResourceExhausted as error:
                     # These errors mean that nothing was ordered, which is certain only on the first attempt. On a
                     # retry, an earlier attempt may have enqueued the order even though no response arrived.
                     if attempt == 0:
-                        raise sale.refusal(order, error) or problems.QueueFull(
-                            "We have too many orders right now; nothing was ordered. Please try again later."
-                        ) from error
+                        raise _refusal(sale, order, error) from error
                     failure: ServiceError = error
                 except TRANSIENT as error:
                     failure = error
@@ -257,6 +261,14 @@ class CheckoutFlow(OrderLookup):
                 if ticket.accept_by.remaining_s() <= _RETRY_DELAY_S + CALL_TIMEOUT_S:
                     raise problems.ComponentUnavailable(_UNAVAILABLE) from error
                 self._sleep(_RETRY_DELAY_S)
+
+
+def _refusal(sale: Sale, order: QueuedOrder, error: ResourceExhausted) -> problems.Problem:
+    over_shop_limit = sale.refusal(order, error)
+    if over_shop_limit is not None:
+        return over_shop_limit
+    log.warning("the queue refuses new orders", order_id=order.order_id, error=error.message)
+    return problems.QueueFull("We have too many orders right now; nothing was ordered. Please try again later.")
 
 
 def _verified(priced: PricedCheckout, verdict: Verdict) -> QueuedOrder:

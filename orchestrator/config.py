@@ -45,7 +45,8 @@ class OrchestratorConfig:
     trusted_proxies: tuple[str, ...] = variable("TRUSTED_PROXIES", default=())
     # The host name of the storefront's web servers, whose X-Forwarded-For header names the visitor of a form.
     web_server: str = variable("WEB_SERVER", default="localhost")
-    # The maximum number of requests in flight. Each one uses a thread.
+    # The maximum number of requests in flight. Each one uses a thread. A quarter of this number, but at least 64, is
+    # how many orders may be in progress before new checkouts wait.
     http_threads: int = variable("HTTP_THREADS", default=256, minimum=4, maximum=1024)
     # The maximum number of requests in flight from one client IP address.
     http_threads_per_address: int = variable("HTTP_THREADS_PER_ADDRESS", default=128, minimum=1, maximum=1024)

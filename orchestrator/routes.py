@@ -29,6 +29,7 @@ from orchestrator.shop.order_summary import summary_of
 from orchestrator.shop.quotes import quote
 from orchestrator.shop.responses import book_response, json_response
 from orchestrator.status.shiviz import shiviz_log
+from orchestrator.web.admission import LEASE_S, SLOT, Slot
 from orchestrator.web.json_body import decode_object
 from orchestrator.web.origins import ALIAS
 from shop_rules.record.order_record import OrderRecord, OrderState
@@ -128,14 +129,23 @@ class Routes:
         return self._order(record, **self._page_link(record))
 
     def checkout_async(self) -> Response:
-        _, record = self._accepted(waits=False)
+        is_async = "respond-async" in _preferences()
+        wait_s = 0.0 if is_async else _wait_s()
+        ticket, record = self._accepted(waits=wait_s > 0, wait_s=wait_s)
         if record.order is None:
             reasons = responses.public_reasons(record, self.cache.known_settings(_SETTINGS_WAIT_S))
             causes = " ".join(reason.message for reason in reasons)
             raise problems.OrderRejected(f"Order Rejected: {causes}", reasons=reasons, order_id=record.order_id)
         headers = {"Location": responses.order_location(record.order_id)}
+        if ticket.waits:
+            record = self.checkout.wait_for_completion(record, ticket.wait_until)
+            if not record.is_in_progress:
+                completed = self._order(record, **self._page_link(record))
+                completed.headers.update(headers | {"Preference-Applied": f"wait={wait_s:g}"})
+                return completed
+        self._hold_slot_while_pending(record)
         status = 200
-        if "respond-async" in _preferences():
+        if is_async:
             status = 202
             headers["Preference-Applied"] = "respond-async"
         # A retry gets the same response as the first request, even if the order has completed since then.
@@ -214,18 +224,30 @@ class Routes:
         body |= responses.error_response("not_ready", f"not ready: {', '.join(unready)}")
         return json_response(body, status=503, headers={"Retry-After": "1"})
 
-    def _accepted(self, *, waits: bool) -> tuple[Ticket, OrderRecord]:
+    def _accepted(self, *, waits: bool, wait_s: float | None = None) -> tuple[Ticket, OrderRecord]:
         environ = request.environ
         client = Client(
             address=request.remote_addr or "",
             origin=environ.get(ALIAS) or environ.get("HTTP_ORIGIN", ""),
             host=environ.get("HTTP_HOST", ""),
         )
-        ticket = self.checkout.begin(request.headers.get("Idempotency-Key"), waits=waits, client=client)
+        ticket = self.checkout.begin(request.headers.get("Idempotency-Key"), waits=waits, client=client, wait_s=wait_s)
         g.order_id = ticket.order_id
-        record = self.checkout.accept(ticket, _body())
+        slot: Slot = environ.get(SLOT) or Slot()
+        try:
+            record = self.checkout.accept(ticket, _body())
+        except problems.QueueFull:
+            slot.is_queue_full = True
+            raise
+        slot.has_order = True
         _trace_outcome(record)
         return ticket, record
+
+    def _hold_slot_while_pending(self, record: OrderRecord) -> None:
+        """The client may poll another orchestrator, or never, so admission control watches the order itself."""
+        slot: Slot | None = request.environ.get(SLOT)
+        if slot is not None and record.state is OrderState.PENDING:
+            slot.completion = self.checkout.watch(record.order_id, wait_s=LEASE_S)
 
     def _order(self, record: OrderRecord, **fields: str) -> Response:
         _trace_outcome(record)

@@ -1,6 +1,9 @@
 """A blocking client for the order queue cluster."""
 
 from collections.abc import Sequence
+from concurrent.futures import Future
+from contextlib import suppress
+from contextvars import Context
 from typing import Final
 
 import msgspec
@@ -24,6 +27,7 @@ from utils.rpc.blocking import BlockingRuntime
 from utils.rpc.cluster import ClusterChannel
 from utils.rpc.convert import queued_order_to_proto, reason_to_proto
 from utils.rpc.detours import Origin
+from utils.rpc.errors import ServiceError
 from utils.rpc.mirror import fields_of
 from utils.storage.sealing import Sealer
 
@@ -129,6 +133,18 @@ class BlockingOrderQueue:
         if response.HasField("orders_ahead"):
             record = msgspec.structs.replace(record, orders_ahead=response.orders_ahead)
         return record
+
+    def watch(self, order_id: str, *, wait_s: float) -> Future[None]:
+        """Does not block. The future is done when the order has completed, after `wait_s`, or if the call fails."""
+        request = pb.GetOrderRequest(order_id=order_id, wait_ms=int(wait_s * 1_000), may_be_stale=True)
+
+        async def call() -> None:
+            # Nobody needs the result, and the customer's own requests report a queue that is unavailable.
+            with suppress(ServiceError):
+                await self._stub.GetOrder(request, timeout=wait_s + 1.0)
+
+        # The call outlives the request, so it stays out of the request's trace.
+        return Context().run(self._runtime.submit, call())
 
     def find_order(self, position: int, *, timeout_s: float) -> OrderRecord:
         """Returns the approved order at this position, with its encrypted data. Raises NotFound."""

@@ -2,6 +2,7 @@
 
 import threading
 from collections.abc import Callable, Iterator
+from concurrent.futures import Future
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Final
@@ -55,7 +56,7 @@ class CheckoutLimits:
 
 
 class OrderLookup:
-    """Thread-safe: every request runs in its own thread."""
+    """Reads orders from the queue, with a bounded number of long polls. Thread-safe."""
 
     def __init__(
         self,
@@ -99,6 +100,10 @@ class OrderLookup:
             return record
         with self._long_poll_slot() as may_wait:
             return self._poll(deadline, record) if may_wait else record
+
+    def watch(self, order_id: str, *, wait_s: float) -> Future[None]:
+        """See `BlockingOrderQueue.watch`."""
+        return self._queue.watch(order_id, wait_s=wait_s)
 
     def _poll(self, deadline: Deadline, record: OrderRecord) -> OrderRecord:
         attempt = 0

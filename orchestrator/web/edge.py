@@ -3,7 +3,8 @@
 The event loop first reads the whole request, within time and size limits, so a slow client holds a connection but no
 thread. The application then runs in a bounded thread pool. Each client address may use only a share of that pool. If no
 thread is free, the request is refused after a short delay, which slows a flood down. Book pages and covers have
-separate threads (lanes.py).
+separate threads (lanes.py). A new checkout must first be admitted (admission.py), and some threads are reserved for
+the orders that the shop has already accepted.
 """
 
 import asyncio
@@ -14,10 +15,21 @@ from contextlib import contextmanager, suppress
 from typing import Any, Final
 from wsgiref.types import WSGIApplication, WSGIEnvironment
 
-from orchestrator.model.problems import BodyInvalid, BodyTooLarge, BodyTooSlow, Overloaded, Problem, TooManyRequests
+from orchestrator.model.problems import (
+    BodyInvalid,
+    BodyTooLarge,
+    BodyTooSlow,
+    Overloaded,
+    Problem,
+    QueueFull,
+    TooManyRequests,
+)
+from orchestrator.web.admission import SLOT, SLOTS, Admission
+from orchestrator.web.canned import PROBLEM as PROBLEM, CannedResponses  # noqa: PLC0414
 from orchestrator.web.lanes import storefront_lanes
 from orchestrator.web.proxies import TrustedProxies
-from orchestrator.web.wsgi import Receive, Send, WsgiResponse, environ, run_app, send_beginning
+from orchestrator.web.waiting_room import BUSY
+from orchestrator.web.wsgi import Receive, Send, WsgiResponse, disconnection, environ, run_app, send_beginning
 from utils.observe import metrics
 from utils.observe.logging import get_logger
 
@@ -37,11 +49,35 @@ _REFUSAL_PAUSE_S: Final = 0.2
 _LOG_INTERVAL_S: Final = 1.0
 # This route never blocks, so it runs on the event loop and responds even if all threads are busy.
 _LIVENESS_PATH: Final = "/healthz"
-# The WSGI environ key that marks a refused request. Its value is the Problem to respond with.
-PROBLEM: Final = "bookstore.problem"
+_CHECKOUT_PATHS: Final = ("/checkout", "/v2/checkout")
+# These may use the reserved threads. A refused readiness probe would move this replica's load to the others.
+_PRIORITY_PREFIXES: Final = ("/v2/orders/", "/v2/checkout/outcome", "/readyz")
+
+
+class _AddressLimit:
+    """Limits how many requests each client address has in progress."""
+
+    def __init__(self, requests_max: int) -> None:
+        self._requests_max = requests_max
+        self._requests: Counter[str] = Counter()
+
+    @contextmanager
+    def counting(self, address: str) -> Iterator[None]:
+        """Raises TooManyRequests."""
+        if self._requests[address] >= self._requests_max:
+            raise TooManyRequests("There are too many requests in progress from your address. Please try again.")
+        self._requests[address] += 1
+        try:
+            yield
+        finally:
+            self._requests[address] -= 1
+            if not self._requests[address]:
+                del self._requests[address]
 
 
 class Edge:
+    """The server's entry point, which decides for each request whether it gets a thread, waits or is refused."""
+
     def __init__(
         self,
         app: WSGIApplication,
@@ -57,7 +93,12 @@ class Edge:
         """
         self._app = app
         self._requests_max = requests_max
-        self._requests_per_address_max = requests_per_address_max
+        self._unreserved_max = requests_max - requests_max // 8
+        self._threads_by_address = _AddressLimit(requests_per_address_max)
+        # Waiting checkouts are counted apart, so that they cannot crowd out the polls from their address.
+        self._checkouts_by_address = _AddressLimit(requests_per_address_max)
+        self._admission = Admission(max(SLOTS, requests_max // 4))
+        self._canned = CannedResponses(app)
         self._body_timeout_s = body_timeout_s
         self._proxies = TrustedProxies(trusted_proxies) if trusted_proxies else None
         self._threads = ThreadPoolExecutor(requests_max, thread_name_prefix="request")
@@ -66,7 +107,7 @@ class Edge:
         self._streams = 0
         self._is_closed = False
         self._lanes = storefront_lanes()
-        self._running: Counter[str] = Counter()
+        self._running = 0
         self._large_bodies = 0
         # The number of requests in flight, including those whose body is still being read.
         self._open = 0
@@ -85,6 +126,7 @@ class Edge:
         self._is_closed = True
         await asyncio.to_thread(self._stream_thread.shutdown)
         await asyncio.to_thread(self._threads.shutdown)
+        self._admission.close()
         for lane in self._lanes:
             await lane.close()
 
@@ -100,9 +142,9 @@ class Edge:
                 is_still_sending = isinstance(problem, BodyTooLarge | Overloaded)
                 response = await self._refusal(scope, problem)
                 # Close the connection. Otherwise the unread part of the body would be parsed as the next request.
-                response.headers.append(("Connection", "close"))
+                response = response.with_header("Connection", "close")
             else:
-                response = await self._respond(scope, body)
+                response = await self._respond(scope, body, receive)
             if response.rest and self._streams >= STREAMS_MAX:
                 response.rest.close()
                 response = await self._refusal(
@@ -130,7 +172,7 @@ class Edge:
         """Computes each piece only after the server has taken the previous one, so a slow client uses little memory."""
         self._streams += 1
         # Watch for a disconnect, because the server silently discards data that is sent after one.
-        disconnected = asyncio.create_task(_disconnect(receive))
+        disconnected = asyncio.create_task(disconnection(receive))
         try:
             await send_beginning(response, send)
             while not (disconnected.done() or self._is_closed):
@@ -154,54 +196,64 @@ class Edge:
                 while discarded <= DISCARDED_BYTES_MAX and (message := await receive()).get("more_body"):
                     discarded += len(message["body"])
 
-    async def _respond(self, scope: dict[str, Any], body: bytes) -> WsgiResponse:
+    async def _respond(self, scope: dict[str, Any], body: bytes, receive: Receive) -> WsgiResponse:
+        path = scope["path"]
+        is_checkout = path.rstrip("/") in _CHECKOUT_PATHS
+        if is_checkout and scope["method"] == "OPTIONS":
+            # If its preflight were refused, a page could not read the checkout's Retry-After.
+            return await self._canned.get(scope)
         variables = environ(scope, body)
         if self._proxies is not None:
             variables["REMOTE_ADDR"] = self._proxies.client(scope["client"][0], scope["headers"])
-        if scope["path"] == _LIVENESS_PATH:
+        if path == _LIVENESS_PATH:
             return run_app(self._app, variables)
         try:
+            if is_checkout:
+                return await self._checkout(scope, variables, receive)
             for lane in self._lanes:
-                if scope["path"].startswith(lane.prefixes):
-                    return await lane.run(lambda: run_app(self._app, variables))
-            with self._thread_slot(variables["REMOTE_ADDR"]):
-                return await asyncio.get_running_loop().run_in_executor(self._threads, run_app, self._app, variables)
+                if path.startswith(lane.prefixes):
+                    return await lane.run(lambda: run_app(self._app, variables), receive)
+            return await self._in_thread(variables, has_priority=path.startswith(_PRIORITY_PREFIXES))
         except (TooManyRequests, Overloaded) as problem:
             await asyncio.sleep(_REFUSAL_PAUSE_S)
             return await self._refusal(scope, problem)
 
-    async def _refusal(self, scope: dict[str, Any], problem: Problem) -> WsgiResponse:
-        """Has the application build the error response, so that refusals look like any other error.
+    async def _checkout(self, scope: dict[str, Any], variables: WSGIEnvironment, receive: Receive) -> WsgiResponse:
+        key = variables.get("HTTP_IDEMPOTENCY_KEY", "")
+        if self._admission.has_order(key):
+            return await self._in_thread(variables, has_priority=True)
+        try:
+            with self._checkouts_by_address.counting(variables["REMOTE_ADDR"]):
+                async with self._admission.slot(key, receive) as slot:
+                    return await self._in_thread(variables | {SLOT: slot}, has_priority=False)
+        except (TooManyRequests, Overloaded, QueueFull) as problem:
+            await asyncio.sleep(_REFUSAL_PAUSE_S)
+            refusal = await self._refusal(scope, problem)
+            delay_s = self._admission.schedule_retry(at_least_s=problem.retry_after_s or 1)
+            # The idle connections of a large backlog would otherwise use up HTTP_CONNECTIONS.
+            return refusal.with_header("Retry-After", str(delay_s)).with_header("Connection", "close")
 
-        This call does not block the event loop.
-        """
+    async def _in_thread(self, variables: WSGIEnvironment, *, has_priority: bool) -> WsgiResponse:
+        """Raises TooManyRequests, Overloaded."""
+        threads_max = self._requests_max if has_priority else self._unreserved_max
+        with self._threads_by_address.counting(variables["REMOTE_ADDR"]):
+            if self._running >= threads_max:
+                raise Overloaded(BUSY)
+            self._running += 1
+            try:
+                return await asyncio.get_running_loop().run_in_executor(self._threads, run_app, self._app, variables)
+            finally:
+                self._running -= 1
+
+    async def _refusal(self, scope: dict[str, Any], problem: Problem) -> WsgiResponse:
         if not self._refused:
             asyncio.get_running_loop().call_later(_LOG_INTERVAL_S, self._log_refused)
         self._refused[problem.code] += 1
-        # If a request's body is unread, Granian closes the connection only once nothing references the request. The
-        # exception references the request through its traceback, and Flask keeps exceptions alive in reference cycles.
-        # So drop the traceback, and run the application in a separate task.
-        problem.__traceback__ = problem.__context__ = None
-        return await asyncio.create_task(_run_app(self._app, environ(scope, b"") | {PROBLEM: problem}))
+        return await self._canned.get(scope, problem)
 
     def _log_refused(self) -> None:
         log.warning("requests were refused at the edge", **self._refused)
         self._refused.clear()
-
-    @contextmanager
-    def _thread_slot(self, address: str) -> Iterator[None]:
-        """Raises TooManyRequests, Overloaded."""
-        if self._running[address] >= self._requests_per_address_max:
-            raise TooManyRequests("There are too many requests in progress from your address. Please try again.")
-        if self._running.total() >= self._requests_max:
-            raise Overloaded("The shop is too busy to process this request. Please try again.")
-        self._running[address] += 1
-        try:
-            yield
-        finally:
-            self._running[address] -= 1
-            if not self._running[address]:
-                del self._running[address]
 
     async def _body(self, scope: dict[str, Any], receive: Receive) -> bytes:
         """Raises BodyTooLarge, BodyTooSlow, BodyInvalid, Overloaded."""
@@ -220,7 +272,8 @@ class Edge:
             ) from None
 
     async def _read(self, receive: Receive) -> bytes:
-        body, is_large = bytearray(), False
+        body = bytearray()
+        is_large = False
         try:
             while True:
                 message = await receive()
@@ -239,12 +292,3 @@ class Edge:
         finally:
             if is_large:
                 self._large_bodies -= 1
-
-
-async def _disconnect(receive: Receive) -> None:
-    while (await receive())["type"] != "http.disconnect":
-        pass
-
-
-async def _run_app(app: WSGIApplication, variables: WSGIEnvironment) -> WsgiResponse:
-    return run_app(app, variables)

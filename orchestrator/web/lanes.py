@@ -10,7 +10,8 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Final, TypeVar
 
-from orchestrator.model.problems import Overloaded
+from orchestrator.web.waiting_room import WaitingRoom
+from orchestrator.web.wsgi import Receive
 
 _T = TypeVar("_T")
 
@@ -18,7 +19,6 @@ WAITING_MAX: Final = 512
 # How long a request may wait for a thread. Keep it short, so that a queued request can still finish within the drain
 # timeout at shutdown.
 WAIT_S: Final = 2.0
-_BUSY: Final = "The shop is too busy to process this request. Please try again."
 
 
 class Lane:
@@ -27,25 +27,15 @@ class Lane:
     def __init__(self, name: str, prefixes: tuple[str, ...], threads: int) -> None:
         self.prefixes = prefixes
         self._threads = ThreadPoolExecutor(threads, thread_name_prefix=name)
-        self._free = asyncio.Semaphore(threads)
-        self._waiting = 0
+        self._room = WaitingRoom(threads, waiting_max=WAITING_MAX, wait_s=WAIT_S)
 
-    async def run(self, work: Callable[[], _T]) -> _T:
-        """Raises Overloaded if the queue is full or no thread becomes free in time."""
-        if self._waiting >= WAITING_MAX:
-            raise Overloaded(_BUSY)
-        self._waiting += 1
-        try:
-            async with asyncio.timeout(WAIT_S):
-                await self._free.acquire()
-        except TimeoutError:
-            raise Overloaded(_BUSY) from None
-        finally:
-            self._waiting -= 1
+    async def run(self, work: Callable[[], _T], receive: Receive) -> _T:
+        """Raises Overloaded if the queue is full, no thread becomes free in time, or the client disconnects first."""
+        await self._room.acquire(receive)
         try:
             return await asyncio.get_running_loop().run_in_executor(self._threads, work)
         finally:
-            self._free.release()
+            self._room.release()
 
     async def close(self) -> None:
         await asyncio.to_thread(self._threads.shutdown)

@@ -2,9 +2,9 @@
 
 import sys
 from collections.abc import Awaitable, Callable, Generator, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from io import BytesIO
-from typing import Any, Final
+from typing import Any, Final, Self
 from urllib.parse import unquote_to_bytes
 from wsgiref.types import WSGIApplication, WSGIEnvironment
 
@@ -33,6 +33,17 @@ class WsgiResponse:
     body: bytes
     # The remaining pieces of a long body. The application computes each piece on demand.
     rest: Generator[bytes, None, None] | None = None
+
+    def with_header(self, name: str, value: str) -> Self:
+        """Returns a copy in which the header is added or replaced."""
+        others = [header for header in self.headers if header[0] != name]
+        return replace(self, headers=[*others, (name, value)])
+
+
+async def disconnection(receive: Receive) -> None:
+    """Returns when the client has disconnected."""
+    while (await receive())["type"] != "http.disconnect":
+        pass
 
 
 async def send_beginning(response: WsgiResponse, send: Send) -> None:

@@ -19,9 +19,10 @@ info:
     a new order. Use a new key to correct a rejected order. With the old key, a body that differs only in `cvv` gets the
     old response, because the shop stores nothing derived from that code.
 
-    The service handles 256 concurrent requests, and 128 from one IP address. Beyond that it responds with 503 or 429
-    and `Retry-After`. A body must arrive within 5 s, or the response is 408. A request that is not valid HTTP gets 400,
-    414 or 431 without a body.
+    The service handles 256 concurrent requests, and 128 from one IP address. It starts checkouts only as fast as orders
+    complete, and a checkout waits up to 4 s for its turn. Beyond these limits it responds with 503 or 429, and with a
+    `Retry-After` of up to 60 s. Requests about accepted orders have priority. A body must arrive within 5 s, or the
+    response is 408. A request that is not valid HTTP gets 400, 414 or 431 without a body.
 
     Every response except this file has `Cache-Control: no-store`, because it can be stale a moment later.
 servers:
@@ -154,29 +155,41 @@ paths:
       description: |
         Responds once the order is verified and stored. Poll `GET /v2/orders/{orderId}` for its status. A retry with the
         same `Idempotency-Key` gets the same response, even if the order has completed since.
+
+        With `Prefer: wait=N`, an order that completes within N seconds (at most 20) is returned as by `POST /checkout`,
+        and needs no poll. A rejection by verification is still a 400.
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
         - name: Prefer
           in: header
-          description: "`respond-async` (RFC 7240) requests 202 instead of 200."
+          description: |
+            `wait=N` (RFC 7240): wait for the result. `summary`: add that field to it. `respond-async`: respond with 202
+            instead of 200, and ignore `wait`.
           schema: {type: string}
           example: respond-async
       requestBody: *checkout
       responses:
         "200":
-          description: The order is accepted, and will be approved or rejected later.
-          headers:
-            Location: {$ref: "#/components/headers/Location"}
-          content: &acceptedOrder
-            application/json:
-              schema: {$ref: "#/components/schemas/AcceptedOrder"}
-        "202":
-          description: As 200, for a client that prefers `respond-async`.
+          description: The order is accepted, and will be approved or rejected later. With `wait`, it may have completed.
           headers:
             Location: {$ref: "#/components/headers/Location"}
             Preference-Applied:
               schema: {type: string}
-          content: *acceptedOrder
+          content:
+            application/json:
+              schema:
+                oneOf:
+                  - {$ref: "#/components/schemas/AcceptedOrder"}
+                  - {$ref: "#/components/schemas/EndedOrder"}
+        "202":
+          description: The order is accepted, and the client prefers `respond-async`.
+          headers:
+            Location: {$ref: "#/components/headers/Location"}
+            Preference-Applied:
+              schema: {type: string}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/AcceptedOrder"}
         "400":
           description: |
             `order_rejected`: verification rejected the order for the given `reasons`. The other codes are those of

@@ -85,7 +85,10 @@ def refusal(connection: socket.socket) -> tuple[int, str]:
 
 @needs_loopback_aliases
 def test_the_per_address_limit_gives_429_and_the_global_limit_503(cluster: Cluster, tmp_path: Path) -> None:
-    """Each client address may use four of the server's eight threads. A stalled upload does not occupy a thread."""
+    """Each client address may use four of the server's eight threads, and one is reserved for accepted orders.
+
+    A stalled upload does not occupy a thread.
+    """
     usual = fraud.DetectFraudResponse(outcome=outcome(transaction_verification=3, fraud_detection=2))
     cluster.hooks["DetectFraud"] = held = Held(usual)
     limits = {"HTTP_THREADS": "8", "HTTP_THREADS_PER_ADDRESS": "4"}
@@ -107,16 +110,17 @@ def test_the_per_address_limit_gives_429_and_the_global_limit_503(cluster: Clust
         assert int(refused.headers["Retry-After"]) > 0
         assert refused.headers["Access-Control-Allow-Origin"] == PAGE
         assert other.get("/books").status_code == 200
-        begun += orders(other, threads, 4)
-        cluster.wait_for("DetectFraud", 8)
+        begun += orders(other, threads, 3)
+        cluster.wait_for("DetectFraud", 7)
         refused = third.post("/checkout", json=body())
         assert (refused.status_code, refused.json()["error"]["code"]) == (503, "overloaded")
         assert int(refused.headers["Retry-After"]) > 0
         assert third.get("/healthz").status_code == 200
+        assert third.get(f"/v2/orders/{'f' * 32}").json()["error"]["code"] == "order_not_found"
         held.release()
         assert {response.result().json()["status"] for response in begun} == {"PENDING"}
         assert third.post("/checkout", json=body()).json()["status"] == "Order Approved"
-        assert len(cluster.records) == 9
+        assert len(cluster.records) == 8
         assert {refusal(connection) for connection in stalled} == {(408, "body_too_slow")}
         assert server.logs("requests were refused at the edge")
 

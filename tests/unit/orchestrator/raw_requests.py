@@ -68,6 +68,7 @@ class Request:
         if ends:
             self.sends(b"", more=False)
         self.headers = [(b"transfer-encoding", b"chunked"), *headers]
+        self.method = "POST"
         self.path = path
         self.sent: list[dict[str, Any]] = []
 
@@ -81,14 +82,14 @@ class Request:
     def leaves(self) -> None:
         self._parts.put_nowait({"type": "http.disconnect"})
 
-    async def through(self, edge: Edge) -> tuple[int, dict[str, str], dict[bytes, bytes]]:
+    async def through(self, edge: Edge) -> tuple[int, dict[str, Any], dict[bytes, bytes]]:
         await self.to(edge, self._send)
         start, content = self.sent
         return start["status"], json.loads(content["body"]), dict(start["headers"])
 
     async def to(self, edge: Edge, send: Send) -> None:
         scope = {
-            "type": "http", "method": "POST", "path": self.path.decode("latin-1"), "raw_path": self.path,
+            "type": "http", "method": self.method, "path": self.path.decode("latin-1"), "raw_path": self.path,
             "query_string": b"", "scheme": "http", "server": ("shop", 80), "client": ("192.0.2.1", 4711),
             "headers": self.headers,
         }  # fmt: skip

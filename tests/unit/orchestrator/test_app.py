@@ -122,6 +122,20 @@ def test_prefer_respond_async_gets_202(shop: Shop, prefer: str) -> None:
     assert response.headers["Preference-Applied"] == "respond-async"
 
 
+def test_prefer_wait_gets_the_result_from_one_call_to_the_queue(shop: Shop) -> None:
+    response = shop.post("/v2/checkout", headers={"Prefer": "summary, wait=99"})
+    assert (response.get_json()["status"], response.headers["Preference-Applied"]) == ("Order Approved", "wait=20")
+    assert response.get_json().keys() >= {"summary", "orderPath"}
+    assert shop.queue.calls == ["enqueue"]
+
+
+def test_an_order_that_outlasts_the_preferred_wait_is_pending() -> None:
+    shop = Shop(wait_s=3_600)
+    shop.queue.on_wait = lambda record: None
+    response = shop.post("/v2/checkout", headers={"Prefer": "wait=1"})
+    assert (response.status_code, response.get_json()["status"]) == (200, "PENDING")
+
+
 def test_a_rejection_by_verification_is_400_with_its_causes(shop: Shop) -> None:
     shop.verifier.verdict = FRAUD
     response = shop.post("/v2/checkout")

@@ -37,10 +37,11 @@ async def test_a_busy_lane_refuses_a_request_and_recovers(
     monkeypatch.setattr(lanes, "WAITING_MAX", waiting_max)
     monkeypatch.setattr(lanes, "WAIT_S", wait_s)
     lane, released = lanes.Lane("test", ("/",), threads=1), threading.Event()
-    running, waiting, refused = (asyncio.create_task(lane.run(lambda: released.wait(60))) for _ in range(3))
+    receive = asyncio.Queue().get
+    running, waiting, refused = (asyncio.create_task(lane.run(lambda: released.wait(60), receive)) for _ in range(3))
     with pytest.raises(Overloaded):
         await refused
     released.set()
     await asyncio.gather(running, waiting, return_exceptions=True)
-    assert await lane.run(lambda: "served") == "served"
+    assert await lane.run(lambda: "served", receive) == "served"
     await lane.close()

@@ -1,0 +1,159 @@
+"""Tests how the edge and the real routes behave under overload. The shop has one slot, so three checkouts may wait."""
+
+import asyncio
+import json
+import random
+from collections.abc import AsyncIterator
+from concurrent.futures import Future
+from unittest import mock
+
+import pytest
+
+from orchestrator.web import admission, canned
+from orchestrator.web.admission import Admission
+from orchestrator.web.edge import Edge
+from tests.unit.orchestrator.fakes import body, fail_first
+from tests.unit.orchestrator.raw_requests import Request
+from tests.unit.orchestrator.shop import PAGE, Shop
+from utils.rpc.errors import ResourceExhausted
+
+NEVER_S = 3_600
+
+
+class BusyShop(Shop):
+    def __init__(self) -> None:
+        super().__init__()
+        self.now = 0.0
+        self.completions: list[Future[None]] = []
+        self.queue.watch = self._watch
+        self.flask = mock.Mock(wraps=self.app.wsgi_app)
+        with mock.patch("orchestrator.web.edge.Admission", return_value=Admission(1, lambda: self.now)):
+            self.edge = Edge(self.flask)
+
+    def _watch(self, order_id: str, *, wait_s: float) -> Future[None]:
+        self.completions.append(Future())
+        return self.completions[-1]
+
+    async def status_of(self, request: Request) -> int:
+        return (await request.through(self.edge))[0]
+
+    async def start(self, *requests: Request) -> list[asyncio.Task[int]]:
+        tasks = [asyncio.create_task(self.status_of(request)) for request in requests]
+        await asyncio.sleep(0)
+        return tasks
+
+    async def fill(self) -> list[asyncio.Task[int]]:
+        """Leaves one order pending, and returns the checkouts that wait behind it."""
+        assert await self.status_of(checkout(key="first")) == 200
+        return await self.start(checkout(), checkout(), checkout())
+
+
+def checkout(key: str = "", origin: str = PAGE) -> Request:
+    headers = [(b"origin", origin.encode())]
+    if key:
+        headers.append((b"idempotency-key", key.encode()))
+    return Request(json.dumps(body()).encode(), path=b"/v2/checkout", headers=headers)
+
+
+@pytest.fixture
+async def shop(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[BusyShop]:
+    monkeypatch.setattr(admission, "LEASE_S", NEVER_S)
+    monkeypatch.setattr(admission, "WAIT_S", NEVER_S)
+    monkeypatch.setattr(canned, "FRESH_S", NEVER_S)
+    monkeypatch.setattr("orchestrator.web.edge._REFUSAL_PAUSE_S", 0)
+    shop = BusyShop()
+    yield shop
+    for task in asyncio.all_tasks() - {asyncio.current_task()}:
+        task.cancel()
+    await shop.edge.close()
+
+
+async def test_each_completed_order_admits_the_checkout_that_has_waited_longest(shop: BusyShop) -> None:
+    waiting = await shop.fill()
+    assert await shop.status_of(checkout()) == 503
+    for accepted, request in enumerate(waiting, 1):
+        assert len(shop.queue.records) == accepted
+        shop.completions[-1].set_result(None)
+        assert await request == 200
+
+
+async def test_orders_are_still_accepted_while_none_completes(shop: BusyShop, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(admission, "LEASE_S", 0.01)
+    assert await asyncio.gather(*await shop.fill()) == [200, 200, 200]
+
+
+async def test_a_repeated_checkout_does_not_wait_behind_new_ones(shop: BusyShop) -> None:
+    await shop.fill()
+    assert await shop.status_of(checkout(key="first")) == 200
+    assert len(shop.queue.records) == 1
+
+
+async def test_a_client_that_leaves_just_before_its_turn_orders_nothing_and_passes_its_slot_on(shop: BusyShop) -> None:
+    await shop.status_of(checkout())
+    impatient = checkout()
+    waiting = await shop.start(impatient, checkout())
+    impatient.leaves()
+    shop.completions[0].set_result(None)
+    assert [await request for request in waiting] == [503, 200]
+    assert len(shop.queue.records) == 2
+
+
+async def test_flask_renders_a_refusal_once_for_each_origin_and_every_refusal_is_counted(shop: BusyShop) -> None:
+    await shop.fill()
+    shop.flask.reset_mock()
+    origins = [PAGE, "https://elsewhere.example"] * 5
+    with mock.patch("utils.observe.metrics.record") as record:
+        refusals = await asyncio.gather(*(checkout(origin=origin).through(shop.edge) for origin in origins))
+    assert shop.flask.call_count == 2
+    assert [headers.get(b"access-control-allow-origin") for _, _, headers in refusals] == [PAGE.encode(), None] * 5
+    status, content, headers = refusals[-2]
+    assert (status, content["error"]["code"], headers[b"connection"]) == (503, "overloaded", b"close")
+    assert b"Retry-After" in headers[b"access-control-expose-headers"]
+    labels = {"http.request.method": "POST", "http.route": "/v2/checkout", "http.response.status_code": 503}
+    assert [call.args[2] for call in record.call_args_list] == [labels] * 10
+
+
+async def test_a_preflight_is_never_refused(shop: BusyShop) -> None:
+    await shop.fill()
+    preflight = checkout()
+    preflight.method = "OPTIONS"
+    preflight.headers += [(b"access-control-request-method", b"POST"), (b"access-control-request-headers", b"prefer")]
+    send = mock.AsyncMock()
+    await preflight.to(shop.edge, send)
+    start = send.call_args_list[0].args[0]
+    assert (start["status"], dict(start["headers"])[b"access-control-allow-headers"]) == (200, b"prefer")
+
+
+async def test_a_full_queue_is_left_alone_for_a_moment(shop: BusyShop) -> None:
+    shop.queue.before = fail_first(1, "enqueue", ResourceExhausted("full"))
+    delays_s = set()
+    for _ in range(20):
+        status, content, headers = await checkout().through(shop.edge)
+        assert (status, content["error"]["code"]) == (503, "queue_full")
+        delays_s.add(int(headers[b"retry-after"]))
+    assert shop.queue.calls == ["enqueue"]
+    assert min(delays_s) == 5 < max(delays_s)
+    shop.now += admission.FULL_PAUSE_S
+    assert await shop.status_of(checkout()) == 200
+
+
+async def test_a_backlog_returns_fast_enough_to_keep_the_shop_busy_but_not_much_faster(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(admission, "random", random.Random(1))
+    orders_per_s = 100
+    customers = 30 * orders_per_s
+    now = 0.0
+    gate = Admission(1, lambda: now)
+    async with gate.slot("", mock.AsyncMock()):
+        now += 1 / orders_per_s
+    due_at = [0] * customers
+    refusals = 0
+    for now in range(33):
+        refused = max(0, due_at.count(now) - orders_per_s)
+        due_at += [now + gate.schedule_retry(at_least_s=1) for _ in range(refused)]
+        refusals += refused
+    assert max(due_at) <= now
+    # With a constant delay of one second, the average customer would be refused 14 times.
+    assert refusals < 3 * customers
+    assert gate.schedule_retry(at_least_s=1) == 1
