@@ -58,19 +58,17 @@ class Proxy:
     async def _forward(self, request: Request) -> Response:
         body = b""
         async for piece in request.stream():
-            if len(body := body + piece) > FORM_BYTES_MAX:
+            body += piece
+            if len(body) > FORM_BYTES_MAX:
                 return PlainTextResponse(f"A form may have at most {FORM_BYTES_MAX} bytes.", 413)
-        headers = [(name, value) for name, value in request.headers.raw if name in _REQUEST_HEADERS]
-        # The orchestrator reads these addresses from the last, and believes only those that a trusted proxy added.
-        if request.client:
-            headers.append((b"x-forwarded-for", request.client.host.encode()))
-        # Forward the raw path. httpx would otherwise resolve "..", which would expose every route of the orchestrator.
-        path = b"/home" if request.scope["path"] in ("/", "/index.html") else request.scope["raw_path"]
-        target = path + b"?" + query if (query := request.scope["query_string"]) else path
         method = "POST" if request.method == "POST" else "GET"
         try:
             response = await self._http.request(
-                method, self._url, headers=headers, content=body, extensions={"target": target}
+                method,
+                self._url,
+                headers=_forwarded_headers(request),
+                content=body,
+                extensions={"target": _target(request)},
             )
         except httpx.TransportError:
             response = None
@@ -79,3 +77,19 @@ class Proxy:
             return HTMLResponse(self._unavailable, 503, {"Retry-After": "5"})
         kept = {name: response.headers[name] for name in _RESPONSE_HEADERS if name in response.headers}
         return Response(response.content, response.status_code, kept)
+
+
+def _forwarded_headers(request: Request) -> list[tuple[bytes, bytes]]:
+    headers = [(name, value) for name, value in request.headers.raw if name in _REQUEST_HEADERS]
+    # The orchestrator reads these addresses from the last, and believes only those that a trusted proxy added.
+    if request.client:
+        headers.append((b"x-forwarded-for", request.client.host.encode()))
+    return headers
+
+
+def _target(request: Request) -> bytes:
+    """Returns the raw path and query. httpx would resolve "..", which would expose every route of the orchestrator."""
+    is_home = request.scope["path"] in ("/", "/index.html")
+    path: bytes = b"/home" if is_home else request.scope["raw_path"]
+    query: bytes = request.scope["query_string"]
+    return path + b"?" + query if query else path

@@ -53,26 +53,25 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         Service.FRAUD_DETECTION: config.fraud_detection,
         Service.SUGGESTIONS: config.suggestions,
     }
-    clusters = {ORDER_QUEUE: config.order_queue, ORDER_EXECUTOR: config.order_executor, DATABASE: config.db_nodes}
     groups = OrderGroups()
     verification_client = stack.enter_context(closing(VerificationClient(runtime, verifiers, groups)))
     suggestions = SuggestionsClient(runtime, config.suggestions)
     database = BlockingDatabase(runtime, config.db_nodes)
-    participants = dict(config.participants or {})
-    if len(payment_nodes := split_addresses(config.payment_service)) > 1:
-        clusters["payment"] = payment_nodes
-    else:
-        participants = {"payment": payment_nodes[0], **participants}
+    clusters, participants = _clusters_and_participants(config)
     # PostgreSQL needs no probe: the suggestions service is healthy only once PostgreSQL has the books.
     services = {str(name): address for name, address in verifiers.items()} | participants
     prober = ReadinessProber(runtime, clusters, services)
+
     follower = CatalogueFollower(database, sample_books(), shop_url=config.shop_url)
     follower.start()
     stack.callback(follower.close)
-    catalogue, finder = CatalogueCache(follower), BookFinder(database, follower)
+    catalogue = CatalogueCache(follower)
+    finder = BookFinder(database, follower)
+
     verification = Verification(verification_client, node_id=config.node_id, timeout_s=config.verification_timeout_s)
     stack.callback(verification.close)
-    identities, sealer = Identities(config.order_id_key), Sealer([*config.delivery_key.split(), config.order_id_key])
+    identities = Identities(config.order_id_key)
+    sealer = Sealer([*config.delivery_key.split(), config.order_id_key])
     billing = Billing(identities, ProviderClient(runtime, config.payment_service), config.cors_origins)
     queue = BlockingOrderQueue(runtime, config.order_queue, groups, sealer)
     witnesses = stack.enter_context(closing(CrossCheckClient(runtime, config.order_queue, config.order_id_key)))
@@ -95,6 +94,7 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         groups=groups,
         require_intact=witnesses.require,
     )
+
     mail = start_mailer(
         runtime,
         config.order_queue,
@@ -105,6 +105,7 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         back_office_url=config.back_office_url,
     )
     stack.callback(mail.close)
+
     discovery = Discovery(suggestions, finder)
     routes = Routes(
         checkout,
@@ -117,6 +118,7 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         billing=billing,
         links=OrderLinks(config.order_id_key),
     )
+
     site = Site(catalogue.listed_settings, config.shop_url)
     # If both servers listen on one address of this machine, the web server also connects from that address.
     visitors = Visitors((config.web_server, config.bind_host), config.trusted_proxies)
@@ -138,3 +140,15 @@ def compose(config: OrchestratorConfig, shutdown: ShutdownDeadline) -> tuple[Fla
         ),
     )
     return create_app(routes, *blueprints, cors_origins=config.cors_origins, shop_url=catalogue.shop_url), stack
+
+
+def _clusters_and_participants(config: OrchestratorConfig) -> tuple[dict[str, tuple[str, ...]], dict[str, str]]:
+    """Returns the addresses of the clusters, and of the unreplicated participants. Payment can be either."""
+    clusters = {ORDER_QUEUE: config.order_queue, ORDER_EXECUTOR: config.order_executor, DATABASE: config.db_nodes}
+    participants = dict(config.participants or {})
+    payment_nodes = split_addresses(config.payment_service)
+    if len(payment_nodes) > 1:
+        clusters["payment"] = payment_nodes
+    else:
+        participants = {"payment": payment_nodes[0], **participants}
+    return clusters, participants

@@ -30,7 +30,10 @@ class Client(msgspec.Struct, frozen=True):
 
 
 class Identities:
-    """All orchestrators must have the same secret, and keep it across restarts."""
+    """Computes the keyed hashes that identify orders, requests, customers and clients.
+
+    All orchestrators must have the same secret, and keep it across restarts.
+    """
 
     def __init__(self, secret: str) -> None:
         self._secret = secret

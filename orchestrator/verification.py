@@ -57,6 +57,8 @@ class Verdict:
 
 
 class _Collected:
+    """The responses and errors that one run has received so far."""
+
     def __init__(self) -> None:
         self.findings: dict[Service, Finding] = {}
         self.failures: dict[Service, BaseException] = {}
@@ -97,7 +99,7 @@ class _Collected:
 
 
 class Verification:
-    """Thread-safe."""
+    """Runs an order through the three verification services, and merges their findings into a Verdict. Thread-safe."""
 
     def __init__(self, client: VerificationClient, *, node_id: str, timeout_s: float) -> None:
         self._client = client

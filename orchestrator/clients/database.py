@@ -22,7 +22,10 @@ class Stock(msgspec.Struct, frozen=True):
 
 
 class BlockingDatabase:
-    """All calls block for a bounded time and raise `utils.rpc.errors.ServiceError`."""
+    """The request threads' client of the database.
+
+    All calls block for a bounded time and raise `utils.rpc.errors.ServiceError`.
+    """
 
     def __init__(self, runtime: BlockingRuntime, addresses: Sequence[str]) -> None:
         self._runtime = runtime

@@ -28,7 +28,10 @@ class _Group:
 
 
 class OrderGroups:
-    """Request threads call `in_progress`. Everything else runs on the clients' event loop."""
+    """The groups that are forming before verification and before the queue.
+
+    Request threads call `in_progress`. Everything else runs on the clients' event loop.
+    """
 
     def __init__(self) -> None:
         # Maps the id of each order in progress to the groups that it has joined.

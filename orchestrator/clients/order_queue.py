@@ -36,7 +36,9 @@ LINGER_S: Final = 0.03
 
 
 class BlockingOrderQueue:
-    """All calls block for at most `timeout_s` and raise `utils.rpc.errors.ServiceError`.
+    """The request threads' client of the order queue.
+
+    All calls block for at most `timeout_s` and raise `utils.rpc.errors.ServiceError`.
 
     All calls are idempotent, so it is safe if one reaches the cluster more than once.
     """

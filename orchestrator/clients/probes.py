@@ -26,7 +26,10 @@ _RETRY_DELAY_S: Final = 0.2
 
 
 class ReadinessProber:
-    """All probes run concurrently, block for a bounded time, and never raise."""
+    """Asks each cluster and service whether it is ready.
+
+    All probes run concurrently, block for a bounded time, and never raise.
+    """
 
     def __init__(
         self, runtime: BlockingRuntime, clusters: Mapping[str, Sequence[str]], services: Mapping[str, str]

@@ -31,7 +31,10 @@ class RecommendedBooks(msgspec.Struct, frozen=True):
 
 
 class SuggestionsClient:
-    """All calls block for a bounded time and raise `utils.rpc.errors.ServiceError`."""
+    """The client of the suggestions service, for search, recommendations and covers.
+
+    All calls block for a bounded time and raise `utils.rpc.errors.ServiceError`.
+    """
 
     def __init__(self, runtime: BlockingRuntime, address: str) -> None:
         self._runtime = runtime

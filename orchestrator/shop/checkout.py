@@ -27,6 +27,8 @@ from utils.storage.sealing import Sealer
 
 
 class ShopCheckout(CheckoutFlow, CancellingLookup):
+    """The checkout flow, with each request read and priced under the shop's current settings."""
+
     def __init__(
         self,
         *,
@@ -99,7 +101,8 @@ class _ShopSale:
         return None if self.request.payment_method.is_simulated else self.settings.unpaid_limits
 
     def price(self, order_id: str) -> PricedCheckout:
-        request, settings = self.request, self.settings
+        request = self.request
+        settings = self.settings
         if request.shown_currency not in ("", settings.currency):
             raise problems.CurrencyChanged(
                 f"The shop's prices are in {settings.currency}; nothing was ordered. Please reload them."

@@ -18,7 +18,10 @@ AVAILABLE_S: Final = 1.0
 
 
 class RecentOrders:
-    """Thread-safe. A retry that comes through another orchestrator looks new, and may be verified again."""
+    """The order ids that this process has seen lately, and the time of its last accepted order.
+
+    Thread-safe. A retry that comes through another orchestrator looks new, and may be verified again.
+    """
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock

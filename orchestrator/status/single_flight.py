@@ -12,7 +12,10 @@ from shop_rules.record.order_record import OrderRecord
 
 
 class SingleFlight:
-    """Thread-safe. An entry is evicted as soon as the first request for its order completes."""
+    """The checkouts in flight in this process, by order id.
+
+    Thread-safe. An entry is evicted as soon as the first request for its order completes.
+    """
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
