@@ -9,7 +9,7 @@ from msgspec.structs import fields, replace
 from shop_rules.billing.bill_events import WHOLE, BillEvent, refund_id_of
 from shop_rules.billing.bookings import Booking
 from shop_rules.record.bill import RETURNED
-from shop_rules.record.order_record import OrderRecord, OrderState, Refund
+from shop_rules.record.order_record import OrderRecord, OrderState, WholeRefund
 from utils.domain.lab_orders import is_lab_order
 from utils.pb import bill_pb2, ledger_pb2, order_queue_pb2
 from utils.rpc.convert import queued_order_from_proto, queued_order_to_proto, reason_from_proto, reason_to_proto
@@ -56,7 +56,7 @@ def order_record_from_proto(message: order_queue_pb2.OrderRecord) -> OrderRecord
         state=_STATES_FROM_PROTO[message.state],
         order=queued_order_from_proto(message.order) if message.HasField("order") else None,
         reasons=tuple(reason_from_proto(reason) for reason in message.reasons),
-        refund=flat_from_proto(message.refund, Refund) if message.HasField("refund") else None,
+        refund=flat_from_proto(message.refund, WholeRefund) if message.HasField("refund") else None,
         delivery=message.delivery,
         erased_index=int(message.erased),
         is_test=message.is_test,
@@ -91,13 +91,13 @@ def _parts_from_proto(message: order_queue_pb2.OrderRecord) -> dict[str, Any]:
     return {name: converted(value, _PART_TYPES[name]) for name, value in parts.items() if name in _PARTS}
 
 
-def _whole_refund(record: OrderRecord) -> Refund | None:
+def _whole_refund(record: OrderRecord) -> WholeRefund | None:
     """Describes the refund of a whole bill in the form that clients without bills understand."""
     for refund in record.bill.refunds if record.bill else ():
         if refund.refund_id == refund_id_of(record.order_id, WHOLE):
             is_done = refund.state in RETURNED and not refund.awaits_restock
             code = (refund.provider_id or refund.refund_id) if is_done else ""
-            return Refund(refund.operator, refund.reason, refund.restock, refund.requested_at_ms, refund_code=code)
+            return WholeRefund(refund.operator, refund.reason, refund.restock, refund.requested_at_ms, refund_code=code)
     return None
 
 

@@ -11,7 +11,7 @@ from orchestrator.model.problems import BookAmbiguous, Problem, TotalRaised
 from orchestrator.shop.customer_messages import SUSPECTED_FRAUD, pause_notice, problem_message, translated_reasons
 from shop_rules.billing.bill_terms import payee_of
 from shop_rules.record.bill import Bill, BillState
-from shop_rules.record.order_record import OrderRecord, OrderState, Refund
+from shop_rules.record.order_record import OrderRecord, OrderState, WholeRefund
 from shop_rules.settings.country import home_country
 from shop_rules.settings.schema import DEMONSTRATION, DeliveryOption, ShopSettings
 from utils.domain.amounts import Amounts
@@ -169,7 +169,7 @@ def _option_response(option: DeliveryOption) -> dict[str, Any]:
     }
 
 
-def refund_response(refund: Refund) -> dict[str, str]:
+def refund_response(refund: WholeRefund) -> dict[str, str]:
     status = "REFUNDED" if refund.refund_code else "REQUESTED"
     body = {"status": status, "reason": refund.reason, "requestedAt": _time(refund.requested_at_ms)}
     return body | non_empty(refundCode=refund.refund_code)

@@ -10,7 +10,7 @@ from shop_rules.billing.bill_events import BillEvent
 from shop_rules.changes.change import Cause, Change, ChangeRefusedError, Role, item_of, require_text
 from shop_rules.record.bill import REVIEW, Bill
 from shop_rules.record.log_versions import LAST_FORMAT
-from shop_rules.record.order_record import OrderRecord, OrderState, Refund, TimelineItem
+from shop_rules.record.order_record import OrderRecord, OrderState, TimelineItem, WholeRefund
 from shop_rules.record.order_states import WITH_CUSTOMER, HoldReason, PaymentState
 from shop_rules.released.disputes import newly_lost
 from utils.clocks.history import ORDER_QUEUE, EventHistory, append_event, last_clock
@@ -49,7 +49,7 @@ class RefundAll(Change, frozen=True, tag="refund_all"):
             return record
         if record.state is not OrderState.APPROVED:
             raise ChangeRefusedError(f"it is {record.state}: only an approved order is refunded")
-        refund = Refund(cause.operator, self.reason, self.restock, cause.at_ms, cause.index)
+        refund = WholeRefund(cause.operator, self.reason, self.restock, cause.at_ms, cause.index)
         history = append_event(record.story, ORDER_QUEUE, "refund requested", VectorClock())
         return replace(record, refund=refund, story=history)
 

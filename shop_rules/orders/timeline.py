@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from shop_rules.accounts.ledger import entries_of
 from shop_rules.record.bill import REVIEW, Bill, BillRefund
 from shop_rules.record.entries import Entry, EntryKind
-from shop_rules.record.order_record import OrderRecord, OrderState, Refund, TimelineItem as Item
+from shop_rules.record.order_record import OrderRecord, OrderState, TimelineItem as Item, WholeRefund
 
 # This limit bounds a record's size. The oldest items are dropped, but the ledger keeps all its entries.
 ITEMS_MAX: Final = 250
@@ -168,7 +168,7 @@ def _entry_item(number: int, entry: Entry) -> Item:
     return Item("entry", at_ms=entry.at_ms, subject=str(number))
 
 
-def _request_item(refund: Refund | BillRefund, amount_cents: int, refund_id: str = "") -> Item:
+def _request_item(refund: WholeRefund | BillRefund, amount_cents: int, refund_id: str = "") -> Item:
     return Item(
         "refund_request",
         at_ms=refund.requested_at_ms,

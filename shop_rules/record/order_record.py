@@ -28,7 +28,7 @@ from utils.domain.order_result import OrderState as OrderState  # noqa: PLC0414
 from utils.domain.personal import Personal
 
 
-class Refund(msgspec.Struct, frozen=True, omit_defaults=True):
+class WholeRefund(msgspec.Struct, frozen=True, omit_defaults=True):
     """An operator's request to refund an approved order. Only the first request for an order takes effect."""
 
     operator: str
@@ -109,7 +109,7 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     # The order's event history. At first it holds only the events from verification and from the queue. The other
     # services' events are added when the order is completed.
     story: EventHistory = ()
-    refund: Refund | None = None
+    refund: WholeRefund | None = None
     # A `utils.domain.delivery.Delivery`, encrypted and bound to the order id. Empty if the order was rejected, if its
     # personal data was erased, or if it was accepted by an older orchestrator that did not store addresses.
     delivery: Personal[bytes] = b""

@@ -353,6 +353,7 @@ MOVED_NAMES: Final = {
     "payment.stripe_provider:LIFETIME_S_MAX": "payment.shop.stripe_pages:LIFETIME_S_MAX",
     "payment.stripe_provider:LIFETIME_S_MIN": "payment.shop.stripe_pages:LIFETIME_S_MIN",
     "shop_rules.orders.order_status:Problem": "shop_rules.orders.order_status:OrderProblem",
+    "shop_rules.record.order_record:Refund": "shop_rules.record.order_record:WholeRefund",
     "utils.clocks.story:Event": "utils.clocks.history:HistoryEvent",
     "utils.clocks.story:Story": "utils.clocks.history:EventHistory",
     "utils.clocks.story:StoryEvent": "utils.clocks.history:HistoryEvent",

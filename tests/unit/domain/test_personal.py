@@ -28,7 +28,7 @@ _KEPT = {
     "QueuedOrder": "order_id discount_code clock currency tax_percent",
     "Ready": "operator packing_list",
     "Reason": "code message field",
-    "Refund": "operator refund_code",
+    "WholeRefund": "operator refund_code",
     "Seller": "address email tax_number locale time_zone language note",
     "Sent": "operator packing_list",
     "TimelineItem": "kind author subject",

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from orchestrator.model.history import Claim, OrderHistory
-from shop_rules.record.order_record import OrderRecord, OrderState, Refund
+from shop_rules.record.order_record import OrderRecord, OrderState, WholeRefund
 from tests.support.shiviz import parse
 from tests.unit.orchestrator.api import check_response
 from tests.unit.orchestrator.fakes import INSTRUMENT
@@ -115,7 +115,7 @@ def test_a_completed_order_has_nothing_pending(shop: Shop) -> None:
 
 @pytest.mark.parametrize("code", ["", "REF-1"])
 def test_a_refund_is_part_of_the_event_history(shop: Shop, code: str) -> None:
-    refund = Refund("ada", "The parcel was lost.", False, 1_900_000_000_000, refund_code=code)
+    refund = WholeRefund("ada", "The parcel was lost.", False, 1_900_000_000_000, refund_code=code)
     record = OrderRecord(ORDER_ID, OrderState.APPROVED, 41, b"", order=ORDER, confirmation_code=CODE, refund=refund)
     payload = trace(shop, msgspec.structs.replace(COMMITTING, record=record, claim=None))
     assert payload["status"] == "Order Approved"
