@@ -1,5 +1,5 @@
 # Each target installs what it needs. It requires only Python 3.11+, make and a package registry.
-.PHONY: bench-ratios bench-rush bench-against bench-catalogue bench-orders bench-pages bench-growth bench-memory bench-telemetry sbom audit help setup up up-bully site animation screenshots down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-outages chaos-compose chaos-machines last-copy sim mutants planted model mark handout grades linearizability golden messages
+.PHONY: bench-ratios bench-rush bench-against bench-catalogue bench-orders bench-pages bench-growth bench-memory bench-telemetry sbom audit help setup up up-bully site animation screenshots down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-outages chaos-compose chaos-machines soak last-copy sim mutants planted model mark handout grades linearizability golden messages
 .DEFAULT_GOAL := help
 
 export UV_PYTHON_DOWNLOADS := never
@@ -239,6 +239,9 @@ chaos-compose: setup ## Runs 'make chaos' in containers, and also breaks their n
 
 chaos-machines: setup ## Upgrades a live shop on Kubernetes in Docker, and kills each machine: about half an hour after the builds (SEED=n, UPGRADE_ONLY=1)
 	@$(PYTHON) -m tests.faults.machines $(if $(SEED),--seed $(SEED)) $(if $(UPGRADE_ONLY),--upgrade-only)
+
+soak: setup ## Runs Compose at full speed for 20 minutes, half of them without PostgreSQL, and checks memory and elections (MINUTES=n)
+	@$(PYTHON) -m tests.faults.soak $(if $(MINUTES),--minutes $(MINUTES))
 
 last-copy: setup ## Lets 50 buyers order the last copy of a book, 100 times (ROUNDS=n)
 	@LAST_COPY_ROUNDS=$(or $(ROUNDS),100) $(PYTHON) -m pytest tests/promises -k last_copy

@@ -7,7 +7,7 @@ import subprocess
 import tempfile
 import time
 import weakref
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
@@ -38,10 +38,11 @@ class Compose:
 
     page_url = "http://127.0.0.1:8080"
 
-    def __init__(self, *options: str) -> None:
+    def __init__(self, *options: str, files: Sequence[str] = FILES) -> None:
+        self._files = files
         plugin = subprocess.run(["docker", "compose", "version"], capture_output=True, check=False)
         self._command = ["docker", "compose"] if plugin.returncode == 0 else ["docker-compose"]
-        for file in FILES:
+        for file in files:
             self._command += ["--file", file]
         self._command += options
         self.project = f"bookstore-test-{os.getpid()}"
@@ -114,7 +115,7 @@ class Compose:
 
     def upgrade(self, *services: str, settings: Mapping[str, str] | None = None) -> subprocess.CompletedProcess[str]:
         """Runs the rolling upgrade of docs/operate/containers.md, without changing the images."""
-        of_project = {"COMPOSE_PROJECT_NAME": self.project, "COMPOSE_FILE": ":".join(FILES)}
+        of_project = {"COMPOSE_PROJECT_NAME": self.project, "COMPOSE_FILE": ":".join(self._files)}
         return subprocess.run(
             ["docker/rolling-upgrade.sh", *services],
             cwd=ROOT,
