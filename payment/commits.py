@@ -35,26 +35,34 @@ def restore(commits: Commits, records: StoredRecords[Charge], payments: Payments
 
 
 def _restore(order: Commit, records: StoredRecords[Charge], payments: Payments, gateway: SimulatedGateway) -> bool:
-    attempt, is_changed = order.attempt, False
+    attempt = order.attempt
     code = order.confirmation_code or gateway.confirmation_code(attempt)
     record = records.get(attempt.order_id)
+    lacked_record = False
     if attempt.epoch and order.position >= records.finished_below:
         if record is not None and (record.attempt, record.phase) == (attempt, Phase.PREPARED):
             # This journal has the vote, and the decision is on its way.
             return False
-        if is_changed := record is None or record.phase is not Phase.COMMITTED:
+        lacked_record = record is None or record.phase is not Phase.COMMITTED
+        if lacked_record:
             records.put(Record(attempt, Phase.COMMITTED, order.position, confirmation_code=code))
     elif record is not None and record.phase is Phase.PREPARED:
         # A fully acknowledged order needs no record. This hold is from a late Prepare that reached the empty journal,
         # and releasing it later would void the restored capture.
         records.put(Record(record.attempt, Phase.ABORTED, record.position))
-    if not order.charge.instrument.method.is_simulated:
-        return is_changed
-    payment = before = payments.get(attempt.order_id)
+    lacked_payment = _restore_payment(order, code, payments)
+    return lacked_record or lacked_payment
+
+
+def _restore_payment(order: Commit, confirmation_code: str, payments: Payments) -> bool:
+    order_id = order.attempt.order_id
+    if not order.charge.instrument.method.is_simulated or payments.is_evicted(order_id, order.position):
+        return False
+    payment = before = payments.get(order_id)
     if payment is None or not payment.was_captured:
-        payment = Payment(attempt, PaymentState.CAPTURED, order.charge, code)
+        payment = Payment(order.attempt, PaymentState.CAPTURED, order.charge, confirmation_code)
     if order.refund_code:
         payment = replace(payment, state=PaymentState.REFUNDED, refund_code=order.refund_code)
     if payment != before:
         payments.put(payment)
-    return is_changed or payment != before
+    return payment != before

@@ -6,6 +6,7 @@ from functools import partial
 
 from payment.config import PaymentNodeConfig
 from payment.payment_machine import PaymentMachine
+from payment.peers import PeerServicer
 from payment.replicated_payments import ReplicatedPayments
 from payment.servicer import PaymentServicer
 from utils.clocks.history import PAYMENT
@@ -23,10 +24,10 @@ async def serve_node(config: PaymentNodeConfig, server: RpcServer, stopping: asy
     machine = PaymentMachine()
     with contextlib.closing(machine.journal):
         node = consensus_node(RAFT, config, machine)
-        participant = ReplicatedPayments(node, machine, config.gateway)
+        participant = ReplicatedPayments(node, machine, config.gateway, config.peers.values())
         is_behind = asyncio.Event()
         queries = PaymentServicer(participant, participant.payments, lambda: machine.is_rebuilding, is_behind.set)
-        add_servicers(server, queries, BackupServicer(participant.capture))
+        add_servicers(server, queries, PeerServicer(), BackupServicer(participant.capture))
         links = Links(
             server, peers=config.peers, callees=config.order_executor, leader_address=lambda: node.status.leader_address
         )
@@ -42,6 +43,8 @@ async def serve_node(config: PaymentNodeConfig, server: RpcServer, stopping: asy
         assert replica.executors is not None
         coordinator = CoordinatorServiceStub(replica.executors)
         try:
-            await replica.run(stopping, partial(participant.keep_complete, coordinator, is_behind))
+            await replica.run(
+                stopping, partial(participant.keep_complete, coordinator, is_behind), participant.limit_payments
+            )
         finally:
             await links.close()

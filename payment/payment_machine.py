@@ -12,6 +12,7 @@ import msgspec
 
 from payment.commits import Commits, restore
 from payment.payments import Charge, Payments, open_journal
+from payment.retention import Retention
 from payment.simulated_gateway import SimulatedGateway
 from utils.clocks.history import PAYMENT, PackedClock
 from utils.rpc.errors import FailedPrecondition
@@ -39,6 +40,8 @@ class Refund(msgspec.Struct, frozen=True, tag=True):
     order_id: str
     amount_cents: int
     clock: PackedClock = b""
+    # Release 1.0 ignores the position. It matters only after a LimitPayments, which no such node gets past.
+    position: int = 0
 
 
 class Restore(msgspec.Struct, frozen=True, tag=True):
@@ -49,7 +52,13 @@ class FinishRebuild(msgspec.Struct, frozen=True, tag=True):
     """Records that the journal has every committed order."""
 
 
-Change = Prepare | Decide | Refund | Restore | FinishRebuild
+class LimitPayments(msgspec.Struct, frozen=True, tag=True):
+    """From this command on, every node evicts the oldest payments (retention.py)."""
+
+    payments_max: int
+
+
+Change = Prepare | Decide | Refund | Restore | FinishRebuild | LimitPayments
 Result = tuple[Vote, ...] | tuple[Acknowledgement, ...] | Compensated | FailedPrecondition | int | None
 
 
@@ -64,16 +73,26 @@ class _State(msgspec.Struct, frozen=True):
     is_rebuilding: bool
 
 
-COMMAND: Final[Format[Command]] = Format("a command of payment", Command, version=2)
+COMMAND: Final[Format[Command]] = Format("a command of payment", Command, version=3)
 SNAPSHOT: Final[Format[_State]] = Format("a snapshot of payment", _State, version=2)
+LIMIT_VERSION: Final = 3
+
+
+def encode(command: Command) -> bytes:
+    """Encodes in the oldest possible format version, so that nodes not yet upgraded can read the leader's commands."""
+    return COMMAND.encode(command, version=LIMIT_VERSION if isinstance(command.change, LimitPayments) else 2)
 
 
 class PaymentMachine:
-    """A utils.raft StateMachine. Its public attributes may be read between calls of `apply`. Close its `journal`."""
+    """One node's copy of the journal, as a utils.raft StateMachine.
+
+    Its public attributes may be read between calls of `apply`. Close its `journal`.
+    """
 
     def __init__(self) -> None:
         self.journal = open_journal(IN_MEMORY)
         self.records = StoredRecords(self.journal.database, Record[Charge])
+        self.retention = Retention(self.journal.database)
         # A new cluster cannot tell a new shop from an old one, so it starts with a rebuild (payment/rebuild.py).
         self.is_rebuilding = True
 
@@ -82,8 +101,11 @@ class PaymentMachine:
         with self.journal.transaction():
             finished_below = self.records.finished_below
             result = self._apply(decoded.change, decoded.gateway)
-            if self.records.finished_below > finished_below:
-                self.records.evict_finished()
+            has_advanced = self.records.finished_below > finished_below
+            if has_advanced:
+                self._make_room(self.records.evict_finished())
+        if has_advanced:
+            self.retention.release_free_pages()
         return result
 
     def snapshot(self) -> bytes:
@@ -91,7 +113,8 @@ class PaymentMachine:
 
     def capture(self) -> Callable[[], bytes]:
         """Implements utils.raft.state_machine.Capturing."""
-        journal, is_rebuilding = self.journal.database.serialize(), self.is_rebuilding
+        journal = self.journal.database.serialize()
+        is_rebuilding = self.is_rebuilding
         return lambda: SNAPSHOT.encode(_State(zlib.compress(journal, level=1), is_rebuilding))
 
     def restore(self, snapshot: bytes) -> None:
@@ -108,14 +131,31 @@ class PaymentMachine:
                 return tuple(core.prepare(one.attempt, one.position, one.charge, one.clock) for one in orders)
             case Decide(decisions):
                 return tuple(core.decide(decision) for decision in decisions)
-            case Refund(order_id, amount_cents, clock):
-                try:
-                    return payments.compensate(Compensation(order_id, 0, (), amount_cents, clock))
-                except FailedPrecondition as refusal:
-                    return refusal
+            case Refund():
+                return self._refund(change, payments)
             case Restore(commits):
-                return restore(commits, self.records, payments, gateway)
+                restored = restore(commits, self.records, payments, gateway)
+                self._make_room({order.attempt.order_id: order.position for order in commits.orders})
+                return restored
             case FinishRebuild():
                 self.is_rebuilding = False
                 return None
+            case LimitPayments(payments_max):
+                self.retention.limit(payments_max)
+                return None
         assert_never(change)
+
+    def _refund(self, refund: Refund, payments: Payments) -> Compensated | FailedPrecondition:
+        compensation = Compensation(refund.order_id, refund.position, (), refund.amount_cents, refund.clock)
+        try:
+            compensated = payments.compensate(compensation)
+        except FailedPrecondition as refusal:
+            return refusal
+        # A retry must get the same code, so the payment now counts as a new one.
+        self.retention.note_positions({refund.order_id: self.records.finished_below})
+        return compensated
+
+    def _make_room(self, positions: dict[str, int]) -> None:
+        """`positions` has the orders that have just finished or were just restored, by id."""
+        self.retention.note_positions(positions)
+        self.retention.evict(self.records.finished_below, added=len(positions))

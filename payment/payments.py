@@ -1,8 +1,8 @@
 """The payment service's resource manager, which authorises, captures, voids and refunds simulated payments.
 
-Each such payment has one row, which is never deleted. An authorisation never expires: only a decision or a newer
-attempt of the same order ends it. An order with a real payment method has no row, and always gets a vote to commit: its
-bill collects the money afterwards.
+Each such payment has one row, which only a cluster ever deletes (retention.py). An authorisation never expires: only a
+decision or a newer attempt of the same order ends it. An order with a real payment method has no row, and always gets a
+vote to commit: its bill collects the money afterwards.
 """
 
 import enum
@@ -12,6 +12,7 @@ from pathlib import Path
 
 import msgspec
 
+from payment.retention import Retention
 from payment.simulated_gateway import SimulatedGateway
 from utils.clocks.history import PAYMENT, append_event, unpack_clock
 from utils.domain.order import PaymentInstrument
@@ -52,7 +53,18 @@ SCHEMA = (
     """,  # noqa: S608 - RECORDS is a constant
     # From this version on, a journal record can hold a real payment method.
     "",
+    # From this version on, a cluster evicts old payments.
+    """
+    ALTER TABLE payments ADD COLUMN below INTEGER NOT NULL DEFAULT 0;
+    CREATE TABLE retention (payments_max INTEGER NOT NULL, evicted_below INTEGER NOT NULL);
+    INSERT INTO retention VALUES (0, 0);
+    """,
 )
+
+_PUT = """
+    INSERT INTO payments (order_id, payment, captured) VALUES (?, ?, ?)
+    ON CONFLICT (order_id) DO UPDATE SET payment = excluded.payment, captured = excluded.captured
+"""
 
 
 class Charge(msgspec.Struct, frozen=True):
@@ -96,11 +108,12 @@ class Payment(msgspec.Struct, frozen=True):
 
 
 class Payments:
-    """Implements utils.two_phase_commit.io.journal.StoredResourceManager."""
+    """The simulated payments in a journal. A StoredResourceManager (utils.two_phase_commit.io.journal)."""
 
     def __init__(self, database: sqlite3.Connection, gateway: SimulatedGateway) -> None:
         self._database = database
         self._gateway = gateway
+        self.retention = Retention(database)
 
     def work(self, transaction: Transaction) -> Charge:
         return Charge(transaction.amount_cents, transaction.instrument)
@@ -129,7 +142,14 @@ class Payments:
 
     def compensate(self, compensation: Compensation) -> Compensated:
         """Refunds a captured payment in full, with no time limit."""
-        order_id, amount_cents = compensation.order_id, compensation.amount_cents
+        if self.is_evicted(compensation.order_id, compensation.position):
+            # The attempt is unknown, as it is for a rebuilt payment.
+            code = self._gateway.refund_code(Attempt(compensation.order_id, 0, 0))
+        else:
+            code = self._refund(compensation.order_id, compensation.amount_cents)
+        return Compensated(code, append_event((), PAYMENT, "refunded", unpack_clock(compensation.clock)))
+
+    def _refund(self, order_id: str, amount_cents: int) -> str:
         payment = self.get(order_id)
         if payment is None or not payment.was_captured:
             raise FailedPrecondition(f"nothing was captured for order {order_id}")
@@ -140,10 +160,14 @@ class Payments:
             code = self._gateway.refund_code(payment.attempt)
             payment = msgspec.structs.replace(payment, state=PaymentState.REFUNDED, refund_code=code)
             self.put(payment)
-        return Compensated(payment.refund_code, append_event((), PAYMENT, "refunded", unpack_clock(compensation.clock)))
+        return payment.refund_code
+
+    def is_evicted(self, order_id: str, position: int) -> bool:
+        """Whether eviction explains that the order has no payment. `position` is in the queue's log."""
+        return 0 < position < self.retention.evicted_below and self.get(order_id) is None
 
     def get(self, order_id: str) -> Payment | None:
-        """Returns None for an order that was never prepared."""
+        """Returns None for an order that was never prepared, or whose payment was evicted."""
         row = self._database.execute("SELECT payment FROM payments WHERE order_id = ?", (order_id,)).fetchone()
         return None if row is None else _decode(row[0])
 
@@ -154,7 +178,7 @@ class Payments:
 
     def put(self, payment: Payment) -> None:
         row = (payment.attempt.order_id, _encode(payment), payment.was_captured)
-        self._database.execute("INSERT OR REPLACE INTO payments VALUES (?, ?, ?)", row)
+        self._database.execute(_PUT, row)
 
 
 def open_journal(path: Path) -> Journal:

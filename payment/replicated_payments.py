@@ -2,13 +2,14 @@
 
 import asyncio
 import io
-from collections.abc import Sequence
-from typing import Any
+from collections.abc import Collection, Sequence
+from typing import Any, Final
 
-from payment import payment_machine
+from payment import payment_machine, peers
 from payment.payment_machine import ChargedOrder, PaymentMachine
 from payment.payments import JOURNAL_FILE, Charge, Payments
 from payment.rebuild import CommitReader
+from payment.retention import PAYMENTS_MAX
 from payment.simulated_gateway import SimulatedGateway
 from utils.cluster.backup_service import Capture
 from utils.observe.logging import get_logger
@@ -22,15 +23,20 @@ from utils.two_phase_commit.messages import Attempt, Compensated, Compensation, 
 
 log = get_logger()
 
+_UPGRADE_POLL_S: Final = 10.0
+
 
 class ReplicatedPayments(ReplicatedRecords[Charge]):
-    """A LocalParticipant (utils.two_phase_commit.io.participant_service)."""
+    """One node of the cluster, as a LocalParticipant (utils.two_phase_commit.io.participant_service)."""
 
-    def __init__(self, node: Consensus, machine: PaymentMachine, gateway: SimulatedGateway) -> None:
-        """`gateway` decides the payments that this node proposes as the leader."""
+    def __init__(
+        self, node: Consensus, machine: PaymentMachine, gateway: SimulatedGateway, addresses: Collection[str] = ()
+    ) -> None:
+        """`gateway` decides the payments that this node proposes as the leader. `addresses` lists all nodes."""
         super().__init__(node)
         self._machine = machine
         self._gateway = gateway
+        self._addresses = addresses
         # Only read the payments, and only inside `ask`.
         self.payments = Payments(machine.journal.database, gateway)
 
@@ -45,7 +51,9 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
         return votes
 
     async def compensate(self, compensation: Compensation) -> Compensated:
-        refund = payment_machine.Refund(compensation.order_id, compensation.amount_cents, compensation.clock)
+        refund = payment_machine.Refund(
+            compensation.order_id, compensation.amount_cents, compensation.clock, compensation.position
+        )
         result: Compensated | FailedPrecondition = await self._propose(refund)
         if isinstance(result, FailedPrecondition):
             raise result
@@ -73,6 +81,26 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
             is_behind.clear()
             await self._fill_while_leading(coordinator)
 
+    async def limit_payments(self) -> None:
+        """Returns once the journal has a limit. The leader sets it as soon as its peers can read that command."""
+        while not self._machine.retention.payments_max:
+            if self._node.status.ready:
+                await self._try_to_limit()
+                await asyncio.sleep(_UPGRADE_POLL_S)
+            else:
+                await self._node.changed()
+
+    async def _try_to_limit(self) -> None:
+        if self._machine.retention.payments_max:
+            return
+        if not await peers.can_read(self._addresses, payment_machine.LIMIT_VERSION):
+            log.info("old payments are kept until every node is upgraded")
+            return
+        try:
+            await self._propose(payment_machine.LimitPayments(PAYMENTS_MAX))
+        except ServiceError as error:
+            log.warning("the limit of payments may not be recorded, so the leader repeats it", error=str(error))
+
     async def _fill_while_leading(self, coordinator: CoordinatorServiceStub) -> None:
         async with asyncio.TaskGroup() as group:
             tasks = (group.create_task(self._fill(coordinator)), group.create_task(self._until_deposed()))
@@ -81,6 +109,8 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
                 task.cancel()
 
     async def _fill(self, coordinator: CoordinatorServiceStub) -> None:
+        # Only a journal with a limit notes the positions, by which it keeps the latest of the restored payments.
+        await self._try_to_limit()
         await CommitReader(lambda commits: self._propose(payment_machine.Restore(commits))).run(coordinator)
         try:
             await self._propose(payment_machine.FinishRebuild())
@@ -95,4 +125,4 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
         return self.records.in_doubt()
 
     async def _propose(self, change: payment_machine.Change) -> Any:
-        return await self._replicate(payment_machine.COMMAND.encode(payment_machine.Command(self._gateway, change)))
+        return await self._replicate(payment_machine.encode(payment_machine.Command(self._gateway, change)))

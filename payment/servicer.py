@@ -1,6 +1,6 @@
 """Queries of payment's journal: one order's payment, the list of captures, and the marks for the cross-check."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from payment.payments import Charge, Payments, PaymentState
@@ -19,6 +19,8 @@ _STATES = {state: pb.GetPaymentResponse.State.Value(f"STATE_{state.name}") for s
 
 
 class PaymentServicer(payment_pb2_grpc.PaymentServiceServicer, witness_pb2_grpc.PaymentWitnessServiceServicer):
+    """Reads the journal of a single process or of a cluster. Every read is linearizable."""
+
     def __init__(
         self,
         participant: JournalledParticipant[Charge] | ReplicatedPayments,
@@ -31,6 +33,8 @@ class PaymentServicer(payment_pb2_grpc.PaymentServiceServicer, witness_pb2_grpc.
         self._start_rebuild = start_rebuild
         self._ask = participant.ask
         self._payments = payments
+        # The orders whose captures the queue last asked for in vain.
+        self._missing_ids: set[str] = set()
 
     async def GetPayment(self, request: pb.GetPaymentRequest, context: Any) -> pb.GetPaymentResponse:
         order_id = order_id_from_proto(request.order_id)
@@ -50,36 +54,50 @@ class PaymentServicer(payment_pb2_grpc.PaymentServiceServicer, witness_pb2_grpc.
 
     async def ListCaptures(self, request: pb.ListCapturesRequest, context: Any) -> pb.ListCapturesResponse:
         captures_max = min(request.max_captures or CAPTURES_MAX, CAPTURES_MAX)
-        after = request.after_order_id
-        is_rebuilding, held, payments = await self._ask(
-            lambda: (
-                self._is_rebuilding(),
-                [] if after else [attempt.order_id for attempt in self._records.in_doubt()],
-                self._payments.captures(after, captures_max),
-            )
-        )
-        captures = [
-            pb.Capture(
-                order_id=payment.attempt.order_id,
-                amount_cents=payment.charge.amount_cents,
-                confirmation_code=payment.confirmation_code,
-                refund_code=payment.refund_code,
-            )
-            for payment in payments
-        ]
-        return pb.ListCapturesResponse(captures=captures, held_order_ids=held, is_rebuilding=is_rebuilding)
+        return await self._ask(lambda: self._captures(request.after_order_id, captures_max))
 
     async def GetMarks(self, request: GetMarksRequest, context: Any) -> Marks:
         """A journal that is behind stops no order, because it can be rebuilt."""
 
         def read() -> tuple[Marks, bool]:
-            records = self._records
-            found = map(records.get, {*request.pending_ids, *(attempt.order_id for attempt in records.in_doubt())})
-            orders = [known_order(record) for record in found if record is not None and record.position]
-            captured = all((it := self._payments.get(one)) and it.was_captured for one in request.captured_ids)
-            return Marks(orders=orders, finished_below=records.finished_below), captured or self._is_rebuilding()
+            return self._marks(request.pending_ids), self._needs_rebuild(request.captured_ids)
 
-        marks, is_complete = await self._ask(read)
-        if not is_complete:
+        marks, needs_rebuild = await self._ask(read)
+        if needs_rebuild:
             self._start_rebuild()
         return marks
+
+    def _captures(self, after_order_id: str, captures_max: int) -> pb.ListCapturesResponse:
+        page = pb.ListCapturesResponse(
+            is_rebuilding=self._is_rebuilding(), evicted_below=self._payments.retention.evicted_below
+        )
+        if not after_order_id:
+            page.held_order_ids.extend(attempt.order_id for attempt in self._records.in_doubt())
+        for payment in self._payments.captures(after_order_id, captures_max):
+            page.captures.add(
+                order_id=payment.attempt.order_id,
+                amount_cents=payment.charge.amount_cents,
+                confirmation_code=payment.confirmation_code,
+                refund_code=payment.refund_code,
+            )
+        return page
+
+    def _marks(self, pending_ids: Iterable[str]) -> Marks:
+        held_ids = [attempt.order_id for attempt in self._records.in_doubt()]
+        records = map(self._records.get, {*pending_ids, *held_ids})
+        orders = [known_order(record) for record in records if record is not None and record.position]
+        return Marks(orders=orders, finished_below=self._records.finished_below)
+
+    def _needs_rebuild(self, captured_ids: Iterable[str]) -> bool:
+        if self._is_rebuilding():
+            return False
+        missing_before = self._missing_ids
+        self._missing_ids = {order_id for order_id in captured_ids if not self._was_captured(order_id)}
+        if self._payments.retention.evicted_below:
+            # An id does not tell whether its payment was lost or evicted. One rebuild settles that.
+            return bool(self._missing_ids - missing_before)
+        return bool(self._missing_ids)
+
+    def _was_captured(self, order_id: str) -> bool:
+        payment = self._payments.get(order_id)
+        return payment is not None and payment.was_captured

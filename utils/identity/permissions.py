@@ -127,6 +127,7 @@ TABLE: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     "bookstore.v1.CoordinatorService": {"Resolve": (DB_NODE, *PARTICIPANTS), "ListCommits": (PAYMENT,)},
     "bookstore.v1.OrderExecutorService": {"GetExecutorStatus": (ORCHESTRATOR, *_OWNER, LAB)},
     "bookstore.v1.PaymentService": {"GetPayment": (OPERATOR, LAB), "ListCaptures": (OPERATOR,)},
+    "bookstore.v1.PaymentPeerService": {"GetFormat": (SAME,)},
     "bookstore.v1.DatabaseService": {
         "Read": (ORCHESTRATOR, OPERATOR, BACK_OFFICE),
         "ReadAll": (ORCHESTRATOR, SUGGESTIONS, OPERATOR, LAB, BACK_OFFICE),

@@ -50,7 +50,7 @@ class PaymentServiceServicer:
     """Missing associated documentation comment in .proto file."""
 
     def GetPayment(self, request, context):
-        """Returns NOT_FOUND if the payment service has no payment for the order.
+        """Returns NOT_FOUND if the payment service has no payment for the order, or has evicted it.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -130,6 +130,81 @@ class PaymentService:
             '/bookstore.v1.PaymentService/ListCaptures',
             utils_dot_pb_dot_payment__pb2.ListCapturesRequest.SerializeToString,
             utils_dot_pb_dot_payment__pb2.ListCapturesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+
+class PaymentPeerServiceStub:
+    """The nodes of a payment cluster call this service on each other.
+    """
+
+    def __init__(self, channel):
+        """Constructor.
+
+        Args:
+            channel: A grpc.Channel.
+        """
+        self.GetFormat = channel.unary_unary(
+                '/bookstore.v1.PaymentPeerService/GetFormat',
+                request_serializer=utils_dot_pb_dot_payment__pb2.GetFormatRequest.SerializeToString,
+                response_deserializer=utils_dot_pb_dot_payment__pb2.GetFormatResponse.FromString,
+                _registered_method=True)
+
+
+class PaymentPeerServiceServicer:
+    """The nodes of a payment cluster call this service on each other.
+    """
+
+    def GetFormat(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+
+def add_PaymentPeerServiceServicer_to_server(servicer, server):
+    rpc_method_handlers = {
+            'GetFormat': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetFormat,
+                    request_deserializer=utils_dot_pb_dot_payment__pb2.GetFormatRequest.FromString,
+                    response_serializer=utils_dot_pb_dot_payment__pb2.GetFormatResponse.SerializeToString,
+            ),
+    }
+    generic_handler = grpc.method_handlers_generic_handler(
+            'bookstore.v1.PaymentPeerService', rpc_method_handlers)
+    server.add_generic_rpc_handlers((generic_handler,))
+    server.add_registered_method_handlers('bookstore.v1.PaymentPeerService', rpc_method_handlers)
+
+
+ # This class is part of an EXPERIMENTAL API.
+class PaymentPeerService:
+    """The nodes of a payment cluster call this service on each other.
+    """
+
+    @staticmethod
+    def GetFormat(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/bookstore.v1.PaymentPeerService/GetFormat',
+            utils_dot_pb_dot_payment__pb2.GetFormatRequest.SerializeToString,
+            utils_dot_pb_dot_payment__pb2.GetFormatResponse.FromString,
             options,
             channel_credentials,
             insecure,

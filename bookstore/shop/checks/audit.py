@@ -7,6 +7,7 @@ audit_stock.py checks the stock in the same way.
 
 import contextlib
 from collections.abc import Iterator, Sequence
+from itertools import chain
 from typing import Final
 
 import msgspec
@@ -30,6 +31,7 @@ from shop_rules.accounts.audit import Broken, Rule, Sale
 from shop_rules.billing import bill_events, bill_rules
 from shop_rules.record.order_record import OrderRecord, OrderState
 from shop_rules.text.money_text import display_amount
+from utils.pb.archive_pb2 import CheckArchiveResponse
 
 _IDS_PER_CALL: Final = 1_000
 
@@ -61,6 +63,7 @@ class _Facts(msgspec.Struct, frozen=True, gc=False):
     """What the audit keeps of an order. The defaults describe an order that does not exist."""
 
     number: str = ""
+    position: int = 0
     is_pending: bool = False
     sale: Sale | None = None
     # None if no refund of the simulated payment was requested, and empty until it is complete.
@@ -72,7 +75,18 @@ class _Facts(msgspec.Struct, frozen=True, gc=False):
     payment_id: str = ""
 
 
+class _Orders(msgspec.Struct, frozen=True):
+    """What the audit keeps of its first reading of the orders."""
+
+    by_id: dict[str, _Facts]
+    # The numbers of all invoices and credit notes.
+    documents: list[str]
+    shop_names: set[str]
+
+
 class _Sources(msgspec.Struct, frozen=True):
+    """What the orders are compared with."""
+
     journal: Journal
     reserved: set[str]
     ledger: Ledger | None
@@ -83,36 +97,19 @@ class _Sources(msgspec.Struct, frozen=True):
 def audit(shop: Shop) -> Report:
     """Needs a Shop with the queue, the database and payment. Raises UnavailableError if something cannot be read."""
     archive = health.check_archive(shop, thorough=True)
-    orders: dict[str, _Facts] = {}
-    shop_names = {read_settings(shop).name}
     stock_audit = StockAudit(shop)
-    documents: list[str] = []
-    for record in iter_orders(shop):
-        stock_audit.add(record)
-        documents += (entry.document for entry in record.entries)
-        orders[record.order_id] = _facts(record)
-        if record.order is not None and record.order.terms is not None:
-            shop_names.add(record.order.terms.shop_name)
+    orders = _read_orders(shop, stock_audit)
     stock = stock_audit.finish(are_orders_lost=archive.missing > 0 or archive.has_accepted_loss)
-    if (journal := read_journal(shop)) is None:
-        advice = _loss_advice(archive.missing) if archive.missing else "try again later"
-        raise UnavailableError(f"the payment service is rebuilding its journal: {advice}")
-    sources = _Sources(journal, read_reservations(shop), read_ledger(shop), shop_names)
-    paid = sources.ledger.payments if sources.ledger else {}
-    unknown = (journal.captures.keys() | journal.held | sources.reserved | paid.keys()) - orders.keys()
-    suspects = {
-        order_id: broken
-        for order_id in (*orders, *sorted(unknown))
-        if (broken := list(_check(order_id, orders.get(order_id, _Facts()), sources)))
-    }
-    mismatches, changing = _confirm(shop, suspects, orders)
-    lost = _accepted_as_lost(shop, [it.order_id for it in mismatches if not it.number])
-    mismatches = [it for it in mismatches if it.order_id not in lost or it.rule in (Rule.RESERVED, Rule.HELD)]
+    sources = _read_sources(shop, orders.shop_names, archive)
+
+    confirmed, changing = _confirm(shop, _suspects(orders.by_id, sources), orders.by_id)
+    lost = _accepted_as_lost(shop, [it.order_id for it in confirmed if not it.number])
+    mismatches = [Mismatch(Rule.NOT_RECORDED, "", "", _loss_advice(archive.missing))] if archive.missing else []
+    mismatches += [it for it in confirmed if it.order_id not in lost or it.rule in (Rule.RESERVED, Rule.HELD)]
     mismatches += [Mismatch(rule, "", "", detail) for rule, detail in stock.mismatches]
-    if archive.missing:
-        mismatches.insert(0, Mismatch(Rule.NOT_RECORDED, "", "", _loss_advice(archive.missing)))
+
     notes = [problem.text for problem in health.archive_problems(archive)]
-    for document, times in _misnumbered(shop, documents).items():
+    for document, times in _misnumbered(shop, orders.documents).items():
         if times or not archive.has_accepted_loss:
             mismatches.append(Mismatch(Rule.NUMBERS, "", "", f"{document} is {'repeated' if times else 'missing'}"))
         else:
@@ -120,9 +117,44 @@ def audit(shop: Shop) -> Report:
     if archive.outdated_ids:
         lost_change = "The latest change, such as a shipment, a refund or an erasure, is lost for these orders"
         notes.append(f"{lost_change}: {', '.join(archive.outdated_ids)}.")
-    notes += _notes(orders, sources, changing, len(lost))
-    payments = len(journal.captures) + sum(map(len, paid.values()))
-    return Report(len(orders), payments, mismatches, notes + stock.notes, stock.books)
+    notes += _notes(orders.by_id, sources, changing, len(lost))
+
+    payments = len(sources.journal.captures)
+    if sources.ledger is not None:
+        payments += sum(map(len, sources.ledger.payments.values()))
+    return Report(len(orders.by_id), payments, mismatches, notes + stock.notes, stock.books)
+
+
+def _read_orders(shop: Shop, stock_audit: StockAudit) -> _Orders:
+    orders = _Orders(by_id={}, documents=[], shop_names={read_settings(shop).name})
+    for record in iter_orders(shop):
+        stock_audit.add(record)
+        orders.by_id[record.order_id] = _facts(record)
+        orders.documents.extend(entry.document for entry in record.entries if entry.document)
+        if record.order is not None and record.order.terms is not None:
+            orders.shop_names.add(record.order.terms.shop_name)
+    return orders
+
+
+def _read_sources(shop: Shop, shop_names: set[str], archive: CheckArchiveResponse) -> _Sources:
+    journal = read_journal(shop)
+    if journal is None:
+        advice = _loss_advice(archive.missing) if archive.missing else "try again later"
+        raise UnavailableError(f"the payment service is rebuilding its journal: {advice}")
+    return _Sources(journal, read_reservations(shop), read_ledger(shop), shop_names)
+
+
+def _suspects(orders: dict[str, _Facts], sources: _Sources) -> dict[str, list[Broken]]:
+    """Returns the rules that seem broken, by order id. It includes the ids that only a source knows."""
+    paid = sources.ledger.payments if sources.ledger else {}
+    mentioned = chain(sources.journal.captures, sources.journal.held, sources.reserved, paid)
+    unknown = {order_id for order_id in mentioned if order_id not in orders}
+    suspects = {}
+    for order_id in chain(orders, sorted(unknown)):
+        broken = list(_check(order_id, orders.get(order_id, _Facts()), sources))
+        if broken:
+            suspects[order_id] = broken
+    return suspects
 
 
 def _misnumbered(shop: Shop, documents: Sequence[str]) -> dict[str, int]:
@@ -157,6 +189,7 @@ def _facts(record: OrderRecord) -> _Facts:
         sale = Sale(order.amount_cents, record.confirmation_code)
     return _Facts(
         record.number,
+        record.position,
         record.state is OrderState.PENDING,
         sale,
         None if record.refund is None else record.refund.refund_code,
@@ -167,12 +200,18 @@ def _facts(record: OrderRecord) -> _Facts:
     )
 
 
+def _is_evicted(order_id: str, order: _Facts, journal: Journal) -> bool:
+    """Whether the order's simulated payment is missing because a payment cluster keeps only the latest ones."""
+    return order.sale is not None and order.position < journal.evicted_below and order_id not in journal.captures
+
+
 def _check(order_id: str, order: _Facts, sources: _Sources) -> Iterator[Broken]:
     if order.is_pending:
         return
     yield from order.broken
     capture = sources.journal.captures.get(order_id)
-    yield from rules.check_captures(order.sale, [] if capture is None else [capture])
+    if not _is_evicted(order_id, order, sources.journal):
+        yield from rules.check_captures(order.sale, [] if capture is None else [capture])
     # A requested refund may or may not have reached the payment service.
     if capture is not None and order.refund_code != "":
         yield from rules.check_refund([order.refund_code] if order.refund_code else None, capture.refund_code)
@@ -197,17 +236,28 @@ def _confirm(shop: Shop, suspects: dict[str, list[Broken]], orders: dict[str, _F
     """Returns the mismatches that work in flight does not explain, and the number of orders for which it does."""
     if not suspects:
         return [], 0
-    now = {record.order_id: record for record in iter_orders(shop) if record.order_id in suspects}
-    is_behind = any(rule in (Rule.LEDGER, Rule.UNKNOWN_PAYMENT) for broken in suspects.values() for rule, _ in broken)
-    events = read_recent_events(shop) if is_behind else {}
-    mismatches, changing = [], 0
+    changing: set[str] = set()
+    # Whole records are large, so only those are kept that a recent event at the provider may explain.
+    unlike_provider: list[OrderRecord] = []
+    for record in iter_orders(shop):
+        if record.order_id not in suspects:
+            continue
+        if _facts(record) != orders.get(record.order_id):
+            changing.add(record.order_id)
+        elif any(rule in (Rule.LEDGER, Rule.UNKNOWN_PAYMENT) for rule, _ in suspects[record.order_id]):
+            unlike_provider.append(record)
+
+    events = read_recent_events(shop) if unlike_provider else {}
+    for record in unlike_provider:
+        if _is_behind(record, events.get(record.order_id, ())):
+            changing.add(record.order_id)
+
+    mismatches = []
     for order_id, broken in suspects.items():
-        before, record = orders.get(order_id, _Facts()), now.get(order_id)
-        if record is not None and (_facts(record) != before or _is_behind(record, events.get(order_id, ()))):
-            changing += 1
-        else:
-            mismatches += [Mismatch(rule, order_id, before.number, detail) for rule, detail in broken]
-    return mismatches, changing
+        if order_id not in changing:
+            number = orders.get(order_id, _Facts()).number
+            mismatches += [Mismatch(rule, order_id, number, detail) for rule, detail in broken]
+    return mismatches, len(changing)
 
 
 def _is_behind(record: OrderRecord, events: Sequence[bill_events.BillEvent]) -> bool:
@@ -222,21 +272,29 @@ def _is_behind(record: OrderRecord, events: Sequence[bill_events.BillEvent]) -> 
     return False
 
 
-def _notes(orders: dict[str, _Facts], sources: _Sources, changing: int, lost: int) -> Iterator[str]:
-    ledger = sources.ledger
+def _notes(orders: dict[str, _Facts], sources: _Sources, changing: int, lost: int) -> list[str]:
+    unsettled = sum(order.is_pending or order.refund_code == "" for order in orders.values())
+    evicted = sum(_is_evicted(order_id, order, sources.journal) for order_id, order in orders.items())
+    unchecked = {
+        "orders in progress": changing + unsettled,
+        "payments for lost orders": lost,
+        "old simulated payments, which the payment service no longer keeps": evicted,
+        **_unchecked_at_stripe(orders, sources),
+    }
+    return [f"Not checked: {what} ({count:,})." for what, count in unchecked.items() if count]
+
+
+def _unchecked_at_stripe(orders: dict[str, _Facts], sources: _Sources) -> dict[str, int]:
+    """Returns counts by their description."""
     modes = [order.is_sandbox for order in orders.values() if order.is_sandbox is not None]
-    foreign = [
-        payment
-        for order_id, payments in (ledger.payments if ledger else {}).items()
-        for payment in payments
-        if order_id not in orders and payment.shop_name not in sources.shop_names
-    ]
-    for count, what in (
-        (changing + sum(it.is_pending or it.refund_code == "" for it in orders.values()), "orders in progress"),
-        (lost, "payments for lost orders"),
-        (len(modes) if ledger is None else 0, "orders with Stripe, because STRIPE_SECRET_KEY is not set"),
-        (modes.count(not ledger.is_sandbox) if ledger else 0, "orders from Stripe's other mode (sandbox or live)"),
-        (len(foreign), f"payments at Stripe to other shops: {', '.join(sorted({it.shop_name for it in foreign}))}"),
-    ):
-        if count:
-            yield f"Not checked: {what} ({count:,})."
+    if sources.ledger is None:
+        return {"orders with Stripe, because STRIPE_SECRET_KEY is not set": len(modes)}
+    foreign = []
+    for order_id, payments in sources.ledger.payments.items():
+        if order_id not in orders:
+            foreign += [payment for payment in payments if payment.shop_name not in sources.shop_names]
+    other_shops = ", ".join(sorted({payment.shop_name for payment in foreign}))
+    return {
+        "orders from Stripe's other mode (sandbox or live)": modes.count(not sources.ledger.is_sandbox),
+        f"payments at Stripe to other shops: {other_shops}": len(foreign),
+    }

@@ -11,7 +11,7 @@ from bookstore.shop.errors import RefusedError, UnavailableError
 from shop_rules.billing.bill_events import BillEvent
 from shop_rules.convert import event_from_proto
 from utils.pb.billing_pb2 import LedgerLine, ListLedgerRequest, ListProviderEventsRequest
-from utils.pb.payment_pb2 import Capture, ListCapturesRequest, ListCapturesResponse
+from utils.pb.payment_pb2 import ListCapturesRequest, ListCapturesResponse
 from utils.rpc.errors import ServiceError
 
 # A new shop also rebuilds its journal, which takes a moment.
@@ -22,11 +22,21 @@ _PROVIDER_TIMEOUT_S: Final = 16.0
 _UNREAD_MS_MAX: Final = 25 * 3_600_000
 
 
+class Capture(msgspec.Struct, frozen=True, gc=False):
+    """A captured payment. It takes much less memory than its protobuf message."""
+
+    amount_cents: int
+    confirmation_code: str
+    refund_code: str
+
+
 class Journal(msgspec.Struct, frozen=True):
     """The payment service's simulated payments, by order id."""
 
     captures: dict[str, Capture]
     held: set[str]
+    # A cluster may have evicted the payments of the orders below this position.
+    evicted_below: int = 0
 
 
 class Ledger(msgspec.Struct, frozen=True):
@@ -46,11 +56,14 @@ def read_journal(shop: Shop) -> Journal | None:
 
     while (page := page_after("")).is_rebuilding and time.monotonic() < deadline:
         time.sleep(_REBUILD_POLL_S)
-    journal = Journal({}, set(page.held_order_ids))
+    held = set(page.held_order_ids)
+    captures: dict[str, Capture] = {}
     while page.captures and not page.is_rebuilding:
-        journal.captures.update((capture.order_id, capture) for capture in page.captures)
+        for capture in page.captures:
+            captures[capture.order_id] = Capture(capture.amount_cents, capture.confirmation_code, capture.refund_code)
         page = page_after(page.captures[-1].order_id)
-    return None if page.is_rebuilding else journal
+    # The last page's mark also covers what was evicted during the reading.
+    return None if page.is_rebuilding else Journal(captures, held, page.evicted_below)
 
 
 def read_reservations(shop: Shop) -> set[str]:

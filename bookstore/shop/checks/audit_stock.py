@@ -40,7 +40,8 @@ class StockAudit:
     def __init__(self, shop: Shop) -> None:
         self._shop = shop
         first = _read_stock(shop)
-        self._is_upgraded, self._stock = first is not None, first or {}
+        self._is_upgraded = first is not None
+        self._stock = first or {}
         # Only the copies of the orders that the book's history leaves to their own records.
         self._taken: Counter[str] = Counter()
         self._committed: Counter[str] = Counter()
@@ -62,24 +63,35 @@ class StockAudit:
         """If PostgreSQL has lost orders, they may explain any difference, so a difference is only noted."""
         if not self._is_upgraded:
             return StockReport(0, [], ["Not checked: the stock, because the database's upgrade is not finished."])
-        recorded = {key: stock.history for key, stock in self._stock.items() if stock.history}
-        differing = {
-            key: broken
-            for key, history in recorded.items()
-            if (broken := list(rules.check_stock(self._balance(key), history, self._taken[key])))
-        }
+        recorded = {key for key, stock in self._stock.items() if stock.history}
+        differing = self._differences()
         short = [key for key, stock in self._stock.items() if stock.entry.missing]
-        busy = (self._changing & recorded.keys()) | self._changed({*differing, *short})
+        busy = (self._changing & recorded) | self._changed({*differing, *short})
         excused = differing.keys() - busy if are_orders_lost else set()
         wrong = sorted(differing.keys() - busy - excused)
-        books = list_books(self._shop, include_removed=True) if wrong or short else []
-        titles = {key: key for key in (*wrong, *short)} | {book.key: book.title for book in books}
+
+        titles = self._titles([*wrong, *short])
+        mismatches = []
+        for key in wrong:
+            mismatches += [(rule, f"“{titles[key]}” has {detail}") for rule, detail in differing[key]]
         notes = [self._shortage(key, titles[key], is_exact=not are_orders_lost and key not in busy) for key in short]
-        return StockReport(
-            len(recorded.keys() - busy - excused),
-            [(rule, f"“{titles[key]}” has {detail}") for key in wrong for rule, detail in differing[key]],
-            [*notes, *self._unchecked(len(busy), len(excused))],
-        )
+        notes += self._unchecked(len(busy), len(excused))
+        return StockReport(len(recorded - busy - excused), mismatches, notes)
+
+    def _differences(self) -> dict[str, list[rules.Broken]]:
+        differing = {}
+        for key, stock in self._stock.items():
+            if stock.history is None:
+                continue
+            broken = list(rules.check_stock(self._balance(key), stock.history, self._taken[key]))
+            if broken:
+                differing[key] = broken
+        return differing
+
+    def _titles(self, book_keys: list[str]) -> dict[str, str]:
+        """A key stands in for the title of a book that the catalogue lacks."""
+        books = list_books(self._shop, include_removed=True) if book_keys else []
+        return {key: key for key in book_keys} | {book.key: book.title for book in books}
 
     def _balance(self, key: str) -> int:
         entry = self._stock[key].entry

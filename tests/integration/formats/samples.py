@@ -440,6 +440,7 @@ PAYMENT_COMMANDS: Final = {
         payment.Refund(_FIRST, 4_998, _DECIDED_CLOCK),
         payment.Restore(Commits((Commit(_FOURTH, 5, _CHARGE, "PAY-4", "REF-4"),), finished_below=3)),
         payment.FinishRebuild(),
+        payment.LimitPayments(50_000),
     )
 }
 

@@ -146,6 +146,20 @@ def test_the_command_exits_with_1_and_names_the_order(books: Books, command: Cal
     )
 
 
+def test_an_evicted_payment_is_noted_and_a_later_missing_one_is_a_mismatch(books: Books) -> None:
+    for number in (1, 2, 3):
+        books.approve(number)
+    books.capture(1)
+    books.capture(2, 1_000)
+    retention = books.payment.payments.retention
+    retention.limit(1)
+    retention.evict(finished_below=books.queue.machine.record(words.order_id(3)).position, added=0)
+    assert books.found() == [(2, Rule.CHARGED_WRONGLY), (3, Rule.NOT_CHARGED)]
+    assert audit(books.shop).notes == [
+        "Not checked: old simulated payments, which the payment service no longer keeps (1)."
+    ]
+
+
 def test_a_skipped_and_a_repeated_invoice_number_are_found(books: Books) -> None:
     terms = BillTerms(seller=Seller(), tender=Tender.CASH)
     for number, last_issued in enumerate((0, 2, 2), 1):

@@ -146,12 +146,17 @@ class StoredRecords(Generic[Work]):
     def finish_below(self, position: int) -> None:
         self._database.execute("UPDATE finished SET below = ? WHERE below < ?", (position, position))
 
-    def evict_finished(self) -> None:
-        """Evicts the same records as MemoryRecords.finish_below. It reads every record, so call it regularly."""
+    def evict_finished(self) -> dict[str, int]:
+        """Evicts the same records as MemoryRecords.finish_below, and returns their positions by order id.
+
+        It reads every record, so call it regularly.
+        """
         below = self.finished_below
         rows = self._database.execute("SELECT order_id, record FROM records WHERE NOT prepared").fetchall()
-        finished = [(order_id,) for order_id, data in rows if 0 < self._decoder.decode(data).position < below]
-        self._database.executemany("DELETE FROM records WHERE order_id = ?", finished)
+        positions = {order_id: self._decoder.decode(data).position for order_id, data in rows}
+        finished = {order_id: position for order_id, position in positions.items() if 0 < position < below}
+        self._database.executemany("DELETE FROM records WHERE order_id = ?", [(order_id,) for order_id in finished])
+        return finished
 
     def get(self, order_id: str) -> Record[Work] | None:
         row = self._database.execute("SELECT record FROM records WHERE order_id = ?", (order_id,)).fetchone()

@@ -1,0 +1,148 @@
+"""A payment cluster keeps only its latest payments."""
+
+import asyncio
+import contextlib
+from collections.abc import Iterator
+from types import SimpleNamespace
+from typing import Any
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
+from payment import peers, replicated_payments
+from payment.commits import Commit, Commits
+from payment.payment_machine import Decide, LimitPayments, PaymentMachine, Refund, Restore
+from payment.replicated_payments import ReplicatedPayments
+from payment.retention import PAYMENTS_MAX
+from payment.servicer import PaymentServicer
+from tests.unit.payment.local_payment import GATEWAY
+from tests.unit.payment.test_payment_machine import SIMULATED, apply, prepare
+from tests.unit.two_phase_commit_participant.builders import attempt, commit, order_id, transaction
+from utils.pb.payment_pb2 import GetFormatResponse
+from utils.pb.witness_pb2 import GetMarksRequest
+from utils.rpc.errors import FailedPrecondition, PermissionDenied, Unavailable, Unimplemented
+from utils.two_phase_commit.messages import Compensation, VoteKind
+
+UPGRADED = GetFormatResponse(command_version=3)
+
+
+class Leader:
+    """A node whose commands commit immediately. An order's number is also its position."""
+
+    def __init__(self) -> None:
+        self.machine = PaymentMachine()
+        self.versions: list[int] = []
+        node = SimpleNamespace(status=SimpleNamespace(ready=True), propose=self._propose, read_barrier=AsyncMock())
+        self.participant = ReplicatedPayments(node, self.machine, GATEWAY)
+
+    async def _propose(self, command: bytes, *, timeout_s: float) -> Any:
+        self.versions.append(command[0])
+        return self.machine.apply(1, command)
+
+    def limit(self, payments_max: int) -> None:
+        apply(self.machine, LimitPayments(payments_max))
+
+    def sell(self, first: int, last: int) -> None:
+        for order in range(first, last + 1):
+            prepare(self.machine, order, SIMULATED, finished_below=order)
+            apply(self.machine, Decide((commit(attempt(order=order), order),)))
+
+    def kept(self) -> list[int]:
+        return [order for order in range(1, 700) if self.participant.payments.get(order_id(order))]
+
+    async def refund(self, order: int) -> str:
+        compensation = Compensation(order_id(order), order, (), SIMULATED.amount_cents)
+        return (await self.participant.compensate(compensation)).refund_code
+
+
+@pytest.fixture
+def leader() -> Iterator[Leader]:
+    made = Leader()
+    with contextlib.closing(made.machine.journal):
+        yield made
+
+
+def test_the_oldest_payments_are_evicted_and_not_charged_again_but_a_hold_stays(leader: Leader) -> None:
+    leader.limit(3)
+    prepare(leader.machine, 1, SIMULATED)
+    leader.sell(2, 5)
+    leader.machine.restore(leader.machine.snapshot())
+    leader.sell(6, 9)
+    assert leader.kept() == [1, 8, 9]
+    assert leader.machine.retention.evicted_below == 8
+    assert prepare(leader.machine, 2, SIMULATED) is VoteKind.REFUSED
+
+
+async def test_an_evicted_payment_is_refunded_but_a_missing_one_is_not(leader: Leader) -> None:
+    leader.limit(2)
+    leader.sell(1, 3)
+    assert await leader.refund(1) == await leader.refund(1) != ""
+    assert isinstance(apply(leader.machine, Refund(order_id(9), 700, position=2)), FailedPrecondition)
+
+
+async def test_a_retried_refund_of_the_oldest_payment_keeps_its_code(leader: Leader) -> None:
+    leader.limit(3)
+    leader.sell(1, 3)
+    code = await leader.refund(1)
+    leader.sell(4, 4)
+    assert await leader.refund(1) == code
+
+
+async def test_a_large_old_journal_opens_whole_and_shrinks_gradually(leader: Leader) -> None:
+    leader.sell(1, 300)
+    size = len(leader.machine.journal.database.serialize())
+    leader.limit(10)
+    leader.sell(301, 301)
+    assert len(leader.kept()) == 299
+    assert await leader.refund(1)
+    leader.sell(302, 600)
+    assert leader.kept() == list(range(591, 601))
+    assert len(leader.machine.journal.database.serialize()) < size / 2
+
+
+def test_a_rebuild_keeps_the_latest_payments_and_takes_no_eviction_for_a_loss(leader: Leader) -> None:
+    leader.limit(2)
+    commits = [Commit(attempt(0, epoch=0, order=order), order, SIMULATED, "PAY") for order in range(1, 6)]
+    pages = [Restore(Commits((one,), finished_below=6)) for one in commits]
+    assert sum(apply(leader.machine, page) for page in pages) == 5
+    assert sum(apply(leader.machine, page) for page in pages) == 0
+    assert leader.kept() == [4, 5]
+
+
+async def test_a_witness_that_keeps_asking_for_an_evicted_payment_causes_one_rebuild(leader: Leader) -> None:
+    leader.limit(2)
+    leader.sell(1, 3)
+    start_rebuild = Mock()
+    witness = PaymentServicer(leader.participant, leader.participant.payments, start_rebuild=start_rebuild)
+    for order, rebuilds in ((1, 1), (1, 1), (3, 1), (9, 2)):
+        await witness.GetMarks(GetMarksRequest(captured_ids=[order_id(order)]), None)
+        assert start_rebuild.call_count == rebuilds
+
+
+async def test_only_the_limit_needs_upgraded_peers(leader: Leader, monkeypatch: pytest.MonkeyPatch) -> None:
+    can_read = AsyncMock(side_effect=[False, True])
+    monkeypatch.setattr(peers, "can_read", can_read)
+    monkeypatch.setattr(replicated_payments, "_UPGRADE_POLL_S", 0)
+    await leader.participant.prepare([transaction(attempt())], 0)
+    await asyncio.wait_for(leader.participant.limit_payments(), 60)
+    assert can_read.call_count == 2
+    assert leader.versions == [2, 3]
+    assert leader.machine.retention.payments_max == PAYMENTS_MAX
+
+
+@pytest.mark.parametrize(
+    ("others", "expected"),
+    [
+        ([UPGRADED, Unavailable("down")], True),
+        ([Unavailable("down"), Unavailable("down")], False),
+        ([UPGRADED, Unimplemented("release 1.0")], False),
+        ([UPGRADED, PermissionDenied("release 1.0 with mutual TLS")], False),
+    ],
+)
+async def test_the_peers_are_upgraded_if_a_majority_is_and_the_rest_is_down(
+    others: list[object], expected: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    stub = SimpleNamespace(GetFormat=AsyncMock(side_effect=[UPGRADED, *others]))
+    monkeypatch.setattr(peers.payment_pb2_grpc, "PaymentPeerServiceStub", lambda _: stub)
+    monkeypatch.setattr("utils.cluster.node_status.Channel", lambda *_: AsyncMock())
+    assert await peers.can_read(["first", "second", "third"], 3) is expected
