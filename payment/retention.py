@@ -15,8 +15,8 @@ import sqlite3
 from collections.abc import Mapping
 from typing import Final
 
-# These take 13 MiB, which a snapshot copies on the event loop.
-PAYMENTS_MAX: Final = 50_000
+# These take 7 MiB. A snapshot copies them, and an eviction reads them, on the event loop.
+PAYMENTS_MAX: Final = 20_000
 # Finding the oldest payments reads the whole table, so they are evicted in batches of this fraction of the limit.
 _BATCH_DIVISOR: Final = 50
 
