@@ -164,7 +164,7 @@ x-order-executor-environment: &order-executor-environment
 x-db-node: &db-node
   <<: *grpc-service
   command: python -m db_node
-  # While a node installs a snapshot of 200,000 books, it holds both the old and the new state.
+  # Change DB_MEMORY_MIB with this limit.
   mem_limit: 1024m
   networks: [core, stock]
 
@@ -173,6 +173,7 @@ x-db-node-environment: &db-node-environment
   DB_PORT: 50052
   DB_PEERS: db-node1=db-node1:50052,db-node2=db-node2:50052,db-node3=db-node3:50052
   DB_NODE_COUNT: 3
+  DB_MEMORY_MIB: 1024
 
 # Runs the command `bookstore` in the host's folder ./backups (docs/operate/containers.md).
 x-operator: &operator

@@ -6,6 +6,7 @@ from pathlib import Path
 
 from platformdirs import user_data_path
 
+from db_node.capacity import MEMORY_MIB
 from utils.cluster.engines import ENGINES, RAFT
 from utils.config import ConfigError, variable
 from utils.etcd.config import EtcdConfig
@@ -38,6 +39,8 @@ class DatabaseConfig(EtcdConfig):
     order_queue: tuple[str, ...] = variable("ORDER_QUEUE", default=())
     # How long a reservation may stay in doubt before the primary asks the executors for the decision.
     in_doubt_s: float = variable("IN_DOUBT_S", default=5.0, minimum=0.05, maximum=3_600)
+    # Each node's memory limit. Imports and other large writes are refused if they would leave less than a third free.
+    memory_mib: int = variable("DB_MEMORY_MIB", default=MEMORY_MIB, minimum=256)
 
     def __post_init__(self) -> None:
         if self.data_dir == _DEFAULT_DATA_DIR:

@@ -137,7 +137,10 @@ _PART = msgspec.msgpack.Decoder(dict[str, Stored])
 
 
 class DatabaseMachine:
-    """A utils.raft StateMachine. Its public attributes may be read between calls of `apply`."""
+    """One node's keys, reservations and deduplication table, as a utils.raft StateMachine.
+
+    Its public attributes may be read between calls of `apply`.
+    """
 
     def __init__(self) -> None:
         self._load(_State({}, {}, {}, 0))
@@ -190,6 +193,8 @@ class DatabaseMachine:
         is_packed = snapshot[:1] in (_IN_PARTS, _WITH_HISTORIES)
         parts = snapshot_parts.unpack(snapshot[:1], snapshot) if is_packed else iter([snapshot])
         state = SNAPSHOT.decode(next(parts))
+        # The snapshot has a known format, so the old keys can go. A full node has no room for both sets.
+        self._load(_State({}, {}, {}, 0))
         for part in parts:
             state.stored.update(_PART.decode(part))
         self._load(state)
@@ -226,6 +231,9 @@ class DatabaseMachine:
             case RecordDecisions(epoch, commands):
                 return self.executors.record(epoch, commands)
         assert_never(command)
+
+    def is_retry(self, command: ClientWrite) -> bool:
+        return self._requests.recall(command.request_id) is not None
 
     def _write_once(self, command: ClientWrite) -> WriteResult:
         if (stored := self._requests.recall(command.request_id)) is not None:

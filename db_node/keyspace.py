@@ -3,7 +3,7 @@
 import enum
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from itertools import islice, takewhile
+from itertools import islice, starmap, takewhile
 
 import msgspec
 from sortedcontainers import SortedList
@@ -22,6 +22,8 @@ KEYS_MAX = 1_000_000
 RELEASED_KEYS_MAX = 100_000
 # The largest stock level that fits into the int64 of a read response.
 COPIES_MAX = 2**63 - 1
+# The Python objects of one key, and their places in the dictionary and in its copy for a snapshot.
+_KEY_OVERHEAD_BYTES = 260
 
 Value = int | str
 # The number of copies, by book key.
@@ -97,6 +99,14 @@ WriteResult = Written | StockLeft | Refusal
 _UNWRITTEN = Stored(0, 0)
 
 
+def footprint(key: str, stored: Stored) -> int:
+    """Estimates the bytes that a key adds to its node's peak memory, which includes a snapshot and the log."""
+    text = stored.value if isinstance(stored.value, str) else ""
+    # With one character beyond ASCII, Python may use two bytes for each, and keeps a copy in UTF-8.
+    bytes_per_character = 2 if text.isascii() else 4
+    return _KEY_OVERHEAD_BYTES + 2 * (len(key) + len(stored.history)) + bytes_per_character * len(text)
+
+
 class Keyspace:
     """The key-value store, which is also a two-phase commit ResourceManager. Reserves only copies that are free."""
 
@@ -112,6 +122,7 @@ class Keyspace:
         self.stored = stored
         # How often any key was ever written. Keys are never deleted, so only a loss of data lowers this number.
         self.writes = sum(each.version for each in stored.values())
+        self.footprint = sum(starmap(footprint, stored.items()))
         self._keys = SortedList(stored)
         # The keys whose value or reservations have changed since the last call of `take_changed`.
         self._changed: dict[str, None] = {}
@@ -181,24 +192,30 @@ class Keyspace:
 
     def _outcome(self, operation: Operation, *, is_count: bool) -> Value | Refusal | None:
         """Returns the key's new value, or None if the operation only checks the version."""
-        key, value = operation.key, operation.put
-        stored = self.stored.get(key)
-        if refusal := self._refuse_version(key, operation.expected_version):
+        if refusal := self._refuse_version(operation.key, operation.expected_version):
             return refusal
         if operation.add is not None:
-            if stored is None:
-                return Refusal(RefusalReason.KEY_UNKNOWN, f"{key} was never written")
-            if not isinstance(stored.value, int):
-                return Refusal(RefusalReason.WRONG_VALUE, f"{key} holds a value of another type")
-            value = stored.value + operation.add
-            least = -COPIES_MAX // 2 if is_count and key.startswith(STOCK_PREFIX) else self._reserved[key]
-            if operation.add < 0 and value < least:
-                free = max(0, stored.value - self._reserved[key])
-                return Refusal(RefusalReason.TOO_FEW_COPIES, f"{free} of {key} are free, not {-operation.add}")
-            if value > COPIES_MAX:
-                return Refusal(RefusalReason.TOO_MANY_COPIES, f"{key} would be {value}, beyond {COPIES_MAX}")
-            return value
-        return None if value is None else self._refuse_value(key, value) or value
+            return self._sum(operation.key, operation.add, is_count=is_count)
+        if operation.put is None:
+            return None
+        return self._refuse_value(operation.key, operation.put) or operation.put
+
+    def _sum(self, key: str, difference: int, *, is_count: bool) -> int | Refusal:
+        stored = self.stored.get(key)
+        if stored is None:
+            return Refusal(RefusalReason.KEY_UNKNOWN, f"{key} was never written")
+        if not isinstance(stored.value, int):
+            return Refusal(RefusalReason.WRONG_VALUE, f"{key} holds a value of another type")
+        value = stored.value + difference
+        # A count reports what is on the shelf, even if orders have reserved more.
+        may_fall_short = is_count and key.startswith(STOCK_PREFIX)
+        least = -COPIES_MAX // 2 if may_fall_short else self._reserved[key]
+        if difference < 0 and value < least:
+            free = max(0, stored.value - self._reserved[key])
+            return Refusal(RefusalReason.TOO_FEW_COPIES, f"{free} of {key} are free, not {-difference}")
+        if value > COPIES_MAX:
+            return Refusal(RefusalReason.TOO_MANY_COPIES, f"{key} would be {value}, beyond {COPIES_MAX}")
+        return value
 
     def decrement(self, title: str, quantity: int) -> StockLeft | Refusal:
         key = stock_key(title)
@@ -310,11 +327,14 @@ class Keyspace:
         self._put(key, int(stored.value) + difference, history)
 
     def _put(self, key: str, value: Value, history: bytes = b"") -> Written:
-        if key not in self.stored:
+        if key in self.stored:
+            self.footprint -= footprint(key, self.stored[key])
+        else:
             self._keys.add(key)
         self._changed[key] = None
         version = self.stored.get(key, _UNWRITTEN).version + 1
         self.stored[key] = Stored(value, version, history)
+        self.footprint += footprint(key, self.stored[key])
         self.writes += 1
         return Written(version)
 

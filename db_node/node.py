@@ -43,6 +43,8 @@ _ENGINE_CHANGE_ADVICE = "the stock is not migrated; to start over with the catal
 
 
 class DatabaseNode:
+    """Connects the state machine to its consensus engine and its gRPC services."""
+
     def __init__(self, config: DatabaseConfig, books: Sequence[CatalogueBook]) -> None:
         """`books` provides the initial stock and prices. Existing keys are not overwritten."""
         self._books = books
@@ -74,7 +76,7 @@ class DatabaseNode:
             self._node = GatedNode(self.consensus, gate)
             confirm_empty = lambda: gate.enter(self.consensus.status.term)  # noqa: E731
         witness = DatabaseWitness(self.consensus, self.machine, partial(_unseeded, self.machine, books))
-        database = DatabaseServicer(self._node, self.machine, self._freshness, confirm_empty)
+        database = DatabaseServicer(self._node, self.machine, self._freshness, confirm_empty, config.memory_mib)
         decisions = DecisionLogServicer(self.consensus, self.machine)
         add_servicers(self._server, witness, database, decisions)
         BackupServicer(partial(capture_machine, self.consensus, self.machine)).add_to(self._server)

@@ -5,8 +5,8 @@ from collections.abc import Awaitable, Callable
 from itertools import accumulate, count, takewhile
 from typing import Any
 
-from db_node import stock_history
-from db_node.database_machine import Command, DatabaseMachine, DecrementStock, Transact, Write, WriteAll, encode
+from db_node import capacity, stock_history
+from db_node.database_machine import ClientWrite, DatabaseMachine, DecrementStock, Transact, Write, WriteAll, encode
 from db_node.freshness import Freshness
 from db_node.keyspace import (
     RELEASED_KEYS_MAX,
@@ -72,9 +72,11 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         machine: DatabaseMachine,
         freshness: Freshness,
         confirm_empty: Callable[[], Awaitable[None]] | None = None,
+        memory_mib: int = capacity.MEMORY_MIB,
     ) -> None:
         """`confirm_empty` raises a RaftError if the database may be empty because it has lost its data."""
         self._confirm_empty = confirm_empty
+        self._memory_mib = memory_mib
         self._node = node
         self._machine = machine
         self._freshness = freshness
@@ -158,7 +160,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
         _check_writer(context.caller, request.key)
         expected_version = request.expected_version if request.HasField("expected_version") else None
         value, request_id = _value(request.value), self._request_id(request)
-        command: Command = Write(request.key, value, expected_version, request_id)
+        command: ClientWrite = Write(request.key, value, expected_version, request_id)
         if self._exceeds_released_limit(1):
             command = Transact((Operation(request.key, value, None, expected_version),), request_id)
         result = await self._write(command, context)
@@ -172,7 +174,7 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
             _check_key(key)
         values = {key: _value(value) for key, value in request.values.items()}
         request_id = self._request_id(request)
-        command: Command = WriteAll(values, request_id)
+        command: ClientWrite = WriteAll(values, request_id)
         if self._exceeds_released_limit(len(values)):
             command = Transact(tuple(Operation(key, value) for key, value in values.items()), request_id)
         await self._write(command, context)
@@ -249,7 +251,10 @@ class DatabaseServicer(database_pb2_grpc.DatabaseServiceServicer):
             )
         return RequestId(client_id, sequence)
 
-    async def _write(self, command: Command, context: Any) -> Written | StockLeft:
+    async def _write(self, command: ClientWrite, context: Any) -> Written | StockLeft:
+        # A replica only redirects, and a retry must get its first result.
+        if self._node.status.ready and not self._machine.is_retry(command):
+            capacity.require_room(self._machine.keyspace, command, self._memory_mib)
         with raft_errors():
             result: WriteResult = await self._node.propose(encode(command), timeout_s=context.time_remaining())
         if isinstance(result, Refusal):
