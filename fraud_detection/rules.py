@@ -258,19 +258,27 @@ def _user_pace_signals(suspect: Suspect) -> Iterator[Signal]:
 
 
 def _payment_signals(suspect: Suspect) -> Iterator[Signal]:
-    if weight := _step(suspect.instrument_orders - 1, _PACE_WEIGHTS):
+    earlier_orders = suspect.instrument_orders - 1
+    weight = _step(earlier_orders, _PACE_WEIGHTS)
+    if weight:
         yield _signal(SignalKind.PACE, "payment_velocity", "this card or account is used very often", weight)
     if _differ(suspect.instrument_country, suspect.billing_address.country):
         message = "the card or account is not from the billing country"
         yield _signal(SignalKind.PLACE, "payment_country_mismatch", message, 35)
-    random = looks_random(suspect.customer.contact, suspect.customer.name)
-    link_weights = _RANDOM_CONTACT_LINK_WEIGHTS if random else _CUSTOMER_LINK_WEIGHTS
-    if weight := _step(suspect.customer_new_instruments, link_weights):
+    yield from _link_signals(suspect)
+
+
+def _link_signals(suspect: Suspect) -> Iterator[Signal]:
+    is_random = looks_random(suspect.customer.contact, suspect.customer.name)
+    link_weights = _RANDOM_CONTACT_LINK_WEIGHTS if is_random else _CUSTOMER_LINK_WEIGHTS
+    contact_weight = _step(suspect.customer_new_instruments, link_weights)
+    if contact_weight:
         message = "this contact paid with many different cards or accounts"
-        yield _signal(SignalKind.LINKS, "many_cards", message, weight, "/user/contact")
-    if weight := _step(suspect.address_new_instruments, _ADDRESS_LINK_WEIGHTS):
+        yield _signal(SignalKind.LINKS, "many_cards", message, contact_weight, "/user/contact")
+    address_weight = _step(suspect.address_new_instruments, _ADDRESS_LINK_WEIGHTS)
+    if address_weight:
         message = "many different cards or accounts were used with this address"
-        yield _signal(SignalKind.LINKS, "many_cards_at_address", message, weight, "/billingAddress")
+        yield _signal(SignalKind.LINKS, "many_cards_at_address", message, address_weight, "/billingAddress")
 
 
 def _signal(kind: SignalKind, code: str, message: str, weight: int, field: str = "") -> Signal:

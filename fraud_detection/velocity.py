@@ -21,13 +21,15 @@ class Pace:
 @dataclass(frozen=True, slots=True)
 class _Counts:
     window: int
-    before: int
-    now: int
+    previous_orders: int
+    current_orders: int
     last_s: float
     peak: Pace
 
 
 class VelocityWindow:
+    """The pace of the `keys_max` keys that have ordered most recently."""
+
     def __init__(self, window_s: float, keys_max: int) -> None:
         self._window_s = window_s
         self._keys_max = keys_max
@@ -35,20 +37,31 @@ class VelocityWindow:
 
     def observe(self, key: bytes, now_s: float) -> Pace:
         """Records one order for `key`. `now_s` must be monotonic."""
-        number, position = divmod(now_s, self._window_s)
+        number, elapsed_s = divmod(now_s, self._window_s)
         window = int(number)
         counts = self._counts.pop(key, None)
-        if counts is None:
-            before, now = 0, 1
-        elif counts.window == window:
-            before, now = counts.before, counts.now + 1
-        else:
-            before, now = counts.now if counts.window == window - 1 else 0, 1
-        pace = Pace(now + int(before * (1 - position / self._window_s)), None)
-        if counts is not None and (pause_s := now_s - counts.last_s) < self._window_s:
-            shortest_s = pause_s if counts.peak.interval_s is None else min(pause_s, counts.peak.interval_s)
-            pace = Pace(max(pace.orders, counts.peak.orders), shortest_s)
-        self._counts[key] = _Counts(window, before, now, now_s, pace)
+        previous_orders = _orders_in(window - 1, counts)
+        current_orders = _orders_in(window, counts) + 1
+        overlap = 1 - elapsed_s / self._window_s
+        pace = self._peak(counts, current_orders + int(previous_orders * overlap), now_s)
+
+        self._counts[key] = _Counts(window, previous_orders, current_orders, now_s, pace)
         if len(self._counts) > self._keys_max:
             self._counts.popitem(last=False)
         return pace
+
+    def _peak(self, counts: _Counts | None, orders: int, now_s: float) -> Pace:
+        if counts is None or now_s - counts.last_s >= self._window_s:
+            return Pace(orders, interval_s=None)
+        interval_s = now_s - counts.last_s
+        if counts.peak.interval_s is not None:
+            interval_s = min(interval_s, counts.peak.interval_s)
+        return Pace(max(orders, counts.peak.orders), interval_s)
+
+
+def _orders_in(window: int, counts: _Counts | None) -> int:
+    if counts is None:
+        return 0
+    if window == counts.window:
+        return counts.current_orders
+    return counts.previous_orders if window == counts.window - 1 else 0

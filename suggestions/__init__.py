@@ -1,4 +1,12 @@
-"""Suggests further books during checkout (event F), recommends books for a basket, and searches the catalogue."""
+"""Suggests further books during checkout (event F), recommends books for a basket, and searches the catalogue.
+
+Read in this order:
+
+1. servicer.py performs event F.
+2. recommender.py finds similar books by their vectors, or by subject while PostgreSQL is down.
+3. searcher.py searches by words and by meaning.
+4. indexer.py copies the database's books to PostgreSQL, and vectoriser.py adds their vectors.
+"""
 
 import os
 

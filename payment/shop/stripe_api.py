@@ -79,7 +79,8 @@ class StripeApi:
         status = error.http_status or 0
         # The exception's own message can quote a whole response. Stripe's message can quote a key.
         details: dict[str, Any] = error.error.to_dict() if error.error is not None else {}
-        code, message = details.get("code"), _KEY.sub("(key)", str(details.get("message") or ""))[:300]
+        code = details.get("code")
+        message = _KEY.sub("(key)", str(details.get("message") or ""))[:300]
         cause = f"Stripe responded with {status}: {message}" if message else f"Stripe responded with {status}"
         if code == "idempotency_key_in_use":
             return Unavailable(cause)
@@ -89,6 +90,10 @@ class StripeApi:
             return Refused(_ended(message or cause), code=str(code or ""), param=str(details.get("param") or ""))
         if status >= 500 and (error.headers or {}).get("Idempotent-Replayed") == "true":
             return StoredFailure(cause)
+        return self._report_unusable(error, status, cause)
+
+    def _report_unusable(self, error: stripe.StripeError, status: int, cause: str) -> Unusable:
+        """Logs a failure that would hit any request, and notes it in `health`."""
         if status == 401:
             failure = Unusable(Cause.KEY_REFUSED, f"Stripe does not accept the shop's key. {_ended(cause)} {SET_KEY}")
         elif status == 403:

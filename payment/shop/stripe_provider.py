@@ -113,7 +113,8 @@ class StripeProvider(Provider):
         return await self.read(billed)
 
     async def refund(self, billed: BilledOrder, refund: BillRefund) -> Report:
-        if (units := to_units(refund.amount_cents, billed.order.currency)) is None:
+        units = to_units(refund.amount_cents, billed.order.currency)
+        if units is None:
             return owed(refund, f"Stripe cannot refund this exact amount in {billed.order.currency}.")
         # Idempotency keys expire after a day, so the list is what prevents a second refund in the long run.
         try:
@@ -126,7 +127,11 @@ class StripeProvider(Provider):
         try:
             return await self._create_refund(billed, refund, units, key=refund.refund_id)
         except StoredFailure:
-            existing = await self._refunds_of(billed)
+            return await self._refund_after_stored_failure(billed, refund, units)
+
+    async def _refund_after_stored_failure(self, billed: BilledOrder, refund: BillRefund, units: int) -> Report:
+        """Stripe replays its failure for this idempotency key, so a plain retry cannot succeed."""
+        existing = await self._refunds_of(billed)
         if report := _report_of(refund, existing):
             return report
         # The failed request may still take effect. A new key is safe only if the payment cannot cover both requests.

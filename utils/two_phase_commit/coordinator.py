@@ -61,6 +61,11 @@ class AttemptState(enum.Enum):
 
 
 class Coordinator:
+    """The state machine that takes one order from its first Prepare until it is fully acknowledged.
+
+    It keeps nothing durable. After a change of leader, a new Coordinator continues from the decision log.
+    """
+
     def __init__(
         self,
         order_id: str,

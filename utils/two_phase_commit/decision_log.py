@@ -55,7 +55,10 @@ SNAPSHOT: Format[_DecisionState] = Format("a snapshot of the decision log", _Dec
 
 
 class DecisionLog:
-    """A utils.raft StateMachine. A node may lag behind, but every decision that it has applied is final."""
+    """The decisions that a participant may still need, as a utils.raft StateMachine.
+
+    A node may lag behind, but every decision that it has applied is final.
+    """
 
     def __init__(self) -> None:
         self._decisions: dict[str, OrderDecision] = {}

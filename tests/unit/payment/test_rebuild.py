@@ -147,7 +147,7 @@ async def test_a_journal_that_lacks_a_capture_is_rebuilt_although_it_is_not_new(
     await witness.GetMarks(GetMarksRequest(captured_ids=[words.order_id(2)]), Context())
     assert not is_behind.is_set()
     rebuilder, marker = Rebuild(payment.participant, payment.payments, GATEWAY), tmp_path / "rebuilding"
-    with mock.patch.object(rebuild.two_phase_commit_pb2_grpc, "CoordinatorServiceStub", return_value=world):
+    with mock.patch.object(rebuild, "CoordinatorServiceStub", return_value=world):
         rebuilding = asyncio.create_task(rebuilder.keep_complete(marker, ["127.0.0.1:1"], is_behind))
         await witness.GetMarks(GetMarksRequest(captured_ids=[words.order_id(1)]), Context())
         await eventually_async(lambda: world.listings and not marker.exists(), "the journal is complete")
