@@ -39,7 +39,7 @@ class RetainedOrders:
 
     def has_completed(self, order_id: str) -> bool:
         """Whether the order is completed, in memory or evicted. This decodes no record."""
-        return order_id in self._completed or order_id in self._evicted
+        return order_id in self._completed.heads or order_id in self._evicted
 
     def unrecorded_ids(self) -> list[str]:
         """Returns the ids of the completed orders whose latest change PostgreSQL may not have."""
