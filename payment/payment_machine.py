@@ -36,7 +36,7 @@ class Prepare(msgspec.Struct, frozen=True, tag=True):
     finished_below: int
 
 
-class Refund(msgspec.Struct, frozen=True, tag=True):
+class RefundPayment(msgspec.Struct, frozen=True, tag="Refund"):
     order_id: str
     amount_cents: int
     clock: PackedClock = b""
@@ -58,7 +58,7 @@ class LimitPayments(msgspec.Struct, frozen=True, tag=True):
     payments_max: int
 
 
-Change = Prepare | Decide | Refund | Restore | FinishRebuild | LimitPayments
+Change = Prepare | Decide | RefundPayment | Restore | FinishRebuild | LimitPayments
 Result = tuple[Vote, ...] | tuple[Acknowledgement, ...] | Compensated | FailedPrecondition | int | None
 
 
@@ -131,7 +131,7 @@ class PaymentMachine:
                 return tuple(core.prepare(one.attempt, one.position, one.charge, one.clock) for one in orders)
             case Decide(decisions):
                 return tuple(core.decide(decision) for decision in decisions)
-            case Refund():
+            case RefundPayment():
                 return self._refund(change, payments)
             case Restore(commits):
                 restored = restore(commits, self.records, payments, gateway)
@@ -145,7 +145,7 @@ class PaymentMachine:
                 return None
         assert_never(change)
 
-    def _refund(self, refund: Refund, payments: Payments) -> Compensated | FailedPrecondition:
+    def _refund(self, refund: RefundPayment, payments: Payments) -> Compensated | FailedPrecondition:
         compensation = Compensation(refund.order_id, refund.position, (), refund.amount_cents, refund.clock)
         try:
             compensated = payments.compensate(compensation)

@@ -51,7 +51,7 @@ class ReplicatedPayments(ReplicatedRecords[Charge]):
         return votes
 
     async def compensate(self, compensation: Compensation) -> Compensated:
-        refund = payment_machine.Refund(
+        refund = payment_machine.RefundPayment(
             compensation.order_id, compensation.amount_cents, compensation.clock, compensation.position
         )
         result: Compensated | FailedPrecondition = await self._propose(refund)

@@ -13,7 +13,7 @@ from utils.rpc.errors import Unavailable
 SET_KEY: Final = "Run `bookstore secrets set STRIPE_SECRET_KEY` with the secret key from Stripe's dashboard."
 
 
-class Cause(enum.StrEnum):
+class FailureCause(enum.StrEnum):
     NO_KEY = "no_key"
     KEY_REFUSED = "key_refused"
     PAGE_REFUSED = "page_refused"
@@ -23,14 +23,14 @@ class Cause(enum.StrEnum):
 class Unusable(Unavailable):
     """The provider cannot be used for any bill. The message gives the owner the cause and the remedy."""
 
-    def __init__(self, cause: Cause, message: str) -> None:
+    def __init__(self, cause: FailureCause, message: str) -> None:
         super().__init__(message, cause=cause.value)
         self.cause = cause
 
 
 def unreachable(what: str) -> Unusable:
     remedy = "The shop keeps trying. If this lasts, check the server's internet connection and status.stripe.com."
-    return Unusable(Cause.UNREACHABLE, f"{what.rstrip('.')}. {remedy}")
+    return Unusable(FailureCause.UNREACHABLE, f"{what.rstrip('.')}. {remedy}")
 
 
 class BilledOrder(msgspec.Struct, frozen=True):

@@ -9,7 +9,7 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from payment.shop.provider import SET_KEY, BilledOrder, Cause, ManualProvider, Provider, Unusable, unreachable
+from payment.shop.provider import SET_KEY, BilledOrder, FailureCause, ManualProvider, Provider, Unusable, unreachable
 from shop_rules.billing.bill_events import Report
 from shop_rules.billing.bill_steps import Step, StepKind
 from shop_rules.convert import event_to_proto, order_record_from_proto
@@ -73,7 +73,7 @@ class ProviderServicer(billing_pb2_grpc.ProviderServiceServicer):
             if not self._has_logged_missing_key:
                 self._has_logged_missing_key = True
                 log.error("alarm: the shop needs Stripe, but STRIPE_SECRET_KEY is not set")
-            raise Unusable(Cause.NO_KEY, f"STRIPE_SECRET_KEY is not set. {SET_KEY}")
+            raise Unusable(FailureCause.NO_KEY, f"STRIPE_SECRET_KEY is not set. {SET_KEY}")
         return self._stripe
 
 

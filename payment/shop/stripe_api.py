@@ -12,7 +12,7 @@ import msgspec
 import stripe
 
 from payment.config import StripeConfig
-from payment.shop.provider import SET_KEY, Cause, Unusable, unreachable
+from payment.shop.provider import SET_KEY, FailureCause, Unusable, unreachable
 from payment.shop.stripe_health import Forbidden, StripeHealth
 from utils.observe.logging import get_logger
 from utils.rpc.errors import Unavailable
@@ -95,13 +95,17 @@ class StripeApi:
     def _report_unusable(self, error: stripe.StripeError, status: int, cause: str) -> Unusable:
         """Logs a failure that would hit any request, and notes it in `health`."""
         if status == 401:
-            failure = Unusable(Cause.KEY_REFUSED, f"Stripe does not accept the shop's key. {_ended(cause)} {SET_KEY}")
+            failure = Unusable(
+                FailureCause.KEY_REFUSED, f"Stripe does not accept the shop's key. {_ended(cause)} {SET_KEY}"
+            )
         elif status == 403:
             remedy = f"Give the key that permission in Stripe's dashboard, or replace it. {SET_KEY}"
-            failure = Forbidden(Cause.KEY_REFUSED, f"The shop's key lacks a permission. {_ended(cause)} {remedy}")
+            failure = Forbidden(
+                FailureCause.KEY_REFUSED, f"The shop's key lacks a permission. {_ended(cause)} {remedy}"
+            )
         else:
             failure = unreachable(cause if status else f"Stripe cannot be reached ({type(error.__cause__).__name__})")
-        if failure.cause is Cause.KEY_REFUSED:
+        if failure.cause is FailureCause.KEY_REFUSED:
             log.error("alarm: Stripe does not accept STRIPE_SECRET_KEY", cause=cause)
         else:
             log.warning("a request to Stripe failed", cause=failure.message, request_id=error.request_id)

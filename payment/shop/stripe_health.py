@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable
 from time import monotonic
 from typing import Final
 
-from payment.shop.provider import Cause, Unusable
+from payment.shop.provider import FailureCause, Unusable
 
 # The minimum time between a failed probe and the next one. A response counts as fresh for as long.
 PROBE_PAUSE_S: Final = 2.0
@@ -29,7 +29,7 @@ class Forbidden(Unusable):
 class StripeHealth:
     def __init__(self) -> None:
         # Why the latest request failed. Any proper response clears it.
-        self.failure: Unusable | None = Unusable(Cause.UNREACHABLE, "Stripe has not responded yet.")
+        self.failure: Unusable | None = Unusable(FailureCause.UNREACHABLE, "Stripe has not responded yet.")
         # Why Stripe refuses the shop's payment pages. Only a probe that opens one clears it.
         self.page_refusal: Unusable | None = None
         self._responded_at = self._probe_failed_at = -math.inf

@@ -88,7 +88,7 @@ class Session(Tagged):
         return Noticed(self.id, f"Stripe reports a payment {problem}. Look for {payment_id or self.id} in Stripe.")
 
 
-class Refund(Tagged):
+class StripeRefund(Tagged):
     status: Literal["pending", "requires_action", "succeeded", "failed", "canceled"]
     amount: _Units
     currency: str
@@ -139,7 +139,7 @@ class EvidenceDetails(msgspec.Struct):
     due_by: _Seconds | None = None
 
 
-class Dispute(msgspec.Struct):
+class StripeDispute(msgspec.Struct):
     id: _Id
     payment_intent: str | None
     status: str
@@ -165,7 +165,7 @@ class Dispute(msgspec.Struct):
         return Disputed(self.id, state, amount_cents, case, is_converted or msgspec.UNSET, details)
 
 
-class Event(msgspec.Struct):
+class StripeEvent(msgspec.Struct):
     """Only `id` is required, so that one strange event cannot make a whole page unreadable."""
 
     id: _Id
@@ -178,7 +178,7 @@ class Event(msgspec.Struct):
     def at_s(self) -> int:
         return self.created if isinstance(self.created, int) and 0 < self.created < 10**11 else 0
 
-    def subject(self) -> Session | Refund | Dispute | None:
+    def subject(self) -> Session | StripeRefund | StripeDispute | None:
         """Returns None for an event of another type or shape."""
         try:
             return msgspec.convert(self.data["object"], EVENT_SUBJECTS[self.type])
@@ -186,15 +186,15 @@ class Event(msgspec.Struct):
             return None
 
 
-EVENT_SUBJECTS: Final[dict[str, type[Session | Refund | Dispute]]] = {
+EVENT_SUBJECTS: Final[dict[str, type[Session | StripeRefund | StripeDispute]]] = {
     "checkout.session.completed": Session,
-    "refund.created": Refund,
-    "refund.updated": Refund,
-    "refund.failed": Refund,
-    "charge.dispute.created": Dispute,
+    "refund.created": StripeRefund,
+    "refund.updated": StripeRefund,
+    "refund.failed": StripeRefund,
+    "charge.dispute.created": StripeDispute,
     # An inquiry that becomes a chargeback has only these two.
-    "charge.dispute.updated": Dispute,
-    "charge.dispute.funds_withdrawn": Dispute,
-    "charge.dispute.closed": Dispute,
-    "charge.dispute.funds_reinstated": Dispute,
+    "charge.dispute.updated": StripeDispute,
+    "charge.dispute.funds_withdrawn": StripeDispute,
+    "charge.dispute.closed": StripeDispute,
+    "charge.dispute.funds_reinstated": StripeDispute,
 }

@@ -5,7 +5,7 @@ from typing import Final
 
 from stripe.params.checkout import SessionCreateParams
 
-from payment.shop.provider import BilledOrder, Cause, Unusable
+from payment.shop.provider import BilledOrder, FailureCause, Unusable
 from payment.shop.stripe_amounts import payable_units
 from payment.shop.stripe_api import Refused, StripeApi
 from payment.shop.stripe_objects import Session
@@ -65,7 +65,7 @@ def is_about_the_amount(refusal: Refused) -> bool:
 
 def pages_refused(refusal: Refused) -> Unusable:
     remedy = "Fix this in Stripe's dashboard or in the shop's settings, or ask Stripe's support."
-    return Unusable(Cause.PAGE_REFUSED, f"Stripe refuses to open payment pages: “{refusal.message}” {remedy}")
+    return Unusable(FailureCause.PAGE_REFUSED, f"Stripe refuses to open payment pages: “{refusal.message}” {remedy}")
 
 
 async def _create(api: StripeApi, parameters: SessionCreateParams, lifetime_s: int) -> Opened:

@@ -10,7 +10,16 @@ from stripe import StripeObject
 from stripe.params import EventListParams, RefundCreateParams, RefundListParams
 
 from payment.config import StripeConfig
-from payment.shop.provider import BilledOrder, Cause, EventPage, LedgerPage, Provider, Unusable, owed, unreachable
+from payment.shop.provider import (
+    BilledOrder,
+    EventPage,
+    FailureCause,
+    LedgerPage,
+    Provider,
+    Unusable,
+    owed,
+    unreachable,
+)
 from payment.shop.stripe_amounts import payable_units, to_units
 from payment.shop.stripe_api import REQUEST_TIMEOUT_S, Refused, StoredFailure, StripeApi, UnknownId
 from payment.shop.stripe_health import Forbidden
@@ -18,12 +27,12 @@ from payment.shop.stripe_ledger import ledger_page
 from payment.shop.stripe_objects import (
     DISPUTE_CODES,
     EVENT_SUBJECTS,
-    Dispute,
-    Event,
     Page,
     PaymentIntent,
-    Refund,
     Session,
+    StripeDispute,
+    StripeEvent,
+    StripeRefund,
 )
 from payment.shop.stripe_pages import is_about_the_amount, open_page, pages_refused, try_page
 from shop_rules.billing.bill_events import Expired, NotOpened, Obstacle, Opened, Report
@@ -145,7 +154,7 @@ class StripeProvider(Provider):
         )
 
     async def read_refund(self, billed: BilledOrder, refund: BillRefund) -> Report | None:
-        found = await self._get(billed, self._refunds.retrieve_async(refund.provider_id), Refund)
+        found = await self._get(billed, self._refunds.retrieve_async(refund.provider_id), StripeRefund)
         return None if found.state is refund.state and not found.obstacle else found.report(refund.refund_id)
 
     async def events(self, since_ms: int, after: str = "") -> EventPage:
@@ -155,7 +164,7 @@ class StripeProvider(Provider):
         if after:
             parameters["starting_after"] = after
         try:
-            page = await self._api.call(self._events.list_async(parameters), Page[Event])
+            page = await self._api.call(self._events.list_async(parameters), Page[StripeEvent])
         except (UnknownId, Refused):
             if not after:
                 raise
@@ -183,11 +192,11 @@ class StripeProvider(Provider):
         if health.page_refusal is not None:
             await self._try_page(currency)
             return
-        if health.failure is not None and health.failure.cause is Cause.KEY_REFUSED:
+        if health.failure is not None and health.failure.cause is FailureCause.KEY_REFUSED:
             # A key can stay revoked for months. Stripe rations only reads, so this tries a write without effect first.
             with suppress(UnknownId, Refused):
                 await self._api.call(self._sessions.expire_async("cs_probe"), Session)
-        await self._api.call(self._events.list_async({"limit": 1}), Page[Event])
+        await self._api.call(self._events.list_async({"limit": 1}), Page[StripeEvent])
 
     async def _try_page(self, currency: str) -> None:
         health = self._api.health
@@ -202,14 +211,14 @@ class StripeProvider(Provider):
         health.page_refusal = None
 
     async def _entry(
-        self, subject: Session | Refund | Dispute, at_s: int, order_ids: dict[str, str]
+        self, subject: Session | StripeRefund | StripeDispute, at_s: int, order_ids: dict[str, str]
     ) -> tuple[str, Report] | None:
         """Returns None for another program's object. `order_ids` caches the order of each payment that was read."""
         if isinstance(subject, Session):
             if subject.payment_status != "paid" or not subject.our_id("order_id") or not subject.tag("currency"):
                 return None
             return subject.our_id("order_id"), subject.payment(subject.tag("currency"), is_live=self._is_live)
-        if isinstance(subject, Refund) and subject.our_id("order_id") and subject.our_id("refund_id"):
+        if isinstance(subject, StripeRefund) and subject.our_id("order_id") and subject.our_id("refund_id"):
             return subject.our_id("order_id"), subject.event(subject.our_id("refund_id"))
         if not (payment_id := subject.payment_intent):
             return None
@@ -220,13 +229,15 @@ class StripeProvider(Provider):
                 order_ids[payment_id] = payment.our_id("order_id")
         if not order_ids[payment_id]:
             return None
-        return order_ids[payment_id], subject.event("") if isinstance(subject, Refund) else subject.event(at_s)
+        return order_ids[payment_id], subject.event("") if isinstance(subject, StripeRefund) else subject.event(at_s)
 
     async def _create_refund(self, billed: BilledOrder, refund: BillRefund, units: int, *, key: str) -> Report:
         metadata = {"order_id": billed.order.order_id, "refund_id": refund.refund_id}
         parameters = RefundCreateParams(payment_intent=billed.bill.payment_id, amount=units, metadata=metadata)
         try:
-            created = await self._get(billed, self._refunds.create_async(parameters, {"idempotency_key": key}), Refund)
+            created = await self._get(
+                billed, self._refunds.create_async(parameters, {"idempotency_key": key}), StripeRefund
+            )
         except Refused as error:
             # The cause may be that a concurrent request has just made this very refund.
             if report := _report_of(refund, await self._refunds_of(billed)):
@@ -235,12 +246,12 @@ class StripeProvider(Provider):
             return replace(refused, obstacle=Obstacle.DISPUTE) if error.metadata["code"] in DISPUTE_CODES else refused
         return created.report(refund.refund_id)
 
-    async def _refunds_of(self, billed: BilledOrder) -> list[Refund]:
+    async def _refunds_of(self, billed: BilledOrder) -> list[StripeRefund]:
         """Returns all refunds of the order's payment, the newest first."""
         parameters = RefundListParams(payment_intent=billed.bill.payment_id, limit=PAGE_SIZE)
-        refunds: list[Refund] = []
+        refunds: list[StripeRefund] = []
         while True:
-            page = await self._get(billed, self._refunds.list_async(parameters), Page[Refund])
+            page = await self._get(billed, self._refunds.list_async(parameters), Page[StripeRefund])
             refunds += page.data
             if not (page.has_more and page.data):
                 return refunds
@@ -266,6 +277,6 @@ async def _as_probe(requests: Awaitable[None]) -> None:
         raise unreachable(error.message) from None
 
 
-def _report_of(refund: BillRefund, existing: list[Refund]) -> Report | None:
+def _report_of(refund: BillRefund, existing: list[StripeRefund]) -> Report | None:
     ours = [candidate for candidate in existing if candidate.tag("refund_id") == refund.refund_id]
     return ours[-1].report(refund.refund_id) if ours else None

@@ -143,7 +143,7 @@ class ReportOnBill(Change, frozen=True, tag="report_on_bill"):
         return type(self.event).__name__
 
 
-class Book(Change, frozen=True, tag="book"):
+class RecordBooking(Change, frozen=True, tag="book"):
     """The owner records one payment, reverses an entry, or settles a difference."""
 
     by, since, is_always_accepted = Role.OWNER, 14, True

@@ -19,7 +19,7 @@ from shop_rules.billing import bookings
 from shop_rules.billing.bill_events import BillRefusedError, Cancel, OwnerRequest, Received, Release, Repaid
 from shop_rules.billing.bookings import Booking, Payment, Reversal, Settlement
 from shop_rules.changes.fulfilment import ReturnUnpaid
-from shop_rules.changes.money import Book, EditBill
+from shop_rules.changes.money import EditBill, RecordBooking
 from shop_rules.record.bill import Bill
 from shop_rules.record.entries import EntryKind
 from shop_rules.record.order_record import OrderRecord, OrderState
@@ -64,7 +64,7 @@ def add_payment(
         raise InvalidInputError("a payment must be more than 0", argument="amount")
     arrived_at_ms = _arrived_at_ms(record, arrived_on, time_zone) if arrived_on else 0
     payment = Payment(key, amount_cents, tender, arrived_at_ms or UNSET, is_handover or UNSET)
-    return shop.change(order_id, Book(payment), operator=operator, wait_s=wait_s)
+    return shop.change(order_id, RecordBooking(payment), operator=operator, wait_s=wait_s)
 
 
 def _arrived_at_ms(record: OrderRecord, day: date, time_zone: str) -> int:
@@ -106,7 +106,7 @@ def reverse_entry(shop: Shop, order_id: str, number: int, *, operator: str, wait
     """Adds the opposite of a mistaken entry. An order's entries are numbered from 1."""
     if not 1 <= number <= len(entries_of(get_order(shop, order_id))):
         raise InvalidInputError(f"the order has no entry {number}", argument="number")
-    return shop.change(order_id, Book(Reversal(number)), operator=operator, wait_s=wait_s)
+    return shop.change(order_id, RecordBooking(Reversal(number)), operator=operator, wait_s=wait_s)
 
 
 def settle_difference(
@@ -115,7 +115,7 @@ def settle_difference(
     """Writes off the `Bill.difference_cents` that the owner has seen. With `repay`, a surplus is owed instead."""
     if not 0 < abs(difference_cents) <= AMOUNT_CENTS_MAX:
         raise RefusedError("the order has no such difference to settle")
-    return shop.change(order_id, Book(Settlement(difference_cents, repay)), operator=operator, wait_s=wait_s)
+    return shop.change(order_id, RecordBooking(Settlement(difference_cents, repay)), operator=operator, wait_s=wait_s)
 
 
 def cancel_order(shop: Shop, order_id: str, *, operator: str, wait_s: float = 0) -> OrderRecord:

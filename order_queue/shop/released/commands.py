@@ -214,7 +214,7 @@ def _parts(old: Change) -> tuple[TypedChange, int, str]:  # noqa: C901 - one cas
         case ErasePersonalData():
             return _EraseWithoutTexts(), 0, ""
         case AddBooking():
-            return money.Book(old.booking), old.at_ms, old.operator
+            return money.RecordBooking(old.booking), old.at_ms, old.operator
         case ChangeBill(event=bill_events.Withdraw() | bill_events.CustomerCancel()):
             return customer.GiveUp(isinstance(old.event, bill_events.CustomerCancel)), old.at_ms, old.operator
         case ChangeBill():
@@ -267,7 +267,7 @@ def downgraded(command: ChangeOrder, record: OrderRecord) -> Change | None:  # n
         case personal_data.Erase():
             kind = EraseWithTexts if personal_data.has_texts(record) else ErasePersonalData
             return kind(order_id, bounds, archived)
-        case money.Book(booking) if _is_released(booking):
+        case money.RecordBooking(booking) if _is_released(booking):
             return AddBooking(order_id, booking, at_ms, operator, archived)
         case money.EditBill(event) | money.ReportOnBill(event) if _is_released(event):
             return ChangeBill(order_id, _without_payment_id(event), at_ms, archived, operator)

@@ -92,7 +92,7 @@ class ReleasedBillServicer(BillServicer):
     async def AddBooking(self, request: billing_pb2.AddBookingRequest, context: Any) -> billing_pb2.ChangeBillResponse:
         if (booking := booking_from_proto(request.booking)) is None:
             raise InvalidArgument("booking is missing")
-        made = await _make(self._changer, request, money.Book(booking), context)
+        made = await _make(self._changer, request, money.RecordBooking(booking), context)
         return billing_pb2.ChangeBillResponse(record=order_record_to_proto(made.record), is_new=made.is_new)
 
     async def WithdrawOrder(

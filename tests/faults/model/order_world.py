@@ -25,7 +25,7 @@ from shop_rules.billing.bookings import Payment, Reversal, Settlement
 from shop_rules.changes.change import Cause, Change, ChangeRefusedError, changed
 from shop_rules.changes.customer import CloseWithdrawals, GiveUp, Withdraw
 from shop_rules.changes.fulfilment import Pack, ReturnUnpaid, Ship, Unpack, Unship
-from shop_rules.changes.money import Book, EditBill, KeepRest, RefundAll, ReportOnBill
+from shop_rules.changes.money import EditBill, KeepRest, RecordBooking, RefundAll, ReportOnBill
 from shop_rules.changes.personal_data import Erase
 from shop_rules.orders.order_status import Finding, findings
 from shop_rules.record.bill import OWED, Bill, RefundState
@@ -284,7 +284,7 @@ class OrderWorld:
         for cents, before in amounts:
             text, after = f"the customer pays {cents}", replace(before, paid=truth.paid + cents)
             if not self._scenario.method.is_hosted:
-                yield _Offer(text, Book(Payment(f"after {truth.paid}", cents)), after)
+                yield _Offer(text, RecordBooking(Payment(f"after {truth.paid}", cents)), after)
             elif bill.collecting:
                 yield _Offer(text, ReportOnBill(events.Received(cents, bill.session_id, "pi_1")), after)
         if used := self._once(WITHDRAWAL, truth):
@@ -355,20 +355,25 @@ class OrderWorld:
             yield _Offer("the owner cancels", EditBill(events.Cancel()), truth, True)
         if bill.difference_cents < 0 and (used := self._once(FALSE_PAYMENT, truth, MISTAKE)):
             yield _Offer(
-                "the owner records a payment that never arrived", Book(Payment(MISTAKE, -bill.difference_cents)), used
+                "the owner records a payment that never arrived",
+                RecordBooking(Payment(MISTAKE, -bill.difference_cents)),
+                used,
             )
         if bill.received_cents > truth.paid:
             payments = {n: it for n, it in standing(record.entries).items() if it.kind is EntryKind.PAYMENT}
             false = next((number for number, it in payments.items() if it.reference == MISTAKE), min(payments))
-            yield _Offer("the owner reverses the false payment", Book(Reversal(false)), truth, True)
+            yield _Offer("the owner reverses the false payment", RecordBooking(Reversal(false)), truth, True)
         elif bill.difference_cents > 0:
             for repay, verb in ((True, "repays"), (False, "keeps")):
                 yield _Offer(
-                    f"the owner {verb} the surplus", Book(Settlement(bill.difference_cents, repay)), truth, True
+                    f"the owner {verb} the surplus",
+                    RecordBooking(Settlement(bill.difference_cents, repay)),
+                    truth,
+                    True,
                 )
         # Only the price of books that the customer has, or is still to get, can be written off.
         elif bill.difference_cents < 0 and (truth.out == COPIES or (truth.paid and not truth.has_left)):
-            yield _Offer("the owner writes off the rest", Book(Settlement(bill.difference_cents)), truth, True)
+            yield _Offer("the owner writes off the rest", RecordBooking(Settlement(bill.difference_cents)), truth, True)
 
     def _refunds(self, record: OrderRecord, bill: Bill, truth: Truth) -> Iterator[_Offer]:
         if record.bill is None:
@@ -413,9 +418,9 @@ class OrderWorld:
         for number, entry in standing(record.entries).items():
             if entry.kind is EntryKind.REFUND and entry.reference in truth.unmade:
                 after = replace(truth, unmade=tuple(it for it in truth.unmade if it != entry.reference))
-                yield _Offer("the owner reverses the false refund", Book(Reversal(number)), after, True)
+                yield _Offer("the owner reverses the false refund", RecordBooking(Reversal(number)), after, True)
             elif entry.kind is EntryKind.CANCELLATION and GOODWILL in truth.used:
-                yield _Offer("the owner reverses the cancellation", Book(Reversal(number)), truth)
+                yield _Offer("the owner reverses the cancellation", RecordBooking(Reversal(number)), truth)
 
     def _problems(self, record: OrderRecord, bill: Bill, truth: Truth) -> Iterator[_Offer]:
         if record.payment.is_standing and (used := self._once(NOTICE, truth)):

@@ -182,8 +182,8 @@ _CHANGES: Final[dict[str, tuple[QueuedOrder, Change]]] = {
     "SetNote": (_COLLECTED, personal_data.SetNote(digest(b""), b"\x01note")),
     "Pack": (_COLLECTED, fulfilment.Pack("2026-01-04-abcd")),
     "Unpack": (_COLLECTED, fulfilment.Unpack()),
-    "a payment": (_COLLECTED, money.Book(bookings.Payment("a", 1_900, Tender.CASH, 1_767_225_600_000, True))),
-    "a write-off": (_COLLECTED, money.Book(bookings.Settlement(-20))),
+    "a payment": (_COLLECTED, money.RecordBooking(bookings.Payment("a", 1_900, Tender.CASH, 1_767_225_600_000, True))),
+    "a write-off": (_COLLECTED, money.RecordBooking(bookings.Settlement(-20))),
     "Ship": (_COLLECTED, fulfilment.Ship("2026-01-04-abcd", "RR1", is_collected=True)),
     "Unship": (_COLLECTED, fulfilment.Unship("2026-01-04-abcd")),
     "Withdraw": (_COLLECTED, customer.Withdraw(True, "cd" * 16, b"\x01words", notify=True)),
@@ -199,7 +199,7 @@ _CHANGES: Final[dict[str, tuple[QueuedOrder, Change]]] = {
         _DISPUTED,
         money.ReportOnBill(bill_events.Disputed("dp_3", DisputeState.LOST, 2_000, Case.CHARGEBACK, True)),
     ),
-    "a reversal": (_DECLINED, money.Book(bookings.Reversal(1))),
+    "a reversal": (_DECLINED, money.RecordBooking(bookings.Reversal(1))),
     "ReturnUnpaid": (_DECLINED, fulfilment.ReturnUnpaid()),
     "GiveUp": (_ABANDONED, customer.GiveUp(any_method=True)),
     "a restock": (_ABANDONED, money.ReportOnBill(bill_events.Restocked())),
@@ -426,7 +426,7 @@ FINISHED_BELOW: Final = 1
 _GATEWAY = SimulatedGateway("seed", None, 0.0)
 _ACCOUNT = Charge(900, PaymentInstrument(PaymentMethod.BANK_TRANSFER, "", "4321"))
 PAYMENT_COMMANDS: Final = {
-    type(change).__name__: payment.Command(_GATEWAY, change)
+    change.__struct_config__.tag: payment.Command(_GATEWAY, change)
     for change in (
         payment.Prepare(
             (
@@ -437,7 +437,7 @@ PAYMENT_COMMANDS: Final = {
             finished_below=1,
         ),
         payment.Decide((Decision(_ATTEMPTS[0], commit=True, position=2, clock=_DECIDED_CLOCK),)),
-        payment.Refund(_FIRST, 4_998, _DECIDED_CLOCK),
+        payment.RefundPayment(_FIRST, 4_998, _DECIDED_CLOCK),
         payment.Restore(Commits((Commit(_FOURTH, 5, _CHARGE, "PAY-4", "REF-4"),), finished_below=3)),
         payment.FinishRebuild(),
         payment.LimitPayments(50_000),

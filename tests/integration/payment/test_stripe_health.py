@@ -6,7 +6,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from payment.shop import stripe_health
-from payment.shop.provider import Cause, Unusable
+from payment.shop.provider import FailureCause, Unusable
 from payment.shop.provider_servicer import ProviderServicer
 from payment.shop.stripe_health import Forbidden, StripeHealth
 from payment.shop.stripe_provider import StripeProvider
@@ -91,7 +91,7 @@ async def test_a_key_that_may_not_read_costs_few_reads_in_a_month(clock) -> None
 
     async def read() -> None:
         reads.append(clock.now_s)
-        raise Forbidden(Cause.KEY_REFUSED, "No permission.")
+        raise Forbidden(FailureCause.KEY_REFUSED, "No permission.")
 
     for clock.now_s in range(0, 30 * DAY_S, 600):
         with pytest.raises(Unusable):

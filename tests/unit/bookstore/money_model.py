@@ -21,7 +21,7 @@ from order_queue.shop.released.commands import AddBooking, ChangeBill
 from shop_rules.accounts import audit
 from shop_rules.accounts.ledger import entries_of, is_simulated
 from shop_rules.billing import bill_events as events, bookings
-from shop_rules.changes.money import Book, EditBill, ReportOnBill
+from shop_rules.changes.money import EditBill, RecordBooking, ReportOnBill
 from shop_rules.invoices.document import Document, document_of
 from shop_rules.record.bill import OWED, RETURNED, BillState, DisputeState, RefundState
 from shop_rules.record.disputes import Case, Details
@@ -197,7 +197,7 @@ class Accountant:
             kind = AddBooking if isinstance(change, bookings.Booking) else ChangeBill
             return kind(order_id, change, self.now_ms, operator="ada")
         carrier = (
-            Book
+            RecordBooking
             if isinstance(change, bookings.Booking)
             else ReportOnBill
             if isinstance(change, events.Report)

@@ -17,7 +17,7 @@ from order_queue.shop import commands
 from order_queue.shop.fulfilment import fulfilment_servicer
 from shop_rules.accounts import sales
 from shop_rules.billing import bill_events as events, bookings
-from shop_rules.changes.money import Book
+from shop_rules.changes.money import RecordBooking
 from shop_rules.record.bill import Bill, RefundState
 from shop_rules.settings.schema import ShopSettings
 from tests.unit.bookstore.local_queue import NOW_MS, LocalQueue
@@ -91,7 +91,7 @@ def test_a_transfer_that_arrived_in_a_closed_period_counts_when_it_is_recorded(q
     book(queue, number, bookings.Payment("a", 1_000))
     ledger(queue, "export", file, *MARCH)
     march = file.read_bytes()
-    late = Book(bookings.Payment("b", 500, arrived_at_ms=NOW_MS + 2 * DAY_MS))
+    late = RecordBooking(bookings.Payment("b", 500, arrived_at_ms=NOW_MS + 2 * DAY_MS))
     queue.harness.commit(commands.ChangeOrder(queue.record(number).order_id, late, NOW_MS + 20 * DAY_MS, "ada"))
     ledger(queue, "export", file, *MARCH)
     assert (file.read_bytes(), b"arrived" in march) == (march, False)

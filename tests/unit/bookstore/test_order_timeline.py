@@ -19,7 +19,7 @@ from utils.domain.order import PaymentMethod
 from utils.domain.personal import Personal
 
 PLACED_MS = 1_900_000_000_000
-PAY = money.Book(bookings.Payment("a", 2_999))
+PAY = money.RecordBooking(bookings.Payment("a", 2_999))
 
 
 class Order:
@@ -54,7 +54,7 @@ def test_a_change_stays_with_its_time_and_author_after_it_is_undone() -> None:
     order.change(personal_data.CorrectAddress(personal_data.digest(b"sealed"), b"moved"))
     order.change(outbox.FinishMail(1, MailState.UNDELIVERABLE), customer.SendLink())
     order.change(money.EditBill(events.Refund("late", "ada", "Late.", amount_cents=300)))
-    order.change(money.Book(bookings.Reversal(3)))
+    order.change(money.RecordBooking(bookings.Reversal(3)))
     assert order.lines == [
         "1 A payment of £29.99 was received. Bank transfer By ada",
         "3 The order was shipped. Packing list monday By ada",

@@ -15,7 +15,7 @@ from order_queue.shop.commands import ChangeOrder
 from shop_rules.billing import bill_events as events
 from shop_rules.billing.bookings import Payment
 from shop_rules.changes.fulfilment import Pack
-from shop_rules.changes.money import Book, RefundAll
+from shop_rules.changes.money import RecordBooking, RefundAll
 from shop_rules.changes.personal_data import Erase
 from shop_rules.record.bill import Closing, DisputeState, RefundState
 from shop_rules.record.disputes import Case
@@ -197,7 +197,9 @@ def test_a_transfer_is_dated_by_its_arrival_and_not_by_its_booking() -> None:
     customer = Customer().orders()
     arrived_at_ms = customer.record.accepted_at_ms + 2 * 86_400_000
     payment = Payment("all", customer.record.order.amount_cents, arrived_at_ms=arrived_at_ms)
-    customer.queue.commit(ChangeOrder(customer.order_id, Book(payment), arrived_at_ms + 3 * 86_400_000, "Olga"))
+    customer.queue.commit(
+        ChangeOrder(customer.order_id, RecordBooking(payment), arrived_at_ms + 3 * 86_400_000, "Olga")
+    )
     day = display_date(arrived_at_ms, ZoneInfo(SETTINGS.time_zone or "UTC"), SETTINGS.locale)
     assert f"Paid on {day}" in customer.reads()
 

@@ -88,7 +88,7 @@ def change(order_id: str, made: Change, at_ms: int = 0, operator: str = "", *, b
 def on_bill(order_id: str, event: events.BillEvent | Booking, at_ms: int, operator: str = "") -> ChangeOrder:
     """An event that either the owner or the provider can cause is the owner's if there is an operator."""
     if isinstance(event, Booking):
-        made = money.Book(event)
+        made = money.RecordBooking(event)
     elif isinstance(event, events.Withdraw | events.CustomerCancel):
         made = GiveUp(any_method=isinstance(event, events.CustomerCancel))
     elif isinstance(event, events.OwnerRequest) and (operator or not isinstance(event, events.Report)):

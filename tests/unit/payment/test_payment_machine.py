@@ -17,7 +17,7 @@ from payment.payment_machine import (
     Decide,
     PaymentMachine,
     Prepare,
-    Refund,
+    RefundPayment,
     Restore,
 )
 from payment.payments import Charge
@@ -63,7 +63,7 @@ def test_an_evicted_order_is_not_charged_again_but_can_be_refunded_and_a_hold_st
     assert machine.records.get(order_id(1)) is None
     assert machine.records.in_doubt() == [attempt(order=2), attempt(order=3)]
     assert prepare(machine, 1, SIMULATED) is VoteKind.REFUSED
-    assert apply(machine, Refund(order_id(1), 700)).refund_code == GATEWAY.refund_code(attempt())
+    assert apply(machine, RefundPayment(order_id(1), 700)).refund_code == GATEWAY.refund_code(attempt())
 
 
 def test_a_page_that_was_read_before_an_eviction_is_not_taken_for_a_loss(machine: PaymentMachine) -> None:
@@ -77,7 +77,7 @@ def test_a_late_prepare_at_an_empty_journal_does_not_void_the_restored_capture(m
     prepare(machine, 1, SIMULATED)
     apply(machine, Restore(Commits((Commit(attempt(0, epoch=0), 1, SIMULATED, "PAY-1"),), 2)))
     apply(machine, Decide((abort(attempt()),)))
-    assert apply(machine, Refund(order_id(1), 700)).refund_code
+    assert apply(machine, RefundPayment(order_id(1), 700)).refund_code
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ import pytest
 
 from payment import peers, replicated_payments
 from payment.commits import Commit, Commits
-from payment.payment_machine import Decide, LimitPayments, PaymentMachine, Refund, Restore
+from payment.payment_machine import Decide, LimitPayments, PaymentMachine, RefundPayment, Restore
 from payment.replicated_payments import ReplicatedPayments
 from payment.retention import PAYMENTS_MAX
 from payment.servicer import PaymentServicer
@@ -77,7 +77,7 @@ async def test_an_evicted_payment_is_refunded_but_a_missing_one_is_not(leader: L
     leader.limit(2)
     leader.sell(1, 3)
     assert await leader.refund(1) == await leader.refund(1) != ""
-    assert isinstance(apply(leader.machine, Refund(order_id(9), 700, position=2)), FailedPrecondition)
+    assert isinstance(apply(leader.machine, RefundPayment(order_id(9), 700, position=2)), FailedPrecondition)
 
 
 async def test_a_retried_refund_of_the_oldest_payment_keeps_its_code(leader: Leader) -> None:
