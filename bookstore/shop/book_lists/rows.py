@@ -1,24 +1,22 @@
 """Parses and validates the rows of a book list."""
 
-import re
 from collections.abc import Iterable, Mapping, Sequence
-from decimal import Decimal
-from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
 from bookstore.shop.book_lists import attributes, texts
 from bookstore.shop.book_lists.assignment import apply_choices
-from bookstore.shop.book_lists.cells import ROWS_MAX, FileTable, FileTables, Row, is_empty
+from bookstore.shop.book_lists.body import body_of
+from bookstore.shop.book_lists.book_row import BookRow
+from bookstore.shop.book_lists.cells import ROWS_MAX, FileTables, Row, is_empty
 from bookstore.shop.book_lists.choices import FOR_SALE, USED, Choices
 from bookstore.shop.book_lists.columns import COLUMNS_MAX, Column, Header, suitability
-from bookstore.shop.book_lists.counts import Counts
 from bookstore.shop.book_lists.currencies import shop_currency
 from bookstore.shop.book_lists.headers import locate_table
 from bookstore.shop.book_lists.headings import meaning_of
 from bookstore.shop.book_lists.identifiers import read_isbn
-from bookstore.shop.book_lists.layouts import FIELDS, IDENTIFIERS, QUALIFYING, field_of, status_of
+from bookstore.shop.book_lists.layouts import FIELDS, IDENTIFIERS, QUALIFYING, field_of
 from bookstore.shop.book_lists.memory import Memory, Recall, memory_key
 from bookstore.shop.book_lists.numbers import decimal_mark
 from bookstore.shop.book_lists.offers import OfferReader
@@ -26,54 +24,15 @@ from bookstore.shop.book_lists.outline import OutlineColumn, describe
 from bookstore.shop.book_lists.problems import FieldsError, Notes, RowProblem
 from bookstore.shop.book_lists.questions import Question, merged, still_open
 from bookstore.shop.book_lists.records import Record, RecordMaker
+from bookstore.shop.book_lists.repeated_rows import Part, added_up
 from bookstore.shop.book_lists.surroundings import check_surroundings, context_of
 from bookstore.shop.book_lists.variants import Variants
 from bookstore.shop.errors import InvalidInputError
 from shop_rules.catalogue import works
-from shop_rules.catalogue.attributes import TEXT_FIELDS, AddedAttributes
-from utils.domain import spelling
+from shop_rules.catalogue.attributes import TEXT_FIELDS
 from utils.domain.money import CURRENCY_CODE
-from utils.domain.order import QUANTITY_MAX
 
 __all__ = ["BookRow", "BookRows", "read_fields", "read_isbn", "read_rows"]
-
-_TOTALS: Final = frozenset({"total", "totals", "subtotal", "grandtotal", "sum", "summe", "gesamt", "kokku"})
-# Matches two adjacent cells that may be the halves of a price such as 12,50 that was written without quotes.
-_SPLIT_PRICE: Final = re.compile(r"\D{0,4}\d+(\.\d{3})*,\d\d\D{0,4}")
-
-
-class BookRow(AddedAttributes, frozen=True):
-    """One parsed row. A field is None or empty if the file has no value for it."""
-
-    row: int
-    title: str = ""
-    author: str = ""
-    isbn: str = ""
-    price_cents: int | None = None
-    copies: int | None = None
-    year: int | None = None
-    subjects: tuple[str, ...] = ()
-    description: str = ""
-    # The book's id, if the file is this shop's own export.
-    book_id: str = ""
-    sku: str = ""
-    format: str = ""
-    condition: str = ""
-    publisher: str = ""
-    language: str = ""
-    location: str = ""
-    # A change of stock, such as a delivery. A row has either this field or `copies`.
-    copies_added: int | None = None
-    # The book's stock when this shop exported the file.
-    copies_exported: int | None = None
-    # False for a status such as draft, sold or archived.
-    for_sale: bool | None = None
-    # The fields whose values come from defaults rather than from the file.
-    defaulted: tuple[str, ...] = ()
-    # What `copies` means, if the file says so.
-    counts: Counts | None = None
-    # The count in the On hand column of this shop's export. It takes the place of `copies`.
-    copies_on_hand: int | None = None
 
 
 class BookRows(msgspec.Struct, frozen=True):
@@ -126,14 +85,6 @@ class UnclearListError(InvalidInputError):
         self.guessed = guessed
 
 
-class _Part(msgspec.Struct, frozen=True, gc=False):
-    """One of the rows that differ only in their quantity and their place."""
-
-    book: BookRow
-    place: str
-    is_valid: bool
-
-
 def read_rows(
     tables: FileTables,
     sheet: str | None = None,
@@ -166,7 +117,7 @@ def read_rows(
     header = apply_choices(table, row, headings, choices, questions.append)
     check_surroundings(table, header, tables.file_name, choices.columns.keys(), questions.append)
     notes = Notes()
-    body, misaligned = _body(table, header, notes)
+    body, misaligned = body_of(table, header, notes)
     outline = describe(header, [cells for _, cells in body], unseen)
     if is_strict:
         if len(outline) > COLUMNS_MAX:
@@ -201,7 +152,7 @@ def _rows(
     mark = decimal_mark(row[index] for _, row in body for index in numeric if index < len(row))
     offers = OfferReader(header, mark, ignores_copies=choices.columns.get("copies") == "")
     variants = Variants(header, RecordMaker(header, notes), choices.columns.keys())
-    items: dict[object, list[_Part]] = {}
+    items: dict[object, list[Part]] = {}
     problems: list[RowProblem] = []
     for record in variants.records(body):
         book = _book(record, header, offers)
@@ -210,9 +161,9 @@ def _rows(
             record.problems.append(RowProblem(book.row, "", "has no title, ISBN or SKU: add one, or delete the row"))
         problems += record.problems
         item = replace(book, row=0, copies=None, copies_added=None, counts=None, location="", defaulted=())
-        part = _Part(book, record.text("place") or book.location, not record.problems)
+        part = Part(book, record.text("place") or book.location, not record.problems)
         items.setdefault((record.text("key"), item), []).append(part)
-    rows = [row for parts in items.values() for row in _added_up(parts, "received" in header.columns, notes, problems)]
+    rows = [row for parts in items.values() for row in added_up(parts, "received" in header.columns, notes, problems)]
     return rows, problems, _sources(header, variants.sources, choices.defaults)
 
 
@@ -272,93 +223,8 @@ def _with_defaults(book: BookRow, values: Mapping[str, object]) -> BookRow:
     return replace(book, **missing, defaulted=tuple(sorted(missing)))
 
 
-def _added_up(parts: Sequence[_Part], is_delivery: bool, notes: Notes, problems: list[RowProblem]) -> list[BookRow]:
-    """Merges the rows of one item, such as two scans of an ISBN, or its stock on two shelves. Adds to `problems`."""
-    books = [part.book for part in parts if part.is_valid]
-    if len(parts) == 1 or not books:
-        return books
-    first, totals = books[0], [book for book in books if book.copies is not None]
-    copies = sum(book.copies or 0 for book in totals) if totals else None
-    added = [book.copies_added for book in books if book.copies_added is not None]
-    meanings = {book.counts for book in totals}
-    if added and totals:
-        return books
-    if not added and len(books) < len(parts) and not is_delivery:
-        notes.add(first.row, "the row is left out, because another row of the same book has a problem")
-        return []
-    has_row_per_copy = all(book.copies == 1 and "copies" in book.defaulted for book in books)
-    if not added and not has_row_per_copy and len({part.place for part in parts}) < len(parts):
-        # A repeated row of a catalogue is imported once. Any other single row would give the wrong stock.
-        if first.for_sale is False or (len({book.copies for book in totals}) < 2 and Counts.ON_HAND not in meanings):
-            return books
-        advice = "is one of several totals for the same book: add them up in one row"
-        problems += (RowProblem(book.row, "", advice) for book in books)
-        return []
-    if (copies or 0) > QUANTITY_MAX:
-        problems.append(RowProblem(books[-1].row, "", f"brings the stock to more than {QUANTITY_MAX:,} copies"))
-        return []
-    for book in books[1:]:
-        notes.add(book.row, f"the copies are added to the same book in row {first.row}", kind="added up")
-    location = ", ".join(dict.fromkeys(book.location for book in books if book.location))
-    location = location if len(location) <= texts.LENGTHS_MAX["location"] else first.location
-    counts = meanings.pop() if len(meanings) == 1 else None
-    return [replace(first, copies=copies, copies_added=sum(added) if added else None, counts=counts, location=location)]
-
-
 def _is_set(value: object) -> bool:
     return value not in (None, "", ())
-
-
-def _body(table: FileTable, header: Header, notes: Notes) -> tuple[list[tuple[int, Row]], list[RowProblem]]:
-    """Returns (row number, row) for each row that may be a book. Also returns a problem for each misaligned row."""
-    body, problems = [], []
-    header_cells = table.rows[header.row - 1] if any(header.headings) else None
-    used = {column.index for columns in header.columns.values() for column in columns}
-    identifiers = [one.index for role, each in header.columns.items() if field_of(role) in IDENTIFIERS for one in each]
-    named = 1 + max((index for index, heading in enumerate(header.headings) if heading or index in used), default=0)
-    for number, row in enumerate(table.rows[header.row :], header.row + 1):
-        if is_empty(row) or row == header_cells or _is_unticked(row, identifiers):
-            continue
-        if _is_total(row, header):
-            notes.add(number, "the row looks like a total and is left out")
-        elif len(row) > named and not table.name and _is_shifted(row, header, named):
-            message = "has more cells than the header: put quotation marks around a value that contains the separator"
-            problems.append(RowProblem(number, "", message))
-        else:
-            if len(row) > named and not is_empty(row[named:]):
-                notes.add(number, "a cell to the right of the last header is not used")
-            body.append((number, row))
-    return body, problems
-
-
-def _is_unticked(row: Row, identifiers: Iterable[int]) -> bool:
-    """A spreadsheet saves an unticked checkbox as FALSE, also in a row without a book."""
-    if not is_empty(row[index] for index in identifiers if index < len(row)):
-        return False
-    return all(status_of(texts.plain(cell)) == "no" for cell in row if not is_empty([cell]))
-
-
-def _is_shifted(row: Row, header: Header, named: int) -> bool:
-    """Returns whether an unquoted separator may have pushed cells past the last column that has a heading."""
-    extra = row[len(header.headings) :]
-    # An export's last cell is usually empty, so a shift shows only in the number of cells.
-    if not is_empty(extra) or (extra and "on_hand" in header.columns):
-        return True
-    if len(row) <= len(header.headings) and is_empty(row[named:]):
-        return False
-    # The extra cells are empty or lie under an empty heading. That is harmless, unless the price was split in two.
-    prices = (row[column.index : column.index + 2] for column in header.columns.get("price", ()))
-    return any(_SPLIT_PRICE.fullmatch(",".join(map(str, two))) for two in prices)
-
-
-def _is_total(row: Row, header: Header) -> bool:
-    label = next((str(cell) for cell in row if not isinstance(cell, Decimal) and str(cell).strip()), "")
-    if len(label) > 20 or spelling.key(label) not in _TOTALS:
-        return False
-    indexes = [
-        column.index for role in ("author", "isbn", "barcode", "sku", "id") for column in header.columns.get(role, ())
-    ]
-    return is_empty(row[index] for index in indexes if index < len(row) and row[index] != label)
 
 
 def _header_notes(header: Header, outline: Iterable[OutlineColumn]) -> list[str]:
