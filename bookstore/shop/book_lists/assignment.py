@@ -4,6 +4,7 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
+import msgspec
 from msgspec.structs import replace
 
 from bookstore.shop.book_lists.cells import FileTable, Row
@@ -38,6 +39,24 @@ _NOTHING: Final = re.compile(r"[-0.,%€£$¥ ]+")
 _Found = Sequence[tuple[Meaning, Column]]
 
 
+class _Decided(msgspec.Struct, frozen=True):
+    """The owner's choices, with each name resolved to a column of this table."""
+
+    by_role: dict[str, list[Column]]
+    ignored: set[Column]
+    by_values: dict[Column, Mapping[str, str]]
+    # No column is detected for these fields.
+    settled_fields: set[str]
+
+    @property
+    def without_role(self) -> set[Column]:
+        return {*self.ignored, *self.by_values}
+
+    @property
+    def all_columns(self) -> set[Column]:
+        return self.without_role.union(*self.by_role.values())
+
+
 def assign_columns(
     table: FileTable,
     row: int,
@@ -53,51 +72,101 @@ def assign_columns(
 
 def apply_choices(table: FileTable, row: int, headings: Sequence[str], choices: Choices, ask: Ask) -> Header:
     """Returns the header, in which the owner's choices override what the headings suggest."""
-    chosen, defaulted = choices.columns, choices.defaults.keys()
-    layout, body = find_layout(headings), table.rows[row:]
-    explicit = _chosen_columns(headings, chosen, body, ask)
-    left_out = {named_column(headings, name) for name in choices.ignored}
-    by_values = {named_column(headings, name): each for name, each in choices.values.items()}
-    stated = {*left_out, *by_values}
-    taken = stated.union(*explicit.values())
-    # A row states either the total stock or a delivery. If the user chose a column for one, do not detect the other.
-    settled = {*chosen, *(QUANTITIES if explicit.keys() & QUANTITIES else ())}
-    quantities = [column.name for role in QUANTITIES for column in explicit.get(role, ())]
-    place = _place(layout, headings, quantities if "copies" in settled else None, body, ask)
-    known = layout_columns(layout, headings, place)
-    columns = {
-        role: free
-        for role, each in known.items()
-        if field_of(role) not in settled
-        and (free := [one for one in each if one not in (taken if role in FIELDS else stated)])
-    }
-    # Ignoring notes must not put the books on sale whose note is just "sold".
-    notes = {column for column in left_out if is_for_remarks(column.name)}
-    candidates = _candidates(headings, body, layout, (taken - notes).union(*known.values()))
+    layout = find_layout(headings)
+    body = table.rows[row:]
+    decided = _resolve(choices, headings, body, ask)
+    detected = _detect_columns(layout, headings, body, decided, ask, defaulted=choices.defaults.keys())
+    header = Header(
+        row=row,
+        headings=headings,
+        columns=_combine(detected, decided.by_role),
+        layout=layout,
+        # If the owner takes the status from a column of notes, the other texts in that column are ignored.
+        ignored=decided.ignored.union(decided.by_role.get("remarks", ())),
+        values=decided.by_values,
+    )
+    _ask_about_foreign_prices(header, ask)
+    header = _with_identifier(header, body, choices.columns, ask)
+    if "copies" not in decided.settled_fields and "received" not in header.columns:
+        header = _with_numbers(header, body, choices, ask)
+    return with_unused_statuses(header, body, choices.columns, ask)
+
+
+def _resolve(choices: Choices, headings: Sequence[str], body: Sequence[Row], ask: Ask) -> _Decided:
+    by_role = _chosen_columns(headings, choices.columns, body, ask)
+    settled_fields = set(choices.columns)
+    if by_role.keys() & QUANTITIES:
+        # A row states either the total stock or a delivery, so choosing a column for one settles both.
+        settled_fields |= QUANTITIES
+    return _Decided(
+        by_role=by_role,
+        ignored={named_column(headings, name) for name in choices.ignored},
+        by_values={named_column(headings, name): meanings for name, meanings in choices.values.items()},
+        settled_fields=settled_fields,
+    )
+
+
+def _detect_columns(
+    layout: Layout,
+    headings: Sequence[str],
+    body: Sequence[Row],
+    decided: _Decided,
+    ask: Ask,
+    *,
+    defaulted: Collection[str],
+) -> dict[str, list[Column]]:
+    """Finds columns for the roles that the owner has left open: first from the layout, and then from the headings."""
+    place = _place(layout, headings, decided, body, ask)
+    of_layout = layout_columns(layout, headings, place)
+    columns = _not_overruled(of_layout, decided)
+
+    # Ignored notes stay candidates. Otherwise a book whose note is just "sold" would go on sale.
+    ignored_notes = {column for column in decided.ignored if is_for_remarks(column.name)}
+    taken = (decided.all_columns - ignored_notes).union(*of_layout.values())
+    candidates = _candidates(headings, body, layout, taken)
     has_delivery = any(values_of(column, body) for _, column in candidates.get("received", ()))
     for role, found in candidates.items():
-        if field_of(role) not in settled:
+        if field_of(role) not in decided.settled_fields:
             is_optional = role in defaulted or (role == "copies" and has_delivery)
             columns[role] = _choose(role, columns.get(role, []), found, body, ask, is_optional=is_optional)
+
     if "on_hand" in columns:
         # An export's On hand column has its own role only beside another total. On its own, it is the total.
-        columns["on_hand" if columns.get("copies") else "copies"] = columns.pop("on_hand")
+        role = "on_hand" if columns.get("copies") else "copies"
+        columns[role] = columns.pop("on_hand")
     if columns.get("price") and "currency" not in columns:
-        columns["currency"] = list(_unnamed_currency(columns["price"][0], headings, body) - stated)
-    if "first_name" in explicit and not columns.get("last_name"):
-        # Beside the first names, the author's column holds the last names.
-        columns["last_name"] = explicit.pop("author", []) or columns.pop("author", [])
-    used = {role: each for role, each in (columns | explicit).items() if each}
-    # To choose notes as the status is to ignore their other texts.
-    left_out.update(explicit.get("remarks", ()))
-    header = Header(row, headings, used, layout, ignored=left_out, values=by_values)
-    for column in (*header.columns.get("price", ()), *header.columns.get("sale_price", ())):
-        if objection := _foreign(column):
+        currency = _unnamed_currency(columns["price"][0], headings, body)
+        columns["currency"] = list(currency - decided.without_role)
+    return columns
+
+
+def _not_overruled(of_layout: Mapping[str, list[Column]], decided: _Decided) -> dict[str, list[Column]]:
+    """Returns the layout's columns, without those that conflict with the owner's choices."""
+    remaining = {}
+    for role, columns in of_layout.items():
+        # A role that is not itself a field may share a column that the owner has chosen for a field.
+        taken = decided.all_columns if role in FIELDS else decided.without_role
+        free = [column for column in columns if column not in taken]
+        if free and field_of(role) not in decided.settled_fields:
+            remaining[role] = free
+    return remaining
+
+
+def _combine(detected: Mapping[str, list[Column]], chosen: Mapping[str, list[Column]]) -> dict[str, list[Column]]:
+    """Returns the roles that have columns. The chosen columns win over the detected ones."""
+    detected = dict(detected)
+    chosen = dict(chosen)
+    if "first_name" in chosen and not detected.get("last_name"):
+        # Beside a column of first names, the author's column holds the last names.
+        detected["last_name"] = chosen.pop("author", []) or detected.pop("author", [])
+    return {role: columns for role, columns in (detected | chosen).items() if columns}
+
+
+def _ask_about_foreign_prices(header: Header, ask: Ask) -> None:
+    for column in header.columns_of("price", "sale_price"):
+        objection = _foreign(column)
+        if objection:
             ask(Question("price", objection))
-    header = _with_identifier(header, body, chosen, ask)
-    if "copies" not in settled and "received" not in header.columns:
-        header = _with_numbers(header, body, choices, ask)
-    return with_unused_statuses(header, body, chosen, ask)
 
 
 def _candidates(
@@ -130,53 +199,75 @@ def _chosen_columns(
     return columns
 
 
-def _place(layout: Layout, headings: Sequence[str], names: list[str] | None, body: Sequence[Row], ask: Ask) -> str:
-    """Returns which of the layout's stock locations to import. `names` are the quantity columns, once chosen."""
+def _place(layout: Layout, headings: Sequence[str], decided: _Decided, body: Sequence[Row], ask: Ask) -> str:
+    """Returns which of the layout's stock locations to import, or "" if there is none."""
+    if not layout.places:
+        return ""
     prefix = f"{layout.places} "
-    stocks = [Column(*each) for each in enumerate(headings) if layout.places and each[1].casefold().startswith(prefix)]
+    stocks = [Column(index, name) for index, name in enumerate(headings) if name.casefold().startswith(prefix)]
     places = [column.name[len(prefix) :] for column in stocks]
     if len(places) < 2:
-        return "".join(places)
-    if names is None:
+        return places[0] if places else ""
+    if "copies" in decided.settled_fields:
+        quantities = decided.by_role.get("copies", []) + decided.by_role.get("received", [])
+    else:
         stocks = [column for column in stocks if values_of(column, body)] or stocks
         ask(Question("copies", f"the file has stock for several locations ({', '.join(places)})", stocks))
-        names = [stocks[0].name]
-    return max((place for place in places for name in names if name.endswith(place)), key=len, default="")
+        quantities = stocks[:1]
+    named = [place for place in places if any(column.name.endswith(place) for column in quantities)]
+    return max(named, key=len, default="")
 
 
 def _choose(
     role: str, known: list[Column], found: _Found, body: Sequence[Row], ask: Ask, *, is_optional: bool
 ) -> list[Column]:
-    """Returns the role's columns. `known` are those that the layout gives it, and they compete like any other.
+    """Returns the role's columns, and asks if they are in doubt. `known` are the layout's, and compete with `found`."""
+    clear = _clear_columns(role, known, found, body)
+    doubtful = _doubtful_columns(found, body, with_related=not (clear or is_optional))
+    foreign = [column for column in doubtful if role == "price" and _foreign(column)]
+    doubtful = [column for column in doubtful if column not in foreign]
 
-    A heading with an unknown qualifier is a question. So is a related value, such as "Net price", if a required field
-    has nothing better.
-    """
-    if field_of(role) in _COMBINED:
-        clear = sorted([*known, *(each for meaning, each in found if meaning.fit < Fit.UNCLEAR)], key=lambda c: c.index)
-    else:
-        own = sorted(known, key=lambda column: not values_of(column, body))[:1]
-        clear = _best(role, [*((Meaning(role, rank=-1), column) for column in own), *found], body)
-    doubted = (Fit.UNCLEAR,) if clear or is_optional else (Fit.UNCLEAR, Fit.OTHER)
-    doubtful = [
-        column
-        for meaning, column in found
-        if meaning.fit in doubted and not all(map(_NOTHING.fullmatch, values_of(column, body)))
-    ]
-    reasons = [f"the columns {quoted(clear)} both look like the {role}"] if role in _UNIQUE and len(clear) > 1 else []
-    foreign = {column: text for column in doubtful if role == "price" and (text := _foreign(column))}
-    if doubtful := [column for column in doubtful if column not in foreign]:
+    reasons = []
+    if role in _UNIQUE and len(clear) > 1:
+        reasons.append(f"the columns {quoted(clear)} both look like the {role}")
+    if doubtful:
         doubtful = suggestions(role, doubtful, body) or doubtful
-        reasons.append(f"{quoted(doubtful)} may {'change' if clear else 'not hold'} the {role}")
-    if not (reasons := [*reasons, *foreign.values()]):
-        return known if known and field_of(role) not in _COMBINED and clear[0] in known else clear
+        verb = "change" if clear else "not hold"
+        reasons.append(f"{quoted(doubtful)} may {verb} the {role}")
+    reasons += [_foreign(column) for column in foreign]
+
+    if not reasons:
+        layout_wins = known and field_of(role) not in _COMBINED and clear[0] in known
+        return known if layout_wins else clear
     if role == "status":
         # Choosing a doubtful status keeps the other statuses, so no book goes on sale by mistake.
         ask(status_question(reasons[0], doubtful, {role: clear}))
         return clear
-    offered = [*suggestions(role, clear, body), *suggestions(role, doubtful, body)]
-    ask(Question("copies" if role in QUANTITIES else role, "; ".join(reasons), offered))
+    field = "copies" if role in QUANTITIES else role
+    offered = suggestions(role, clear, body) + suggestions(role, doubtful, body)
+    ask(Question(field, reason="; ".join(reasons), columns=offered))
     return offered[:1]
+
+
+def _clear_columns(role: str, known: list[Column], found: _Found, body: Sequence[Row]) -> list[Column]:
+    """Returns the columns that clearly fit the role: all of them for a combined field, and otherwise the best."""
+    if field_of(role) in _COMBINED:
+        fitting = [column for meaning, column in found if meaning.fit < Fit.UNCLEAR]
+        return sorted(known + fitting, key=lambda column: column.index)
+    if known:
+        first_filled = next((column for column in known if values_of(column, body)), known[0])
+        found = [(Meaning(role, rank=-1), first_filled), *found]
+    return _best(role, found, body)
+
+
+def _doubtful_columns(found: _Found, body: Sequence[Row], *, with_related: bool) -> list[Column]:
+    """Returns the columns with data whose headings have an unknown qualifier.
+
+    `with_related` adds related values, such as "Net price". They matter if a required field has nothing better.
+    """
+    fits = (Fit.UNCLEAR, Fit.OTHER) if with_related else (Fit.UNCLEAR,)
+    columns = [column for meaning, column in found if meaning.fit in fits]
+    return [column for column in columns if not all(map(_NOTHING.fullmatch, values_of(column, body)))]
 
 
 def _best(role: str, found: _Found, body: Sequence[Row]) -> list[Column]:
@@ -186,14 +277,16 @@ def _best(role: str, found: _Found, body: Sequence[Row]) -> list[Column]:
     if role not in _UNIQUE or len(usable) < 2:
         return [column for _, column in usable[:1]]
     filled = [(meaning, column) for meaning, column in usable if values_of(column, body)] or usable[:1]
-    best = [column for meaning, column in filled if meaning.fit == filled[0][0].fit]
-    if (words := DATA.qualifiers.get(role)) and any(is_listed(column.name, words.preferred) for column in best):
+    best_meaning, _ = filled[0]
+    best = [column for meaning, column in filled if meaning.fit == best_meaning.fit]
+    words = DATA.qualifiers.get(role)
+    if words and any(is_listed(column.name, words.preferred) for column in best):
         return [column for column in best if not is_listed(column.name, words.superseded)]
     return best
 
 
 def _with_identifier(header: Header, body: Sequence[Row], chosen: Mapping[str, str], ask: Ask) -> Header:
-    """If no heading identifies the books, a column of ISBNs does, also beside a title that the user chose."""
+    """Looks for a column of ISBNs if no heading identifies the books, even if the user has chosen the titles."""
     found = IDENTIFIERS.intersection(map(field_of, header.columns))
     needs_isbns = not found or (found <= chosen.keys() and "isbn" not in chosen)
     if needs_isbns and (column := isbn_column(header.unused(), body)):
@@ -209,7 +302,8 @@ def _with_numbers(header: Header, body: Sequence[Row], choices: Choices, ask: As
     """Asks about the unknown columns that may hold the copies, judging by their values."""
     named = (meaning.role for meaning in map(meaning_of, header.headings) if meaning)
     fields = {*map(field_of, (*header.columns, *named)), *choices.columns}
-    copies, is_bare = header.columns.get("copies", ()), len(fields) < 2 and not choices.defaults
+    copies = header.columns.get("copies", ())
+    is_bare = len(fields) < 2 and not choices.defaults
     if not copies and any(header.headings) and not is_bare:
         return header
     numbers = [each for each in header.unused() if not header.layout.ignores(each.name) and may_be_counts(each, body)]
@@ -218,7 +312,8 @@ def _with_numbers(header: Header, body: Sequence[Row], choices: Choices, ask: As
         numbers = [column for column in numbers if is_recount(column, copies[0], body)]
     if numbers:
         reason = f"the whole numbers in {quoted(numbers)} may be the copies"
-        reason = f"{reason}, instead of {quoted(copies[:1])}" if copies else reason
+        if copies:
+            reason += f", instead of {quoted(copies[:1])}"
         ask(Question("copies", reason, [*copies, *numbers], is_guess=bool(copies)))
         return replace(header, columns={**header.columns, "copies": copies or numbers[:1]})
     if is_bare and header.columns:
@@ -242,6 +337,6 @@ def _unnamed_currency(price: Column, headings: Sequence[str], body: Sequence[Row
 def _foreign(column: Column) -> str:
     """Returns the objection to a price column in another currency, or ""."""
     other = currency_of(column.name)
-    return (
-        other and f"the shop's prices are in {shop_currency().name}, not in {other}, so convert “{column.name}” first"
-    )
+    if not other:
+        return ""
+    return f"the shop's prices are in {shop_currency().name}, not in {other}, so convert “{column.name}” first"

@@ -45,12 +45,18 @@ class Comparison:
         counts: Counts | None = None,
         committed: Mapping[str, int] | None = None,
     ) -> None:
-        self._counts, self._committed = counts, committed
-        self._currency, self._export_is_old = currency, export_is_old
+        self._other_keys = other_keys
+        self._again = again
+        self._restore = restore
+        self._layout = layout
+        self._currency = currency
+        self._export_is_old = export_is_old
+        self._counts = counts
+        self._committed = committed
         self._index = BookIndex(shop, rows)
-        self._other_keys, self._again, self._restore, self._layout = other_keys, again, restore, layout
         self._rows_by_key: dict[str, int] = {}
         self._left_out = 0
+
         self.changes: list[BookChange] = []
         # `writes` holds everything in `changes`, plus the changes that only record an imported stock count. For each
         # book key in `writes`, `positions` says how many rows of the import are complete after that write.
@@ -62,32 +68,45 @@ class Comparison:
         self.lacks_titles = False
         # The number of rows whose stock figure looked outdated and was ignored.
         self.counts_ignored = 0
-        # The next three are keyed by book key. The outcome for these books depends on their committed copies.
+        # The books whose outcome depends on their committed copies, by book key.
         self.needs_committed: dict[str, ShopBook] = {}
-        # These plain quantities are not applied, because they could mean either.
+        # The quantities that are not applied, by book key. Each could mean the available copies or those on hand.
         self.unclear: dict[str, int] = {}
         # The existing books for which the list has a total, with that total. An export's On hand cells are left out.
         self.totals: list[tuple[ShopBook, int]] = []
         # How to record each change of stock. A new book with a plain quantity has no entry.
         self.kinds: dict[str, MovementKind] = {}
-        # Rows that are not for sale are processed last. Otherwise the row of a sold copy could withdraw a similar copy
-        # that is still on sale.
-        for position, row in enumerate(sorted(rows, key=lambda row: row.for_sale is False), 1):
-            try:
-                if position > rows_done:
-                    self._plan(position, row)
-                elif book := self._index.find(row):
-                    self._rows_by_key.setdefault(book.key, row.row)
-            except MatchError as error:
-                if position > rows_done:
-                    self.problems.append(RowProblem(row.row, "", str(error)))
-        if self._left_out:
-            rows_are = "1 row is" if self._left_out == 1 else f"{self._left_out:,} rows are"
-            self.notes.insert(0, f"{rows_are} left out because the status is not “for sale”.")
+
+        self._plan_all(rows, rows_done)
 
     def listed_books(self) -> list[ShopBook]:
         """Returns the books of the accepted rows, as they will be after the import."""
         return [self._index.by_key[key] for key in self._rows_by_key]
+
+    def _plan_all(self, rows: Sequence[BookRow], rows_done: int) -> None:
+        # Rows that are not for sale are processed last. Otherwise the row of a sold copy could withdraw a similar copy
+        # that is still on sale.
+        ordered = sorted(rows, key=lambda row: row.for_sale is False)
+        for position, row in enumerate(ordered, start=1):
+            if position <= rows_done:
+                self._note_written(row)
+                continue
+            try:
+                self._plan(position, row)
+            except MatchError as error:
+                self.problems.append(RowProblem(row.row, "", str(error)))
+        if self._left_out:
+            rows_are = "1 row is" if self._left_out == 1 else f"{self._left_out:,} rows are"
+            self.notes.insert(0, f"{rows_are} left out because the status is not “for sale”.")
+
+    def _note_written(self, row: BookRow) -> None:
+        """Notes the book of a row that an interrupted import has written, so that a later duplicate is detected."""
+        try:
+            book = self._index.find(row)
+        except MatchError:
+            return
+        if book:
+            self._rows_by_key.setdefault(book.key, row.row)
 
     def _plan(self, position: int, row: BookRow) -> None:
         before = self._index.find(row)
@@ -99,8 +118,10 @@ class Comparison:
             after = before.with_details(removed=True)
         elif earlier is not None:
             raise MatchError(f"is the same book as row {earlier}: add them up in one row, or give each its own SKU")
+        elif before is None:
+            after = self._new(row)
         else:
-            after = self._updated(_without_needless_defaults(row, before), before) if before else self._new(row)
+            after = self._updated(_without_needless_defaults(row, before), before)
         self._rows_by_key[after.key] = row.row
         change = BookChange(before, after)
         if change.is_visible:
@@ -114,24 +135,37 @@ class Comparison:
 
     def _new(self, row: BookRow) -> ShopBook:
         total, counts = self._total(row)
-        copies = total if row.copies_added is None else row.copies_added
+        is_delivery = row.copies_added is not None
+        copies = row.copies_added if is_delivery else total
         similar = self._index.similar(row)
-        needed = {"a title": row.title or None, "a price": row.price_cents, "copies": copies}
-        if missing := [name for name, value in needed.items() if value is None]:
-            self.lacks_titles |= not row.title
-            lacks = f", which this {self._layout} record lacks" if self._layout else ""
-            others = f". The shop has {similar.describe()}" if similar else ""
-            if similar and not row.condition and names.condition_key(similar.details.condition):
-                others += ". If you mean that copy, add its condition or SKU"
-            raise MatchError(f"is not in the shop, and a new book needs {' and '.join(missing)}{lacks}{others}")
-        assert copies is not None
+        if not row.title:
+            self.lacks_titles = True
+        if not row.title or row.price_cents is None or copies is None:
+            raise MatchError(self._why_incomplete(row, copies, similar))
         _check_stock(copies)
         if similar:
             self.notes.append(f"Row {row.row} is added as a separate item beside {similar.describe()}.")
-        book = ShopBook(self._free_key(row), BookDetails(counted=total), 0, copies, currency=self._currency)
-        if row.copies_added is not None or counts is Counts.ON_HAND:
-            self.kinds[book.key] = MovementKind.COUNT if row.copies_added is None else MovementKind.DELIVERY
+
+        key = self._free_key(row)
+        if is_delivery:
+            self.kinds[key] = MovementKind.DELIVERY
+        elif counts is Counts.ON_HAND:
+            self.kinds[key] = MovementKind.COUNT
+        book = ShopBook(key, BookDetails(counted=total), price_cents=0, copies=copies, currency=self._currency)
         return _with_cells(book, row, title=row.title)
+
+    def _why_incomplete(self, row: BookRow, copies: int | None, similar: ShopBook | None) -> str:
+        """Says what the row lacks for a new book, and which existing book it may have meant."""
+        needed = {"a title": row.title or None, "a price": row.price_cents, "copies": copies}
+        missing = [name for name, value in needed.items() if value is None]
+        message = f"is not in the shop, and a new book needs {' and '.join(missing)}"
+        if self._layout:
+            message += f", which this {self._layout} record lacks"
+        if similar:
+            message += f". The shop has {similar.describe()}"
+            if not row.condition and names.condition_key(similar.details.condition):
+                message += ". If you mean that copy, add its condition or SKU"
+        return message
 
     def _free_key(self, row: BookRow) -> str:
         # A book's id is derived from its key. If the file is another shop's export, a later row may own the id that

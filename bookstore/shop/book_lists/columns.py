@@ -51,6 +51,12 @@ class Header(msgspec.Struct, frozen=True):
     # The columns that are read by their values, as in `Choices.values`.
     values: Mapping[Column, Mapping[str, str]] = {}
 
+    def columns_of(self, *roles: str) -> list[Column]:
+        columns: list[Column] = []
+        for role in roles:
+            columns += self.columns.get(role, ())
+        return columns
+
     def unused(self) -> list[Column]:
         """Returns the columns that are neither read nor ignored by the user."""
         used = {column.index for columns in (*self.columns.values(), self.ignored, self.values) for column in columns}
@@ -136,7 +142,9 @@ def suitability(field: str, values: set[str]) -> float:
         # These may be counts, but they are just as likely to mean "no" and "yes".
         return 0
     share = sum(bool(_NUMBER.fullmatch(value)) for value in values) / len(values)
-    return 0 if share < 0.5 else 0.1 if values <= {"0", "1"} else share
+    if share < 0.5:
+        return 0
+    return 0.1 if values <= {"0", "1"} else share
 
 
 def _title_score(value: str) -> float:

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Mapping, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from bookstore.shop.book_lists.assignment import assign_columns
 from bookstore.shop.book_lists.cells import FileTable, Row
@@ -29,6 +29,16 @@ _HEADING_LENGTH_MAX: Final = 120
 _NUMBER: Final = re.compile(r"(?!(19|20)\d\d\b|\d\d?[./]\d\d?[./]\d)[^\w#]{0,2}\d[\d.,+ EX-]*\W{0,2}|.*\d{10}.*")
 
 
+class _Candidate(NamedTuple):
+    """A table, with what `likely_header` says about it."""
+
+    table: FileTable
+    score: int
+    width: int
+    header_index: int
+    headings: list[str]
+
+
 def find_table(
     tables: Sequence[FileTable],
     sheet: str | None,
@@ -49,28 +59,47 @@ def locate_table(
         tables = [table for table in tables if table.name.casefold() == sheet.casefold()]
         if not tables:
             raise InvalidInputError(f"there is no sheet {sheet!r}")
-    found, failure = [], None
+
+    candidates = []
+    failure = None
     for table in tables:
         try:
-            found.append((*likely_header(table, chosen), table))
+            (score, width), header_index, headings = likely_header(table, chosen)
+            candidates.append(_Candidate(table, score, width, header_index, headings))
         except InvalidInputError as error:
             failure = error
-    # A sheet with two known headings beats the others. One is enough if the user has supplied another field.
-    least = 2 if defaults or any(chosen.values()) else 4
-    tiers = ([each for each in found if each[0] >= (score, 1)] for score in (least, 1, 0))
-    if not (best := next(filter(None, tiers), [])):
+
+    shortlist = _shortlist(candidates, has_choices=bool(defaults) or any(chosen.values()))
+    if not shortlist:
         raise failure or InvalidInputError("no header row found: the file is empty")
-    (score, width), index, headings, table = max(best, key=lambda each: each[0])
-    if failure and not score and width == 1:
+    best = max(shortlist, key=lambda each: (each.score, each.width))
+    if failure and not best.score and best.width == 1:
+        # One meaningless column suggests a wrong separator, so the table that failed was probably the right one.
         raise failure
-    if table.name and len(best) > 1:
-        names = ", ".join(table.name for *_, table in best)
+    if best.table.name and len(shortlist) > 1:
+        names = ", ".join(each.table.name for each in shortlist)
         raise InvalidInputError(f"several sheets have books ({names}): choose one", argument="sheet")
-    if len(headings) > COLUMNS_MAX:
-        # A table that reaches a spreadsheet's last column has thousands of generated headings above empty cells.
-        filled = {*range(COLUMNS_MAX), *filled_columns(table.rows[index + 1 :])}
-        headings = [heading if at in filled else "" for at, heading in enumerate(headings)]
-    return table, index + 1, headings
+    return best.table, best.header_index + 1, _real_headings(best)
+
+
+def _shortlist(candidates: Sequence[_Candidate], *, has_choices: bool) -> list[_Candidate]:
+    """Returns the tables with a convincing header, or else those with any sign of books, or else those with cells."""
+    # Two known headings are convincing. One is enough if the user has supplied another field.
+    convincing_score = 2 if has_choices else 4
+    for score in (convincing_score, 1, 0):
+        shortlist = [each for each in candidates if (each.score, each.width) >= (score, 1)]
+        if shortlist:
+            return shortlist
+    return []
+
+
+def _real_headings(candidate: _Candidate) -> list[str]:
+    """Blanks the thousands of headings that a spreadsheet generates if a table reaches its last column."""
+    if len(candidate.headings) <= COLUMNS_MAX:
+        return candidate.headings
+    body = candidate.table.rows[candidate.header_index + 1 :]
+    kept = {*range(COLUMNS_MAX), *filled_columns(body)}
+    return [heading if index in kept else "" for index, heading in enumerate(candidate.headings)]
 
 
 def likely_header(table: FileTable, chosen: Mapping[str, str] = {}) -> tuple[tuple[int, int], int, list[str]]:
@@ -86,11 +115,12 @@ def likely_header(table: FileTable, chosen: Mapping[str, str] = {}) -> tuple[tup
     has_isbn = [any(map(is_isbn, row)) for row in rows]
     is_data = [found or any(map(_NUMBER.fullmatch, row)) for row, found in zip(rows, has_isbn, strict=True)]
     fields = [set() if found else _fields(row, named) for row, found in zip(rows, has_isbn, strict=True)]
-    # Among books, one known word such as "Book" is just a value.
-    known = [
-        len(each) if each & IDENTIFIERS and (len(each) > 1 or named or not (is_data[at] or any(has_isbn[:at]))) else 0
-        for at, each in enumerate(fields)
-    ]
+    known = []
+    for index, row_fields in enumerate(fields):
+        # Among the books, a single known word such as "Book" is just a value.
+        is_among_books = is_data[index] or any(has_isbn[:index])
+        is_plausible = len(row_fields) > 1 or named or not is_among_books
+        known.append(len(row_fields) if is_plausible and row_fields & IDENTIFIERS else 0)
     widths = [sum(map(bool, row)) for row in rows]
     if any(known):
         index = known.index(max(known))
@@ -98,7 +128,10 @@ def likely_header(table: FileTable, chosen: Mapping[str, str] = {}) -> tuple[tup
     # A line with few cells is a title or a note.
     starts = [index for index, width in enumerate(widths) if is_data[index] or 2 * width > max(widths)] or [0]
     index = max(starts, key=lambda at: not is_data[at] and len(fields[at]) > 1)
-    index, headings = (index - 1, [""] * max(map(len, whole))) if is_data[index] else (index, whole[index])
+    headings = whole[index]
+    if is_data[index]:
+        index -= 1
+        headings = [""] * max(map(len, whole))
     isbns = isbn_column(Header(0, headings, {}).unused(), rows[index + 1 :])
     return (int(isbns is not None), max(widths)), index, headings
 

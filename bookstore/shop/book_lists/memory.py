@@ -2,6 +2,7 @@
 
 import functools
 import hashlib
+import itertools
 import re
 import zlib
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -34,6 +35,8 @@ _FLAGS: Final = ("0", "1", "-1")
 
 
 class Memory(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What the shop remembers about the files that have one header row."""
+
     choices: Choices = Choices()
     # The values that each ignored column has had. They are checksums, because such a column may name customers.
     seen: Mapping[str, frozenset[int]] = {}
@@ -42,7 +45,8 @@ class Memory(msgspec.Struct, frozen=True, omit_defaults=True):
         """Returns the choices that still hold, and the new values of each column that is no longer ignored."""
         # A column without a heading at the end of the row may be gone.
         gone = tuple(name for name in self.choices.names if find_heading(headings, name) is None)
-        choices, unseen = self.choices.updated(Choices(ignored=gone)), {}
+        choices = self.choices.updated(Choices(ignored=gone))
+        unseen = {}
         # Releases up to 1.0 did not always record the values of notes.
         notes = filter(is_for_remarks, _unread_columns(choices))
         for name in {*self.seen, *notes}.difference(gone):
@@ -51,27 +55,28 @@ class Memory(msgspec.Struct, frozen=True, omit_defaults=True):
             if new := {value for checksum, value in checksums.items() if checksum not in seen}:
                 unseen[name] = sorted(new)
         choices = choices.updated(Choices(ignored=tuple(unseen)))
-        return replace(choices, ignored=tuple(name for name in choices.ignored if name not in (*gone, *unseen))), unseen
+        still_ignored = tuple(name for name in choices.ignored if name not in gone and name not in unseen)
+        return replace(choices, ignored=still_ignored), unseen
 
     def with_choices(self, choices: Choices, header: Header, body: Sequence[Row], context: Context) -> "Memory":
         """Returns what to remember after the list has been imported with these choices."""
-        # The same few headings can stand above a stocktake and a delivery, so they must not settle which it is.
+        # A stocktake and a delivery can have the same headings, so this answer must not apply to the next file.
         if not context.is_document and meaning_of(choices.columns.get("received", "")):
-            columns = {field: name for field, name in choices.columns.items() if field not in QUANTITIES}
-            others = (name for name in choices.ignored if not (each := meaning_of(name)) or each.role not in QUANTITIES)
-            choices = replace(choices, columns=columns, ignored=tuple(others))
+            choices = _without_quantities(choices)
+
+        by_role = layout_columns(header.layout, header.headings)
+        of_layout = set(itertools.chain.from_iterable(by_role.values()))
         seen = {}
-        of_layout = {column for each in layout_columns(header.layout, header.headings).values() for column in each}
         for name in _unread_columns(choices):
-            column, earlier = named_column(header.headings, name), self.seen.get(name, frozenset())
-            # If the owner has ignored a recognised column, its values do not matter.
+            column = named_column(header.headings, name)
             meaning = meaning_of_column(column, body)
             is_recognised = column in of_layout or (meaning and meaning.fit < Fit.UNCLEAR)
+            # If the owner has ignored a recognised column, its values do not matter.
             if is_for_remarks(column.name) or not is_recognised:
-                seen[name] = earlier.union(_checksums(column, body, is_free_text=_FREE_TEXT in earlier))
-                if len(seen[name]) > VALUES_MAX:
-                    seen[name] = earlier.union([_FREE_TEXT], _checksums(column, body, is_free_text=True))
-        return Memory(replace(choices, defaults={}, counts=choices.counts if choices.names else None), seen)
+                seen[name] = _with_values(self.seen.get(name, frozenset()), column, body)
+
+        counts = choices.counts if choices.names else None
+        return Memory(choices=replace(choices, defaults={}, counts=counts), seen=seen)
 
 
 # Returns what is remembered under a key.
@@ -84,9 +89,29 @@ def memory_key(headings: Collection[str], context: Context) -> str:
     return row and hashlib.sha256(msgspec.json.encode([row, context])).hexdigest()[:32]
 
 
+def _without_quantities(choices: Choices) -> Choices:
+    columns = {field: name for field, name in choices.columns.items() if field not in QUANTITIES}
+    ignored = tuple(name for name in choices.ignored if not _is_quantity(name))
+    return replace(choices, columns=columns, ignored=ignored)
+
+
+def _is_quantity(heading: str) -> bool:
+    meaning = meaning_of(heading)
+    return meaning is not None and meaning.role in QUANTITIES
+
+
+def _with_values(earlier: frozenset[int], column: Column, body: Sequence[Row]) -> frozenset[int]:
+    """Adds the checksums of the column's values. A column with too many values is free text from now on."""
+    seen = earlier.union(_checksums(column, body, is_free_text=_FREE_TEXT in earlier))
+    if len(seen) <= VALUES_MAX:
+        return seen
+    return earlier.union([_FREE_TEXT], _checksums(column, body, is_free_text=True))
+
+
 def _checksums(column: Column, body: Sequence[Row], *, is_free_text: bool) -> dict[int, str]:
     """Maps a checksum to each value that may say something about a book's sale."""
-    values = {plain(cell).strip() for cell in {row[column.index] if column.index < len(row) else "" for row in body}}
+    cells = {row[column.index] if column.index < len(row) else "" for row in body}
+    values = {plain(cell).strip() for cell in cells}
     kinds = hint_examples(values)
     if any(values) and not is_free_text:
         kinds |= {_kind(value): value for value in sorted(values)}

@@ -53,6 +53,8 @@ class Offer(msgspec.Struct, frozen=True, gc=False):
 
 
 class OfferReader:
+    """Reads the offers of one table. It adds the problems of invalid cells to their record."""
+
     def __init__(self, header: Header, mark: DecimalMark | None, *, ignores_copies: bool = False) -> None:
         self._ignores_copies = ignores_copies
         self._mark = mark
@@ -62,38 +64,43 @@ class OfferReader:
         self._cents_max = PRICE_CENTS_MAX if is_strong else _PRICE_MAX_IN_OTHERS * self._unit
         self._is_foreign = header.layout.is_foreign
         self._has_tracker = "tracker" in header.columns
-        prices = (column for role in ("price", "sale_price") for column in header.columns.get(role, ()))
+        prices = header.columns_of("price", "sale_price")
         self._in_cents = {column.index for column in prices if is_in_cents(column.name)}
         self._counts = {column.index: counts_of(column.name) for column in header.columns.get("copies", ())}
         self._today = shop_today()
 
     def read(self, record: Record) -> Offer:
-        text = "" if record.is_strict else record.text("copies")
-        if text[:1].isalpha() and status_of(text) in ("in stock", "out of stock"):
-            # Some lists have a number for the counted books, and such a word for the others.
-            record.cells.setdefault("in_stock", []).append(record.cells.pop("copies")[0])
+        if not record.is_strict:
+            _move_stock_word(record)
         statuses = _statuses(record)
-        problems = len(record.problems)
+
+        earlier_problems = len(record.problems)
         price_cents = self._price_cents(record)
         copies = None if self._ignores_copies else self._copies(record, statuses.get("out of stock"))
-        added = record.first("received", self._delivery)
-        exported = record.first("exported", self._count)
-        on_hand = record.first("on_hand", self._count)
-        # A total without a cell of its own comes from a status such as "sold out", which is about available copies.
-        counts = self._counts.get(record.cells["copies"][0][0].index) if "copies" in record.cells else Counts.AVAILABLE
-        if on_hand is not None and copies not in (None, exported):
-            reason = "is a count, but the row's copies were edited too: change only one of the two cells"
-            record.reject(record.cells["on_hand"][0], reason)
-        if (copies is not None or on_hand is not None) and added is not None:
-            reason = "is a delivery, but the row also has a total: choose the column of either copies or received"
-            record.reject(record.cells["received"][0], reason)
-        if (withdrawn := statuses.get("not for sale")) and not record.is_strict:
-            # Drafts and sold books often lack a valid price or stock. Such books are not for sale, so they need
-            # neither.
-            del record.problems[problems:]
+        offer = Offer(
+            price_cents=price_cents,
+            copies=copies,
+            copies_added=record.first("received", self._delivery),
+            copies_exported=record.first("exported", self._count),
+            copies_on_hand=record.first("on_hand", self._count),
+            for_sale=_is_for_sale(statuses),
+            counts=None if copies is None else self._meaning_of_copies(record),
+        )
+        _reject_conflicting_quantities(record, offer)
+
+        withdrawn = statuses.get("not for sale")
+        if withdrawn and not record.is_strict:
+            # Drafts and sold books often lack a valid price or stock, and they need neither.
+            del record.problems[earlier_problems:]
             record.remark(withdrawn, "means that the book is not for sale", "The shop will not offer the book")
-        for_sale = False if withdrawn else True if "for sale" in statuses else None
-        return Offer(price_cents, copies, added, exported, for_sale, None if copies is None else counts, on_hand)
+        return offer
+
+    def _meaning_of_copies(self, record: Record) -> Counts | None:
+        if "copies" not in record.cells:
+            # The total comes from a status such as "sold out", which is about the available copies.
+            return Counts.AVAILABLE
+        column, _ = record.cells["copies"][0]
+        return self._counts.get(column.index)
 
     def _price_cents(self, record: Record) -> int | None:
         role = "sale_price" if "sale_price" in record.cells and self._is_sale_on(record) else "price"
@@ -104,13 +111,14 @@ class OfferReader:
         entry = record.cells[role][0]
         if role == "sale_price":
             record.remark(entry, "is a sale price", "The shop keeps that price until you change it")
-        return record.parse(
-            entry, functools.partial(self._cents, factor=1 if entry[0].index in self._in_cents else self._unit)
-        )
+        column, _ = entry
+        factor = 1 if column.index in self._in_cents else self._unit
+        return record.parse(entry, functools.partial(self._cents, factor=factor))
 
     def _is_sale_on(self, record: Record) -> bool:
-        starts, ends = record.first("sale_starts", _date), record.first("sale_ends", _date)
-        if (starts or self._today) <= self._today <= (ends or self._today):
+        starts = record.first("sale_starts", _date) or self._today
+        ends = record.first("sale_ends", _date) or self._today
+        if starts <= self._today <= ends:
             return True
         record.remark(record.cells["sale_price"][0], "is a sale price for other dates", "The regular price is used")
         return False
@@ -131,7 +139,7 @@ class OfferReader:
         return cents
 
     def _copies(self, record: Record, out_of_stock: Entry | None) -> int | None:
-        if self._is_foreign and (text := record.text("copies").lstrip("'"))[:1] == "-" and text[1:].isdecimal():
+        if self._is_foreign and _is_negative(record.text("copies")):
             record.remark(record.cells["copies"][0], "means that the book was oversold", "The stock is read as 0")
             return 0
         copies = record.first("copies", self._count)
@@ -154,6 +162,37 @@ class OfferReader:
         if copies != int(copies) or not 0 <= copies <= QUANTITY_MAX:
             raise CellError(f"is not a number of copies from 0 to {QUANTITY_MAX:,}")
         return int(copies)
+
+
+def _move_stock_word(record: Record) -> None:
+    """Treats a word such as "in stock" in the column of copies as a status. Some lists count only some books."""
+    text = record.text("copies")
+    if text[:1].isalpha() and status_of(text) in ("in stock", "out of stock"):
+        entry = record.cells.pop("copies")[0]
+        record.cells.setdefault("in_stock", []).append(entry)
+
+
+def _reject_conflicting_quantities(record: Record, offer: Offer) -> None:
+    has_count = offer.copies_on_hand is not None
+    if has_count and offer.copies not in (None, offer.copies_exported):
+        reason = "is a count, but the row's copies were edited too: change only one of the two cells"
+        record.reject(record.cells["on_hand"][0], reason)
+    has_total = has_count or offer.copies is not None
+    if has_total and offer.copies_added is not None:
+        reason = "is a delivery, but the row also has a total: choose the column of either copies or received"
+        record.reject(record.cells["received"][0], reason)
+
+
+def _is_negative(text: str) -> bool:
+    number = text.lstrip("'")
+    return number.startswith("-") and number[1:].isdecimal()
+
+
+def _is_for_sale(statuses: dict[str, Entry]) -> bool | None:
+    """Returns None if the row does not say."""
+    if "not for sale" in statuses:
+        return False
+    return True if "for sale" in statuses else None
 
 
 def _statuses(record: Record) -> dict[str, Entry]:

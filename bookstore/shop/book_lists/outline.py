@@ -37,7 +37,7 @@ class OutlineColumn(msgspec.Struct, frozen=True):
     # The field or other role that the column is read as, or "values" if its values have meanings. It is "" if the
     # column is not read, and None if the file is refused.
     field: str | None = None
-    # The distinct values, with "" for an empty cell. One more than VALUES_MAX stands for any number.
+    # The distinct values, with "" for an empty cell. They are cut off after VALUES_MAX + 1 values.
     values: tuple[str, ...] = ()
     # True if the column has data, or a value, whose meaning nobody has stated.
     is_open: bool = False
@@ -95,30 +95,60 @@ def outline_of(tables: FileTables, sheet: str | None) -> Outline:
 
 def describe(header: Header, body: Sequence[Row], unseen: Mapping[str, Sequence[str]] = {}) -> list[OutlineColumn]:
     """Returns the columns that are read or have data. `unseen` has the new values of columns that were ignored."""
-    fields = {
-        column.index: role if role in _HELPERS else field_of(role)
-        for role, each in reversed([*header.columns.items()])
-        for column in each
-    } | {column.index: "values" for column in header.values}
-    columns = []
-    for index in sorted(filled_columns(body).intersection(range(len(header.headings))).union(fields)):
-        heading, values = header.headings[index], _distinct(index, body)
-        if not any(values) and index not in fields:
-            continue
-        name, column = selector(header.headings, index), Column(index, heading or f"#{index + 1}")
-        if _has_unread_remarks(header, column, body):
-            del fields[index]
-        is_open, new = index not in fields and column not in header.ignored, unseen.get(name, ())
-        if column in header.values:
-            meanings = header.values[column]
-            new = [value for value in values if value not in meanings]
-            is_open = bool(new) or len(values) > VALUES_MAX
-        field = fields.get(index, "") if header.columns else None
-        example = _joined([value for value in values if value][:3])
-        new_values = tuple(new[:VALUES_MAX]) if is_open else ()
-        doubtful = _doubtful_values(column, values, body) if is_open else ()
-        columns.append(OutlineColumn(name, heading, example, field, values, is_open, new_values, doubtful))
-    return columns
+    fields = _fields_by_index(header)
+    filled = {index for index in filled_columns(body) if index < len(header.headings)}
+    described = []
+    for index in sorted(filled.union(fields)):
+        values = _distinct(index, body)
+        if any(values) or index in fields:
+            described.append(_describe_column(header, body, index, values, field=fields.get(index, ""), unseen=unseen))
+    return described
+
+
+def _fields_by_index(header: Header) -> dict[int, str]:
+    """Returns `OutlineColumn.field` for each column that is read. If a column has several roles, the first counts."""
+    fields = {column.index: "values" for column in header.values}
+    for role, columns in header.columns.items():
+        field = role if role in _HELPERS else field_of(role)
+        for column in columns:
+            fields.setdefault(column.index, field)
+    return fields
+
+
+def _describe_column(
+    header: Header,
+    body: Sequence[Row],
+    index: int,
+    values: tuple[str, ...],
+    *,
+    field: str,
+    unseen: Mapping[str, Sequence[str]],
+) -> OutlineColumn:
+    heading = header.headings[index]
+    name = selector(header.headings, index)
+    column = Column(index, heading or f"#{index + 1}")
+    if _has_unread_remarks(header, column, body):
+        field = ""
+
+    if column in header.values:
+        meanings = header.values[column]
+        new_values = tuple(value for value in values if value not in meanings)
+        is_open = bool(new_values) or len(values) > VALUES_MAX
+    else:
+        new_values = tuple(unseen.get(name, ()))
+        is_open = not field and column not in header.ignored
+
+    examples = [value for value in values if value][:3]
+    return OutlineColumn(
+        name=name,
+        heading=heading,
+        example=_joined(examples),
+        field=field if header.columns else None,
+        values=values,
+        is_open=is_open,
+        new_values=new_values[:VALUES_MAX] if is_open else (),
+        doubtful_values=_doubtful_values(column, values, body) if is_open else (),
+    )
 
 
 def _has_unread_remarks(header: Header, column: Column, body: Sequence[Row]) -> bool:

@@ -1,7 +1,7 @@
 """The questions that a book list leaves open, and the options that answer them."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -13,12 +13,20 @@ from bookstore.shop.book_lists.headings import is_certain, meaning_of
 from bookstore.shop.book_lists.layouts import FIELDS, QUALIFYING
 from bookstore.shop.errors import InvalidInputError
 
-# For each field: the question, the effect of choosing a column, and the effect of choosing none.
+
+class _Wording(NamedTuple):
+    """The text of a question, and the effects of its two kinds of answer."""
+
+    prompt: str
+    choose_column: str
+    choose_none: str
+
+
 _WORDING: Final = {
-    "title": ("Which column has the titles?", "take the titles from “{}”", "import no titles"),
-    "price": ("Which prices do you sell at?", "sell at the prices in “{}”", "import no prices"),
-    "copies": ("What do the quantities mean?", "set the stock to “{}”", "import no quantities"),
-    "status": ("Which books are for sale?", "let “{}” take books off sale", "ignore this"),
+    "title": _Wording("Which column has the titles?", "take the titles from “{}”", "import no titles"),
+    "price": _Wording("Which prices do you sell at?", "sell at the prices in “{}”", "import no prices"),
+    "copies": _Wording("What do the quantities mean?", "set the stock to “{}”", "import no quantities"),
+    "status": _Wording("Which books are for sale?", "let “{}” take books off sale", "ignore this"),
 }
 _ORDER: Final = dict.fromkeys(("title", "copies", "price", *FIELDS, *QUALIFYING))
 _TOTALS: Final = {
@@ -28,13 +36,13 @@ _TOTALS: Final = {
 
 
 class Answer(Choices, frozen=True):
-    """`effect` is a verb phrase."""
+    """The choices that settle a question. `effect` describes them with a verb phrase, such as "import no prices"."""
 
     effect: str
 
 
 class Question(msgspec.Struct, frozen=True):
-    """`columns` are those that may hold the field, best first."""
+    """A doubt about a field, which the owner must settle. `columns` are those that may hold the field, best first."""
 
     field: str
     reason: str
@@ -44,12 +52,12 @@ class Question(msgspec.Struct, frozen=True):
     # If given, these answers take the place of the one that ignores the field.
     others: Sequence[Answer] | None = None
     may_add: bool = True
-    # A guess stops a list whose unknown columns nobody is asked about. A strict reading asks about all of them instead.
+    # True if only a column's values raise the question. A strict reading drops it, and asks about every unknown column.
     is_guess: bool = False
 
     @property
     def prompt(self) -> str:
-        return self._wording()[0]
+        return self._wording().prompt
 
     @property
     def explanation(self) -> str:
@@ -57,14 +65,21 @@ class Question(msgspec.Struct, frozen=True):
 
     def answers(self, *, with_counts: bool = False) -> list[Answer]:
         """With `with_counts`, each answer that sets the stock also says whether it includes the committed copies."""
-        chosen = [answer for column in self.columns for answer in self._answers(column.name, with_counts)]
-        others = [Answer(self._wording()[2], columns={self.field: ""})] if self.others is None else self.others
-        # An answer ignores the rivals of its column. One with an unknown heading may still mean something else.
-        names = [column.name for column in self.columns if meaning_of(column.name)]
-        return [
-            replace(answer, ignored=tuple(name for name in names if answer.columns and name not in answer.names))
-            for answer in (*chosen, *others)
-        ]
+        answers: list[Answer] = []
+        for column in self.columns:
+            answers += self._answers(column.name, with_counts)
+        if self.others is None:
+            answers.append(Answer(self._wording().choose_none, columns={self.field: ""}))
+        else:
+            answers += self.others
+        return [replace(answer, ignored=self._rivals_of(answer)) for answer in answers]
+
+    def _rivals_of(self, answer: Answer) -> tuple[str, ...]:
+        """Returns the columns that the answer rules out. One with an unknown heading may still hold another field."""
+        if not answer.columns:
+            return ()
+        recognised = [column.name for column in self.columns if meaning_of(column.name)]
+        return tuple(name for name in recognised if name not in answer.names)
 
     def _answers(self, name: str, with_counts: bool) -> Iterator[Answer]:
         is_quantity = self.field == "copies"
@@ -73,20 +88,23 @@ class Question(msgspec.Struct, frozen=True):
         if is_quantity and with_counts:
             # Choosing a column that is not in doubt would drop the columns that a layout reads together with it.
             columns = {} if self.is_conditional else {"copies": name}
-            for counts in [stated] if (stated := counts_of(name)) else Counts:
+            stated = counts_of(name)
+            meanings = [stated] if stated else list(Counts)
+            for counts in meanings:
                 yield Answer(_TOTALS[counts].format(name), columns=columns, counts=counts)
         else:
-            yield Answer(self._wording()[1].format(name), columns={self.field: name})
+            yield Answer(self._wording().choose_column.format(name), columns={self.field: name})
 
-    def _wording(self) -> tuple[str, str, str]:
-        return _WORDING.get(self.field, (f"Which column has the {self.field}?", "read “{}”", "read none"))
+    def _wording(self) -> _Wording:
+        generic = _Wording(f"Which column has the {self.field}?", "read “{}”", "read none")
+        return _WORDING.get(self.field, generic)
 
     def __str__(self) -> str:
-        choices = (
-            f'{"the default " * bool(answer.defaults)}{field}="{value}" to {answer.effect}'
-            for answer in self.answers()
-            for field, value in (answer.columns or answer.defaults).items()
-        )
+        choices = []
+        for answer in self.answers():
+            prefix = "the default " if answer.defaults else ""
+            for field, value in (answer.columns or answer.defaults).items():
+                choices.append(f'{prefix}{field}="{value}" to {answer.effect}')
         return f"{self.reason}: choose {', or '.join(choices) or 'a column'}"
 
 
@@ -101,21 +119,31 @@ def refuse(question: Question) -> None:
 
 
 def merged(questions: Sequence[Question], header: Header) -> list[Question]:
-    """Returns one question for each field, because one choice settles a field. Each column's name selects it."""
+    """Returns one question for each field, because one choice settles a field. Columns are named by their selectors."""
     found = []
-    for same in filter(None, ([each for each in questions if each.field == field] for field in _ORDER)):
-        indexes = dict.fromkeys(column.index for question in same for column in question.columns)
-        found.append(
-            replace(
-                same[0],
-                reason="; ".join(dict.fromkeys(question.reason for question in same if question.reason)),
-                columns=[Column(index, selector(header.headings, index)) for index in indexes],
-                is_conditional=all(question.is_conditional for question in same),
-                others=next((each.others for each in reversed(same) if each.others is not None), None),
-                may_add=all(question.may_add for question in same),
-            )
-        )
+    for field in _ORDER:
+        about_field = [question for question in questions if question.field == field]
+        if about_field:
+            found.append(_as_one(about_field, header))
     return found
+
+
+def _as_one(questions: Sequence[Question], header: Header) -> Question:
+    indexes = []
+    others = None
+    for question in questions:
+        indexes += [column.index for column in question.columns]
+        if question.others is not None:
+            others = question.others
+    reasons = [question.reason for question in questions if question.reason]
+    return replace(
+        questions[0],
+        reason="; ".join(dict.fromkeys(reasons)),
+        columns=[Column(index, selector(header.headings, index)) for index in dict.fromkeys(indexes)],
+        is_conditional=all(question.is_conditional for question in questions),
+        others=others,
+        may_add=all(question.may_add for question in questions),
+    )
 
 
 def still_open(questions: Sequence[Question], *, needs_meaning: bool = False) -> list[Question]:

@@ -25,29 +25,61 @@ def added_up(parts: Sequence[Part], is_delivery: bool, notes: Notes, problems: l
     books = [part.book for part in parts if part.is_valid]
     if len(parts) == 1 or not books:
         return books
-    first, totals = books[0], [book for book in books if book.copies is not None]
-    copies = sum(book.copies or 0 for book in totals) if totals else None
-    added = [book.copies_added for book in books if book.copies_added is not None]
-    meanings = {book.counts for book in totals}
-    if added and totals:
+    first = books[0]
+    has_totals = any(book.copies is not None for book in books)
+    has_deliveries = any(book.copies_added is not None for book in books)
+    if has_totals and has_deliveries:
         return books
-    if not added and len(books) < len(parts) and not is_delivery:
-        notes.add(first.row, "the row is left out, because another row of the same book has a problem")
-        return []
-    has_row_per_copy = all(book.copies == 1 and "copies" in book.defaulted for book in books)
-    if not added and not has_row_per_copy and len({part.place for part in parts}) < len(parts):
-        # A repeated row of a catalogue is imported once. Any other single row would give the wrong stock.
-        if first.for_sale is False or (len({book.copies for book in totals}) < 2 and Counts.ON_HAND not in meanings):
-            return books
-        advice = "is one of several totals for the same book: add them up in one row"
-        problems += (RowProblem(book.row, "", advice) for book in books)
-        return []
-    if (copies or 0) > QUANTITY_MAX:
+
+    if not has_deliveries:
+        if len(books) < len(parts) and not is_delivery:
+            notes.add(first.row, "the row is left out, because another row of the same book has a problem")
+            return []
+        if _may_count_twice(parts, books):
+            if _is_plain_repeat(books):
+                # The comparison with the catalogue takes the first of these rows.
+                return books
+            advice = "is one of several totals for the same book: add them up in one row"
+            problems += (RowProblem(book.row, "", advice) for book in books)
+            return []
+
+    total = _sum_of(books)
+    if (total.copies or 0) > QUANTITY_MAX:
         problems.append(RowProblem(books[-1].row, "", f"brings the stock to more than {QUANTITY_MAX:,} copies"))
         return []
     for book in books[1:]:
         notes.add(book.row, f"the copies are added to the same book in row {first.row}", kind="added up")
+    return [total]
+
+
+def _may_count_twice(parts: Sequence[Part], books: Sequence[BookRow]) -> bool:
+    """Whether two totals are for the same place, so that they may be about the same copies."""
+    has_row_per_copy = all(book.copies == 1 and "copies" in book.defaulted for book in books)
+    places = {part.place for part in parts}
+    return len(places) < len(parts) and not has_row_per_copy
+
+
+def _is_plain_repeat(books: Sequence[BookRow]) -> bool:
+    """Whether one of the rows alone gives the right stock. In a stocktake, two equal counts may be of two piles."""
+    if books[0].for_sale is False:
+        return True
+    totals = [book for book in books if book.copies is not None]
+    totals_agree = len({book.copies for book in totals}) <= 1
+    is_stocktake = any(book.counts is Counts.ON_HAND for book in totals)
+    return totals_agree and not is_stocktake
+
+
+def _sum_of(books: Sequence[BookRow]) -> BookRow:
+    totals = [book.copies for book in books if book.copies is not None]
+    deliveries = [book.copies_added for book in books if book.copies_added is not None]
+    meanings = {book.counts for book in books if book.copies is not None}
     location = ", ".join(dict.fromkeys(book.location for book in books if book.location))
-    location = location if len(location) <= texts.LENGTHS_MAX["location"] else first.location
-    counts = meanings.pop() if len(meanings) == 1 else None
-    return [replace(first, copies=copies, copies_added=sum(added) if added else None, counts=counts, location=location)]
+    if len(location) > texts.LENGTHS_MAX["location"]:
+        location = books[0].location
+    return replace(
+        books[0],
+        copies=sum(totals) if totals else None,
+        copies_added=sum(deliveries) if deliveries else None,
+        counts=meanings.pop() if len(meanings) == 1 else None,
+        location=location,
+    )

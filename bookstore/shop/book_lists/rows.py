@@ -1,6 +1,7 @@
 """Parses and validates the rows of a book list."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 import msgspec
 from msgspec.structs import replace
@@ -9,7 +10,7 @@ from bookstore.shop.book_lists import attributes, texts
 from bookstore.shop.book_lists.assignment import apply_choices
 from bookstore.shop.book_lists.body import body_of
 from bookstore.shop.book_lists.book_row import BookRow
-from bookstore.shop.book_lists.cells import ROWS_MAX, FileTables, Row, is_empty
+from bookstore.shop.book_lists.cells import ROWS_MAX, Cell, FileTables, Row, is_empty
 from bookstore.shop.book_lists.choices import FOR_SALE, USED, Choices
 from bookstore.shop.book_lists.columns import COLUMNS_MAX, Column, Header, suitability
 from bookstore.shop.book_lists.currencies import shop_currency
@@ -68,7 +69,7 @@ class BookRows(msgspec.Struct, frozen=True):
         return [each for each in self.columns if each.is_open and each.name not in asked and (is_strict or each.field)]
 
     def asking_for_titles(self) -> "BookRows":
-        """For a list whose new books lack a title. Adds the question whether the wordiest unknown column has them."""
+        """Adds a question that offers the likeliest unknown column as the titles. Use it if new books lack a title."""
         words = {each.name: suitability("title", set(each.values)) for each in self.open_columns() if not each.field}
         if "title" in {*self.sources, *self.choices.columns} or not any(words.values()):
             return self
@@ -125,21 +126,22 @@ def read_rows(
         questions = [each for each in questions if not each.is_guess]
     rows, problems, sources = _rows(header, body, choices, default_values, notes)
     found = BookRows(
-        sorted(rows, key=lambda book: book.row),
-        sorted(misaligned + problems, key=lambda problem: problem.row),
-        [*filter(None, [tables.warning]), *tables.notes, *_header_notes(header, outline), *notes.summary()],
-        bool(tables.warning),
-        sources,
-        tables.layout or header.layout.name,
-        shop_currency().code,
-        outline,
-        merged(questions, header),
-        choices,
-        memory.choices != Choices(),
-        key,
-        memory.with_choices(choices, header, below, context),
+        rows=sorted(rows, key=lambda book: book.row),
+        problems=sorted(misaligned + problems, key=lambda problem: problem.row),
+        notes=[*filter(None, [tables.warning]), *tables.notes, *_header_notes(header, outline), *notes.summary()],
+        is_encoding_guessed=bool(tables.warning),
+        sources=sources,
+        layout=tables.layout or header.layout.name,
+        currency=shop_currency().code,
+        columns=outline,
+        questions=merged(questions, header),
+        choices=choices,
+        has_memory=memory.choices != Choices(),
+        memory_key=key,
+        memory=memory.with_choices(choices, header, below, context),
     )
-    if (unknown := found.open_columns(is_strict=is_strict)) or still_open(found.questions):
+    unknown = found.open_columns(is_strict=is_strict)
+    if unknown or still_open(found.questions):
         raise UnclearListError(found, unknown)
     return found
 
@@ -148,23 +150,42 @@ def _rows(
     header: Header, body: Sequence[tuple[int, Row]], choices: Choices, defaults: Mapping[str, object], notes: Notes
 ) -> tuple[list[BookRow], list[RowProblem], dict[str, str]]:
     """Returns the valid rows, the problems of the others, and the source of each field. Adds to `notes`."""
-    numeric = [column.index for role in ("price", "copies", "received") for column in header.columns.get(role, ())]
-    mark = decimal_mark(row[index] for _, row in body for index in numeric if index < len(row))
+    mark = decimal_mark(_numeric_cells(header, body))
     offers = OfferReader(header, mark, ignores_copies=choices.columns.get("copies") == "")
     variants = Variants(header, RecordMaker(header, notes), choices.columns.keys())
-    items: dict[object, list[Part]] = {}
+
+    parts_by_item: dict[tuple[str, BookRow], list[Part]] = {}
     problems: list[RowProblem] = []
     for record in variants.records(body):
         book = _book(record, header, offers)
-        book = _with_defaults(book, defaults) if defaults else book
-        if not (record.problems or book.title or book.isbn or book.sku or book.book_id):
+        if defaults:
+            book = _with_defaults(book, defaults)
+        is_identified = book.title or book.isbn or book.sku or book.book_id
+        if not is_identified and not record.problems:
             record.problems.append(RowProblem(book.row, "", "has no title, ISBN or SKU: add one, or delete the row"))
         problems += record.problems
-        item = replace(book, row=0, copies=None, copies_added=None, counts=None, location="", defaulted=())
-        part = Part(book, record.text("place") or book.location, not record.problems)
-        items.setdefault((record.text("key"), item), []).append(part)
-    rows = [row for parts in items.values() for row in added_up(parts, "received" in header.columns, notes, problems)]
+        part = Part(book, place=record.text("place") or book.location, is_valid=not record.problems)
+        item = (record.text("key"), _without_stock(book))
+        parts_by_item.setdefault(item, []).append(part)
+
+    is_delivery = "received" in header.columns
+    rows = []
+    for parts in parts_by_item.values():
+        rows += added_up(parts, is_delivery, notes, problems)
     return rows, problems, _sources(header, variants.sources, choices.defaults)
+
+
+def _numeric_cells(header: Header, body: Sequence[tuple[int, Row]]) -> Iterator[Cell]:
+    indexes = [column.index for column in header.columns_of("price", "copies", "received")]
+    for _, row in body:
+        for index in indexes:
+            if index < len(row):
+                yield row[index]
+
+
+def _without_stock(book: BookRow) -> BookRow:
+    """Clears the fields in which two rows of the same item may differ."""
+    return replace(book, row=0, copies=None, copies_added=None, counts=None, location="", defaulted=())
 
 
 def read_fields(fields: Mapping[str, object]) -> BookRow:
@@ -242,14 +263,17 @@ def _header_notes(header: Header, outline: Iterable[OutlineColumn]) -> list[str]
 
 
 def _sources(header: Header, options: Mapping[str, Iterable[str]], defaults: Mapping[str, str]) -> dict[str, str]:
-    names: dict[str, list[str]] = {field: [] for field in (*FIELDS, "currency")}
-    headings = [(role, column.name) for role, columns in header.columns.items() for column in columns]
-    for role, heading in [*headings, *((role, heading) for role, each in options.items() for heading in each)]:
-        names.get(field_of(role), []).append(heading)
+    """Says where each field's values came from. `options` has the sources that `Variants` found, by role."""
+    sources: defaultdict[str, list[str]] = defaultdict(list)
+    for role, columns in header.columns.items():
+        sources[field_of(role)] += [column.name for column in columns]
+    for role, headings in options.items():
+        sources[field_of(role)] += headings
     for column, meanings in header.values.items():
         for value, meaning in meanings.items():
             if meaning != FOR_SALE:
-                names["condition" if meaning == USED else "status"].append(f"“{value}” in {column.name} is {meaning}")
+                field = "condition" if meaning == USED else "status"
+                sources[field].append(f"“{value}” in {column.name} is {meaning}")
     for field, text in defaults.items():
-        names[field].append(f"default “{text}”")
-    return {field: ", ".join(each) for field, each in names.items() if each}
+        sources[field].append(f"default “{text}”")
+    return {field: ", ".join(sources[field]) for field in (*FIELDS, "currency") if sources[field]}

@@ -29,7 +29,7 @@ _WESTERN_TEXT: Final = re.compile(r"[\x00-\x7f\xa0-\xff\u2010-\u20ac]*")
 _LEAD_BYTE: Final = re.compile("[ÂÃâĀĆā]")
 _YEAR: Final = re.compile(r"(?<!\d)(1\d{3}|20\d\d)(?!\d)")
 _COMPACT_DATE: Final = re.compile(r"(1\d{3}|20\d\d)[01]\d(?:[0-3]\d)?")
-_ANCIENT: Final = re.compile(r"(-?)(\d{1,4})(?:\.0+)?\s*(bce?)?", re.IGNORECASE)
+_BARE_YEAR: Final = re.compile(r"(?P<minus>-?)(?P<digits>\d{1,4})(?:\.0+)?\s*(?P<bc>bce?)?", re.IGNORECASE)
 _BETWEEN_AUTHORS: Final = re.compile(r"[;|\n]")
 _INVERTED_NAMES: Final = re.compile(r"[^,&]+, [^,&]+(?: & [^,&]+, [^,&]+)+")
 _BETWEEN_SUBJECTS: Final = re.compile(r"[;|,\n>]")
@@ -125,7 +125,8 @@ def _normalized(text: str) -> str:
 
 def limited(text: str, field: str) -> str:
     """Returns the text if it fits the field. Raises TooLongError."""
-    if len(text) > (length := LENGTHS_MAX[field]):
+    length = LENGTHS_MAX[field]
+    if len(text) > length:
         raise TooLongError(f"has more than {length:,} characters", text[: length - 1].rstrip() + "…")
     return text
 
@@ -146,23 +147,45 @@ def name(cell: Cell) -> str:
 
 def authors(cell: Cell) -> str:
     """Joins the authors with commas. Reorders "Last, First" only if there are several authors, all in that form."""
-    names = [text for part in _BETWEEN_AUTHORS.split(plain(cell)) if (text := name(part))]
-    # An ampersand can be part of a name, as in "Ida & Tom Falk". It separates only names such as "Falk, Ida".
-    names = [one for each in names for one in (each.split(" & ") if _INVERTED_NAMES.fullmatch(each) else [each])]
+    names = []
+    for part in _BETWEEN_AUTHORS.split(plain(cell)):
+        text = name(part)
+        # An ampersand can be part of a name, as in "Ida & Tom Falk". It separates only names such as "Falk, Ida".
+        if _INVERTED_NAMES.fullmatch(text):
+            names += text.split(" & ")
+        elif text:
+            names.append(text)
     if len(names) > 1 and all(each.count(",") == 1 for each in names):
         names = [" ".join(reversed(each.split(", "))) for each in names]
     return ", ".join(names)
 
 
 def year(cell: Cell) -> int:
+    """Reads a year, or finds it in a date or a phrase. A year BC is negative."""
     if isinstance(cell, dt.date):
         return cell.year
     text = line(cell)
-    if grouped := _GROUPED_YEAR.fullmatch(text):
+    grouped = _GROUPED_YEAR.fullmatch(text)
+    if grouped:
         text = grouped[1] + grouped[2]
-    if (ancient := _ANCIENT.fullmatch(text)) and 0 < (number := int(ancient[2])) <= 2100:
-        return -number if ancient[1] or ancient[3] else number
-    years = {date[1]} if (date := _COMPACT_DATE.fullmatch(text)) else set(_YEAR.findall(text))
+    return _bare_year(text) or _year_within(text)
+
+
+def _bare_year(text: str) -> int | None:
+    found = _BARE_YEAR.fullmatch(text)
+    if found is None:
+        return None
+    number = int(found["digits"])
+    if not 0 < number <= 2100:
+        return None
+    return -number if found["minus"] or found["bc"] else number
+
+
+def _year_within(text: str) -> int:
+    date = _COMPACT_DATE.fullmatch(text)
+    if date:
+        return int(date[1])
+    years = set(_YEAR.findall(text))
     if len(years) != 1:
         raise CellError("is not a clear year with four digits")
     return int(years.pop())

@@ -6,8 +6,8 @@ raises InvalidInputError, whose message lists them.
 
 import contextlib
 import re
-from collections.abc import Callable, Mapping, Sequence
-from typing import Final, TypedDict, TypeVar, Unpack
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any, Final, TypedDict, TypeVar, Unpack
 
 from msgspec.structs import replace
 
@@ -127,26 +127,15 @@ def edit_book(
     given: Mapping[str, object] = fields if title is None else {"title": title, **fields}
     filled = {field: text for field, text in given.items() if str(text).strip()}
     currency, row = _read_fields(shop, filled)
-    values = {field: getattr(row, "price_cents" if field == "price" else field) for field in filled}
-    if empty := [field for field in given if field not in DETAIL_FIELDS and values.get(field) in (None, "")]:
-        raise InvalidInputError(f"a book must have a value for {' and '.join(empty)}")
-    details = {
-        field: values.get(field) or getattr(BookDetails(), field) for field in given.keys() - {"price", "copies"}
-    }
-    sku = names.sku_key(row.sku)
+    values = _new_values(row, given, filled)
 
     def edit() -> BookChange:
         inventory = _inventory_in(shop, currency)
         book = catalogue_cache.cached_book(shop, name) or find_book(inventory.books, name, partial=True)
-        for other in inventory.books if sku else ():
-            if names.sku_key(other.details.sku) == sku and other.key != book.key:
-                raise RefusedError(f"that SKU belongs to {other.describe()}")
-        price_cents, copies = values.get("price", book.price_cents), values.get("copies", book.copies)
-        after = replace(book.with_details(**details).with_available(copies), price_cents=price_cents)
-        change = BookChange(book, replace(after, currency=currency) if "price" in values else after)
-        now, wanted = book.as_typed(), change.after.as_typed()
-        if seen and (stale := [field for field in given if now[field] not in (seen.get(field), wanted[field])]):
-            raise StaleEditError(book, stale)
+        _check_sku_is_free(row.sku, book, inventory.books)
+        change = BookChange(book, _edited(book, values, currency))
+        if seen:
+            _check_not_stale(book, change.after, seen, fields=given)
         if change.after != book:
             _write(shop, inventory, change, operator=operator)
         return change
@@ -220,6 +209,46 @@ def _read_fields(shop: Shop, fields: Mapping[str, object]) -> tuple[str, BookRow
     currency = storage.read_stored_settings(shop).settings.currency
     with prices_in(currency):
         return currency, read_fields(fields)
+
+
+def _new_values(row: BookRow, given: Iterable[str], filled: Iterable[str]) -> dict[str, Any]:
+    """Returns an edit's value for each given field. Raises InvalidInputError if a required field is empty."""
+    values = {field: getattr(row, "price_cents" if field == "price" else field) for field in filled}
+    empty = []
+    for field in given:
+        if field in DETAIL_FIELDS:
+            values[field] = values.get(field) or getattr(BookDetails(), field)
+        elif values.get(field) in (None, ""):
+            empty.append(field)
+    if empty:
+        raise InvalidInputError(f"a book must have a value for {' and '.join(empty)}")
+    return values
+
+
+def _edited(book: ShopBook, values: Mapping[str, Any], currency: str) -> ShopBook:
+    details = {field: value for field, value in values.items() if field not in ("price", "copies")}
+    edited = book.with_details(**details).with_available(values.get("copies", book.copies))
+    if "price" in values:
+        return replace(edited, price_cents=values["price"], currency=currency)
+    return edited
+
+
+def _check_sku_is_free(sku: str, book: ShopBook, books: Iterable[ShopBook]) -> None:
+    sku_key = names.sku_key(sku)
+    if not sku_key:
+        return
+    for other in books:
+        if names.sku_key(other.details.sku) == sku_key and other.key != book.key:
+            raise RefusedError(f"that SKU belongs to {other.describe()}")
+
+
+def _check_not_stale(book: ShopBook, edited: ShopBook, seen: Mapping[str, str], fields: Iterable[str]) -> None:
+    """A field is stale if its current value is neither the one that the editor saw, nor the one that they want."""
+    current = book.as_typed()
+    wanted = edited.as_typed()
+    stale = [field for field in fields if current[field] not in (seen.get(field), wanted[field])]
+    if stale:
+        raise StaleEditError(book, stale)
 
 
 def _inventory_in(shop: Shop, currency: str) -> storage.Inventory:

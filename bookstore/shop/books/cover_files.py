@@ -32,6 +32,10 @@ class FileProblem(msgspec.Struct, frozen=True, order=True):
         return f"{self.name}: {self.cause}"
 
 
+# Files that compete for the same books.
+_Groups = dict[str, list[CoverFile]]
+
+
 def list_files(folder: Path) -> list[Path]:
     """Returns the entries of the folder, except hidden and system files. Raises InvalidInputError."""
     try:
@@ -43,37 +47,58 @@ def list_files(folder: Path) -> list[Path]:
 
 def match_files(paths: Sequence[Path], books: Sequence[ShopBook]) -> tuple[list[CoverFile], list[FileProblem]]:
     """Assigns at most one file to each book. A file named after the SKU wins over a file named after the ISBN."""
+    by_key, by_isbn, problems = _group_files(paths, books)
+    files = []
+    for group in by_key.values():
+        if len(group) > 1:
+            problems += _duplicates(group, "SKU")
+        else:
+            files += group
+    for group in by_isbn.values():
+        file = group[0]
+        without_own_file = [book for book in file.books if book.key not in by_key]
+        if len(group) > 1:
+            problems += _duplicates(group, "ISBN")
+        elif without_own_file:
+            files.append(CoverFile(file.path, without_own_file))
+        else:
+            cause = "every item with this ISBN also has a file that is named by its SKU"
+            problems.append(FileProblem(file.path.name, "duplicate", cause))
+    return sorted(files, key=lambda file: file.path), problems
+
+
+def _group_files(paths: Sequence[Path], books: Sequence[ShopBook]) -> tuple[_Groups, _Groups, list[FileProblem]]:
+    """Groups the files with an SKU by book key, and those with an ISBN by ISBN. Any other file is a problem."""
     with_sku = {book.details.sku.casefold(): book for book in books if book.details.sku}
     with_isbn: defaultdict[str, list[ShopBook]] = defaultdict(list)
     for book in books:
         if book.details.isbn:
             with_isbn[book.details.isbn].append(book)
-    problems: list[FileProblem] = []
-    # Files named after an SKU are grouped by book key. The other files are grouped by ISBN.
-    by_key: defaultdict[str, list[CoverFile]] = defaultdict(list)
-    by_isbn: defaultdict[str, list[CoverFile]] = defaultdict(list)
+
+    by_key: _Groups = defaultdict(list)
+    by_isbn: _Groups = defaultdict(list)
+    problems = []
     for path in paths:
-        name = spelling.line(path.stem)
         if path.is_dir():
             problems.append(FileProblem(path.name, "unmatched", "subfolders are not searched"))
-        elif item := with_sku.get(name.casefold()):
+            continue
+        name = spelling.line(path.stem)
+        item = with_sku.get(name.casefold())
+        if item:
             by_key[item.key].append(CoverFile(path, [item]))
-        elif copies := with_isbn.get(isbn := isbn_in(name) or ""):
-            by_isbn[isbn].append(CoverFile(path, copies))
-        elif isbn:
-            problems.append(FileProblem(path.name, "unmatched", f"no book on sale has the ISBN {isbn}"))
-        else:
+            continue
+        isbn = isbn_in(name)
+        if isbn is None:
             cause = f"“{name}” is neither a valid ISBN nor the SKU of a book on sale"
             problems.append(FileProblem(path.name, "unmatched", cause))
-    files = []
-    for code, groups in (("SKU", by_key), ("ISBN", by_isbn)):
-        for group in groups.values():
-            if len(group) > 1:
-                cause = f"{len(group)} files have the {code} of “{group[0].books[0].title}”: keep one of them"
-                problems += [FileProblem(file.path.name, "duplicate", cause) for file in group]
-            elif left := [book for book in group[0].books if code == "SKU" or book.key not in by_key]:
-                files.append(CoverFile(group[0].path, left))
-            else:
-                cause = "every item with this ISBN also has a file that is named by its SKU"
-                problems.append(FileProblem(group[0].path.name, "duplicate", cause))
-    return sorted(files, key=lambda file: file.path), problems
+        elif isbn in with_isbn:
+            by_isbn[isbn].append(CoverFile(path, with_isbn[isbn]))
+        else:
+            problems.append(FileProblem(path.name, "unmatched", f"no book on sale has the ISBN {isbn}"))
+    return by_key, by_isbn, problems
+
+
+def _duplicates(group: Sequence[CoverFile], code: str) -> list[FileProblem]:
+    title = group[0].books[0].title
+    cause = f"{len(group)} files have the {code} of “{title}”: keep one of them"
+    return [FileProblem(file.path.name, "duplicate", cause) for file in group]

@@ -1,6 +1,6 @@
 """Works out what the import of a book list would change, and plans its writes. It writes nothing."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 
 import msgspec
@@ -11,7 +11,7 @@ from bookstore.shop.book_lists.counts import Counts
 from bookstore.shop.book_lists.problems import RowProblem
 from bookstore.shop.book_lists.rows import BookRows
 from bookstore.shop.books import catalogue, catalogue_cache, totals
-from bookstore.shop.books.import_progress import Progress, delivered, export_is_old, filled_cells, progress_key
+from bookstore.shop.books.import_progress import Progress, Start, export_is_old, find_start, is_delivery, is_own_export
 from bookstore.shop.books.levels import Level
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, RefusedError
@@ -38,7 +38,7 @@ class Plan(msgspec.Struct, frozen=True):
 
 
 class ImportPreview(msgspec.Struct, frozen=True):
-    """`problems` explains each rejected row. `notes` are warnings that do not prevent the import."""
+    """What an import would change. `problems` explains each rejected row, and `notes` do not prevent the import."""
 
     changes: Sequence[BookChange]
     unchanged: int
@@ -50,7 +50,8 @@ class ImportPreview(msgspec.Struct, frozen=True):
     # stock or make a book available.
     needs_again: bool
     plan: Plan
-    # Describes the books whose plain quantity could mean either. If there are any, the option `counts` is required.
+    # Describes the books whose quantity could mean the available copies or those on hand. If there are any, the option
+    # `counts` is required.
     unclear: Sequence[str] = ()
     # The copies on hand before and after the import, by the key of each book whose stock is changed by a count.
     on_hand: Mapping[str, tuple[int, int]] = {}
@@ -83,97 +84,35 @@ def preview_import(
     committed copies that cannot be read now. A Shop without `queue_nodes` takes every total for the available copies,
     and raises NotConfiguredError for `Counts.ON_HAND` and for the On hand cells of an export.
     """
-    counts = _checked_answer(rows, counts)
-    is_delivery = any(row.copies_added for row in rows.rows)
-    # A delivery is identified by its books and quantities, not by the order of its rows. Sort the rows, so that an
-    # interrupted import resumes at the right place even if the file has been reordered.
-    listed = sorted(rows.rows, key=delivered) if is_delivery else rows.rows
-    key, total = progress_key(map(delivered if is_delivery else filled_cells, listed)), len(listed)
-    stored, version = storage.read_json(shop, key, Progress)
-    progress, warnings, is_repeat = Progress(0, again, restore, counts=counts), [], False
-    if version and stored.rows_done < total:
-        counts = stored.counts or counts
-        progress = Progress(stored.rows_done, again or stored.again, restore or stored.restore, counts=counts)
-        warnings.append(f"An interrupted import of this list resumes after {stored.rows_done:,} of {total:,} rows.")
-        if stored.counts:
-            warnings.append(f"Its quantities are still read as {stored.counts.phrase}.")
-    elif version and total:
-        warnings.append(f"This list was already imported on {stored.written_at}.")
-        is_repeat = not again
-        if is_repeat and shop.has_queue:
-            counts = counts or stored.counts
-    if counts is Counts.ON_HAND or any(row.copies_on_hand is not None for row in listed):
+    requested = Progress(again=again, restore=restore, counts=_checked_answer(rows, counts))
+    start = find_start(shop, rows.rows, requested)
+    counts = start.progress.counts
+    if counts is Counts.ON_HAND or any(row.copies_on_hand is not None for row in rows.rows):
         totals.require_queue(shop)
     inventory = catalogue_cache.read_inventory(shop)
-    if rows.currency != inventory.currency and any(row.price_cents for row in listed):
-        raise RefusedError(
-            f"the list was read in {rows.currency}, but the shop's currency is {inventory.currency}: "
-            "read the list again in that currency"
-        )
-    is_own_export = any(row.copies_exported is not None for row in listed)
-    compare = partial(
-        Comparison,
-        listed,
-        other_keys=inventory.other_keys,
-        again=progress.again,
-        restore=progress.restore,
-        rows_done=progress.rows_done,
-        layout=rows.layout,
-        currency=inventory.currency,
-        export_is_old=is_own_export and export_is_old(shop),
-        counts=counts,
-    )
-    has_counts = shop.has_queue and any(
-        row.copies_on_hand is not None or row.counts is Counts.ON_HAND for row in listed
-    )
-    if shop.has_queue:
-        compared, levels = _compared_with_levels(shop, compare, inventory.books, are_plain=not has_counts)
-    else:
-        compared, levels = compare(inventory.books), {}
-        if compared.needs_committed:
-            warnings.append(totals.QUEUE_UNKNOWN)
-    counted = compared.listed_books() if has_counts or counts is Counts.ON_HAND else []
+    _check_currency(rows, inventory.currency)
+
+    has_counts = shop.has_queue and _states_copies_on_hand(rows)
+    compared, levels = _compare(shop, start, inventory, layout=rows.layout, are_plain=not has_counts)
     catalogue.check_limit(inventory.books, compared.changes)
+
+    counted = compared.listed_books() if has_counts or counts is Counts.ON_HAND else []
     problems = sorted((*rows.problems, *compared.problems), key=lambda problem: problem.row)
-    notes = [*rows.notes, *compared.notes]
-    if problems and is_delivery:
-        warnings.append("If you skip rows of a delivery, import them later from a file without the other rows.")
-    if compared.counts_ignored:
-        warnings.append(f"Outdated counts that are not applied: {compared.counts_ignored:,}.")
-    writes = compared.writes
-    if is_repeat:
-        # When a completed import is repeated, keep it marked as complete. Otherwise a later run could mistake it for an
-        # interrupted import, resume it, and change the stock.
-        progress = msgspec.structs.replace(stored, rows_done=total)
-        writes = [_without_count(change) for change in compared.changes]
-    plan = Plan(
-        writes,
-        compared.positions,
-        total,
-        progress,
-        key,
-        version,
-        inventory.identities_version,
-        inventory.settings_version,
-        is_own_export,
-        {change.after.key: compared.kinds.get(change.after.key) for change in writes if change.copies_added},
-        frozenset(book.key for book in counted),
-    )
-    needs_again = is_repeat and _changes_stock(compared, restore=restore)
     unclear = [compared.needs_committed[key] for key in compared.unclear]
+    is_meaning_settled = counts or start.is_repeat or start.progress.rows_done
     return ImportPreview(
-        compared.changes,
-        compared.unchanged,
-        problems,
-        notes,
-        warnings,
-        needs_again,
-        plan,
-        totals.describe_unclear(shop, unclear, compared.unclear, levels),
-        _on_hand(compared, levels),
-        totals.describe_shortages(shop, counted),
-        () if counts or is_repeat or progress.rows_done else compared.totals,
-        compared.lacks_titles,
+        changes=compared.changes,
+        unchanged=compared.unchanged,
+        problems=problems,
+        notes=[*rows.notes, *compared.notes],
+        warnings=_warnings(shop, start, compared, problems),
+        needs_again=start.is_repeat and _changes_stock(compared, restore=restore),
+        plan=_plan(start, inventory, compared, counted),
+        unclear=totals.describe_unclear(shop, unclear, compared.unclear, levels),
+        on_hand=_on_hand(compared, levels),
+        shortages=totals.describe_shortages(shop, counted),
+        totals=() if is_meaning_settled else compared.totals,
+        lacks_titles=compared.lacks_titles,
     )
 
 
@@ -181,39 +120,115 @@ def _checked_answer(rows: BookRows, counts: Counts | None) -> Counts | None:
     """Refuses an answer that contradicts the headers, because either of the two may be the mistake."""
     if counts is None:
         return None
-    counts, stated = Counts(counts), {row.counts for row in rows.rows if row.copies is not None}
-    if len(stated) == 1 and (meaning := stated.pop()) and meaning is not counts:
+    counts = Counts(counts)
+    stated = {row.counts for row in rows.rows if row.copies is not None}
+    meaning = stated.pop() if len(stated) == 1 else None
+    if meaning and meaning is not counts:
         raise InvalidInputError(
             f"the list says that its quantities are {meaning.phrase}: correct its header if they are {counts.phrase}"
         )
     return counts
 
 
-def _compared_with_levels(
-    shop: Shop, compare: Callable[..., Comparison], books: Sequence[ShopBook], *, are_plain: bool
+def _check_currency(rows: BookRows, currency: str) -> None:
+    if rows.currency != currency and any(row.price_cents for row in rows.rows):
+        raise RefusedError(
+            f"the list was read in {rows.currency}, but the shop's currency is {currency}: "
+            "read the list again in that currency"
+        )
+
+
+def _states_copies_on_hand(rows: BookRows) -> bool:
+    return any(row.copies_on_hand is not None or row.counts is Counts.ON_HAND for row in rows.rows)
+
+
+def _compare(
+    shop: Shop, start: Start, inventory: storage.Inventory, *, layout: str, are_plain: bool
 ) -> tuple[Comparison, dict[str, Level]]:
-    """Only a comparison shows which books need their levels. It is repeated if those levels change its input."""
-    compared, levels = compare(books, committed={}), dict[str, Level]()
-    while wanted := [book for key, book in compared.needs_committed.items() if key not in levels]:
-        levels |= totals.read_levels(shop, wanted, are_plain=are_plain)
-        if any(levels[book.key] != Level(book.copies, 0, book.missing) for book in wanted):
-            # The stock must be of the same moment as the committed copies. The versions stay those of the inventory.
-            books = [
-                msgspec.structs.replace(book, copies=level.available, missing=level.missing)
-                if (level := levels.get(book.key))
-                else book
-                for book in books
-            ]
+    """Compares the rows with the inventory. Also returns the levels that were read for it, by book key."""
+    compare = partial(
+        Comparison,
+        start.rows,
+        other_keys=inventory.other_keys,
+        again=start.progress.again,
+        restore=start.progress.restore,
+        rows_done=start.progress.rows_done,
+        layout=layout,
+        currency=inventory.currency,
+        export_is_old=is_own_export(start.rows) and export_is_old(shop),
+        counts=start.progress.counts,
+    )
+    books = inventory.books
+    if not shop.has_queue:
+        return compare(books), {}
+
+    # Only a comparison shows which levels are needed. So assume that no copy is committed, and compare again if the
+    # levels turn out differently.
+    compared = compare(books, committed={})
+    levels: dict[str, Level] = {}
+    while True:
+        unread = [book for key, book in compared.needs_committed.items() if key not in levels]
+        if not unread:
+            return compared, levels
+        levels |= totals.read_levels(shop, unread, are_plain=are_plain)
+        are_as_assumed = all(
+            levels[book.key] == Level(book.copies, committed=0, missing=book.missing) for book in unread
+        )
+        if not are_as_assumed:
+            books = [_at_level(book, levels.get(book.key)) for book in books]
             compared = compare(books, committed={key: level.committed for key, level in levels.items()})
-    return compared, levels
+
+
+def _at_level(book: ShopBook, level: Level | None) -> ShopBook:
+    """Gives the book the stock that was read together with its committed copies. It keeps its versions."""
+    if level is None:
+        return book
+    return msgspec.structs.replace(book, copies=level.available, missing=level.missing)
+
+
+def _warnings(shop: Shop, start: Start, compared: Comparison, problems: Sequence[RowProblem]) -> list[str]:
+    warnings = list(start.warnings)
+    if compared.needs_committed and not shop.has_queue:
+        warnings.append(totals.QUEUE_UNKNOWN)
+    if problems and is_delivery(start.rows):
+        warnings.append("If you skip rows of a delivery, import them later from a file without the other rows.")
+    if compared.counts_ignored:
+        warnings.append(f"Outdated counts that are not applied: {compared.counts_ignored:,}.")
+    return warnings
+
+
+def _plan(start: Start, inventory: storage.Inventory, compared: Comparison, counted: Sequence[ShopBook]) -> Plan:
+    progress = start.progress
+    writes = compared.writes
+    if start.is_repeat:
+        # When a completed import is repeated, keep it marked as complete. Otherwise a later run could mistake it for an
+        # interrupted import, resume it, and change the stock.
+        progress = msgspec.structs.replace(start.stored, rows_done=len(start.rows))
+        writes = [_without_count(change) for change in compared.changes]
+    keys_with_movement = [change.after.key for change in writes if change.copies_added]
+    return Plan(
+        writes=writes,
+        positions=compared.positions,
+        rows=len(start.rows),
+        progress=progress,
+        progress_key=start.key,
+        progress_version=start.version,
+        identities_version=inventory.identities_version,
+        settings_version=inventory.settings_version,
+        is_own_export=is_own_export(start.rows),
+        kinds={key: compared.kinds.get(key) for key in keys_with_movement},
+        counted_keys=frozenset(book.key for book in counted),
+    )
 
 
 def _on_hand(compared: Comparison, levels: Mapping[str, Level]) -> dict[str, tuple[int, int]]:
-    return {
-        key: (levels[key].on_hand, levels[key].on_hand + change.copies_added)
-        for change in compared.changes
-        if (key := change.after.key) in levels and change.copies_added and compared.kinds[key] is MovementKind.COUNT
-    }
+    on_hand = {}
+    for change in compared.changes:
+        key = change.after.key
+        if key in levels and change.copies_added and compared.kinds[key] is MovementKind.COUNT:
+            before = levels[key].on_hand
+            on_hand[key] = (before, before + change.copies_added)
+    return on_hand
 
 
 def _changes_stock(compared: Comparison, *, restore: bool) -> bool:

@@ -6,7 +6,7 @@ and a repeated import is recognised.
 """
 
 import hashlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 import msgspec
@@ -24,6 +24,8 @@ EXPORT_IS_OLD_KEY: Final = f"{PROGRESS_PREFIX}export-is-old"
 
 
 class Progress(msgspec.Struct, frozen=True):
+    """The value of a list's progress key."""
+
     rows_done: int = 0
     # A resumed import keeps the options with which it was started.
     again: bool = False
@@ -32,23 +34,91 @@ class Progress(msgspec.Struct, frozen=True):
     counts: Counts | None = None
 
 
+class Start(msgspec.Struct, frozen=True):
+    """Where an import starts and with which options, given the earlier imports of the same list."""
+
+    # The rows, in the order that the progress refers to.
+    rows: Sequence[BookRow]
+    # The list's progress key, with its version and value. The version is 0 if the list is new.
+    key: str
+    version: int
+    stored: Progress
+    # The first row to write, and the options that apply.
+    progress: Progress
+    # True if the list was imported completely, and the owner has not asked to apply it again.
+    is_repeat: bool
+    warnings: Sequence[str]
+
+
+def find_start(shop: Shop, rows: Sequence[BookRow], requested: Progress) -> Start:
+    """Looks up the list's earlier imports. `requested` has the options that the owner has given this time."""
+    if is_delivery(rows):
+        # A delivery is identified by its books and quantities, not by the order of its rows. Sort the rows, so that an
+        # interrupted import resumes at the right place even if the file has been reordered.
+        rows = sorted(rows, key=_delivered)
+        key = _progress_key(map(_delivered, rows))
+    else:
+        key = _progress_key(map(_cells, rows))
+    stored, version = storage.read_json(shop, key, Progress)
+
+    progress = requested
+    is_repeat = False
+    warnings = []
+    if version and stored.rows_done < len(rows):
+        progress = _resumed(stored, requested)
+        warnings.append(f"An interrupted import of this list resumes after {stored.rows_done:,} of {len(rows):,} rows.")
+        if stored.counts:
+            warnings.append(f"Its quantities are still read as {stored.counts.phrase}.")
+    elif version and rows:
+        warnings.append(f"This list was already imported on {stored.written_at}.")
+        is_repeat = not requested.again
+        if is_repeat and shop.has_queue:
+            progress = msgspec.structs.replace(requested, counts=requested.counts or stored.counts)
+    return Start(
+        rows=rows,
+        key=key,
+        version=version,
+        stored=stored,
+        progress=progress,
+        is_repeat=is_repeat,
+        warnings=warnings,
+    )
+
+
+def is_delivery(rows: Iterable[BookRow]) -> bool:
+    return any(row.copies_added for row in rows)
+
+
+def is_own_export(rows: Iterable[BookRow]) -> bool:
+    return any(row.copies_exported is not None for row in rows)
+
+
 def export_is_old(shop: Shop) -> bool:
     entry = storage.read_entry(shop, EXPORT_IS_OLD_KEY)
     return bool(entry and entry.value)
 
 
-def delivered(row: BookRow) -> tuple[str, int]:
+def _resumed(stored: Progress, requested: Progress) -> Progress:
+    return Progress(
+        rows_done=stored.rows_done,
+        again=requested.again or stored.again,
+        restore=requested.restore or stored.restore,
+        counts=stored.counts or requested.counts,
+    )
+
+
+def _delivered(row: BookRow) -> tuple[str, int]:
     return row.book_id or row.isbn or row.sku or row.title, row.copies_added or 0
 
 
-def filled_cells(row: BookRow) -> dict[str, object]:
+def _cells(row: BookRow) -> dict[str, object]:
     """Returns the row's non-empty fields without its row number, so that the list's digest ignores the file format."""
     cells = msgspec.structs.asdict(row).items()
     # Earlier releases had no `counts`, and the lists that they imported must keep their digests.
     return {name: value for name, value in cells if name not in ("row", "counts") and value not in (None, "", ())}
 
 
-def progress_key(rows: Iterable[object]) -> str:
+def _progress_key(rows: Iterable[object]) -> str:
     digest = hashlib.sha256()
     for row in rows:
         digest.update(msgspec.json.encode(row))

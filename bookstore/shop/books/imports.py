@@ -96,7 +96,7 @@ def remember_choices(shop: Shop, rows: BookRows) -> str:
         return ""
     text = msgspec.json.encode(rows.memory).decode()
     fits = len(text) <= _MEMORY_LENGTH_MAX
-    # The earlier choices go in either case, because the new ones may contradict them.
+    # The earlier choices are dropped in either case, because the new ones may contradict them.
     storage.transact(shop, [Operation(_MEMORY_PREFIX + rows.memory_key, text if fits else "{}")], ())
     return "" if fits else "Your answers are too long to be remembered, so the next import needs them again."
 
@@ -137,7 +137,7 @@ def apply_import(
             # Passing `again` a second time is unsafe: if the import had in fact completed, it would be applied twice.
             write([], plan.progress.rows_done)
             advice += ", but without --again"
-        *first, last = [batch for run in _runs(plan) for batch in storage.batches(run)] or [[]]
+        *first, last = _batches(plan)
         changed = 0
         for batch in first:
             write(batch, max(plan.progress.rows_done, plan.positions[batch[-1].after.key]))
@@ -172,7 +172,8 @@ def shortages_after(shop: Shop, preview: ImportPreview) -> Sequence[str]:
 
     It never raises ShopError, because the import is complete.
     """
-    if not (counted := preview.plan.counted_keys):
+    counted = preview.plan.counted_keys
+    if not counted:
         return ()
     try:
         books = catalogue_cache.read_inventory(shop).books
@@ -189,7 +190,8 @@ def record_export(shop: Shop) -> None:
 
 def wait_until_indexed(shop: Shop, on_progress: Callable[[int, int], None] = lambda _done, _total: None) -> None:
     """Blocks until semantic search has indexed every book, and reports (done, total) while it waits."""
-    detected_by, total = time.monotonic() + _DETECTION_DELAY_S, 0
+    detected_by = time.monotonic() + _DETECTION_DELAY_S
+    total = 0
     while True:
         counters = shop.run(shop.suggestions.GetCounters, GetCountersRequest(), timeout=TIMEOUT_S).counters
         left = int(counters.get(BOOKS_WITHOUT_VECTOR, 0))
@@ -198,6 +200,14 @@ def wait_until_indexed(shop: Shop, on_progress: Callable[[int, int], None] = lam
         total = max(total, left)
         on_progress(total - left, total)
         time.sleep(_POLL_INTERVAL_S)
+
+
+def _batches(plan: Plan) -> list[list[BookChange]]:
+    """Returns the changes of each transaction. Even a plan without writes has one, which marks it as complete."""
+    batches: list[list[BookChange]] = []
+    for run in _runs(plan):
+        batches += storage.batches(run)
+    return batches or [[]]
 
 
 def _runs(plan: Plan) -> Iterator[list[BookChange]]:

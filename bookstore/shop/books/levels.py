@@ -75,23 +75,41 @@ def exact_levels(
     steps when the queue was read, and the stock had the same version before and after. Raises UnavailableError if some
     book has no such moment within `wait_s`.
     """
-    left, levels = {book.key: book for book in books}, {}
-    before, deadline = _stock(shop, left), None
-    while left:
-        sums = _sums(shop, left, timeout_s)
-        after = _stock(shop, left)
-        for key, entry in after.items():
-            held = sums.get(key, CommittedCopies())
-            if entry.version == before[key].version and not held.changing:
-                levels[key] = Level(int(entry.value), held.committed, entry.missing)
-                del left[key]
-        before, deadline = after, deadline or time.monotonic() + wait_s
-        if left and time.monotonic() >= deadline:
-            title = next(iter(left.values())).title
+    levels: dict[str, Level] = {}
+    unsettled = {book.key: book for book in books}
+    stock_before = _stock(shop, unsettled)
+    deadline = None
+    while unsettled:
+        sums = _sums(shop, unsettled, timeout_s)
+        stock_after = _stock(shop, unsettled)
+        levels |= _settled_levels(stock_before, sums, stock_after)
+        unsettled = {key: book for key, book in unsettled.items() if key not in levels}
+        if not unsettled:
+            break
+        if deadline is None:
+            # The wait starts only now, because the first round can take long for a whole catalogue.
+            deadline = time.monotonic() + wait_s
+        if time.monotonic() >= deadline:
+            title = next(iter(unsettled.values())).title
             raise UnavailableError(
                 f"an order of “{title}” is being processed or refunded, so its copies cannot be counted yet"
             )
-        time.sleep(_SETTLE_POLL_S if left else 0)
+        stock_before = stock_after
+        time.sleep(_SETTLE_POLL_S)
+    return levels
+
+
+def _settled_levels(
+    stock_before: Mapping[str, DatabaseEntry],
+    sums: Mapping[str, CommittedCopies],
+    stock_after: Mapping[str, DatabaseEntry],
+) -> dict[str, Level]:
+    """Returns the levels of the books that nothing changed during these three reads."""
+    levels = {}
+    for key, entry in stock_after.items():
+        held = sums.get(key, CommittedCopies())
+        if entry.version == stock_before[key].version and not held.changing:
+            levels[key] = Level(available=int(entry.value), committed=held.committed, missing=entry.missing)
     return levels
 
 
@@ -115,8 +133,14 @@ def iter_orders_of(
 ) -> Iterator[OrderRecord]:
     """Yields a book's orders between two positions, newest first."""
     wanted = OrderFilter(book_key=key, has_committed_copies=has_committed_copies)
-    request = ListOrdersRequest(newest_first=True, book_key=key, has_committed_copies=has_committed_copies)
-    request.after, request.before, request.count = after, before, page_size
+    request = ListOrdersRequest(
+        newest_first=True,
+        book_key=key,
+        has_committed_copies=has_committed_copies,
+        after=after,
+        before=before,
+        count=page_size,
+    )
     for page in shop.pages(shop.fulfilment.ListOrders, request, "before", timeout_s):
         records = list(map(order_record_from_proto, page.orders))
         if not all(map(wanted.includes, records)):
@@ -134,7 +158,8 @@ def holders(shop: Shop, key: str, missing: int, *, timeout_s: float = TIMEOUT_S)
         is_wanted = committed_copies(record)[key] > changing_copies(record)[key]
         return is_wanted, not record.is_test, record.is_ready, status_of(record) == "approved", -record.position
 
-    found, records = [], sorted(orders_of(shop, key, has_committed_copies=True, timeout_s=timeout_s), key=claim)
+    found = []
+    records = sorted(orders_of(shop, key, has_committed_copies=True, timeout_s=timeout_s), key=claim)
     missing = max(0, missing - sum(changing_copies(record)[key] for record in records))
     for record in records:
         copies = committed_copies(record)[key]
@@ -174,8 +199,12 @@ def claims(shop: Shop, book: ShopBook, *, timeout_s: float = TIMEOUT_S) -> str:
 
 def _numbers(found: Sequence[Holder]) -> str:
     numbers = [holder.record.number for holder in sorted(found, key=lambda holder: holder.record.position)]
-    named = ", ".join(numbers[:_ORDERS_NAMED_MAX]) + " and others" * (len(numbers) > _ORDERS_NAMED_MAX)
-    return named and f"order{'s' * (len(numbers) > 1)} {named}"
+    if not numbers:
+        return ""
+    named = ", ".join(numbers[:_ORDERS_NAMED_MAX])
+    if len(numbers) > _ORDERS_NAMED_MAX:
+        named += " and others"
+    return f"orders {named}" if len(numbers) > 1 else f"order {named}"
 
 
 def _sums(shop: Shop, book_keys: Collection[str], timeout_s: float) -> Mapping[str, CommittedCopies]:

@@ -20,8 +20,11 @@ def search(books: Sequence[ShopBook], query: str) -> list[ShopBook]:
 
 
 def search_words(query: str) -> set[str]:
+    isbn = isbn_in(query)
+    if isbn:
+        return {isbn}
     # Splitting at dots lets "J.R.R." match "J. R. R.".
-    words = [isbn] if (isbn := isbn_in(query)) else re.split(r"[\s.-]+", spelling.without_accents(query).casefold())
+    words = re.split(r"[\s.-]+", spelling.without_accents(query).casefold())
     return set(words) - {""}
 
 
@@ -40,7 +43,30 @@ def find_book(books: Sequence[ShopBook], name: str, *, partial: bool = False, pr
     name = spelling.line(name)
     if not name:
         raise InvalidInputError("name the book by its id, SKU, ISBN or title")
-    isbn, sku, title = isbn_in(name), names.sku_key(name), names.title_key(name)
+
+    isbn = isbn_in(name)
+    exact = _exact_matches(books, name, isbn)
+    if exact:
+        share_isbn = all(book.details.isbn == isbn for book in exact)
+        preferred = [book for book in exact if book.details.removed == prefer_removed]
+        if preferred and (share_isbn or prefer_removed):
+            return _only(preferred, name)
+        return _only(exact, name)
+
+    title = names.title_key(name)
+    containing = [book for book in books if not book.details.removed and title in names.title_key(book.title)]
+    if containing and partial:
+        return _only(containing, name)
+    message = f"no book is called “{name}”"
+    if containing:
+        message += "; these titles contain it:\n  " + candidates(containing, "\n  ")
+    raise NotFoundError(message)
+
+
+def _exact_matches(books: Sequence[ShopBook], name: str, isbn: str | None) -> list[ShopBook]:
+    """Tries each way of naming a book in order of precedence, and returns the matches of the first that has any."""
+    sku = names.sku_key(name)
+    title = names.title_key(name)
     tests: tuple[Callable[[ShopBook], bool], ...] = (
         lambda book: book.title == name or book.details.isbn == isbn or names.sku_key(book.details.sku) == sku,
         lambda book: book.book_id == name,
@@ -48,15 +74,10 @@ def find_book(books: Sequence[ShopBook], name: str, *, partial: bool = False, pr
         lambda book: book.key == name or names.title_key(book.original_title) == title,
     )
     for test in tests:
-        if found := list(filter(test, books)):
-            is_isbn = all(book.details.isbn == isbn for book in found)
-            preferred = [book for book in found if book.details.removed == prefer_removed]
-            return _only(preferred if preferred and (is_isbn or prefer_removed) else found, name)
-    found = [book for book in books if not book.details.removed and title in names.title_key(book.title)]
-    if found and partial:
-        return _only(found, name)
-    hint = "; these titles contain it:\n  " + candidates(found, "\n  ") if found else ""
-    raise NotFoundError(f"no book is called “{name}”{hint}")
+        found = list(filter(test, books))
+        if found:
+            return found
+    return []
 
 
 def _only(books: Sequence[ShopBook], name: str) -> ShopBook:

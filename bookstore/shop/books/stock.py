@@ -87,41 +87,59 @@ def set_stock(
     Raises RefusedError if the stock has changed in another way, or if too few copies are left. After UnavailableError,
     repeat the call with the same `seen` and `request_id`. `copies` may differ.
     """
-    book, repeats = browsing.book_with_id(shop, book_id), 0
+    book = browsing.book_with_id(shop, book_id)
+    repeats = 0
     while True:
         applied, once = marker(shop, book, f"{copies - seen.copies:+}", "", request_id)
         if not applied:
             break
         # An earlier call got through. What is left to do is a request of its own, which can be repeated too.
         seen = replace(seen, copies=seen.copies + int(applied), price_version=seen.price_version + 1)
-        request_id, repeats = f"{request_id}+", repeats + 1
+        request_id += "+"
+        repeats += 1
+
     difference = copies - seen.copies
     if repeats and not difference:
         return _with_current_stock(shop, book)
-    # A count that confirms `seen` must be checked too, because it may include a delivery that came since.
-    if difference or is_count:
-        now = levels.exact_levels(shop, [book])[book.key].on_hand if is_count else book.copies
-        if is_count and seen.checkpoint:
-            departed = checkpoints.departures(shop, book.key, seen.checkpoint, own_movements=repeats)
-            holds = departed is not None and now <= seen.copies - departed
-        else:
-            holds = seen.holds_for(replace(book, copies=now), is_count=is_count)
-        if not holds or (is_count and copies >= 0 > now + difference):
-            message = f"the stock was changed to {now:,} while you were editing. Save again to replace it"
-            raise StaleStockError(message, argument="copies")
+    if is_count:
+        # Even a count that confirms `seen` is checked, because it may include a delivery that has arrived since.
+        _check_count(shop, book, copies, seen, own_movements=repeats)
+    elif difference and not seen.holds_for(book):
+        raise _stale(book.copies)
     if not difference:
         return None
     if not is_count and difference > 0:
         difference += book.missing
     if not 0 <= copies <= QUANTITY_MAX:
         raise InvalidInputError(f"a book can have 0 to {QUANTITY_MAX:,} copies", argument="copies")
+
     guard = Operation(keys.price_key(book.key), book.price_cents, None, book.price_version)
-    cause = storage.cause_of(MovementKind.COUNT if is_count else MovementKind.CORRECTION, operator)
+    change = Operation(keys.stock_key(book.key), add=difference)
+    kind = MovementKind.COUNT if is_count else MovementKind.CORRECTION
     try:
-        storage.transact(shop, [*once, guard, Operation(keys.stock_key(book.key), add=difference)], [book], cause)
+        storage.transact(shop, [*once, guard, change], [book], storage.cause_of(kind, operator))
     except storage.ConflictError:
         return set_stock(shop, book_id, copies, seen, request_id=request_id, is_count=is_count, operator=operator)
     return _with_current_stock(shop, book.with_copies_added(difference))
+
+
+def _check_count(shop: Shop, book: ShopBook, copies: int, seen: Baseline, *, own_movements: int) -> None:
+    """Raises StaleStockError unless a count of `copies` can still be applied as a difference from `seen`."""
+    on_hand = levels.exact_levels(shop, [book])[book.key].on_hand
+    if seen.checkpoint:
+        departed = checkpoints.departures(shop, book.key, seen.checkpoint, own_movements=own_movements)
+        baseline_holds = departed is not None and on_hand <= seen.copies - departed
+    else:
+        baseline_holds = seen.holds_for(replace(book, copies=on_hand), is_count=True)
+    # More copies cannot have left than the count found. A negative count is left to the caller, as invalid input.
+    gone_since = seen.copies - on_hand
+    if not baseline_holds or 0 <= copies < gone_since:
+        raise _stale(on_hand)
+
+
+def _stale(copies: int) -> StaleStockError:
+    message = f"the stock was changed to {copies:,} while you were editing. Save again to replace it"
+    return StaleStockError(message, argument="copies")
 
 
 def adjust_stock(
@@ -152,12 +170,11 @@ def adjust_stock(
         return StockChange(_with_current_stock(shop, book), is_repeat=True)
     if difference > 0 and book.copies + difference > QUANTITY_MAX:
         raise RefusedError(f"“{book.title}” has {book.copies:,} copies, and a book can have {QUANTITY_MAX:,}")
-    cause = storage.cause_of(kind or (MovementKind.DELIVERY if difference > 0 else MovementKind.SALE), operator)
-    if difference > 0:
-        # This tells an editor that the stock has not only fallen through sales. See Baseline.
-        once.append(Operation(keys.price_key(book.key), add=0))
+
+    usual_kind = MovementKind.DELIVERY if difference > 0 else MovementKind.SALE
+    cause = storage.cause_of(kind or usual_kind, operator)
     try:
-        storage.transact(shop, [*once, Operation(keys.stock_key(book.key), add=difference)], [book], cause)
+        storage.transact(shop, once + _adjustment(book, difference), [book], cause)
     except storage.ConflictError:
         return adjust_stock(
             shop, book, difference, reference=reference, request_id=request_id, kind=kind, operator=operator
@@ -168,11 +185,24 @@ def adjust_stock(
     except UnavailableError as error:
         if request_id:
             raise
-        check = f"The stock was {book.copies}: check it before you repeat the change. A reference makes repeats safe"
-        advice = "Repeat it with the same reference, which applies it only once" if reference else check
-        message = f"{error}. The change may have been applied. {advice}"
+        message = f"{error}. The change may have been applied. {_retry_advice(book, reference)}"
         raise UnavailableError(message, code=error.code, argument="reference") from error
     return StockChange(_with_current_stock(shop, book.with_copies_added(difference)), is_repeat=False)
+
+
+def _adjustment(book: ShopBook, difference: int) -> list[Operation]:
+    change = Operation(keys.stock_key(book.key), add=difference)
+    if difference < 0:
+        return [change]
+    # A new version of the price tells an editor that this change was not a sale. See Baseline.
+    touch_price = Operation(keys.price_key(book.key), add=0)
+    return [touch_price, change]
+
+
+def _retry_advice(book: ShopBook, reference: str) -> str:
+    if reference:
+        return "Repeat it with the same reference, which applies it only once"
+    return f"The stock was {book.copies}: check it before you repeat the change. A reference makes repeats safe"
 
 
 def outdate_counts(shop: Shop, book_key: str) -> None:
@@ -190,8 +220,9 @@ def marker(shop: Shop, book: ShopBook, signed: str, reference: str, request_id: 
         return "", []
     key = _REQUESTS_PREFIX + digest[:3]
     requests, version = storage.read_json(shop, key, dict[str, str])
-    newest = msgspec.json.encode(dict([*requests.items(), (digest, signed)][-_REQUESTS_PER_KEY:])).decode()
-    return requests.get(digest, ""), [Operation(key, newest, None, version)]
+    newest = [*requests.items(), (digest, signed)][-_REQUESTS_PER_KEY:]
+    value = msgspec.json.encode(dict(newest)).decode()
+    return requests.get(digest, ""), [Operation(key, value, None, version)]
 
 
 def _with_current_stock(shop: Shop, book: ShopBook) -> ShopBook:

@@ -48,18 +48,30 @@ async def future_dates(queue: StubChannel, command: Callable[..., str], timeout_
 
 
 def _about_entries(page: ListOrdersResponse) -> list[str]:
-    records = map(order_record_from_proto, page.orders)
-    if not (entries := [entry for record in records for entry in entries_of(record) if is_future(entry.at_ms)]):
+    """Returns a warning if the page's orders have ledger entries with a future date."""
+    entries = []
+    for record in map(order_record_from_proto, page.orders):
+        entries += [entry for entry in entries_of(record) if is_future(entry.at_ms)]
+    if not entries:
         return []
-    documents = [entry.document for entry in entries if entry.document]
-    listed = ", ".join(documents[:_DOCUMENTS_SHOWN]) + (" and others" if documents[_DOCUMENTS_SHOWN:] else "")
+    count = f"at least {len(entries):,}" if page.next else f"{len(entries):,}"
+    latest = in_utc(max(entry.at_ms for entry in entries))
+    documents = _documents_clause([entry.document for entry in entries if entry.document])
     text = (
-        f"Entries in the accounts are dated in the future: {'at least ' if page.next else ''}{len(entries):,}, up to "
-        f"{in_utc(max(entry.at_ms for entry in entries))}{listed and f', with the documents {listed}'}. "
+        f"Entries in the accounts are dated in the future: {count}, up to {latest}{documents}. "
         "Check the server's clock. If it is right, tell your accountant: these dates cannot be changed, and a report "
         "or export has the entries only if it includes those days."
     )
     return [text]
+
+
+def _documents_clause(numbers: list[str]) -> str:
+    if not numbers:
+        return ""
+    listed = ", ".join(numbers[:_DOCUMENTS_SHOWN])
+    if len(numbers) > _DOCUMENTS_SHOWN:
+        listed += " and others"
+    return f", with the documents {listed}"
 
 
 def in_utc(at_ms: int) -> str:

@@ -66,37 +66,63 @@ def pack(
     If the process crashes before `deliver` returns, the next call resumes the packing list, so no slips are lost.
     """
     customers = shop.require_customers()
-    with _open_packing_list(folder, settings.time_zone if settings else "") as (name, is_resumed):
-        notes = [f"Resumed the interrupted packing list {name}. Discard any earlier printout."] if is_resumed else []
+    time_zone = settings.time_zone if settings else ""
+    with _open_packing_list(folder, time_zone) as (name, is_resumed):
+        notes = []
+        if is_resumed:
+            notes.append(f"Resumed the interrupted packing list {name}. Discard any earlier printout.")
         waiting = {record.order_id: record for record in orders_to_pack(shop)}
-        blocked, unfillable = _blocked_orders(shop), parcels.unfillable_orders(shop, waiting.values())
-        skipped = sorted(set(only or ()) - waiting.keys())
-        notes += [f"Order {_number(shop, it)} is {blocked.get(it, 'not waiting to be shipped')}." for it in skipped]
-        for cause, count in Counter(blocked.values() if only is None else ()).items():
-            notes.append(f"{count} {'order is' if count == 1 else 'orders are'} {cause}.")
+        blocked = _blocked_orders(shop)
+        unfillable = parcels.unfillable_orders(shop, waiting.values())
+        if only is None:
+            notes += _count_by_cause(blocked)
+        else:
+            notes += _explain_skipped(shop, set(only) - waiting.keys(), blocked)
+
         for order_id, record in waiting.items():
             if only is not None and order_id not in only:
                 continue
             if customers.delivery(record) is None:
                 notes.append(f"Order {record.number} was not packed: {parcels.WRONG_KEY}.")
-                continue
-            if order_id in unfillable:
+            elif order_id in unfillable:
                 notes.append(f"Order {record.number} was not packed: {parcels.MISSING}.")
-                continue
-            try:
-                if mark_packed(shop, record, operator=operator, packing_list=name).fulfilment is FulfilmentState.READY:
-                    notes.append(f"Order {record.number} is marked as ready for collection.")
-            except RefusedError as error:
-                # The order was refunded or held after we fetched the unshipped orders.
-                notes.append(str(error))
-            if warning := sandbox_warning(record):
-                notes.append(f"Order {record.number} was {warning}.")
-            if record.open_withdrawals:
-                notes.append(f"Order {record.number} has an unverified withdrawal. Ask the customer before it leaves.")
-        result = reprint(shop, folder, name, settings)
-        result = PackingResult(name, result.page, [*notes, *result.notes])
+            else:
+                notes += _pack_order(shop, record, operator=operator, packing_list=name)
+
+        printed = reprint(shop, folder, name, settings)
+        result = PackingResult(packing_list=name, page=printed.page, notes=[*notes, *printed.notes])
         deliver(result)
     return result
+
+
+def _pack_order(shop: Shop, record: OrderRecord, *, operator: str, packing_list: str) -> list[str]:
+    """Marks the order as packed, and returns the notes for the packer."""
+    notes = []
+    try:
+        packed = mark_packed(shop, record, operator=operator, packing_list=packing_list)
+        if packed.fulfilment is FulfilmentState.READY:
+            notes.append(f"Order {record.number} is marked as ready for collection.")
+    except RefusedError as error:
+        # The order was refunded or held after we fetched the unshipped orders.
+        notes.append(str(error))
+    warning = sandbox_warning(record)
+    if warning:
+        notes.append(f"Order {record.number} was {warning}.")
+    if record.open_withdrawals:
+        notes.append(f"Order {record.number} has an unverified withdrawal. Ask the customer before it leaves.")
+    return notes
+
+
+def _count_by_cause(blocked: dict[str, str]) -> Iterator[str]:
+    for cause, count in Counter(blocked.values()).items():
+        orders_are = "order is" if count == 1 else "orders are"
+        yield f"{count} {orders_are} {cause}."
+
+
+def _explain_skipped(shop: Shop, order_ids: set[str], blocked: dict[str, str]) -> Iterator[str]:
+    for order_id in sorted(order_ids):
+        cause = blocked.get(order_id, "not waiting to be shipped")
+        yield f"Order {_number(shop, order_id)} is {cause}."
 
 
 def _number(shop: Shop, order_id: str) -> str:
@@ -132,7 +158,8 @@ def mark_shipped(
     `tracking_url` is a tracking link or a tracking number, and replaces that of an order that is already shipped.
     Without it, an order for collection is marked as collected. Raises RefusedError if the order cannot be shipped.
     """
-    record, name = get_order(shop, order_id), packing_list or new_packing_list()
+    record = get_order(shop, order_id)
+    name = packing_list or new_packing_list()
     if parcels.is_for_collection(shop, record) and not (tracking_url or record.is_sent):
         return collection.mark_collected(shop, order_id, operator=operator, packing_list=name)
     if record.fulfilment is FulfilmentState.HELD:
@@ -259,7 +286,8 @@ def _open_packing_list(folder: Path, time_zone: str = "") -> Iterator[tuple[str,
         except BlockingIOError:
             raise RefusedError("Orders are already being packed here: wait until that has finished.") from None
         marker = folder / "unfinished"
-        if not (is_resumed := marker.exists()):
+        is_resumed = marker.exists()
+        if not is_resumed:
             write_durably(marker, new_packing_list(time_zone))
         yield marker.read_text(), is_resumed
         marker.unlink()

@@ -57,24 +57,35 @@ def printout(
     *,
     logo_url: str = "",
 ) -> Printout:
-    """Without `logo_url`, the sheets embed the logo."""
-    customers, printed, parcels, without_slip = shop.require_customers(), {}, [], []
+    """Renders the pick list and the slips, the most urgent first. Without `logo_url`, the sheets embed the logo."""
+    customers = shop.require_customers()
     locale = (settings or ShopSettings()).locale
-    unfillable = unfillable_orders(shop, records := list(records))
+    records = list(records)
+    unfillable = unfillable_orders(shop, records)
+
+    printed = {}
+    parcels = []
+    without_slip = []
     for record in records:
-        if cause := why_no_slip(record):
-            without_slip.append((record, cause))
-        elif record.order_id in unfillable:
-            without_slip.append((record, MISSING))
-        elif (delivery := customers.delivery(record)) is None:
+        cause = why_no_slip(record)
+        if cause or record.order_id in unfillable:
+            without_slip.append((record, cause or MISSING))
+            continue
+        delivery = customers.delivery(record)
+        if delivery is None:
             without_slip.append((record, WRONG_KEY))
-        else:
-            printed[record.order_id] = record
-            parcels.append(_parcel(record, delivery, locale))
-    books, warning = _read_books(shop, {item.title for parcel in parcels for item in parcel.order.items})
+            continue
+        printed[record.order_id] = record
+        parcels.append(_parcel(record, delivery, locale))
+
+    books, warning = _read_books(shop, _book_keys(printed.values()))
     parcels = _by_urgency(parcels)
-    sheets = render_sheets(packing_list, parcels, settings, books, logo_url)
-    return Printout(sheets, [printed[parcel.order.order_id] for parcel in parcels], without_slip, warning)
+    return Printout(
+        sheets=render_sheets(packing_list, parcels, settings, books, logo_url),
+        records=[printed[parcel.order.order_id] for parcel in parcels],
+        without_slip=without_slip,
+        warning=warning,
+    )
 
 
 def why_no_slip(record: OrderRecord) -> str:
@@ -83,7 +94,8 @@ def why_no_slip(record: OrderRecord) -> str:
         return "it is a test order"
     if is_counter_sale(record):
         return "it is a counter sale"
-    if (payment := record.payment) is PaymentState.REFUNDED:
+    payment = record.payment
+    if payment is PaymentState.REFUNDED:
         return "it was refunded"
     if not payment.is_standing:
         return f"it is {status_of(record)}"
@@ -115,15 +127,25 @@ def unfillable_orders(shop: Shop, records: Iterable[OrderRecord]) -> set[str]:
     """
     found: set[str] = set()
     with contextlib.suppress(ShopError):
-        for key in {item.title for record in records if not record.is_sent for item in record.items_left}:
+        for key in _book_keys(record for record in records if not record.is_sent):
             with contextlib.suppress(NotFoundError):
-                if missing := shop.run(shop.database.read, stock_key(key), timeout_s=levels.DISPLAY_TIMEOUT_S).missing:
-                    found.update(held.record.order_id for held in levels.holders(shop, key, missing) if held.missing)
+                stock = shop.run(shop.database.read, stock_key(key), timeout_s=levels.DISPLAY_TIMEOUT_S)
+                if stock.missing:
+                    holders = levels.holders(shop, key, stock.missing)
+                    found.update(holder.record.order_id for holder in holders if holder.missing)
     return found
 
 
 def is_paid_on_collection(record: OrderRecord) -> bool:
     return record.order is not None and record.order.instrument.method is PaymentMethod.ON_COLLECTION
+
+
+def _book_keys(records: Iterable[OrderRecord]) -> set[str]:
+    """Returns the keys of the books in these orders, apart from refunded copies."""
+    keys: set[str] = set()
+    for record in records:
+        keys.update(item.title for item in record.items_left)
+    return keys
 
 
 def _read_books(shop: Shop, keys: Collection[str]) -> tuple[dict[str, BookDetails], str]:
@@ -145,7 +167,8 @@ def _read_books(shop: Shop, keys: Collection[str]) -> tuple[dict[str, BookDetail
 def _parcel(record: OrderRecord, delivery: Delivery, locale: str) -> Parcel:
     assert record.order is not None, "an approved order has its content"
     paid = ""
-    if (bill := record.bill) is not None and (bill.is_paid or bill.received_cents) and not is_gift(delivery):
+    bill = record.bill
+    if bill is not None and (bill.is_paid or bill.received_cents) and not is_gift(delivery):
         refunds_cents = bill.received_cents - bill.refundable_cents
         paid = display_amount(bill.received_cents, record.currency, locale)
         if refunds_cents:

@@ -39,7 +39,7 @@ def erase_customer(
     if no order has this contact. Raises InvalidInputError if a national phone number belongs to customers in several
     countries.
     """
-    customers, outcomes = shop.require_customers(), []
+    customers = shop.require_customers()
     # A filter without a contact would match every customer.
     records = list_orders(shop, OrderFilter(contact=contact, lab=None)) if spelling.key(contact) else []
     _require_one_customer(customers, records, contact)
@@ -47,6 +47,7 @@ def erase_customer(
         # An erased order has no contact, so only the address in a later withdrawal says whose it is.
         erased = list_orders(shop, OrderFilter(lists=(TO_ERASE_AGAIN,), lab=None))
         records += (record for record in erased if _has_statement_by(customers, record, contact))
+    outcomes = []
     for record in records:
         try:
             erase_order(shop, record.order_id, operator, slips_folder)
@@ -85,8 +86,9 @@ def _has_statement_by(customers: CustomerData, record: OrderRecord, email: str) 
 def _require_one_customer(customers: CustomerData, records: list[OrderRecord], contact: str) -> None:
     if "@" in contact:
         return
-    deliveries = [delivery for record in records if (delivery := customers.delivery(record))]
-    codes = sorted({f"+{phone.country_code}" for each in deliveries if (phone := phone_of(each))})
+    deliveries = [customers.delivery(record) for record in records]
+    phones = [phone_of(delivery) for delivery in deliveries if delivery]
+    codes = sorted({f"+{phone.country_code}" for phone in phones if phone})
     if len(codes) > 1 and not spelling.code(contact).lstrip("(").startswith(("+", "00")):
         raise InvalidInputError(
             f"customers in several countries have this phone number, so nothing was erased. Give it with its country "
@@ -95,18 +97,26 @@ def _require_one_customer(customers: CustomerData, records: list[OrderRecord], c
 
 
 def _explained(record: OrderRecord, error: RefusedError) -> RefusedError:
-    cause, advice = str(error), "Ship or refund it"
-    bill, number = record.bill, record.number
+    """Returns the queue's refusal with its specific cause, and with what the owner can do about it."""
+    obstacle = _obstacle_to_erasure(record)
+    if obstacle is None:
+        return RefusedError(f"{error}: nothing was erased. Ship or refund it", code=error.code)
+    state, advice = obstacle
+    return RefusedError(f"order {record.number} {state}: nothing was erased. {advice}", code=error.code)
+
+
+def _obstacle_to_erasure(record: OrderRecord) -> tuple[str, str] | None:
+    """Returns why the order still needs the customer's data, and the remedy."""
+    bill = record.bill
     if record.open_withdrawals:
-        cause, advice = f"order {number} has an open withdrawal", "Refund it, or run `orders close-withdrawal`"
-    elif bill is not None and bill.state in _OPEN_BILLS:
-        state, advice = _OPEN_BILLS[bill.state]
-        cause = f"order {number} {state}"
-    elif bill is not None and bill.difference_cents > 0:
-        cause, advice = f"order {number} has received too much", "Repay or keep the difference"
-    elif record.can_be_collected:
-        cause, advice = f"order {number} waits for collection", "Mark it as collected, or refund it"
-    elif bill is not None and bill.suspended_cents:
-        cause = f"order {number} has a disputed payment"
+        return "has an open withdrawal", "Refund it, or run `orders close-withdrawal`"
+    if bill is not None and bill.state in _OPEN_BILLS:
+        return _OPEN_BILLS[bill.state]
+    if bill is not None and bill.difference_cents > 0:
+        return "has received too much", "Repay or keep the difference"
+    if record.can_be_collected:
+        return "waits for collection", "Mark it as collected, or refund it"
+    if bill is not None and bill.suspended_cents:
         advice = "Wait until the dispute is closed, or run `orders refunded` if the customer already has the money"
-    return RefusedError(f"{cause}: nothing was erased. {advice}", code=error.code)
+        return "has a disputed payment", advice
+    return None

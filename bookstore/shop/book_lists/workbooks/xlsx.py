@@ -23,7 +23,8 @@ def scan(archive: zipfile.ZipFile) -> dict[str, SheetMarks]:
     path = next((path for kind, path in package.related("").values() if kind == "officeDocument"), "xl/workbook.xml")
     if path.endswith(".bin"):
         return {}
-    workbook, related = package.tree(path), package.related(path)
+    workbook = package.tree(path)
+    related = package.related(path)
     styles = next((path for kind, path in related.values() if kind == "styles"), "xl/styles.xml")
     units = _units(package.tree(styles))
     is_uncalculated = any(each.get("fullCalcOnLoad") in ("1", "true") for each in workbook.iter("calcPr"))
@@ -49,7 +50,8 @@ class _Package:
         """Returns the part's elements, without text or namespace prefixes. A missing part is an empty element."""
         if path.lower() not in self._names:
             return Element("missing")
-        builder, parser = TreeBuilder(), expat.ParserCreate()
+        builder = TreeBuilder()
+        parser = expat.ParserCreate()
 
         def start(name: str, attributes: dict[str, str]) -> None:
             builder.start(_local(name), {_local(key): value for key, value in attributes.items()})
@@ -99,33 +101,55 @@ class _SheetScanner:
         return self._marks
 
     def _start(self, name: str, attributes: dict[str, str]) -> None:
-        match _local(name) if ":" in name else name:
+        tag = _local(name) if ":" in name else name
+        match tag:
             case "c":
-                self._cell, self._value = attributes, None
-                if reference := attributes.get("r"):
-                    letters = reference.rstrip("0123456789")
-                    self._row, self._column = int(reference[len(letters) :]) - 1, column_index_from_string(letters) - 1
-                else:
-                    self._column += 1
-                if attributes.get("t") == "e":
-                    self._parser.EndElementHandler = self._end
+                self._start_cell(attributes)
             case "v" | "is":
-                is_number = self._cell.get("t", "n") == "n"
-                unit = self._units.get(self._cell.get("s", "0")) if is_number else None
-                self._marks.add(self._row, self._column, unit)
-                if self._parser.EndElementHandler is not None:
-                    self._value = []
-                    self._parser.CharacterDataHandler = self._value.append
+                self._start_value()
             case "f":
+                # A formula may lack its result, which shows only at the end of the cell.
                 self._parser.EndElementHandler = self._end
             case "row":
-                self._row, self._column = int(attributes.get("r", self._row + 2)) - 1, -1
+                self._start_row(attributes)
+
+    def _start_row(self, attributes: dict[str, str]) -> None:
+        if "r" in attributes:
+            self._row = int(attributes["r"]) - 1
+        else:
+            self._row += 1
+        self._column = -1
+
+    def _start_cell(self, attributes: dict[str, str]) -> None:
+        self._cell = attributes
+        self._value = None
+        # A cell without a reference, such as "B7", follows the previous one.
+        reference = attributes.get("r")
+        if reference:
+            letters = reference.rstrip("0123456789")
+            self._row = int(reference[len(letters) :]) - 1
+            self._column = column_index_from_string(letters) - 1
+        else:
+            self._column += 1
+        is_error = attributes.get("t") == "e"
+        if is_error:
+            self._parser.EndElementHandler = self._end
+
+    def _start_value(self) -> None:
+        is_number = self._cell.get("t", "n") == "n"
+        unit = self._units.get(self._cell.get("s", "0")) if is_number else None
+        self._marks.add(self._row, self._column, unit)
+        is_formula_or_error = self._parser.EndElementHandler is not None
+        if is_formula_or_error:
+            self._value = []
+            self._parser.CharacterDataHandler = self._value.append
 
     def _end(self, name: str) -> None:
         if _local(name) != "c":
             return
         self._parser.EndElementHandler = self._parser.CharacterDataHandler = None
-        kind, value = self._cell.get("t"), "".join(self._value or ()).strip()
+        kind = self._cell.get("t")
+        value = "".join(self._value or ()).strip()
         is_empty_text = kind in ("str", "inlineStr") and self._value is not None
         # A library that cannot evaluate formulas stores 0 as the result, and asks the spreadsheet to recalculate when
         # the file is opened.
