@@ -61,18 +61,30 @@ class Record(msgspec.Struct, frozen=True, gc=False):
     id: int = 0
 
 
+class _Head(NamedTuple):
+    """The entry of HEAD_KEY. Its version is 0 before the first write."""
+
+    value: int | str
+    version: int
+
+
 class Rings:
-    """Thread-safe. Call `refresh` before a read that must see the writes of other instances."""
+    """One instance's copy of the rings, which it keeps in step with the database. Thread-safe.
+
+    Call `refresh` before a read that must see the writes of other instances.
+    """
 
     def __init__(self, shop: Shop, key: str, rings: Sequence[Ring]) -> None:
-        self._shop, self._sealer, self._rings = shop, Sealer([key]), rings
+        self._shop = shop
+        self._sealer = Sealer([key])
+        self._rings = rings
         # Held during calls to the database, all of which have timeouts.
         self._syncing = threading.Lock()
         self._is_down = False
         # Guards the fields below, and is never held during a call.
         self._lock = threading.Lock()
-        # The head's value and version in the copy, or None until the first load.
-        self._head: tuple[int | str, int] | None = None
+        # The head that belongs to the copy, or None until the first load.
+        self._head: _Head | None = None
         self._stored: dict[Ring, dict[str, Record]] = {ring: {} for ring in rings}
         self._waiting: dict[Ring, dict[str, Record]] = {ring: {} for ring in rings}
         self._unreadable: set[Ring] = set()
@@ -166,35 +178,44 @@ class Rings:
 
     def _transact(self, ring: Ring, records: list[Record]) -> None:
         assert self._head is not None
-        head, version = secrets.token_hex(16), self._head[1]
+        new_head = _Head(value=secrets.token_hex(16), version=self._head.version + 1)
         records = self._numbered(ring, records)
         operations = [self._put(ring, record) for record in records]
-        operations.append(Operation(HEAD_KEY, head, expected_version=version))
+        operations.append(Operation(HEAD_KEY, new_head.value, expected_version=self._head.version))
         self._shop.run(self._shop.database.transact, operations, timeout_s=CALL_TIMEOUT_S)
         with self._lock:
-            self._head = (head, version + 1)
+            self._head = new_head
             self._keep(ring, [*self._stored[ring].values(), *records])
 
     def _load(self) -> None:
-        try:
-            entry = self._shop.run(self._shop.database.read, HEAD_KEY, timeout_s=CALL_TIMEOUT_S)
-            head = (entry.value, entry.version)
-        except NotFoundError:
-            head = ("", 0)
+        """Reads all records again, unless the head shows that the copy is current."""
+        head = self._read_head()
         if head == self._head:
             return
         # The scan is not atomic. The head was read before it, so a concurrent write leads to another load.
         entries = self._shop.run(self._shop.database.read_all, OFFICE_PREFIX, timeout_s=TIMEOUT_S)
-        found = {
-            ring: [self._open(entry) for entry in entries if entry.key.startswith(ring.prefix) and entry.value]
-            for ring in self._rings
-        }
-        if unreadable := {ring for ring, records in found.items() if None in records}:
-            log.error("records were encrypted with another ORDER_ID_KEY", keys=sorted(r.prefix for r in unreadable))
+        found = {ring: self._open_ring(ring, entries) for ring in self._rings}
+        unreadable = {ring for ring, records in found.items() if None in records}
+        if unreadable:
+            prefixes = sorted(ring.prefix for ring in unreadable)
+            log.error("records were encrypted with another ORDER_ID_KEY", keys=prefixes)
         with self._lock:
-            self._head, self._unreadable = head, unreadable
+            self._head = head
+            self._unreadable = unreadable
             for ring, records in found.items():
-                self._keep(ring, sorted(filter(None, records), key=lambda record: record.id))
+                readable = [record for record in records if record is not None]
+                self._keep(ring, sorted(readable, key=lambda record: record.id))
+
+    def _read_head(self) -> _Head:
+        try:
+            entry = self._shop.run(self._shop.database.read, HEAD_KEY, timeout_s=CALL_TIMEOUT_S)
+        except NotFoundError:
+            return _Head(value="", version=0)
+        return _Head(entry.value, entry.version)
+
+    def _open_ring(self, ring: Ring, entries: Iterable[DatabaseEntry]) -> list[Record | None]:
+        """Decrypts the entries that belong to the ring. None stands for one that cannot be read."""
+        return [self._open(entry) for entry in entries if entry.key.startswith(ring.prefix) and entry.value]
 
     def _keep(self, ring: Ring, records: list[Record]) -> None:
         stored = self._stored[ring] = {record.name: record for record in records[-ring.size :]}

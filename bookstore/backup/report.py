@@ -48,20 +48,35 @@ def problem_of(error: ShopError | OSError, path: Path) -> str:
 
 def _explain(error: ShopError | OSError, path: Path) -> str:
     if isinstance(error, KeyForgottenError):
-        restart = "in .env and run `docker compose up --detach`" if _ON_HOST in os.environ else "and restart the shop"
-        return (
-            f"Backups have stopped, because {error}. Set BACKUP_ENCRYPT_TO {restart}. "
-            f"To stop encrypting instead, move the encrypted backups out of {location(path.parent)}."
-        )
+        return _about_forgotten_key(error, path.parent)
     if isinstance(error, ShopError):
-        if error.argument == "encrypt_to":
-            return f"Backups cannot be encrypted: {error}. Correct BACKUP_ENCRYPT_TO, and restart the shop."
-        return f"The last backup failed: {str(error).rstrip('.')}. Check that all of the shop's services run."
-    if error.filename and Path(error.filename) != path.parent and Path(error.filename).parent != path.parent:
-        return f"A backup cannot read {error.filename}: {error.strerror}. Restore the file or its permissions."
-    folder = f"The backup folder {location(path.parent)}"
+        return _about_shop(error)
+    if error.filename:
+        failed = Path(error.filename)
+        is_in_backup_folder = path.parent in (failed, failed.parent)
+        if not is_in_backup_folder:
+            return f"A backup cannot read {error.filename}: {error.strerror}. Restore the file or its permissions."
+    return _about_folder(error, path.parent)
+
+
+def _about_forgotten_key(error: KeyForgottenError, directory: Path) -> str:
+    restart = "in .env and run `docker compose up --detach`" if _ON_HOST in os.environ else "and restart the shop"
+    return (
+        f"Backups have stopped, because {error}. Set BACKUP_ENCRYPT_TO {restart}. "
+        f"To stop encrypting instead, move the encrypted backups out of {location(directory)}."
+    )
+
+
+def _about_shop(error: ShopError) -> str:
+    if error.argument == "encrypt_to":
+        return f"Backups cannot be encrypted: {error}. Correct BACKUP_ENCRYPT_TO, and restart the shop."
+    return f"The last backup failed: {str(error).rstrip('.')}. Check that all of the shop's services run."
+
+
+def _about_folder(error: OSError, directory: Path) -> str:
+    folder = f"The backup folder {location(directory)}"
     other = "" if "KUBERNETES_SERVICE_HOST" in os.environ else ", or restart the shop with another BACKUP_DIR"
-    # A container keeps the deleted folder, also after a new one has taken its name.
+    # A container keeps a deleted folder mounted, even after a new one has taken its name.
     remount = " and run `docker compose restart backups`" if _ON_HOST in os.environ else ""
     match error.errno:
         case errno.ENOENT | errno.ENOTDIR:

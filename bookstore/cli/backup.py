@@ -94,9 +94,10 @@ def _make_key(_: Path, arguments: argparse.Namespace) -> None:
 def _back_up(data_directory: Path, arguments: argparse.Namespace) -> None:
     # Both signals unwind the stack, which removes the partial file.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    path, is_once = arguments.file.absolute(), arguments.every is None
-    # --when is for the shop's schedule, and --keep alone for the owner's. Nobody watches those commands, so their
-    # mistakes are reported on the Today page. A typing error does not belong there.
+    path = arguments.file.absolute()
+    is_once = arguments.every is None
+    # The shop's own schedule uses --when, and an owner's cron job uses --keep without --every. Nobody watches those
+    # commands, so their failures go to the Today page. A mistake in any other command is only printed.
     is_watched = not (arguments.keep if is_once else arguments.when)
     with exit_on(*_ERRORS, prefix="No backup was written: "):
         if is_once and arguments.when:
@@ -219,20 +220,31 @@ def _target(data_directory: Path) -> Target:
 
 def _show(data_directory: Path, restored: restore.Restored) -> None:
     print(f"Restored the shop as it was on {restored.manifest.created_at:%Y-%m-%d at %H:%M} UTC.")
-    if numbers := restored.dropped_mail:
-        print(f"Email about these orders was waiting then, and is not sent again: {', '.join(numbers)}")
-    if numbers := restored.lapsed:
-        print(f"These card orders had no payment page yet, and are cancelled without an email: {', '.join(numbers)}")
+    if restored.dropped_mail:
+        numbers = ", ".join(restored.dropped_mail)
+        print(f"Email about these orders was waiting then, and is not sent again: {numbers}")
+    if restored.lapsed:
+        numbers = ", ".join(restored.lapsed)
+        print(f"These card orders had no payment page yet, and are cancelled without an email: {numbers}")
     for name in restored.without_volume:
         print(f"Warning: {name} will start without its data, because no volume is mounted at {data_directory / name}.")
-    start = "docker compose up -d" if is_remote() else hints.command(data_directory, "up")
-    audit = "docker compose run --rm operator audit" if is_remote() else hints.command(data_directory, "audit")
-    if is_remote() and "KUBERNETES_SERVICE_HOST" in os.environ:
+    _show_next_steps(data_directory, is_live=restored.is_live)
+
+
+def _show_next_steps(data_directory: Path, *, is_live: bool) -> None:
+    if not is_remote():
+        start = hints.command(data_directory, "up")
+        audit = hints.command(data_directory, "audit")
+    elif "KUBERNETES_SERVICE_HOST" in os.environ:
         # deploy.kubernetes.restore starts the shop.
+        start = ""
         audit = "kubectl --namespace bookstore exec deployment/operator -- bookstore audit"
     else:
+        start = "docker compose up -d"
+        audit = "docker compose run --rm operator audit"
+    if start:
         print(f"Stop the old shop if it still runs, and then start this one: {start}")
-    if restored.is_live:
+    if is_live:
         print(f"Customers may have paid since the backup. This command then lists those payments: {audit}")
 
 

@@ -1,7 +1,6 @@
 """`bookstore books import`: previews a book list, and applies it."""
 
 import argparse
-import contextlib
 import sys
 from collections.abc import Sequence
 from functools import partial
@@ -54,13 +53,7 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     try:
         nodes = addressed_nodes(data_directory, arguments, "db_node")
     except SystemExit:
-        # Report an unusable file even if no shop is running. A question about columns may be due to the currency, which
-        # only the shop knows.
-        try:
-            _read(arguments, choices=choices)
-        except InvalidInputError as error:
-            if not error.argument:
-                raise
+        _check_without_shop(arguments, choices)
         raise
     with Shop(database_nodes=nodes, queue_nodes=book_stock.queue_nodes(data_directory, arguments)) as shop:
         rows, has_asked = _clear_rows(shop, arguments, choices)
@@ -68,36 +61,67 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
             shop, rows, again=arguments.again, restore=arguments.restore, counts=rows.choices.counts
         )
         _show_sources(rows)
-        _show_preview(rows, preview, None if arguments.all else SHOWN_MAX)
-        advice = [book_stock.ANSWERS] if preview.unclear and not preview.needs_again else []
-        if preview.problems and not arguments.skip_problems:
-            advice.insert(0, "Correct these rows, or skip them with --skip-problems.")
-        if advice:
-            sys.exit(" ".join(["Nothing was changed.", *advice]))
-        imports.check_import(preview, skip_problems=True)
+        _show_preview(rows, preview, limit=None if arguments.all else SHOWN_MAX)
+        _check_preview(preview, skip_problems=arguments.skip_problems)
         if not arguments.yes:
             _show_lines("After this import, some orders cannot be filled:", preview.shortages, "red")
         # Repeating the command with --yes would lose the answers that were just typed.
         is_applied = arguments.yes or (has_asked and book_questions.confirm("Import, and remember your answers?"))
         if is_applied:
-            # The options of a script that is not strict must not change what its next run does.
-            if (arguments.strict or has_asked) and (warning := imports.remember_choices(shop, rows)):
-                warn(warning)
-            total, operator = len(preview.changes), operator_of(arguments)
-            with progress_bar("Books", disable=not total) as show:
-                imports.apply_import(
-                    shop, preview, skip_problems=True, on_progress=lambda done: show(done, total), operator=operator
-                )
-            _show_lines("Some orders cannot be filled:", imports.shortages_after(shop, preview), "red")
+            # Without --strict, a script's options are not remembered, because they would change its next run.
+            if arguments.strict or has_asked:
+                _remember(shop, rows)
+            _apply(shop, preview, operator_of(arguments))
+    _show_outcome(preview, is_applied=is_applied, has_asked=has_asked)
+
+
+def _check_without_shop(arguments: argparse.Namespace, choices: Choices) -> None:
+    """Raises InvalidInputError for an unusable file, so that it is reported even if no shop is running."""
+    try:
+        _read(arguments, choices=choices)
+    except InvalidInputError as error:
+        # A question about columns may be due to the currency, which only the shop knows.
+        if not error.argument:
+            raise
+
+
+def _check_preview(preview: imports.ImportPreview, *, skip_problems: bool) -> None:
+    """Exits with advice, or raises RefusedError, if the preview cannot be applied."""
+    advice = []
+    if preview.problems and not skip_problems:
+        advice.append("Correct these rows, or skip them with --skip-problems.")
+    if preview.unclear and not preview.needs_again:
+        advice.append(book_stock.ANSWERS)
+    if advice:
+        sys.exit(" ".join(["Nothing was changed.", *advice]))
+    imports.check_import(preview, skip_problems=True)
+
+
+def _remember(shop: Shop, rows: BookRows) -> None:
+    warning = imports.remember_choices(shop, rows)
+    if warning:
+        warn(warning)
+
+
+def _apply(shop: Shop, preview: imports.ImportPreview, operator: str) -> None:
+    total = len(preview.changes)
+    with progress_bar("Books", disable=not total) as show:
+        imports.apply_import(
+            shop, preview, skip_problems=True, on_progress=lambda done: show(done, total), operator=operator
+        )
+    _show_lines("Some orders cannot be filled:", imports.shortages_after(shop, preview), "red")
+
+
+def _show_outcome(preview: imports.ImportPreview, *, is_applied: bool, has_asked: bool) -> None:
     if has_asked and not is_applied:
         console.print("Nothing was changed.")
-    elif preview.changes:
+    elif preview.changes and is_applied:
         console.print(
             "Done. The storefront and keyword search show the changes within seconds. "
             "Semantic search indexes new books in the background: watch it with `books progress`."
-            if is_applied
-            else NOT_APPLIED
         )
+    elif preview.changes:
+        console.print(NOT_APPLIED)
 
 
 def _assignment(text: str) -> tuple[str, str]:
@@ -108,7 +132,8 @@ def _assignment(text: str) -> tuple[str, str]:
 
 
 def _choices(arguments: argparse.Namespace) -> Choices:
-    columns, defaults = ({name.lower(): text for name, text in each} for each in (arguments.column, arguments.default))
+    columns = {field.lower(): header for field, header in arguments.column}
+    defaults = {field.lower(): text for field, text in arguments.default}
     if len(columns) < len(arguments.column) or len(defaults) < len(arguments.default):
         sys.exit("--column and --default may each name a field only once")
     values: dict[str, dict[str, str]] = {}
@@ -130,32 +155,58 @@ def _read(arguments: argparse.Namespace, **options: Any) -> BookRows:
 
 
 def _clear_rows(shop: Shop, arguments: argparse.Namespace, choices: Choices) -> tuple[BookRows, bool]:
-    """Returns the rows, and whether the user had to answer questions. Exits if there is nobody to ask."""
+    """Reads the list and asks questions until it is clear. Exits if there is nobody to ask.
+
+    Returns the rows, and whether the user had to answer a question.
+    """
     may_ask = (arguments.strict or not arguments.yes) and sys.stdin.isatty() and sys.stdout.isatty()
     is_strict = arguments.strict or may_ask
-    has_asked = False
     settings = read_settings(shop)
-    read = partial(_read, arguments, currency=settings.currency, locale=settings.locale, time_zone=settings.time_zone)
-    recall = None if arguments.forget else partial(imports.read_memory, shop)
+    read = partial(
+        _read,
+        arguments,
+        currency=settings.currency,
+        locale=settings.locale,
+        time_zone=settings.time_zone,
+        recall=None if arguments.forget else partial(imports.read_memory, shop),
+        is_strict=is_strict,
+    )
+    has_asked = False
     while True:
         try:
-            rows = read(choices=choices, recall=recall, is_strict=is_strict)
+            rows = read(choices=choices)
             is_clear = True
         except UnclearListError as error:
-            rows, is_clear = error.guessed, False
-        unclear: Sequence[str] = ()
-        if has_asked or not is_clear:
-            # The rows may be only a guess, so an error may not apply to the answers.
-            with contextlib.suppress(ShopError):
-                preview = imports.preview_import(shop, rows, again=arguments.again, counts=rows.choices.counts)
-                unclear, rows = preview.unclear, rows.asking_for_titles() if preview.lacks_titles else rows
-        if is_clear and not (unclear and rows.questions):
+            rows = error.guessed
+            is_clear = False
+        if is_clear and not has_asked:
             return rows, has_asked
-        _show_lines(_HELD, unclear, "yellow")
+
+        rows, held_books = _try_preview(shop, rows, again=arguments.again)
+        if is_clear and not (held_books and rows.questions):
+            return rows, has_asked
+        _show_lines(_HELD, held_books, "yellow")
         if not may_ask:
-            lines = book_questions.as_options(rows, with_counts=bool(unclear), is_strict=is_strict)
+            lines = book_questions.as_options(rows, with_counts=bool(held_books), is_strict=is_strict)
             sys.exit("\n".join([*lines, "Nothing was changed. Repeat the command with one answer to each question."]))
-        choices, has_asked = choices.updated(book_questions.ask(rows, with_counts=bool(unclear))), True
+        answers = book_questions.ask(rows, with_counts=bool(held_books))
+        choices = choices.updated(answers)
+        has_asked = True
+
+
+def _try_preview(shop: Shop, rows: BookRows, *, again: bool) -> tuple[BookRows, Sequence[str]]:
+    """Finds the doubts that only the catalogue reveals.
+
+    Returns the rows with any question about titles, and the books whose quantity is unclear because orders hold copies.
+    """
+    try:
+        preview = imports.preview_import(shop, rows, again=again, counts=rows.choices.counts)
+    except ShopError:
+        # The rows may be only a guess, so the error may disappear once the questions are answered.
+        return rows, ()
+    if preview.lacks_titles:
+        rows = rows.asking_for_titles()
+    return rows, preview.unclear
 
 
 def _show_sources(rows: BookRows) -> None:

@@ -60,26 +60,16 @@ def warn(text: str) -> None:
 
 def describe_change(change: BookChange, on_hand: Mapping[str, tuple[int, int]] = {}) -> str:
     """`on_hand` has the copies on hand before and after, by the key of each book that was counted."""
-    after, before = change.after, change.before
-    if before is None or change.is_new:
-        author = after.details.author or "an unknown author"
-        offer = f"“{after.title}”{_marks(after)} by {author}, {_price(after)}, {copies(after.copies)}"
-        return f"{'new' if before is None else 'back on sale'}: {offer}"
+    before = change.before
+    after = change.after
+    if before is None:
+        return f"new: {_offer(after)}"
+    if change.is_new:
+        return f"back on sale: {_offer(after)}"
     if change.is_withdrawal:
         return f"withdrawn from sale: {before.describe()}"
-    old, new = _fields(before), _fields(after)
-    if after.key in on_hand:
-        del new["copies"]
-        old["on hand"], new["on hand"] = map(str, on_hand[after.key])
-    old["missing"], new["missing"] = str(before.missing), str(after.missing)
-    parts = [
-        f"{'new' if text else 'no'} {name}"
-        if name in _LONG_FIELDS
-        else f"{name} {old[name] or 'none'} → {text or 'none'}"
-        for name, text in new.items()
-        if text != old[name]
-    ]
-    return f"changed: “{before.title}”{_marks(before)}: {', '.join(parts)}"
+    differences = _differences(before, after, on_hand.get(after.key))
+    return f"changed: “{before.title}”{_marks(before)}: {', '.join(differences)}"
 
 
 def copies(count: int) -> str:
@@ -92,6 +82,30 @@ def progress_bar(name: str, *, disable: bool = False) -> Iterator[Callable[[int,
     with Progress(name, BarColumn(), MofNCompleteColumn(), console=console, transient=True, disable=disable) as bar:
         task = bar.add_task(name, total=None)
         yield lambda done, total: bar.update(task, completed=done, total=total or None)
+
+
+def _offer(book: ShopBook) -> str:
+    author = book.details.author or "an unknown author"
+    return f"“{book.title}”{_marks(book)} by {author}, {_price(book)}, {copies(book.copies)}"
+
+
+def _differences(before: ShopBook, after: ShopBook, on_hand: tuple[int, int] | None) -> list[str]:
+    old = _fields(before)
+    new = _fields(after)
+    if on_hand:
+        # A count is shown as the copies on hand, instead of the available ones.
+        del new["copies"]
+        old["on hand"] = str(on_hand[0])
+        new["on hand"] = str(on_hand[1])
+    old["missing"] = str(before.missing)
+    new["missing"] = str(after.missing)
+    return [_difference(name, old[name], new[name]) for name in new if new[name] != old[name]]
+
+
+def _difference(name: str, old: str, new: str) -> str:
+    if name in _LONG_FIELDS:
+        return f"new {name}" if new else f"no {name}"
+    return f"{name} {old or 'none'} → {new or 'none'}"
 
 
 def _fields(book: ShopBook) -> dict[str, str]:

@@ -20,11 +20,12 @@ import functools
 import shlex
 import sys
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from pathlib import Path
 from typing import TypeVar
 
 from bookstore.cli import cluster_loss, hints, warnings
+from bookstore.cli.cluster_table import print_members
 from bookstore.cli.nodes import Commands, add_command, addressed_nodes
 from bookstore.cli.table import print_table, table_of
 from bookstore.shop.checks import clusters
@@ -109,41 +110,22 @@ async def act(
         case "status":
             _show(cluster)
         case "add":
-            request = raft_pb2.AddNodeRequest(node_id=arguments.node, address=arguments.address)
-            await cluster.call_leader(lambda admin: admin.AddNode, request)
-            print(f"{arguments.node} is a learner; it becomes a voter once it runs and has caught up.")
-            await _until_voter(cluster, arguments.node, arguments.wait)
+            await _add(cluster, arguments.node, arguments.address, wait_s=arguments.wait)
         case "remove":
-            members = [member.node_id for member in cluster.state.newest.members]
-            if arguments.node not in members:
-                sys.exit(f"{arguments.node} is not a member: the members are {', '.join(members)}")
-            await cluster.call_leader(
-                lambda admin: admin.RemoveNode, raft_pb2.RemoveNodeRequest(node_id=arguments.node)
-            )
-            print(f"{arguments.node} is removed: its process can be stopped, and its disk deleted.")
+            await _remove(cluster, arguments.node)
         case "replace":
             await _replace(cluster, arguments)
         case "recover":
-            # With --nodes, the witnesses can be reached only if those nodes are the queue's.
-            queue = list(cluster.state.addresses.values()) if arguments.cluster == "order_queue" else queue
-            async with contextlib.aclosing(ClusterChannel(queue)) if queue else contextlib.nullcontext() as channel:
-                witnesses = witness_pb2_grpc.CrossCheckServiceStub(channel) if channel else None
+            async with _witnesses(cluster, queue) as witnesses:
                 await _recover(cluster, arguments, command, witnesses)
         case "transfer":
-            target = raft_pb2.TransferLeadershipRequest(node_id=arguments.node)
-            await cluster.call_leader(lambda admin: admin.TransferLeadership, target)
-            print(f"{await cluster.next_leader()} leads now.")
+            await _transfer(cluster, arguments.node)
         case "snapshot":
-            nodes = list(cluster.state.nodes)
-            if arguments.node and arguments.node not in nodes:
-                sys.exit(f"{arguments.node} is unreachable, unlike {', '.join(nodes)}: give its address with --nodes")
-            for node_id in [arguments.node] if arguments.node else nodes:
-                response = await cluster.call(node_id, lambda admin: admin.TakeSnapshot, raft_pb2.TakeSnapshotRequest())
-                print(f"{node_id}: a snapshot of the entries up to {response.last_included_index} is on its disk")
+            await _snapshot(cluster, arguments.node)
 
 
 def _check_name(state: clusters.ClusterState) -> None:
-    """Exits if a name that is not the shop's is not the nodes' either. A typo must not skip the shop's safeguards."""
+    """Exits if a custom cluster name differs from the nodes' own. A typo must not skip the shop's safeguards."""
     if state.name in CLUSTERS:
         return
     for node, description in state.nodes.items():
@@ -248,6 +230,52 @@ async def _act_without_raft(addresses: Sequence[str], arguments: argparse.Namesp
     print(f"{leader_id} leads in epoch {epoch}." if leader_id else "No leader is known.")
 
 
+async def _add(cluster: _Cluster, node: str, address: str, wait_s: float) -> None:
+    request = raft_pb2.AddNodeRequest(node_id=node, address=address)
+    await cluster.call_leader(lambda admin: admin.AddNode, request)
+    print(f"{node} is a learner; it becomes a voter once it runs and has caught up.")
+    await _until_voter(cluster, node, wait_s)
+
+
+async def _remove(cluster: _Cluster, node: str) -> None:
+    members = [member.node_id for member in cluster.state.newest.members]
+    if node not in members:
+        sys.exit(f"{node} is not a member: the members are {', '.join(members)}")
+    await cluster.call_leader(lambda admin: admin.RemoveNode, raft_pb2.RemoveNodeRequest(node_id=node))
+    print(f"{node} is removed: its process can be stopped, and its disk deleted.")
+
+
+async def _transfer(cluster: _Cluster, node: str) -> None:
+    request = raft_pb2.TransferLeadershipRequest(node_id=node)
+    await cluster.call_leader(lambda admin: admin.TransferLeadership, request)
+    print(f"{await cluster.next_leader()} leads now.")
+
+
+async def _snapshot(cluster: _Cluster, only_node: str | None) -> None:
+    nodes = list(cluster.state.nodes)
+    if only_node:
+        if only_node not in nodes:
+            sys.exit(f"{only_node} is unreachable, unlike {', '.join(nodes)}: give its address with --nodes")
+        nodes = [only_node]
+    for node in nodes:
+        response = await cluster.call(node, lambda admin: admin.TakeSnapshot, raft_pb2.TakeSnapshotRequest())
+        print(f"{node}: a snapshot of the entries up to {response.last_included_index} is on its disk")
+
+
+@contextlib.asynccontextmanager
+async def _witnesses(
+    cluster: _Cluster, queue: Sequence[str]
+) -> AsyncIterator[witness_pb2_grpc.CrossCheckServiceStub | None]:
+    """Connects to the order queue's witnesses. Yields None if --nodes names only the nodes of another cluster."""
+    if cluster.state.name == "order_queue":
+        queue = list(cluster.state.addresses.values())
+    if not queue:
+        yield None
+        return
+    async with contextlib.aclosing(ClusterChannel(queue)) as channel:
+        yield witness_pb2_grpc.CrossCheckServiceStub(channel)
+
+
 async def _recover(
     cluster: _Cluster,
     arguments: argparse.Namespace,
@@ -336,30 +364,7 @@ async def _until_voter(cluster: _Cluster, node: str, wait_s: float, meanwhile: _
 
 
 def _show(cluster: _Cluster) -> None:
-    newest = cluster.state.newest
-    numbers = ("term", "commit", "applied", "match", "lag", "snapshot")
-    table = table_of("node", "address", "role", *numbers, numbers=numbers)
-    for member in newest.members:
-        role, term, commit, applied, snapshot = "[red]does not answer[/]", "-", "-", "-", "-"
-        if description := cluster.state.nodes.get(member.node_id):
-            status = description.status
-            role = _role(status, is_voter=member.voter)
-            term, commit, applied = str(status.term), str(status.commit_index), str(status.last_applied)
-            snapshot = str(description.snapshot_index)
-        matched, lag = "-", "-"
-        if member.HasField("match_index"):
-            matched, lag = str(member.match_index), str(newest.status.last_log_index - member.match_index)
-        table.add_row(member.node_id, member.address, role, term, commit, applied, matched, lag, snapshot)
-    for node_id in cluster.state.nodes.keys() - {member.node_id for member in newest.members}:
-        table.add_row(node_id, cluster.state.addresses[node_id], "[yellow]not a member[/]", *("-" for _ in numbers))
-    print_table(table)
-    leader = newest.status.leader_id
-    print(cluster.with_advice(f"{leader} leads in term {newest.status.term}." if leader else "No leader is known."))
-
-
-def _role(status: raft_pb2.GetRaftStatusResponse, *, is_voter: bool) -> str:
-    if status.doubt:
-        return "[yellow]recovering[/]"
-    if not is_voter:
-        return "learner"
-    return "[bold]leader[/]" if status.role == "leader" else f"voter ({status.role})"
+    print_members(cluster.state)
+    leader = cluster.status.leader_id
+    summary = f"{leader} leads in term {cluster.status.term}." if leader else "No leader is known."
+    print(cluster.with_advice(summary))

@@ -97,7 +97,8 @@ def _import(data_directory: Path, arguments: argparse.Namespace) -> None:
             console.print(warning, style="yellow")
         if preview.needs_stripe_check:
             unchecked = "Stripe is not checked with --nodes. The shop needs STRIPE_SECRET_KEY."
-            if problem := stripe_problem(shop, wanted.currency) if payment else unchecked:
+            problem = stripe_problem(shop, wanted.currency) if payment else unchecked
+            if problem:
                 console.print(problem, style="yellow")
         if not arguments.yes:
             if preview.changes:
@@ -130,13 +131,31 @@ def _describe(change: Difference) -> str:
 
 
 def _warnings(preview: SettingsPreview) -> Iterator[str]:
-    before, after = preview.before, preview.after
     if preview.repairs:
         yield "The stored settings are damaged, so the file is compared with the defaults. Check the currency."
-    if preview.changes_currency and preview.own_books:
+    if preview.changes_currency:
+        yield from _about_prices(preview)
+    yield from _about_live_mode(preview)
+    yield from _about_omissions(preview.before, preview.after)
+    language_notice = settings.language_notice(preview.after.locale)
+    if language_notice:
+        yield language_notice
+    if preview.after.pause.active:
+        yield "With these settings, online orders are paused until you set pause.active to false."
+    elif preview.before.pause.active:
+        yield "The pause ends: customers can order again."
+
+
+def _about_prices(preview: SettingsPreview) -> Iterator[str]:
+    if preview.own_books:
         yield f"Prices are not converted. {preview.price_example('becomes')}. To set new prices, {_REPRICE}."
-    elif preview.changes_currency and preview.sample_books:
+    elif preview.sample_books:
         yield f"Only sample books are on sale, and their prices are not converted. {preview.price_example('becomes')}."
+
+
+def _about_live_mode(preview: SettingsPreview) -> Iterator[str]:
+    before = preview.before
+    after = preview.after
     if after.is_live and not before.is_live:
         yield (
             f"The shop goes live: it takes real payments ({', '.join(after.payment_methods)}), refuses simulated "
@@ -153,16 +172,17 @@ def _warnings(preview: SettingsPreview) -> Iterator[str]:
             )
     if before.is_live and not after.is_live:
         yield "The shop stops being live: payments are simulated again, so anybody can order without paying."
+
+
+def _about_omissions(before: ShopSettings, after: ShopSettings) -> Iterator[str]:
+    """An import replaces all settings, so it deletes whatever the file leaves out."""
     if before.logo and not after.logo:
         yield "The file has no logo, so the shop's logo is removed. To keep it, start from `settings export`."
-    if removed := len({each.name for each in before.publishers} - {each.name for each in after.publishers}):
+    old_publishers = {publisher.name for publisher in before.publishers}
+    new_publishers = {publisher.name for publisher in after.publishers}
+    removed = len(old_publishers - new_publishers)
+    if removed:
         yield f"The file lacks {removed:,} of your publishers. To keep their addresses, start from `settings export`."
-    if notice := settings.language_notice(after.locale):
-        yield notice
-    if after.pause.active:
-        yield "With these settings, online orders are paused until you set pause.active to false."
-    elif before.pause.active:
-        yield "The pause ends: customers can order again."
 
 
 def _wait_for_storefront(address: str, version: int) -> bool:

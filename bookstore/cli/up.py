@@ -46,7 +46,8 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
     portability.allow_open_files()
     for number in _stop_signals():
         signal.signal(number, signal.default_int_handler)
-    free, file = arguments.free_ports, arguments.process_settings
+    free = arguments.free_ports
+    file = arguments.process_settings
     try:
         with claim(data_directory, is_empty=arguments.empty, on_free_ports=free, settings_file=file) as plan:
             _say(escape(f"Starting {len(plan.ports)} processes; logs are in {data_directory / 'logs'}"))
@@ -88,7 +89,8 @@ def _say(message: RenderableType) -> None:
 
 async def _run(plan: Plan, postgres_spec: ProcessSpec, *, on_free_ports: bool) -> None:
     loop = asyncio.get_running_loop()
-    started_at, stopping = loop.time(), asyncio.Event()
+    started_at = loop.time()
+    stopping = asyncio.Event()
     for number in _stop_signals():
         loop.add_signal_handler(number, stopping.set)
     runner = Runner(plan, postgres_spec, hints.command)
@@ -132,41 +134,72 @@ async def _report(
 
     Calls `on_live` once the shop is ready and live.
     """
-    processes = {process.name: process for process in runner.supervisor.installed}
-    shown_healthy, shown_restarts, was_ready = -1, Counter[str](), False
+    startup = _StartupReport(runner, started_at)
+    shown_restarts = Counter[str]()
     shown_problems: dict[str, str] = {}
     shown_live: bool | None = None
-    awaits_postgres = POSTGRES not in processes
+    awaits_postgres = all(process.name != POSTGRES for process in runner.supervisor.installed)
     async for system in runner.states(lab.link):
         lab.changed()
         on_change(system)
         for process in runner.supervisor.installed:
             _report_restart(process, shown_restarts)
             _report_problem(process, shown_problems)
-        waiting = [name for name, process in processes.items() if not process.healthy]
-        is_starting = shown_healthy < len(processes)
-        if (healthy := len(processes) - len(waiting)) > shown_healthy:
-            some = ", ".join(waiting[:3]) + (", ..." if len(waiting) > 3 else "")
-            _say(f"  {healthy:2} of {len(processes)} healthy" + (f", waiting for {some}" if waiting else ""))
-            shown_healthy = healthy
-        if is_starting and (not waiting or (system.ready and not was_ready)):
-            was_ready, took_s = True, asyncio.get_running_loop().time() - started_at
-            _say(process_table(system))
-            _say(f"[bold green]Ready in {took_s:.1f} s:[/] open [bold]{system.page}[/]  (Ctrl-C stops)")
-            link = escape(hints.command(runner.data_directory, "back-office", "link"))
-            _say(f"Back office: [bold]{system.back_office}[/]  (`{link}` sets its password)")
-        if was_ready and lab.is_shop_live != shown_live:
+        startup.update(system)
+        if not startup.was_ready:
+            continue
+        if lab.is_shop_live != shown_live:
             shown_live = lab.is_shop_live
             _say(f"[bold]{CLOSED}" if shown_live else f"Watch it at work, and break it: [bold]{system.lab}[/]")
             if shown_live:
                 on_live(system)
         # The notice comes last, where the table does not push it off the screen.
-        if was_ready and awaits_postgres:
+        if awaits_postgres:
             postgres = runner.supervisor.processes[POSTGRES]
             _report_problem(postgres, shown_problems)
             if postgres.healthy:
                 awaits_postgres = False
                 _say("[green]PostgreSQL has arrived, and the shop is filling it with its books and orders.")
+
+
+class _StartupReport:
+    """Prints how many processes are healthy, and the shop's addresses once it is ready."""
+
+    def __init__(self, runner: Runner, started_at: float) -> None:
+        self._processes = list(runner.supervisor.installed)
+        self._data_directory = runner.data_directory
+        self._started_at = started_at
+        self._shown_healthy = -1
+        self.was_ready = False
+
+    def update(self, system: SystemState) -> None:
+        if self._shown_healthy == len(self._processes):
+            return
+        waiting = [process.name for process in self._processes if not process.healthy]
+        self._show_progress(waiting)
+        # After a timeout, the shop can be ready without some node. It is announced again once that node is healthy.
+        if not waiting or (system.ready and not self.was_ready):
+            self.was_ready = True
+            self._show_ready(system)
+
+    def _show_progress(self, waiting: list[str]) -> None:
+        healthy = len(self._processes) - len(waiting)
+        if healthy <= self._shown_healthy:
+            return
+        line = f"  {healthy:2} of {len(self._processes)} healthy"
+        if waiting:
+            line += f", waiting for {', '.join(waiting[:3])}"
+        if len(waiting) > 3:
+            line += ", ..."
+        _say(line)
+        self._shown_healthy = healthy
+
+    def _show_ready(self, system: SystemState) -> None:
+        took_s = asyncio.get_running_loop().time() - self._started_at
+        _say(process_table(system))
+        _say(f"[bold green]Ready in {took_s:.1f} s:[/] open [bold]{system.page}[/]  (Ctrl-C stops)")
+        link = escape(hints.command(self._data_directory, "back-office", "link"))
+        _say(f"Back office: [bold]{system.back_office}[/]  (`{link}` sets its password)")
 
 
 def _report_restart(process: Supervised, shown: Counter[str]) -> None:

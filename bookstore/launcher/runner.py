@@ -28,6 +28,8 @@ def _back_office_url(spec: ProcessSpec) -> str:
 
 
 class Runner:
+    """One local bookstore: its supervised processes, their certificates, its scheduled backups and its state file."""
+
     def __init__(self, plan: Plan, postgres_spec: ProcessSpec, format_command: FormatCommand) -> None:
         """Creates the secrets and certificates, but starts nothing. Raises ConfigError."""
         self.data_directory = plan.data_directory
@@ -79,39 +81,67 @@ class Runner:
 
     async def states(self, lab_link: str) -> AsyncIterator[state.SystemState]:
         """Writes the state file after each change, and yields the new state. Raises CannotStart if the start fails."""
-        loop, self._lab_link = asyncio.get_running_loop(), lab_link
-        deadline, is_ready = loop.time() + READY_TIMEOUT_S, False
+        self._lab_link = lab_link
+        loop = asyncio.get_running_loop()
+        deadline = loop.time() + READY_TIMEOUT_S
+        is_ready = False
         while True:
-            is_timed = not is_ready and not self._waits_for_owner
-            try:
-                await asyncio.wait_for(self._changed.wait(), max(0.0, deadline - loop.time()) if is_timed else None)
-            except TimeoutError:
-                # On timeout, require only the orchestrator and the storefront to be healthy, because a cluster node may
-                # have been lost or removed.
-                if not all(self.supervisor.processes[name].healthy for name in (ORCHESTRATOR, PAGE)):
-                    raise CannotStart(self._why_not_ready()) from None
+            if is_ready or self._waits_for_owner:
+                await self._changed.wait()
+                deadline = loop.time() + READY_TIMEOUT_S
+            elif not await self._changes_within(deadline - loop.time()):
+                self._require_storefront()
                 is_ready = True
             self._changed.clear()
-            deadline = deadline if is_timed else loop.time() + READY_TIMEOUT_S
+
             is_ready = is_ready or self.supervisor.all_healthy
-            now = tuple(self.supervisor.processes.values())
-            rows = msgspec.convert(now, tuple[state.ProcessState, ...], from_attributes=True)
-            system = state.SystemState(
-                os.getpid(), is_ready, self._page, rows, self._tls_dir, self._lab_link, self._back_office
-            )
+            system = self._system_state(is_ready=is_ready)
             try:
                 state.write_state(self.data_directory, system)
-                if is_ready and self._needs_backups and not self._has_backups:
-                    self.supervisor.start_job(self._backups.prepare())
-                    self._has_backups = True
+                if is_ready:
+                    self._start_backups_if_needed()
             except OSError:
                 # The disk may be full, so retry later.
                 loop.call_later(WRITE_RETRY_S, self._changed.set)
-            for process in now:
-                if not is_ready and process.spec.probe != "postgres" and process.exit_status == EXIT_STATUS_REFUSED:
-                    reason = process.problem.removeprefix(f"{process.name} exited: ")
-                    raise CannotStart(f"{process.name} cannot start: {reason}")
+            if not is_ready:
+                self._check_no_refusal()
             yield system
+
+    async def _changes_within(self, timeout_s: float) -> bool:
+        try:
+            await asyncio.wait_for(self._changed.wait(), max(0.0, timeout_s))
+        except TimeoutError:
+            return False
+        return True
+
+    def _require_storefront(self) -> None:
+        """After the timeout, only these two must be healthy, because a cluster node may have been lost or removed."""
+        if not all(self.supervisor.processes[name].healthy for name in (ORCHESTRATOR, PAGE)):
+            raise CannotStart(self._why_not_ready())
+
+    def _check_no_refusal(self) -> None:
+        """Raises CannotStart if a process has refused its settings or its data."""
+        for process in self.supervisor.processes.values():
+            if process.spec.probe != "postgres" and process.exit_status == EXIT_STATUS_REFUSED:
+                reason = process.problem.removeprefix(f"{process.name} exited: ")
+                raise CannotStart(f"{process.name} cannot start: {reason}")
+
+    def _system_state(self, *, is_ready: bool) -> state.SystemState:
+        supervised = tuple(self.supervisor.processes.values())
+        return state.SystemState(
+            pid=os.getpid(),
+            ready=is_ready,
+            page=self._page,
+            processes=msgspec.convert(supervised, tuple[state.ProcessState, ...], from_attributes=True),
+            tls_dir=self._tls_dir,
+            lab=self._lab_link,
+            back_office=self._back_office,
+        )
+
+    def _start_backups_if_needed(self) -> None:
+        if self._needs_backups and not self._has_backups:
+            self.supervisor.start_job(self._backups.prepare())
+            self._has_backups = True
 
     async def _start_postgres_on_arrival(self) -> None:
         process = self.supervisor.processes[POSTGRES]

@@ -149,31 +149,56 @@ def processes(
     data_directory: Path, ports: Mapping[str, int], database_url: str, own_settings: SettingsByProcess
 ) -> list[ProcessSpec]:
     """Returns every process except PostgreSQL, in start order. Nodes that are not in `ports` are left out."""
-    clusters = {
-        cluster: tuple(node for node in nodes_of(cluster, CLUSTER_NODES_MAX) if node in ports)
-        for cluster in NODE_PREFIXES
-    }
     specs: list[ProcessSpec] = []
-    for cluster, nodes in clusters.items():
+    for cluster in NODE_PREFIXES:
+        nodes = _nodes_with_ports(cluster, ports)
         specs += [_cluster_node(cluster, node, nodes, data_directory, ports) for node in nodes]
     for name, module in PARTICIPANTS.items():
         specs.append(_service(module, name, ports, {"DATA_DIR": str(data_directory / name)}))
     specs += [_service(name, name, ports, {}) for name in VERIFICATION_SERVICES]
     # The orchestrator and the frontend start last, because they call the other services.
-    origins = {"CORS_ORIGINS": f"http://localhost:{ports[PAGE]},http://127.0.0.1:{ports[PAGE]}"}
+    specs.append(_orchestrator(ports))
+    specs.append(_service(PAGE, PAGE, ports, {"ORCHESTRATOR_PORT": str(ports[ORCHESTRATOR])}, probe="http"))
     if BACK_OFFICE in ports:
-        origins["BACK_OFFICE_URL"] = os.environ.get("BACK_OFFICE_URL") or f"http://localhost:{ports[BACK_OFFICE]}"
-    specs.append(_service(ORCHESTRATOR, ORCHESTRATOR, ports, origins, "http"))
-    specs.append(_service(PAGE, PAGE, ports, {"ORCHESTRATOR_PORT": str(ports[ORCHESTRATOR])}, "http"))
+        specs.append(_back_office(data_directory, ports))
+
+    # A process also gets the user's environment, for settings such as GOOGLE_API_KEY and PAYMENT_SEED.
+    inherited = with_own(os.environ, _shared_environment(data_directory, ports, database_url))
+
+    def environment_of(spec: ProcessSpec) -> dict[str, str]:
+        own = {**spec.environment, **own_settings.get(spec.name, {})}
+        return with_own(inherited_by(spec.name, inherited), own)
+
+    return [replace(spec, shop_directory=data_directory, environment=environment_of(spec)) for spec in specs]
+
+
+def _nodes_with_ports(cluster: str, ports: Mapping[str, int]) -> tuple[str, ...]:
+    return tuple(node for node in nodes_of(cluster, CLUSTER_NODES_MAX) if node in ports)
+
+
+def _orchestrator(ports: Mapping[str, int]) -> ProcessSpec:
+    extra = {"CORS_ORIGINS": f"http://localhost:{ports[PAGE]},http://127.0.0.1:{ports[PAGE]}"}
     if BACK_OFFICE in ports:
-        shop_url = os.environ.get("SHOP_URL") or f"http://localhost:{ports[PAGE]}"
-        own = {"DATA_DIR": str(data_directory / BACK_OFFICE), "SHOP_URL": shop_url, "BACK_OFFICE_STATE": "file"}
-        own["PACKING_DIR"] = str(data_directory / "packing")
-        specs.append(_service(f"bookstore.{BACK_OFFICE}", BACK_OFFICE, ports, own, "http"))
-    shared = {
-        "ORDER_QUEUE": _addresses(clusters["order_queue"], ports),
-        "ORDER_EXECUTOR": _addresses(clusters["order_executor"], ports),
-        "DB_NODES": _addresses(clusters["db_node"], ports),
+        extra["BACK_OFFICE_URL"] = os.environ.get("BACK_OFFICE_URL") or f"http://localhost:{ports[BACK_OFFICE]}"
+    return _service(ORCHESTRATOR, ORCHESTRATOR, ports, extra, probe="http")
+
+
+def _back_office(data_directory: Path, ports: Mapping[str, int]) -> ProcessSpec:
+    extra = {
+        "DATA_DIR": str(data_directory / BACK_OFFICE),
+        "SHOP_URL": os.environ.get("SHOP_URL") or f"http://localhost:{ports[PAGE]}",
+        "BACK_OFFICE_STATE": "file",
+        "PACKING_DIR": str(data_directory / "packing"),
+    }
+    return _service(f"bookstore.{BACK_OFFICE}", BACK_OFFICE, ports, extra, probe="http")
+
+
+def _shared_environment(data_directory: Path, ports: Mapping[str, int], database_url: str) -> dict[str, str]:
+    """Returns the addresses, secrets and runtime options that the processes share. Creates any missing secret."""
+    return {
+        "ORDER_QUEUE": _addresses(_nodes_with_ports("order_queue", ports), ports),
+        "ORDER_EXECUTOR": _addresses(_nodes_with_ports("order_executor", ports), ports),
+        "DB_NODES": _addresses(_nodes_with_ports("db_node", ports), ports),
         "PAYMENT_SERVICE": f"{HOST}:{ports[PAYMENT]}",
         "PARTICIPANTS": ",".join(f"{name}={HOST}:{ports[name]}" for name in PARTICIPANTS if name != PAYMENT),
         **{name.upper(): f"{HOST}:{ports[name]}" for name in VERIFICATION_SERVICES},
@@ -192,13 +217,6 @@ def processes(
         # Make Python read files as UTF-8 in every locale.
         "PYTHONUTF8": "1",
     }
-    # A process also gets the user's environment, for settings such as GOOGLE_API_KEY and PAYMENT_SEED.
-    inherited = with_own(os.environ, shared)
-
-    def environment_of(spec: ProcessSpec) -> dict[str, str]:
-        return with_own(inherited_by(spec.name, inherited), {**spec.environment, **own_settings.get(spec.name, {})})
-
-    return [replace(spec, shop_directory=data_directory, environment=environment_of(spec)) for spec in specs]
 
 
 def _addresses(nodes: tuple[str, ...], ports: Mapping[str, int]) -> str:

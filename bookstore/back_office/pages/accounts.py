@@ -16,21 +16,28 @@ from bookstore.shop.sales import accounts, exports, ledger_export, orders, repor
 blueprint = Blueprint("accounts", __name__, url_prefix="/accounts")
 
 _MEDIA_TYPES: Final = {"csv": "text/csv", "xlsx": "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"}
+_DOWNLOAD: Final = re.compile(r"(?:(?P<what>ledger|simulated)-)?(?P<kind>csv|xlsx)")
 
 
 @blueprint.get("/")
 def index() -> Response | str:
     """Shows the totals. With the parameter `download`, it sends a file about the same days instead."""
     today = reports.today(display_settings().time_zone)
-    typed = {"first_day": today.replace(day=1).isoformat(), "last_day": today.isoformat()}
-    typed = {name: request.args.get(name, default) for name, default in typed.items()}
-    days, statements = None, None
+    typed = {
+        "first_day": request.args.get("first_day", today.replace(day=1).isoformat()),
+        "last_day": request.args.get("last_day", today.isoformat()),
+    }
+    download = _DOWNLOAD.fullmatch(request.args.get("download", ""))
+    days = None
+    statements = None
     try:
-        first, last = days = parse_day(typed["first_day"], "first"), parse_day(typed["last_day"], "last")
+        first = parse_day(typed["first_day"], "first")
+        last = parse_day(typed["last_day"], "last")
+        days = (first, last)
         # The wrong time zone would put entries into the wrong period, so the last known settings are not good enough.
         time_zone = settings().time_zone
-        if download := re.fullmatch(r"(?:(ledger|simulated)-)?(csv|xlsx)", request.args.get("download", "")):
-            return _file(download[1] or "orders", download[2], first, last, time_zone)
+        if download:
+            return _file(download["what"] or "orders", download["kind"], first, last, time_zone)
         statements = accounts.statements(accounts.entry_sums(shop(), first, last, time_zone))
     except ShopError as error:
         forms.show_error(error)
@@ -44,10 +51,12 @@ def _file(what: str, kind: str, first: date, last: date, time_zone: str) -> Resp
         wanted = orders.OrderFilter(first_day=first, last_day=last)
         is_kept = exports.export_rule(orders.iter_matching(shop(), wanted, time_zone))
         records = filter(is_kept, orders.iter_matching(shop(), wanted, time_zone))
-        name, content = what, exports.export_orders(records, f".{kind}", time_zone, with_tests=True)
+        name = "orders"
+        content = exports.export_orders(records, f".{kind}", time_zone, with_tests=True)
     else:
         file = ledger_export.export_ledger(shop(), first, last, f".{kind}", settings(), simulated=what == "simulated")
-        name, content = "simulated-ledger" if file.is_simulated else "ledger", file.content
+        name = "simulated-ledger" if file.is_simulated else "ledger"
+        content = file.content
     file_name = f"{name}-{first}-{last}.{kind}"
     return send_file(io.BytesIO(content), _MEDIA_TYPES[kind], as_attachment=True, download_name=file_name)
 
@@ -60,7 +69,8 @@ def parse_day(text: str, which: str, field: str = "") -> date:
 
 
 def _periods(today: date) -> dict[str, tuple[date, date]]:
-    month, year = today.replace(day=1), today.replace(month=1, day=1)
+    month = today.replace(day=1)
+    year = today.replace(month=1, day=1)
     quarter = month.replace(month=month.month - (month.month - 1) % 3)
     month_end, quarter_end, year_end = (start - timedelta(1) for start in (month, quarter, year))
     return {

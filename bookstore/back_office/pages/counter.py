@@ -60,8 +60,9 @@ class _Scanned(TypedDict):
 
 @blueprint.get("/")
 def index() -> str:
-    """With a `code` in the query, offers the books that it could stand for, and with an `added` id that book."""
-    mode, code = _mode(), request.args.get("code", "")[:_CODE_LENGTH_MAX].strip()
+    """Shows the counter. It offers the books that match the query's `code`, or the book whose id is in `added`."""
+    mode = _mode()
+    code = request.args.get("code", "")[:_CODE_LENGTH_MAX].strip()
     found = _identify(code, mode) if code and mode != "return" else None
     if added := request.args.get("added"):
         found = browsing.Scan("", None, [browsing.book_with_id(shop(), added)])
@@ -108,31 +109,45 @@ class _Sale:
 @blueprint.post("/")
 @forms.once_for_each("book")
 def scan() -> ResponseReturnValue:
-    mode, code, token = _mode(), forms.text("code")[:_CODE_LENGTH_MAX], forms.form_token()
+    mode = _mode()
+    code = forms.text("code")[:_CODE_LENGTH_MAX]
+    token = forms.form_token()
+    copies_min = 0 if mode == "count" else 1
     try:
-        copies = forms.whole_number("copies", 0 if mode == "count" else 1, QUANTITY_MAX)
-        if mode == "return" or not (book := _book(code, mode)):
+        copies = forms.whole_number("copies", copies_min, QUANTITY_MAX)
+        book = None if mode == "return" else _book(code, mode)
+        if book is None:
+            # The page offers the sales or books that the code could mean.
             return redirect(url_for(".index", mode=mode, code=code, copies=copies), 303)
         if mode == "sell":
             return _add_to_basket(book, copies)
         if mode == "count":
-            counted = stocktake.add_scan(shop(), book, copies, request_id=token).copies
-            flash(f"Counted {count(counted, 'copy', 'copies')} of “{book.title}” so far.")
-            return redirect(url_for(".index", mode=mode), 303)
-        difference, kind = copies if mode == "receive" else -copies, _MODES[mode].kind
-        book = adjust(book, difference, kind, token)
+            return _add_to_count(book, copies, token)
+        difference = copies if mode == "receive" else -copies
+        book = adjust(book, difference, _MODES[mode].kind, token)
     except ShopError as error:
         if isinstance(error, UnavailableError) and forms.text("book"):
             # The scan form cannot hold a choice. The error page sends the same choice again, with the same token.
             raise
         forms.show_error(error, error.argument or "code")
         return index()
-    marks = ", ".join(filter(None, (book.details.format, book.details.condition)))
-    name = f"{book.title} ({marks})" if marks else book.title
-    name = name if len(name) <= _NAME_LENGTH_MAX else name[: _NAME_LENGTH_MAX - 1] + "…"
-    scanned = _Scanned(token=token, book_id=book.book_id, name=name, difference=difference, mode=mode)
+    scanned = _Scanned(token=token, book_id=book.book_id, name=_short_name(book), difference=difference, mode=mode)
     session["scans"] = [scanned, *_recent()][:_RECENT_MAX]
     return report_adjustment(_MODES[mode].past, copies, book, mode)
+
+
+def _short_name(book: ShopBook) -> str:
+    marks = ", ".join(filter(None, (book.details.format, book.details.condition)))
+    name = f"{book.title} ({marks})" if marks else book.title
+    if len(name) > _NAME_LENGTH_MAX:
+        return name[: _NAME_LENGTH_MAX - 1] + "…"
+    return name
+
+
+def _add_to_count(book: ShopBook, copies: int, token: str) -> ResponseReturnValue:
+    counted = stocktake.add_scan(shop(), book, copies, request_id=token).copies
+    flash(f"Counted {count(counted, 'copy', 'copies')} of “{book.title}” so far.")
+    return redirect(url_for(".index", mode="count"), 303)
 
 
 def _add_to_basket(book: ShopBook, copies: int) -> ResponseReturnValue:
@@ -151,8 +166,10 @@ def _add_to_basket(book: ShopBook, copies: int) -> ResponseReturnValue:
 @blueprint.post("/undo")
 @forms.once_for_each("scan")
 def undo() -> ResponseReturnValue:
-    token, mode = forms.text("scan"), _mode()
-    if not (scanned := next((each for each in _recent() if each["token"] == token), None)):
+    token = forms.text("scan")
+    mode = _mode()
+    scanned = next((each for each in _recent() if each["token"] == token), None)
+    if scanned is None:
         flash("That scan was already undone, or is no longer among the recent ones.", "notice")
         return redirect(url_for(".index", mode=mode), 303)
     try:
@@ -172,26 +189,38 @@ def undo() -> ResponseReturnValue:
 @forms.once_for_each("save", "discard")
 def finish_counts() -> ResponseReturnValue:
     """Discards or saves one book's count, or else saves all that the page showed."""
-    here, books = url_for(".index", mode="count"), 0
-    counts = _shown_counts(forms.text("save") or forms.text("discard"))
+    counts = _shown_counts(only_id=forms.text("save") or forms.text("discard"))
     if forms.text("discard"):
         for book_id, counted in counts.items():
             stocktake.discard(shop(), book_id, counted)
-        return index() if "errors" in g else redirect(here, 303)
+    else:
+        _save_counts(counts)
+    if "errors" in g:
+        return index()
+    return redirect(url_for(".index", mode="count"), 303)
+
+
+def _save_counts(counts: dict[str, stocktake.Count]) -> None:
+    saved_books = 0
     try:
         for saved in stocktake.save(shop(), operator=operator(), counts=counts):
-            book, difference = saved.book, saved.count.copies - saved.count.seen.copies
-            books += not saved.problem
+            book = saved.book
             if saved.problem:
                 forms.show_error(RefusedError(f"the count of “{book.title}” was not saved: {saved.problem}"))
-            elif difference:
-                record(f"Changed the stock of “{book.title}” by {difference:+,} in a stocktake.", book_url(book))
+            else:
+                saved_books += 1
+                _record_count(book, saved.count)
             if book.missing:
                 forms.show_error(RefusedError(f"“{book.title}” has too few copies. {levels.claims(shop(), book)}"))
     except ShopError as error:
         forms.show_error(error)
-    flash(f"Saved the counts of {count(books, 'book')}.", "message" if books else "notice")
-    return index() if "errors" in g else redirect(here, 303)
+    flash(f"Saved the counts of {count(saved_books, 'book')}.", "message" if saved_books else "notice")
+
+
+def _record_count(book: ShopBook, counted: stocktake.Count) -> None:
+    difference = counted.copies - counted.seen.copies
+    if difference:
+        record(f"Changed the stock of “{book.title}” by {difference:+,} in a stocktake.", book_url(book))
 
 
 def _shown_counts(only_id: str) -> dict[str, stocktake.Count]:
@@ -208,7 +237,8 @@ def _shown_counts(only_id: str) -> dict[str, stocktake.Count]:
 
 
 def _mode() -> str:
-    return mode if (mode := request.values.get("mode", "")) in _MODES else "sell"
+    mode = request.values.get("mode", "")
+    return mode if mode in _MODES else "sell"
 
 
 def _identify(code: str, mode: str) -> browsing.Scan:
@@ -225,7 +255,7 @@ def _book(code: str, mode: str) -> ShopBook | None:
 
 
 def _recent() -> list[_Scanned]:
-    """A session of an earlier release also has sales, and scans without a mode."""
+    """Returns the scans that can be undone. It skips the sales and the scans without a mode of earlier releases."""
     return [each for each in session.get("scans", ()) if each.get("mode", "sell") != "sell"]
 
 

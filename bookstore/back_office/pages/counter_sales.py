@@ -50,7 +50,8 @@ def change_basket() -> ResponseReturnValue:
 def count_in() -> ResponseReturnValue:
     """Adds a basket's copies that the stock does not know of, if the stock is still as the page showed it."""
     book = browsing.book_with_id(shop(), forms.text("book"))
-    copies, level = forms.whole_number("copies", 1, QUANTITY_MAX), levels.exact_levels(shop(), [book])[book.key]
+    copies = forms.whole_number("copies", 1, QUANTITY_MAX)
+    level = levels.exact_levels(shop(), [book])[book.key]
     if forms.text("level") != str(level) or current_till().basket.get(book.book_id) != level.available + copies:
         changed = f"the stock or the basket had changed, so this button did nothing. “{book.title}”: {stock_text(book)}"
         forms.show_error(RefusedError(changed))
@@ -63,7 +64,8 @@ def count_in() -> ResponseReturnValue:
 def pay() -> ResponseReturnValue:
     """Only writes the payment to the till. The browser stores it, and then sends the form on to `confirm`."""
     forms.renew_token()
-    till, tender = current_till(), forms.text("tender")
+    till = current_till()
+    tender = forms.text("tender")
     if tender not in (Tender.CASH, Tender.TERMINAL):
         abort(400)
     try:
@@ -71,7 +73,8 @@ def pay() -> ResponseReturnValue:
             _require_seen()
             total_cents = forms.whole_number("total", 0, AMOUNT_CENTS_MAX)
             # A page that was opened before an upgrade sends no currency.
-            if (currency := forms.text("currency") or settings().currency) != settings().currency:
+            currency = forms.text("currency") or settings().currency
+            if currency != settings().currency:
                 raise RefusedError(f"the shop's currency is now {settings().currency}, so nothing was sold")
             change_cents = _change_cents(total_cents, currency) if tender == Tender.CASH else None
             # The page did not show a book that a restore has taken out of the catalogue.
@@ -117,29 +120,33 @@ def confirm() -> ResponseReturnValue:
 @blueprint.post("/returns/<order_id>")
 @forms.once_for_each("line")
 def take_return(order_id: str) -> ResponseReturnValue:
-    """If the outcome is unknown, the error page offers the same form again."""
-    if (tender := next((it for it in Tender if it == forms.text("tender")), None)) is None and forms.text("tender"):
-        abort(400)
+    """Refunds copies of one line of a sale. If the outcome is unknown, the error page offers the same form again."""
+    tender = _refund_tender()
     try:
-        line, copies = forms.whole_number("line", 1, ITEMS_MAX), forms.whole_number("copies", 1, QUANTITY_MAX)
-        key, shown_cents = forms.form_token(), request.form.get(f"shown-{line}", type=int)
+        line = forms.whole_number("line", 1, ITEMS_MAX)
+        copies = forms.whole_number("copies", 1, QUANTITY_MAX)
         sale, refund = counter.return_copies(
-            shop(), order_id, line, copies, key=key, operator=operator(), tender=tender, shown_cents=shown_cents
+            shop(),
+            order_id,
+            line,
+            copies,
+            key=forms.form_token(),
+            shown_cents=request.form.get(f"shown-{line}", type=int),
+            operator=operator(),
+            tender=tender,
         )
     except (InvalidInputError, RefusedError) as error:
         forms.show_error(error)
         return index()
-    books = f"{count(copies, 'copy', 'copies')} of “{sale.items[line - 1].display_title}”"
-    message = f"Returned {books} from order {sale.number}. {_refund_text(sale, refund)}"
-    if not sale.items_left and (rest_cents := bills.require_bill(sale).refundable_cents):
-        message += f" The other {money(rest_cents, sale.currency)} can be refunded on the order’s page."
-    # The choice stays, because the customer may return another line.
-    return forms.done(message, url_for(".index", mode="return", code=sale.number, tender=tender), link=_url(sale))
+    # The next page keeps the sale and the tender, because the customer may return another line.
+    next_page = url_for(".index", mode="return", code=sale.number, tender=tender)
+    return forms.done(_return_text(sale, refund, line, copies), next_page, link=_url(sale))
 
 
 @blueprint.get("/takings")
 def takings() -> str:
-    day = reports.today(time_zone := settings().time_zone)
+    time_zone = settings().time_zone
+    day = reports.today(time_zone)
     try:
         day = date.fromisoformat(request.args.get("day") or str(day))
     except ValueError:
@@ -167,7 +174,8 @@ def _change_cents(total_cents: int, currency: str) -> int | None:
 
 
 def _keep_unsold(payment: TillPayment, sale: OrderRecord) -> None:
-    till, sold = current_till(), {item.title: item.quantity for item in sale.items}
+    till = current_till()
+    sold = {item.title: item.quantity for item in sale.items}
     # The read can fail, so it comes before any change to the till.
     lines = owner_orders.price_lines(shop(), payment.copies)
     till.abort_payment(is_key_used=True)
@@ -182,9 +190,29 @@ def _finish(sale: OrderRecord, change_cents: int | None) -> None:
     text = f"Sold {copies} for {paid}, as order {sale.number}."
     receipt = next((n for n, it in enumerate(entries_of(sale), 1) if it.kind is EntryKind.SALE and it.document), 0)
     till = current_till()
-    till.payment, till.last_sale = None, LastSale(sale.order_id, receipt, text, change_cents, sale.currency)
+    till.payment = None
+    till.last_sale = LastSale(sale.order_id, receipt, text, change_cents, sale.currency)
     if not office().store.activity(1, link=_url(sale)):
         record(text, _url(sale))
+
+
+def _refund_tender() -> Tender | None:
+    typed = forms.text("tender")
+    try:
+        return Tender(typed) if typed else None
+    except ValueError:
+        abort(400)
+
+
+def _return_text(sale: OrderRecord, refund: BillRefund, line: int, copies: int) -> str:
+    books = f"{count(copies, 'copy', 'copies')} of “{sale.items[line - 1].display_title}”"
+    text = f"Returned {books} from order {sale.number}. {_refund_text(sale, refund)}"
+    if sale.items_left:
+        return text
+    rest_cents = bills.require_bill(sale).refundable_cents
+    if rest_cents:
+        text += f" The other {money(rest_cents, sale.currency)} can be refunded on the order’s page."
+    return text
 
 
 def _refund_text(sale: OrderRecord, refund: BillRefund) -> str:

@@ -5,7 +5,7 @@ The back office holds one list at a time, in memory.
 
 import functools
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from flask import Blueprint, abort, current_app, flash, redirect, render_template, request, url_for
@@ -169,37 +169,68 @@ def _meanings(job: ImportJob) -> list[str]:
             return counts_of(column.heading) or (job.rows and job.rows.choices.counts) or "copies"
         if column.is_open and not (column.field and column.has_few_values):
             return ""
-        return (column.field if column.field in _MEANINGS else "other") if column.field else "none"
+        if not column.field:
+            return "none"
+        return column.field if column.field in _MEANINGS else "other"
 
     return list(map(meaning, job.outline.columns))
 
 
 def _posted_choices(job: ImportJob) -> Iterator[Choices]:
     """Yields the form's answers, and then a choice for each column whose meaning the user changed."""
-    for question, offered in job.questions:
-        yield from (each for at, each in enumerate(offered) if forms.text(f"answer_{question.field}") == str(at))
+    yield from _posted_answers(job)
+
     shown = dict(zip(job.outline.columns, _meanings(job), strict=True))
-    rest = "none" if "ignore_rest" in request.form else ""
-    posted = {column: forms.text(f"column_{number}") or rest for number, column in enumerate(shown)}
-    changed = {column: new for column, new in posted.items() if new in _MEANINGS and new != shown[column]}
-    if len(chosen := [new for new in changed.values() if new not in ("none", "values")]) > len({*chosen}):
-        raise InvalidInputError(f"choose only one column for “{_MEANINGS[max(chosen, key=chosen.count)]}”")
-    for number, (column, new) in enumerate(posted.items()):
-        if new == "values":
-            typed = {value: forms.text(f"value_{number}_{at}") for at, value in enumerate(column.values)}
-            yield Choices(
-                values={column.name: {value: each for value, each in typed.items() if each in VALUE_MEANINGS}}
-            )
-        elif column in changed and new == "none":
-            # Without any quantities, "out of stock" must not change the stock either.
-            is_last = column.field == "copies" and all(each in changed for each in shown if each.field == "copies")
-            keeps_stock = is_last and {"received", *Counts}.isdisjoint(chosen)
-            yield Choices(ignored=(column.name,), columns={"copies": ""} if keeps_stock else {})
+    if_blank = "none" if "ignore_rest" in request.form else ""
+    posted = {column: forms.text(f"column_{number}") or if_blank for number, column in enumerate(shown)}
+    changed = {
+        column: meaning for column, meaning in posted.items() if meaning in _MEANINGS and meaning != shown[column]
+    }
+    unchanged = [column for column in shown if column not in changed]
+    _check_distinct(changed.values())
+
+    keeps_quantities = any(column.field == "copies" for column in unchanged)
+    gains_quantities = any(meaning in ("received", *Counts) for meaning in changed.values())
+    for number, (column, meaning) in enumerate(posted.items()):
+        if meaning == "values":
+            yield _posted_values(number, column)
+        elif column in changed and meaning == "none":
+            yield _ignoring(column, has_other_quantities=keeps_quantities or gains_quantities)
         elif column in changed:
-            choice = column.chosen_as(new, (each for each in shown if each not in changed))
+            choice = column.chosen_as(meaning, unchanged)
             # Choosing a column that is already read would drop the columns that a layout reads together with it.
-            is_read = choice.counts and column.field == "copies" and shown[column] != "asked"
-            yield Choices(counts=choice.counts) if is_read else choice
+            is_already_read = choice.counts and column.field == "copies" and shown[column] != "asked"
+            yield Choices(counts=choice.counts) if is_already_read else choice
+
+
+def _posted_answers(job: ImportJob) -> Iterator[Choices]:
+    for question, offered in job.questions:
+        for index, answer in enumerate(offered):
+            if forms.text(f"answer_{question.field}") == str(index):
+                yield answer
+
+
+def _check_distinct(meanings: Iterable[str]) -> None:
+    fields = [meaning for meaning in meanings if meaning not in ("none", "values")]
+    if len(set(fields)) < len(fields):
+        repeated = max(fields, key=fields.count)
+        raise InvalidInputError(f"choose only one column for “{_MEANINGS[repeated]}”")
+
+
+def _posted_values(number: int, column: OutlineColumn) -> Choices:
+    meanings = {}
+    for index, value in enumerate(column.values):
+        meaning = forms.text(f"value_{number}_{index}")
+        if meaning in VALUE_MEANINGS:
+            meanings[value] = meaning
+    return Choices(values={column.name: meanings})
+
+
+def _ignoring(column: OutlineColumn, *, has_other_quantities: bool) -> Choices:
+    if column.field == "copies" and not has_other_quantities:
+        # Without any quantities, a status such as "out of stock" must not change the stock either.
+        return Choices(ignored=(column.name,), columns={"copies": ""})
+    return Choices(ignored=(column.name,))
 
 
 def _problem(error: ShopError) -> str:

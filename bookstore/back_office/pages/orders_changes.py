@@ -7,7 +7,7 @@ comes back with the current order and the typed values. If the shop's response i
 from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 from flask import flash, g, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
@@ -17,14 +17,15 @@ from bookstore.back_office.context import config, display_settings, operator, re
 from bookstore.back_office.display import count, money
 from bookstore.back_office.pages.accounts import parse_day
 from bookstore.back_office.pages.orders import SLIPS_MAX, Order, blueprint, load, new_link, print_slips, show
+from bookstore.back_office.pages.posted_refund import make_refund
 from bookstore.shop.errors import InvalidInputError, RefusedError, ShopError, UnavailableError
 from bookstore.shop.fulfilment import collection, delivery, packing, parcels, privacy
 from bookstore.shop.sales import bills, emails, notes, refunds, withdrawals
 from shop_rules.accounts.ledger import entries_of
 from shop_rules.changes.money import KeepRest
-from shop_rules.record.bill import RETURNED, REVIEW
+from shop_rules.record.bill import REVIEW, Bill
 from shop_rules.record.order_states import FulfilmentState
-from utils.domain.order import QUANTITY_MAX, TEXT_LENGTH_MAX, Address, Tender
+from utils.domain.order import TEXT_LENGTH_MAX, Address, Tender
 
 # How long a form waits for a refund or a cancellation, which then continues in the background.
 _WAIT_S: Final = 5.0
@@ -67,18 +68,33 @@ def _show_error(order: Order, error: ShopError, field: str = "") -> None:
 
 @_change("payment")
 def add_payment(order: Order) -> str:
-    amount, key = forms.text("amount"), forms.form_token()
-    how: dict[str, Any] = {"operator": operator(), "tender": _tender(), "wait_s": _WAIT_S}
-    if arrived := forms.text("arrived"):
-        how |= {"arrived_on": parse_day(arrived, "arrival", "arrived"), "time_zone": settings().time_zone}
-    changed = bills.add_payment(shop(), order.id, amount, key=key, **how)
+    amount = forms.text("amount")
+    key = forms.form_token()
+    arrived = forms.text("arrived")
+    changed = bills.add_payment(
+        shop(),
+        order.id,
+        amount,
+        key=key,
+        operator=operator(),
+        tender=_tender(),
+        wait_s=_WAIT_S,
+        arrived_on=parse_day(arrived, "arrival", "arrived") if arrived else None,
+        time_zone=settings().time_zone if arrived else "",
+    )
     if bills.has_payment(order.record, key):
         flash("Your first attempt had succeeded, so the payment was not recorded twice.", "notice")
-    bill, paid = bills.require_bill(changed), money(bills.amount_in_currency_of(changed, amount), order.currency)
-    state = "stays cancelled" if bill.closing else "is paid"
-    if bill.difference_cents:
-        state = "is overpaid" if bill.difference_cents > 0 else "is still unpaid"
+    state = _state_after_payment(bills.require_bill(changed))
+    paid = money(bills.amount_in_currency_of(changed, amount), order.currency)
     return f"Recorded a payment of {paid} for order {order.number}, which {state}."
+
+
+def _state_after_payment(bill: Bill) -> str:
+    if bill.difference_cents > 0:
+        return "is overpaid"
+    if bill.difference_cents < 0:
+        return "is still unpaid"
+    return "stays cancelled" if bill.closing else "is paid"
 
 
 def _tender() -> Tender:
@@ -98,9 +114,15 @@ def reverse_entry(order: Order) -> str:
 @_change("settle")
 def settle(order: Order) -> str:
     # The form's version shows that this is the difference that the owner saw.
-    difference, repay = bills.require_bill(order.record).difference_cents, "repay" in request.form
+    difference = bills.require_bill(order.record).difference_cents
+    repay = "repay" in request.form
     bills.settle_difference(shop(), order.id, difference, operator=operator(), repay=repay, wait_s=_WAIT_S)
-    action = "Requested a refund of" if repay else "Kept an overpayment of" if difference > 0 else "Wrote off"
+    if repay:
+        action = "Requested a refund of"
+    elif difference > 0:
+        action = "Kept an overpayment of"
+    else:
+        action = "Wrote off"
     return f"{action} {money(abs(difference), order.currency)} for order {order.number}."
 
 
@@ -197,8 +219,8 @@ def mark_not_ready(order: Order) -> str:
 
 @_change("collected")
 def mark_collected(order: Order) -> str:
-    tender, name = _tender() if order.due_cents else None, _new_packing_list()
-    collection.mark_collected(shop(), order.id, operator=operator(), packing_list=name, tender=tender)
+    tender = _tender() if order.due_cents else None
+    collection.mark_collected(shop(), order.id, operator=operator(), packing_list=_new_packing_list(), tender=tender)
     payment = f", with a payment of {money(order.due_cents, order.currency)}" if tender else ""
     return f"Marked order {order.number} as collected{payment}."
 
@@ -212,36 +234,45 @@ def mark_not_collected(order: Order) -> str:
 @blueprint.post("/ship")
 def ship_many() -> ResponseReturnValue:
     """Marks the orders of a printout as shipped or ready. After an error, the form returns with those that are left."""
-    if not 0 < len(order_ids := request.form.getlist("order")) <= SLIPS_MAX:
+    order_ids = request.form.getlist("order")
+    if not 0 < len(order_ids) <= SLIPS_MAX:
         raise InvalidInputError(f"choose from 1 to {SLIPS_MAX} orders")
     unfillable = parcels.unfillable_orders(shop(), [load(order_id).record for order_id in order_ids])
-    name, marked = _new_packing_list(), Counter[str]()
+    packing_list = _new_packing_list()
+
+    marked = Counter[str]()
     # Each order is read again, because it can change while the earlier ones are marked.
     for order in map(load, order_ids):
-        field, link = f"tracking_url_{order.id}", new_link(order)
-        if (order.record.is_sent or order.record.ready) and not link:
+        link = new_link(order)
+        is_packed = order.record.is_sent or order.record.ready
+        if is_packed and not link:
             flash(f"Order {order.number} was already marked as {_mark(order)}.", "notice")
             continue
         try:
-            if order.id in unfillable:
-                raise RefusedError(f"order {order.number} was not marked as {_mark(order)}: {parcels.MISSING}")
-            if forms.text(f"version_{order.id}") != order.version:
-                _check_changed(order)
-            packing.mark_packed(shop(), order.record, operator=operator(), tracking_url=link, packing_list=name)
+            _check_packable(order, unfillable)
+            packing.mark_packed(shop(), order.record, operator=operator(), tracking_url=link, packing_list=packing_list)
         except ShopError as error:
-            _show_error(order, error, field)
+            _show_error(order, error, field=f"tracking_url_{order.id}")
             if isinstance(error, UnavailableError):
                 break
         else:
             record(_packed(order, link), order.url)
             marked[_mark(order)] += 1
+
     for mark, number in marked.items():
         flash(f"Marked {count(number, 'order')} as {mark}.")
-    return print_slips() if "errors" in g else redirect(url_for("orders.index", view="to-pack"), 303)
+    if "errors" in g:
+        return print_slips()
+    return redirect(url_for("orders.index", view="to-pack"), 303)
 
 
-def _check_changed(order: Order) -> None:
-    """Of the orders that have changed since the printout, only a shipped one without a link accepts the form."""
+def _check_packable(order: Order, unfillable: set[str]) -> None:
+    """Raises RefusedError if the order lacks copies, or if its slip is out of date."""
+    if order.id in unfillable:
+        raise RefusedError(f"order {order.number} was not marked as {_mark(order)}: {parcels.MISSING}")
+    if forms.text(f"version_{order.id}") == order.version:
+        return
+    # The order has changed since the printout. The form may now only add the first tracking link to a shipped order.
     if not order.record.is_sent:
         raise RefusedError(f"order {order.number} has changed, and was not marked as {_mark(order)}. Check its slip")
     if tracking := order.record.tracking_url:
@@ -257,7 +288,8 @@ def address_form(order_id: str) -> str:
 @_change("address", address_form)
 def correct_address(order: Order) -> str:
     address = Address(*(forms.text(name) for name in Address.__struct_fields__))
-    recipient, before = forms.text("recipient"), order.record.delivery
+    recipient = forms.text("recipient")
+    before = order.record.delivery
     delivery.correct_address(shop(), order.id, recipient, address, before=before, operator=operator())
     return f"Corrected the address of order {order.number}."
 
@@ -289,39 +321,7 @@ def refund_form(order_id: str, asked_cents: int | None = None) -> str:
 
 @_change("refund", refund_form)
 def refund(order: Order) -> str:
-    fields = {f"line {line}": f"copies_{line}" for line in range(1, len(order.items) + 1)}
-    counts = {line: forms.whole_number(name, 0, QUANTITY_MAX) for line, name in fields.items() if forms.text(name)}
-    copies, amount = [(line, number) for line, number in counts.items() if number], forms.text("amount") or None
-    reason, restock = forms.text("reason"), "restock" in request.form
-    if not reason:
-        raise InvalidInputError("enter the reason for the refund", argument="reason")
-    how: dict[str, Any] = {"operator": operator(), "reason": reason, "restock": restock, "wait_s": _WAIT_S}
-    # No refund has the default amount, so the form first comes back with its question.
-    how["shown_cents"] = request.form.get("shown", -1, type=int)
-    if forms.text("extent") == "whole":
-        if copies or amount or forms.text("delivery") == "yes":
-            raise InvalidInputError(
-                "you entered copies, the delivery or an amount. Choose “Part of the order”, or clear them"
-            )
-        changed = refunds.refund_order(shop(), order.id, **how)
-        refund_id = changed.bill.refunds[-1].refund_id if changed.bill and changed.bill.refunds else ""
-    else:
-        is_all = sum(counts.values()) == sum(item.quantity for item in order.record.items_left)
-        how["delivery"] = forms.text("delivery") == "yes" or (forms.text("delivery") == "with-all" and is_all)
-        try:
-            part = refunds.refund_part(shop(), order.id, copies=copies, amount=amount, key=forms.form_token(), **how)
-        except RefusedError as error:
-            if error.argument != "key":
-                raise
-            raise RefusedError("this form has already made a refund. Go back to the order to make another") from error
-        changed, refund_id = part.record, part.refund_id
-    if order.is_charged_back:
-        return f"Cancelled order {order.number}. No money was refunded."
-    made = changed.bill.find_refund(refund_id) if changed.bill else None
-    is_done = made.state in RETURNED if made else bool(changed.refund and changed.refund.refund_code)
-    assert changed.order is not None, "an approved order has its content"
-    total = money(made.amount_cents if made else changed.order.amount_cents, order.currency)
-    return f"{'Refunded' if is_done else 'Requested a refund of'} {total} for order {order.number}."
+    return make_refund(order, wait_s=_WAIT_S)
 
 
 @_change("refunded")
@@ -329,7 +329,8 @@ def confirm_refunds(order: Order) -> str:
     bill = bills.require_bill(order.record)
     tender = _tender() if "tender" in request.form else None
     after = bills.confirm_refunds(shop(), order.id, request.form.getlist("refund"), operator=operator(), tender=tender)
-    if not (returned_cents := bills.require_bill(after).refunded_cents - bill.refunded_cents):
+    returned_cents = bills.require_bill(after).refunded_cents - bill.refunded_cents
+    if not returned_cents:
         return f"The refund of order {order.number} was no longer owed, so nothing was added. Check its entries."
     return f"Confirmed that {money(returned_cents, order.currency)} was refunded by hand for order {order.number}."
 

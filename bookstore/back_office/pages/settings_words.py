@@ -87,7 +87,8 @@ def rows(table: str, but: Collection[str] = ()) -> Iterator[list[str]]:
 
 def problem(field: str, cause: SettingsProblem, section: str) -> str:
     """The message also appears at the top of the page, so it names its field, and its section if that is another."""
-    text, home = cause.in_form(f"“{setting(field).label}”"), form.section_of(field)
+    text = cause.in_form(f"“{setting(field).label}”")
+    home = form.section_of(field)
     return text if home == section else f"{text} See {SECTIONS[home]}."
 
 
@@ -103,24 +104,33 @@ def saved(preview: SettingsPreview, section: str) -> str:
 
 def warnings(shop: Shop, preview: SettingsPreview) -> Iterator[str]:
     """Yields the consequences that the owner must confirm."""
-    before, after = preview.before, preview.after
+    before = preview.before
+    after = preview.after
     if preview.repairs:
         yield "All other settings return to their defaults, and the shop is in test mode until you choose payments."
     if preview.changes_currency and (preview.own_books or preview.sample_books):
         advice = " Correct your prices right after you save." if preview.own_books else ""
         yield f"The prices of your books are not converted. {preview.price_example('becomes')}.{advice}"
     if after.is_live and not before.is_live:
-        yield "Your shop goes live: customers pay with real money."
-        yield "Orders placed so far become test orders for good. They are never packed or counted as sales."
-        if preview.sample_books:
-            yield f"Sample books are still on sale ({len(preview.sample_books):,}), and customers can order them."
-        steps = msgspec.structs.asdict(checklist(shop, after))
-        yield from (f"Still to do: {STEPS[step].lower()}." for step, is_done in steps.items() if not is_done)
+        yield from _about_going_live(shop, preview)
     yield from duties.warnings(before, after, partial(books_by_publisher, shop))
     if before.is_live and not after.is_live:
         yield "Your shop returns to test mode: payments are simulated, so anybody can order without paying."
-    if preview.needs_stripe_check and (problem := stripe_problem(shop, after.currency)):
-        yield f"Stripe is not connected, so customers cannot pay by card yet. {problem}"
+    if preview.needs_stripe_check:
+        cause = stripe_problem(shop, after.currency)
+        if cause:
+            yield f"Stripe is not connected, so customers cannot pay by card yet. {cause}"
+
+
+def _about_going_live(shop: Shop, preview: SettingsPreview) -> Iterator[str]:
+    yield "Your shop goes live: customers pay with real money."
+    yield "Orders placed so far become test orders for good. They are never packed or counted as sales."
+    if preview.sample_books:
+        yield f"Sample books are still on sale ({len(preview.sample_books):,}), and customers can order them."
+    steps = msgspec.structs.asdict(checklist(shop, preview.after))
+    for step, is_done in steps.items():
+        if not is_done:
+            yield f"Still to do: {STEPS[step].lower()}."
 
 
 @cache
