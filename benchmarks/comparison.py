@@ -43,13 +43,16 @@ class Ratio:
     rival: str
     # The least median that meets the project's goal, if it has one. The whole interval must also be above 1.
     goal: float | None = None
-    # Other ways to run the rival. In each run, the way with the most orders per second counts.
+    # Other ways to run the rival. In each run, the way with the best figure counts.
     tunings: tuple[str, ...] = ()
 
 
-# A commit waits for a second node on our side, so latency is compared with a rival whose commits do too.
+_DBOS_TUNINGS: Final = ("dbos-pinned", "dbos-batch")
+# Unreplicated DBOS is the fastest rival. In replicated DBOS, a commit waits for a second node, as ours does.
 RATIOS: Final = (
-    Ratio("orders_per_s", "dbos-steps", goal=1.5, tunings=("dbos-pinned", "dbos-batch")),
+    Ratio("orders_per_s", "dbos-steps", goal=1.5, tunings=_DBOS_TUNINGS),
+    Ratio("p50_ms", "dbos-steps", tunings=_DBOS_TUNINGS),
+    Ratio("orders_per_s", "dbos-replicated"),
     Ratio("p50_ms", "dbos-replicated"),
 )
 
@@ -148,8 +151,7 @@ def compare(rivals: Sequence[str], runs: int, seconds: float) -> dict[str, Any]:
         print(f"{name}: {SIDES[name].description}")
     print(_ALL_RIVALS)
     print(f"All sides ran on the same Python {platform.python_version()}.")
-    ratios = {one.rival: verdict(one, found[OURS], fastest(one, found)) for one in RATIOS if one.rival in found}
-    return {"medians": medians, "ours_by_service": services, "goal": ratios}
+    return {"medians": medians, "ours_by_service": services, **verdicts(found)}
 
 
 def _run(names: Sequence[str], seconds: float, *, idle_s: float) -> dict[str, Figures]:
@@ -189,10 +191,24 @@ def _print_table(medians: Mapping[str, Mapping[str, float]], services: Mapping[s
     print()
 
 
+def verdicts(found: Mapping[str, Sequence[Figures]]) -> dict[str, Any]:
+    """Prints each ratio whose rival has run. Returns them as `ratios`, by rival and figure."""
+    ratios: dict[str, dict[str, dict[str, float]]] = {}
+    for ratio in RATIOS:
+        if ratio.rival in found:
+            of_rival = ratios.setdefault(ratio.rival, {})
+            of_rival[ratio.figure] = verdict(ratio, found[OURS], fastest(ratio, found))
+    # `goal` is a released key of the output, with one figure for each rival.
+    released = {"dbos-steps": "orders_per_s", "dbos-replicated": "p50_ms"}
+    goal = {rival: ratios[rival][figure] for rival, figure in released.items() if rival in ratios}
+    return {"ratios": ratios, "goal": goal}
+
+
 def fastest(ratio: Ratio, found: Mapping[str, Sequence[Figures]]) -> list[Figures]:
-    """Returns the figures of the rival's fastest tuning in each run."""
+    """Returns the figures of the rival's fastest tuning in each run, judged by the ratio's own figure."""
     ways = [found[name] for name in (ratio.rival, *ratio.tunings) if name in found]
-    return [max(run, key=lambda figures: figures.totals["orders_per_s"]) for run in zip(*ways, strict=True)]
+    best = max if ratio.figure == "orders_per_s" else min
+    return [best(run, key=lambda figures: figures.totals[ratio.figure]) for run in zip(*ways, strict=True)]
 
 
 def verdict(ratio: Ratio, ours: Sequence[Figures], theirs: Sequence[Figures]) -> dict[str, float]:

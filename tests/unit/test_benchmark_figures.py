@@ -9,7 +9,7 @@ import pytest
 
 from benchmarks import figures, rush
 from benchmarks.against import ratio_with_interval
-from benchmarks.comparison import RATIOS, fastest, verdict
+from benchmarks.comparison import RATIOS, fastest, verdict, verdicts
 from benchmarks.drive import APPROVED, REJECTED, LoadPhase
 from benchmarks.processes import Usage, growth, paused
 from benchmarks.shops import Shop
@@ -128,7 +128,7 @@ def test_a_goal_is_judged_by_the_median_and_the_range_of_the_ratios_within_each_
 
     # The ratio of the medians would be 1.
     ours, theirs = runs(13, 20, 40), runs(10, 40, 20)
-    throughput, latency = (verdict(ratio, ours, theirs) for ratio in RATIOS)
+    throughput, latency = (verdict(ratio, ours, theirs) for ratio in RATIOS[:2])
     assert throughput == {"orders_per_s": 1.3, "low": 0.5, "high": 2, "is_met": False}
     assert latency == {"p50_ms": 1.3, "low": 0.5, "high": 2}
     assert verdict(RATIOS[0], runs(11, 15, 16), runs(10, 10, 10))["is_met"]
@@ -139,6 +139,14 @@ def test_the_fastest_tuning_of_the_rival_counts_in_each_run() -> None:
     rates = {"dbos-steps": (10, 30), "dbos-pinned": (20, 25), "plain": (99, 99)}
     found = {name: [figures.Figures({"orders_per_s": rate}) for rate in runs] for name, runs in rates.items()}
     assert [one.totals["orders_per_s"] for one in fastest(RATIOS[0], found)] == [20, 30]
+
+
+def test_both_figures_are_compared_with_each_rival_at_its_best() -> None:
+    sides = {"ours": (120, 30), "dbos-steps": (80, 10), "dbos-pinned": (100, 15), "dbos-replicated": (60, 20)}
+    found = {name: [figures.Figures({"orders_per_s": rate, "p50_ms": ms})] for name, (rate, ms) in sides.items()}
+    ratios = verdicts(found)["ratios"]
+    for rival, expected in {"dbos-steps": [1.2, 3], "dbos-replicated": [2, 1.5]}.items():
+        assert [ratios[rival][figure][figure] for figure in ("orders_per_s", "p50_ms")] == expected
 
 
 def test_a_figure_is_averaged_over_the_turns_that_measured_it() -> None:
