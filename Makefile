@@ -1,5 +1,5 @@
 # Each target installs what it needs. It requires only Python 3.11+, make and a package registry.
-.PHONY: bench-ratios bench-rush bench-against bench-catalogue bench-orders bench-pages bench-growth bench-memory bench-telemetry sbom audit help setup up up-bully site animation screenshots down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-outages chaos-compose chaos-machines soak last-copy sim mutants planted model mark handout grades linearizability golden messages
+.PHONY: bench-ratios bench-rush bench-against bench-instructions bench-catalogue bench-orders bench-pages bench-growth bench-memory bench-telemetry sbom audit help setup up up-bully site animation screenshots down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-outages chaos-compose chaos-machines soak last-copy sim mutants planted model mark handout grades linearizability golden messages
 .DEFAULT_GOAL := help
 
 export UV_PYTHON_DOWNLOADS := never
@@ -187,7 +187,7 @@ bench: setup ## Measures how fast a bookstore takes orders and what they cost, b
 	@$(call install_packages,--group rivals)
 	@$(PYTHON) -m benchmarks.checkout
 
-bench-ratios: setup ## Measures only orders/s against DBOS, and latency against replicated DBOS (SECONDS=n, RUNS=n)
+bench-ratios: setup ## Measures only orders/s and latency, against unreplicated and replicated DBOS (SECONDS=n, RUNS=n)
 	@$(call install_packages,--group rivals)
 	@$(PYTHON) -m benchmarks.comparison $(if $(SECONDS),--seconds $(SECONDS)) $(if $(RUNS),--runs $(RUNS))
 
@@ -198,6 +198,9 @@ bench-rush: setup ## Lets 1,000 buyers order 100 copies, and then overloads the 
 
 bench-against: setup ## Compares the speed of other commits and this checkout, each with the previous one (COMMIT="id ...", ROUNDS=n)
 	@$(PYTHON) -m benchmarks.against $(or $(COMMIT),HEAD) $(if $(ROUNDS),--rounds $(ROUNDS))
+
+bench-instructions: setup ## Counts the instructions per order with Valgrind, which shows small gains (ONLY="orchestrator clusters idle")
+	@$(PYTHON) -m benchmarks.instructions $(ONLY)
 
 bench-catalogue: setup ## Compares shops of 2,000, 20,000 and 200,000 books with the sample shop (BOOKS="n ...")
 	@$(PYTHON) -m benchmarks.catalogue $(if $(BOOKS),--books $(BOOKS))
