@@ -1,7 +1,7 @@
 """What an order costs. All amounts are in the minor unit of the order's currency, and include tax."""
 
-import math
 from fractions import Fraction
+from functools import lru_cache
 from typing import Any, Self
 
 import msgspec
@@ -11,9 +11,18 @@ from utils.domain.money import AMOUNT_CENTS_MAX
 
 def tax_in(gross_cents: int, tax_percent: str) -> int:
     """Returns the tax that an amount includes. Halves are rounded away from 0, so a credit mirrors its charge."""
-    rate = Fraction(tax_percent or 0)
-    tax_cents = math.floor(abs(gross_cents) * rate / (100 + rate) + Fraction(1, 2))
+    share = _share_of_gross(tax_percent)
+    tax_cents, remainder = divmod(abs(gross_cents) * share.numerator, share.denominator)
+    if 2 * remainder >= share.denominator:
+        tax_cents += 1
     return -tax_cents if gross_cents < 0 else tax_cents
+
+
+# Arithmetic with fractions is slow, and a shop has few rates.
+@lru_cache
+def _share_of_gross(tax_percent: str) -> Fraction:
+    rate = Fraction(tax_percent or 0)
+    return rate / (100 + rate)
 
 
 class AmountLine(msgspec.Struct, frozen=True):
