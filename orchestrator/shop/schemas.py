@@ -37,6 +37,7 @@ _CENTS_MAX: Final = 2**63 - 1
 _NO_ADDRESS: Final = Address("", "", "", "", "")
 # Multi-line text may contain tabs and line breaks.
 _CONTROL_IN_LINES: Final = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]")
+_PASTED_CONTACT: Final = re.compile(r"(?:(?:mailto|tel):|[^<>]*<)?([^<>]*)>?[.,;]?", re.IGNORECASE)
 
 
 class CheckoutDraft(msgspec.Struct, frozen=True):
@@ -82,6 +83,8 @@ class _Object:
     def line(
         self, name: str, normalize: Callable[[str], str] = spelling.line, *, length_max: int = TEXT_LENGTH_MAX
     ) -> str:
+        if name not in self.members:
+            return ""
         text = normalize(self._member(name, str, "text", ""))
         if problem := spelling.line_problem(text, length_max):
             self.refuse(name, problem)
@@ -139,8 +142,10 @@ def read_checkout(body: Mapping[str, Any], settings: ShopSettings) -> CheckoutDr
     """Reads the whole body, and collects its errors instead of raising the first."""
     checkout = _Object(body)
     _check_unused(checkout)
-    user, shipping = checkout.object("user"), checkout.object("shippingAddress")
+    user = checkout.object("user")
+    shipping = checkout.object("shippingAddress")
     customer = Customer(user.line("name"), user.line("contact", _contact))
+
     billing = checkout.object("billingAddress")
     billing_address = _address(billing)
     shipping_address = _address(shipping) if shipping.members else None
@@ -149,20 +154,21 @@ def read_checkout(body: Mapping[str, Any], settings: ShopSettings) -> CheckoutDr
         addresses["billing"] = billing_address or _NO_ADDRESS
     if shipping.members:
         addresses["shipping"] = shipping_address or _NO_ADDRESS
+    # Either address stands in for the other.
     address = shipping_address or billing_address or _NO_ADDRESS
     billing_address = billing_address or address
+
     items = tuple(_items(checkout.array("items", ITEMS_MAX)))
-    payment_method = payment_method_of(body)
-    if payment_method is None or payment_method not in settings.payment_methods:
-        checkout.refuse("paymentMethod", f"should be one of: {', '.join(settings.payment_methods)}", NotOffered)
-        # This stand-in demands nothing of the other fields.
-        payment_method = PaymentMethod.PREPAYMENT
+    payment_method = _payment_method(checkout, settings)
     card, bank_account = _payment_details(checkout, payment_method)
+
     country = _destination(address.country, settings)
     country_field = "/shippingAddress/country" if shipping_address else "/billingAddress/country"
     option = _option(checkout, settings, payment_method, country, country_field)
     if option.collect:
-        address, country = billing_address, ""
+        address = billing_address
+        country = ""
+
     request = CheckoutRequest(
         customer=customer,
         billing_address=billing_address,
@@ -171,9 +177,7 @@ def read_checkout(body: Mapping[str, Any], settings: ShopSettings) -> CheckoutDr
         card=card,
         bank_account=bank_account,
         terms_accepted=checkout.flag("termsAndConditionsAccepted", default=checkout.flag("termsAccepted")),
-        shown_total_cents=(
-            None if body.get("shownTotalCents") is None else checkout.whole_number("shownTotalCents", 0, _CENTS_MAX)
-        ),
+        shown_total_cents=_shown_total_cents(checkout),
         shown_currency=checkout.line("shownCurrency").upper(),
         shipping_method=option.name,
         option=option,
@@ -214,6 +218,21 @@ def parse_shipping_address(fields: Mapping[str, Any]) -> tuple[str, Address]:
     if shipping.errors:
         raise shipping.errors[0]
     return recipient, address
+
+
+def _shown_total_cents(checkout: _Object) -> int | None:
+    if checkout.members.get("shownTotalCents") is None:
+        return None
+    return checkout.whole_number("shownTotalCents", 0, _CENTS_MAX)
+
+
+def _payment_method(checkout: _Object, settings: ShopSettings) -> PaymentMethod:
+    method = payment_method_of(checkout.members)
+    if method is not None and method in settings.payment_methods:
+        return method
+    checkout.refuse("paymentMethod", f"should be one of: {', '.join(settings.payment_methods)}", NotOffered)
+    # This stand-in demands nothing of the other fields.
+    return PaymentMethod.PREPAYMENT
 
 
 def _payment_details(checkout: _Object, method: PaymentMethod) -> tuple[PaymentCard, BankAccount]:
@@ -312,7 +331,7 @@ def _check_unused(checkout: _Object) -> None:
 
 def _contact(text: str) -> str:
     """Extracts the address from a pasted link or recipient list, such as `mailto:...` or `Ada <...>,`."""
-    address = re.fullmatch(r"(?:(?:mailto|tel):|[^<>]*<)?([^<>]*)>?[.,;]?", spelling.code(text), re.IGNORECASE)
+    address = _PASTED_CONTACT.fullmatch(spelling.code(text))
     return address[1].strip() if address else text
 
 
