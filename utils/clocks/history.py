@@ -15,7 +15,7 @@ from typing import Final
 
 import msgspec
 
-from utils.clocks.vector_clock import VectorClock
+from utils.clocks.vector_clock import ClockItems, VectorClock
 
 ORCHESTRATOR: Final = "orchestrator"
 ORDER_QUEUE: Final = "order_queue"
@@ -78,8 +78,12 @@ _clock_decoder: msgspec.msgpack.Decoder[dict[int | str, int]] = msgspec.msgpack.
 
 
 def pack(event: HistoryEvent) -> bytes:
-    host = _NUMBERS.get(event.host, event.host)
-    return _encoder.encode(_Packed(host, event.name, _numbered(event.clock), event.epoch, event.number))
+    return _packed_event(event.host, event.name, event.clock.items(), event.epoch, event.number)
+
+
+@lru_cache(CACHED_MAX)
+def _packed_event(host: str, name: str, clock: ClockItems, epoch: int, number: int) -> bytes:
+    return _encoder.encode(_Packed(_NUMBERS.get(host, host), name, _numbered(clock), epoch, number))
 
 
 @lru_cache(CACHED_MAX)
@@ -90,14 +94,14 @@ def unpack(data: bytes) -> HistoryEvent:
 
 
 def pack_clock(clock: VectorClock) -> PackedClock:
-    return _packed_clock(tuple(clock.entries.items()))
+    return _packed_clock(clock.items())
 
 
 # Equal clocks can have their entries in different orders. The key keeps the order, so that the bytes do not depend on
 # what is in the cache, and replicas store the same bytes.
 @lru_cache(CACHED_MAX)
-def _packed_clock(entries: tuple[tuple[str, int], ...]) -> PackedClock:
-    return _encoder.encode(_numbered(VectorClock(dict(entries)))) if entries else b""
+def _packed_clock(clock: ClockItems) -> PackedClock:
+    return _encoder.encode(_numbered(clock)) if clock else b""
 
 
 @lru_cache(CACHED_MAX)
@@ -127,8 +131,8 @@ def _next_event(last: EventHistory, host: str, name: str, heard: PackedClock, *,
     return pack(HistoryEvent(host, name, clock, epoch, number))
 
 
-def _numbered(clock: VectorClock) -> dict[int | str, int]:
-    return {_NUMBERS.get(host, host): count for host, count in clock.entries.items()}
+def _numbered(clock: ClockItems) -> dict[int | str, int]:
+    return {_NUMBERS.get(host, host): count for host, count in clock}
 
 
 def _named(entries: dict[int | str, int]) -> VectorClock:

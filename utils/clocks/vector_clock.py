@@ -11,6 +11,8 @@ assert paid.happened_before(packed) and advertised.concurrent_with(packed)
 
 from collections.abc import Mapping
 
+ClockItems = tuple[tuple[str, int], ...]
+
 
 class VectorClock:
     """An immutable vector clock. A missing process counts as zero, so {"a": 0} equals {}.
@@ -18,11 +20,12 @@ class VectorClock:
     Clocks are partially ordered: if neither `x <= y` nor `y <= x`, the two are concurrent.
     """
 
-    __slots__ = ("_entries",)
+    __slots__ = ("_entries", "_items")
 
     def __init__(self, entries: Mapping[str, int] | None = None) -> None:
         """Raises ValueError for a negative count."""
         self._entries = dict(entries) if entries else {}
+        self._items: ClockItems | None = None
         lowest = min(self._entries.values()) if entries else 1
         if lowest < 0:
             raise ValueError(f"a count is negative: {self._entries}")
@@ -33,6 +36,12 @@ class VectorClock:
     def entries(self) -> dict[str, int]:
         """A copy of the counts, without zeros."""
         return dict(self._entries)
+
+    def items(self) -> ClockItems:
+        """Returns the counts as pairs. They can be a cache's key, and unlike equality, they keep the entries' order."""
+        if self._items is None:
+            self._items = tuple(self._entries.items())
+        return self._items
 
     def __getitem__(self, process: str) -> int:
         return self._entries.get(process, 0)

@@ -1,4 +1,4 @@
-"""Converts between protobuf messages and the checkout's classes. shop_convert.py has those of the shop."""
+"""Converts between protobuf messages and the checkout's classes. shop_rules/convert.py has those of the shop."""
 
 from collections.abc import Sequence
 from functools import lru_cache
@@ -8,7 +8,7 @@ import msgspec
 from msgspec.structs import asdict
 
 from utils.clocks.history import CACHED_MAX, EventHistory, HistoryEvent, PackedClock, pack_clock, unpack, unpack_clock
-from utils.clocks.vector_clock import VectorClock
+from utils.clocks.vector_clock import ClockItems, VectorClock
 from utils.domain.amounts import AmountLine
 from utils.domain.money import CURRENCY_CODE
 from utils.domain.order import (
@@ -75,7 +75,7 @@ def clock_to_proto(clock: dict[str, int]) -> vector_clock_pb2.VectorClock:
 
 
 @lru_cache(CACHED_MAX)
-def _serialized_clock(entries: tuple[tuple[str, int], ...]) -> bytes:
+def _serialized_clock(entries: ClockItems) -> bytes:
     return vector_clock_pb2.VectorClock(entries=dict(entries)).SerializeToString()
 
 
@@ -86,7 +86,9 @@ def clock_from_proto(message: vector_clock_pb2.VectorClock) -> dict[str, int]:
 
 
 def packed_clock_to_proto(clock: PackedClock) -> vector_clock_pb2.VectorClock | None:
-    return clock_to_proto(unpack_clock(clock).entries) if clock else None
+    if not clock:
+        return None
+    return vector_clock_pb2.VectorClock.FromString(_serialized_clock(unpack_clock(clock).items()))
 
 
 def packed_clock_from_proto(message: vector_clock_pb2.VectorClock) -> PackedClock:

@@ -2,9 +2,11 @@
 
 import re
 from collections.abc import Iterable, Mapping
+from functools import lru_cache
 from typing import Final
 
-from utils.clocks.vector_clock import VectorClock
+from utils.clocks.history import CACHED_MAX
+from utils.clocks.vector_clock import ClockItems, VectorClock
 from utils.domain.order import ORDER_ID
 from utils.pb import vector_clock_pb2, verification_pb2
 from utils.rpc.convert import (
@@ -49,9 +51,14 @@ def run_id(message: verification_pb2.RunId) -> RunId:
 def clock(message: vector_clock_pb2.VectorClock) -> VectorClock:
     """Converts a vector clock, or raises InvalidArgument if it is too large or has an invalid process name."""
     converted = bounded_clock_from_proto(message)
-    if not all(map(_NAME.fullmatch, converted.entries)):
+    if not _has_valid_names(converted.items()):
         raise InvalidArgument("a clock's entries need valid process names")
     return converted
+
+
+@lru_cache(CACHED_MAX)
+def _has_valid_names(clock: ClockItems) -> bool:
+    return all(_NAME.fullmatch(process) for process, _ in clock)
 
 
 def events(numbers: Iterable[verification_pb2.Event.ValueType]) -> tuple[Event, ...]:
