@@ -73,9 +73,14 @@ class _Logger:
     def __getattr__(self, name: str) -> Any:
         return getattr(self._full, name)
 
+    def debug(self, event: str, *arguments: Any, **fields: Any) -> None:
+        if _level != "INFO":
+            self._full.debug(event, *arguments, **fields)
+
     def info(self, event: str, *arguments: Any, **fields: Any) -> None:
         if _level == "INFO" and not arguments:
-            _collect(None, "info", fields | {"event": event})
+            fields["event"] = event
+            _collect(None, "info", fields)
         else:
             self._full.info(event, *arguments, **fields)
 
