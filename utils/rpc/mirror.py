@@ -3,8 +3,8 @@
 A proto3 message omits zero values, so each field of such a struct must default to its zero value or be required.
 """
 
-from collections.abc import Mapping
-from typing import Any, TypeVar
+from collections.abc import Iterable, Mapping
+from typing import Any, Final, TypeVar
 
 import msgspec
 from google.protobuf.message import Message
@@ -13,6 +13,8 @@ from utils.rpc.errors import InvalidArgument
 
 _T = TypeVar("_T")
 _M = TypeVar("_M", bound=Message)
+_Fields = dict[str, Any]
+_SCALARS: Final = (str, bytes, int)
 
 
 def fields_of(struct: msgspec.Struct | tuple[msgspec.Struct, ...] | None) -> Any:
@@ -35,22 +37,31 @@ def flat_from_proto(message: Message, kind: type[_T]) -> _T:
     return kind(**{name: getattr(message, name) for name in message.DESCRIPTOR.fields_by_name})
 
 
-def split(fields: dict[str, Any], descriptor: Any) -> tuple[dict[str, Any], dict[str, Any]]:
+def split(fields: _Fields, descriptor: Any) -> tuple[_Fields, _Fields]:
     """Separates the fields that a message has from those that it lacks, at any depth. `joined` is the inverse."""
-    known, more = {}, {}
+    known = {}
+    more = {}
+    declared = descriptor.fields_by_name
     for name, value in fields.items():
-        if (field := descriptor.fields_by_name.get(name)) is None:
+        field = declared.get(name)
+        if field is None:
             more[name] = value
         elif value is None or field.message_type is None or field.message_type.GetOptions().map_entry:
             known[name] = value
         elif isinstance(value, dict):
-            known[name], inner = split(value, field.message_type)
-            more |= {name: inner} if inner else {}
+            known[name], lacking = split(value, field.message_type)
+            if lacking:
+                more[name] = lacking
         else:
-            parts = [split(one, field.message_type) for one in value]
-            known[name], inners = [part[0] for part in parts], [part[1] for part in parts]
-            more |= {name: inners} if any(inners) else {}
+            known[name], lacking_in_each = _split_repeated(value, field.message_type)
+            if any(lacking_in_each):
+                more[name] = lacking_in_each
     return known, more
+
+
+def _split_repeated(elements: Iterable[_Fields], descriptor: Any) -> tuple[list[_Fields], list[_Fields]]:
+    halves = [split(element, descriptor) for element in elements]
+    return [known for known, _ in halves], [more for _, more in halves]
 
 
 def joined(known: Any, more: Any) -> Any:
@@ -67,8 +78,10 @@ def converted(fields: Any, kind: Any) -> Any:
 
 
 def builtins_of(value: Any) -> Any:
+    if isinstance(value, _SCALARS):
+        return value
     if isinstance(value, Message):
         return {field.name: builtins_of(inner) for field, inner in value.ListFields()}
     if isinstance(value, Mapping):
         return dict(sorted(value.items()))
-    return value if isinstance(value, str | bytes | int) else [builtins_of(inner) for inner in value]
+    return [builtins_of(inner) for inner in value]
