@@ -59,19 +59,19 @@ class ClusterChannel(StubChannel):
                 # The last attempt may have had almost no time to run, so report the error from the attempt before it.
                 break
             except NotLeader as failure:
-                error, leader = failure, failure.leader_address
+                error = failure
+                leader = failure.leader_address
             except (Unavailable, Unauthenticated) as failure:
                 error = failure
                 unreachable.add(target)
             tried.add(target)
-            # A redirect may name an address that is unreachable from here, and finding that out is slow. So try all
-            # known addresses before an unknown one, and try the unknown one just once.
-            may_follow = leader not in unreachable and (leader in self._channels or tried >= self._channels.keys())
+            may_follow = self._may_follow(leader, tried, unreachable)
             self._switch_target(target, leader if may_follow else "")
             attempt += 1
             # Follow a redirect immediately. Back off if there is none, or if the nodes keep redirecting to each other.
             if self._target != leader or attempt > len(self._channels):
-                await asyncio.sleep(min(backoff_s(attempt), max(0.0, deadline - loop.time())))
+                remaining = max(0.0, deadline - loop.time())
+                await asyncio.sleep(min(backoff_s(attempt), remaining))
         raise Unavailable(f"no leader served {method} within {timeout_s:.3f} s: {error.message}", **error.metadata)
 
     async def close(self) -> None:
@@ -82,6 +82,16 @@ class ClusterChannel(StubChannel):
 
     # This alias lets contextlib.aclosing close the channel.
     aclose = close
+
+    def _may_follow(self, leader: str, tried: set[str], unreachable: set[str]) -> bool:
+        """Whether a call follows a redirect to `leader`.
+
+        The address may be unreachable from here, and finding that out is slow. So a call tries all known addresses
+        before an unknown one, and tries the unknown one just once.
+        """
+        if leader in unreachable:
+            return False
+        return leader in self._channels or tried.issuperset(self._channels)
 
     def _switch_target(self, failed: str, leader: str = "") -> None:
         """Directs later calls to `leader`, or to the next known address if `leader` is empty."""

@@ -158,9 +158,11 @@ class RaftCore:
     @property
     def is_ready(self) -> bool:
         """True if this node is the leader, has applied an entry of its term, and is not about to step down."""
-        log, leader_state = self._state.log, self._state.leader_state
-        has_applied = log.term_at(log.applied_index) == self.current_term
-        return leader_state is not None and has_applied and not leader_state.is_leaving
+        leader_state = self._state.leader_state
+        if leader_state is None or leader_state.is_leaving:
+            return False
+        log = self._state.log
+        return log.term_at(log.applied_index) == self.current_term
 
     @property
     def is_handing_over(self) -> bool:
@@ -321,7 +323,8 @@ class RaftCore:
 
     def ready(self) -> Ready | None:
         """Returns new work for the owner, or None. Call after each input, and again while `has_more_committed`."""
-        state, leader_state = self._state, self._state.leader_state
+        state = self._state
+        leader_state = state.leader_state
         early: list[tuple[str, Body]] = []
         confirmed_reads: tuple[int, ...] = ()
         needs_snapshot = False
@@ -331,12 +334,9 @@ class RaftCore:
             confirmed_reads, read_responses = leader_state.take_confirmed_reads()
             early += read_responses
             needs_snapshot = leader_state.replication.needs_snapshot()
-        if (request_id := self._follower_reads.take_request_id()) and (leader := state.read_index_source):
-            early.append((leader, ReadIndexRequest(state.current_term, request_id)))
+        early += self._take_read_index_requests()
         confirmed_reads += self._follower_reads.take_confirmed(state.log.applied_index)
-        if (configuration := self.configuration) is not self._reported_configuration:
-            self._reported_configuration = configuration
-            state.events.append(ConfigurationChanged(configuration, self.configuration_index))
+        self._report_configuration()
         state.remember_founding()
         ready = Ready(
             hard_state=state.hard_state if state.hard_state != self._written_hard_state else None,
@@ -363,6 +363,20 @@ class RaftCore:
             return None
         response = AppendEntriesResponse(state.current_term, success=False, is_keepalive=True)
         return state.message_to(state.leader_id, response)
+
+    def _take_read_index_requests(self) -> list[tuple[str, Body]]:
+        """Returns the one request that this follower's new reads share, if it has any and knows whom to ask."""
+        request_id = self._follower_reads.take_request_id()
+        if not request_id:
+            return []
+        leader = self._state.read_index_source
+        return [(leader, ReadIndexRequest(self.current_term, request_id))] if leader else []
+
+    def _report_configuration(self) -> None:
+        configuration = self.configuration
+        if configuration is not self._reported_configuration:
+            self._reported_configuration = configuration
+            self._state.events.append(ConfigurationChanged(configuration, self.configuration_index))
 
     # The rules for servers (paper, figure 2)
 

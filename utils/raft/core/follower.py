@@ -97,28 +97,21 @@ class Follower:
         state.timer.restart()
 
     def _append(self, request: AppendEntriesRequest) -> AppendEntriesResponse:
-        state, log = self._state, self._state.log
-        prev_log_index, prev_log_term, entries = request.prev_log_index, request.prev_log_term, request.entries
+        state = self._state
+        log = state.log
+        prev_log_index = request.prev_log_index
+        prev_log_term = request.prev_log_term
+        entries = request.entries
         last_index = prev_log_index + len(entries)
         if prev_log_index < log.commit_index:
             # This request is late or a duplicate. Start the consistency check at the commit index: by Leader
             # Completeness, the leader has every entry that this node has committed.
             entries = entries[log.commit_index - prev_log_index :]
-            prev_log_index, prev_log_term = log.commit_index, log.commit_term
+            prev_log_index = log.commit_index
+            prev_log_term = log.commit_term
             last_index = max(last_index, log.commit_index)
         if log.term_at(prev_log_index) != prev_log_term:
-            conflict_index, conflict_term = log.conflict_hint(prev_log_index)
-            return AppendEntriesResponse(
-                term=request.term,
-                success=False,
-                conflict_index=conflict_index,
-                conflict_term=conflict_term,
-                read_id=request.read_id,
-                rejected_index=prev_log_index,
-                probe_id=request.probe_id,
-                doubt=state.doubt,
-                recovery_id=state.recovery_id,
-            )
+            return self._rejection(request, prev_log_index)
         self._merge(entries)
         # Commit only up to `last_index`, because any later entries in this log may have come from a different leader
         # (paper, figure 2, rule 5).
@@ -133,6 +126,21 @@ class Follower:
             probe_id=request.probe_id,
             doubt=state.doubt,
             recovery_id=state.recovery_id,
+        )
+
+    def _rejection(self, request: AppendEntriesRequest, rejected_index: int) -> AppendEntriesResponse:
+        """Reports a failed consistency check, with a hint that lets the leader skip a whole term."""
+        conflict_index, conflict_term = self._state.log.conflict_hint(rejected_index)
+        return AppendEntriesResponse(
+            term=request.term,
+            success=False,
+            conflict_index=conflict_index,
+            conflict_term=conflict_term,
+            read_id=request.read_id,
+            rejected_index=rejected_index,
+            probe_id=request.probe_id,
+            doubt=self._state.doubt,
+            recovery_id=self._state.recovery_id,
         )
 
     def _has_recovered(self, request: AppendEntriesRequest, match_index: int) -> bool:
@@ -153,7 +161,9 @@ class Follower:
         log.append(entries[new_index - entries[0].index :])
 
     def _install(self, request: InstallSnapshotRequest) -> InstallSnapshotResponse:
-        log, index, term = self._state.log, request.last_included_index, request.last_included_term
+        log = self._state.log
+        index = request.last_included_index
+        term = request.last_included_term
         is_done = index <= log.commit_index or log.term_at(index) == term
         if is_done:
             # The log already has every entry that the snapshot covers. Keep any entries after the snapshot, because
