@@ -1,1 +1,9 @@
-"""Checks an order's items (event A), user data (event B), and card or bank account (event C)."""
+"""Checks an order's items (event A), user data (event B), and card or bank account (event C).
+
+This is the simplest of the three verification services, because its checks need no stored data. utils/verification has
+the protocol that orders their events. Read in this order:
+
+1. servicer.py: how a request becomes three checks.
+2. rules.py and payment_rules.py: what each check rejects.
+3. __main__.py: how the process starts and stops.
+"""

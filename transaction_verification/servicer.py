@@ -17,6 +17,8 @@ log = get_logger()
 
 
 class TransactionVerificationServicer(pb_grpc.TransactionVerificationServiceServicer):
+    """Turns each order into the checks for events A, B and C, which its peer performs in causal order."""
+
     def __init__(self, verification: VerificationPeer, today: Callable[[], date]) -> None:
         """`today` returns the date against which card expiry is checked."""
         self._verification = verification

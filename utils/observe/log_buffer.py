@@ -20,7 +20,7 @@ LINES_MAX: Final = 1_000
 
 
 class LogBuffer(Generic[_Line]):
-    """Thread-safe. Passes the lines to `write` in order, at most DELAY_S after they were added."""
+    """A thread-safe queue of lines. Passes them to `write` in order, at most DELAY_S after they were added."""
 
     def __init__(self, write: Callable[[Sequence[_Line]], None]) -> None:
         self._write = write

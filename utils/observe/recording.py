@@ -82,7 +82,10 @@ Event = NodeState | Sent | Received | Happened
 
 
 class Recorder:
-    """Thread-safe. Never raises an error of the file, because recording must not affect an order."""
+    """Appends this process's events to the lab's file, from any thread.
+
+    It never raises an error of the file, because recording must not affect an order.
+    """
 
     def __init__(self, path: str = "", node_id: str = "") -> None:
         self._path = path

@@ -27,6 +27,8 @@ class ConsensusStatus(Protocol):
 
 
 class Consensus(Protocol):
+    """One node of a replicated state machine, whichever engine orders its commands."""
+
     @property
     def status(self) -> ConsensusStatus: ...
     async def propose(self, command: bytes, *, timeout_s: float) -> Any: ...

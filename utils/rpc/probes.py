@@ -35,6 +35,8 @@ class ProbeConfig:
 
 
 class ProbeServer:
+    """A minimal HTTP server that has one health check for each path."""
+
     def __init__(self, checks: Mapping[str, Callable[[], bool]]) -> None:
         """`checks` maps each request target, such as "/livez", to its check."""
         self._checks = checks

@@ -208,6 +208,8 @@ _Respond = Callable[[str, bytes, Certificate | None, float], Awaitable[bytes]]
 
 
 class _Multiplex(multiplex_pb2_grpc.MultiplexServiceServicer):
+    """Serves the streams on which clients batch their unary calls."""
+
     def __init__(self, respond: _Respond, stopping: asyncio.Event) -> None:
         self._respond = respond
         self._stopping = stopping

@@ -38,6 +38,8 @@ class RunOutcome:
 
 
 class RunState:
+    """What one service knows about a run: its vector clock, its own events, and whether the run was stopped."""
+
     def __init__(self, service: str) -> None:
         self.service = service
         # This service's events so far, in order, each with its vector clock.

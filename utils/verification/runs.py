@@ -24,6 +24,8 @@ log = get_logger()
 
 @dataclass(frozen=True)
 class RunLimits:
+    """The bounds on how many runs a service keeps, and for how long."""
+
     started_max: int = 4_096
     pending_max: int = 4_096
     pending_age_s_max: float = 30.0

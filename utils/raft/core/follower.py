@@ -54,6 +54,11 @@ class SnapshotAssembly:
 
 
 class Follower:
+    """The receiving side of replication: makes this node's log match the leader's.
+
+    A node has one in every role, because a request from a current leader turns a candidate into a follower.
+    """
+
     def __init__(self, state: NodeState) -> None:
         self._state = state
         self._assembly = SnapshotAssembly()

@@ -39,6 +39,11 @@ class Transfer:
 
 
 class LeaderState:
+    """Everything that a node holds only while it leads. It lasts for one term, and is dropped on stepping down.
+
+    It appends entries, and coordinates replication, reads, membership changes and leadership transfers.
+    """
+
     def __init__(
         self, node_id: str, *, term: int, log: RaftLog, heartbeat_ticks: int, election_ticks: int, limits: CoreLimits
     ) -> None:

@@ -192,6 +192,8 @@ Body = Request | Response
 
 
 class RaftMessage(msgspec.Struct, frozen=True):
+    """A request or a response, addressed from one node to another."""
+
     sender: str
     recipient: str
     body: Body

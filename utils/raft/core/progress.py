@@ -8,6 +8,8 @@ from utils.raft.core.messages import AppendEntriesResponse
 
 
 class ProgressState(enum.Enum):
+    """How the leader currently sends its log to a follower."""
+
     # The match index is unknown, so the leader searches for it with one empty AppendEntries at a time.
     PROBE = enum.auto()
     # The match index is known. The leader pipelines entries without waiting for acknowledgements.

@@ -123,6 +123,8 @@ CoreEvent = (
 
 
 class Ready(msgspec.Struct, frozen=True):
+    """One batch of work for the core's owner, who must do it in the order that is described above."""
+
     # The term and vote to persist, or None if both are unchanged.
     hard_state: HardState | None = None
     # A snapshot received from the leader. If it is set, `compaction` is set too, and the owner must restore the state

@@ -24,6 +24,8 @@ from utils.raft.core.recovery import Recoveries
 
 @dataclass(frozen=True, kw_only=True)
 class CoreLimits:
+    """The limits on batching and flow control."""
+
     # These limits apply to each AppendEntries. An entry above the byte limit is sent in a message of its own.
     entries_per_message: int = 1024
     bytes_per_message: int = 512 * 1024

@@ -61,6 +61,8 @@ class ElectionTimer:
 
 
 class NodeState:
+    """A node's term, vote, log and role, with the messages and events that wait for the next Ready."""
+
     def __init__(
         self,
         node_id: str,
