@@ -53,10 +53,14 @@ def create_app(
 
 
 class _Application(Flask):
+    def ensure_sync(self, func: Callable[..., Any]) -> Callable[..., Any]:
+        """No view or hook is a coroutine, so Flask need not inspect each of them for each request."""
+        return func
+
     def full_dispatch_request(self) -> Response:
         """Wraps the request, including its error handling, in a tracing span."""
         # Do not trace health checks or requests refused by edge.py, because they would flood the traces.
-        if request.path in _HEALTH_PATHS or PROBLEM in request.environ:
+        if not tracing.is_on() or request.path in _HEALTH_PATHS or PROBLEM in request.environ:
             return super().full_dispatch_request()
         route = request.url_rule and _route()
         attributes: dict[str, Any] = {"http.request.method": _method(), "http.route": route}

@@ -51,6 +51,10 @@ def use(tracer: Tracer | None) -> None:
     _tracer = tracer
 
 
+def is_on() -> bool:
+    return _tracer is not None
+
+
 def here() -> Traceparents:
     """Returns the current parent spans."""
     return tuple(_parents.get() or ())
