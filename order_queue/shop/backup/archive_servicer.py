@@ -2,7 +2,7 @@
 
 from typing import Any, Final
 
-from order_queue.shop.fulfilment.fulfilment_servicer import FulfilmentServicer
+from order_queue.shop.fulfilment.fulfilment_servicer import list_orders
 from order_queue.shop.replica import Replica
 from utils.pb import archive_pb2 as pb, archive_pb2_grpc, fulfilment_pb2
 from utils.rpc.errors import InvalidArgument
@@ -22,7 +22,6 @@ class ArchiveServicer(archive_pb2_grpc.ArchiveServiceServicer):
     def __init__(self, replica: Replica) -> None:
         self._replica = replica
         self._machine = replica.machine
-        self._fulfilment = FulfilmentServicer(replica)
 
     async def CheckArchive(self, request: pb.CheckArchiveRequest, context: Any) -> pb.CheckArchiveResponse:
         await self._replica.confirm_leadership(context)
@@ -76,7 +75,7 @@ class ArchiveServicer(archive_pb2_grpc.ArchiveServiceServicer):
             with self._replica.keeper_errors():
                 await self._replica.keeper.check()
             is_partial = self._replica.keeper.missing > 0
-        page = await self._fulfilment.ListOrders(fulfilment_pb2.ListOrdersRequest(after=request.after), context)
+        page = await list_orders(self._replica, fulfilment_pb2.ListOrdersRequest(after=request.after), context)
         for record in page.orders:
             record.ClearField("delivery")
         return pb.ListOutcomesResponse(orders=page.orders, next=page.next, is_partial=is_partial)

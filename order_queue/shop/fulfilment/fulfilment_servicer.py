@@ -45,30 +45,7 @@ class FulfilmentServicer(fulfilment_pb2_grpc.FulfilmentServiceServicer):
         self._machine = replica.machine
 
     async def ListOrders(self, request: pb.ListOrdersRequest, context: Any) -> pb.ListOrdersResponse:
-        if request.sought_position:
-            await self._replica.confirm_leadership(context)
-            if record := self._machine.completed_at(request.sought_position):
-                return pb.ListOrdersResponse(orders=[order_record_to_proto(record, with_delivery=True)])
-        wanted = _filter(request)
-        count = min(request.count or _LISTED_MAX, _LISTED_MAX)
-        unarchived = await self._unarchived(context, with_pending=wanted.may_include_pending)
-        wanted = replace(wanted, test_below=self._machine.test_below)
-        # One order more than a page shows whether another page follows.
-        found = await unarchived.find(wanted, count + 1)
-
-        archive = self._replica.archive
-        archived = await self._from_postgres(archive.find(wanted, count)) if archive else []
-        current = [self._machine.marked(record) for record in archived if record.order_id not in unarchived.read_ids]
-        found += filter(wanted.includes, current)
-        found.sort(key=wanted.rank)
-
-        last = _end_of_page(wanted, count, found, archived)
-        page = [record for record in found if last is None or wanted.rank(record) <= wanted.rank(last)]
-        return pb.ListOrdersResponse(
-            orders=[order_record_to_proto(record, with_delivery=True) for record in page],
-            next=last.position if last else 0,
-            is_filtered=True,
-        )
+        return await list_orders(self._replica, request, context)
 
     async def SumEntries(self, request: pb.SumSalesRequest, context: Any) -> pb.SumEntriesResponse:
         sums = await self._sum_entries(list(request.boundaries_ms), context, may_open=True)
@@ -97,7 +74,7 @@ class FulfilmentServicer(fulfilment_pb2_grpc.FulfilmentServiceServicer):
             raise InvalidArgument(f"book_keys can have at most {_BOOK_KEYS_MAX} keys")
         if any(len(key) > TEXT_LENGTH_MAX or "\0" in key for key in (*wanted, after)):
             raise InvalidArgument(f"a book key can have at most {TEXT_LENGTH_MAX} characters, and no NUL")
-        unarchived = await self._unarchived(context, with_pending=True)
+        unarchived = await _unarchived(self._replica, context, with_pending=True)
         committed: Counter[str] = Counter()
         changing = await unarchived.pending_copies(wanted)
         async for record in unarchived.completed():
@@ -128,7 +105,7 @@ class FulfilmentServicer(fulfilment_pb2_grpc.FulfilmentServiceServicer):
         if ended_ms > ledger.closed_before_ms and (may_open or ledger.is_open):
             await self._replica.propose(commands.ClosePeriod(ended_ms), context)
         # A pending order has no entries.
-        unarchived = await self._unarchived(context, with_pending=False)
+        unarchived = await _unarchived(self._replica, context, with_pending=False)
         sums: list[EntrySum] = []
         async for record in unarchived.completed():
             for entry in entries_of(record):
@@ -146,25 +123,56 @@ class FulfilmentServicer(fulfilment_pb2_grpc.FulfilmentServiceServicer):
             if self._machine.completed_count > self._machine.unrecorded_count:
                 raise Unavailable("some orders are in PostgreSQL, but the queue's DATABASE_URL is not set")
             return None
+        keeper = self._replica.keeper
         # The keeper first writes the orders in memory that a restarted or replaced PostgreSQL has lost.
-        checked = await self._from_postgres(self._replica.keeper.complete_incarnation()) if self._replica.keeper else ""
+        checked = await _from_postgres(self._replica, keeper.complete_incarnation()) if keeper else ""
         if checked is None:
             raise Unavailable("PostgreSQL has lost order records: restore them from a backup, or accept their loss")
-        sums = await self._from_postgres(read(self._replica.archive))
+        sums = await _from_postgres(self._replica, read(self._replica.archive))
         if sums is None:
             raise Unavailable("the orders of an earlier version are still being prepared: try again in a few minutes")
         if checked and sums.incarnation != checked:
             raise Unavailable("PostgreSQL has just been restarted or replaced: try again later")
         return sums
 
-    async def _from_postgres(self, query: Awaitable[_T]) -> _T:
-        message = "PostgreSQL cannot list the orders now: try again later"
-        with self._replica.postgres_errors("cannot list orders from PostgreSQL", message):
-            return await query
 
-    async def _unarchived(self, context: Any, *, with_pending: bool) -> UnarchivedOrders:
-        await self._replica.confirm_leadership(context)
-        return UnarchivedOrders(self._machine, with_pending=with_pending)
+async def list_orders(replica: Replica, request: pb.ListOrdersRequest, context: Any) -> pb.ListOrdersResponse:
+    """Returns one page. Raises InvalidArgument, NotLeader or Unavailable."""
+    if request.sought_position:
+        await replica.confirm_leadership(context)
+        if record := replica.machine.completed_at(request.sought_position):
+            return pb.ListOrdersResponse(orders=[order_record_to_proto(record, with_delivery=True)])
+    wanted = _filter(request)
+    count = min(request.count or _LISTED_MAX, _LISTED_MAX)
+    unarchived = await _unarchived(replica, context, with_pending=wanted.may_include_pending)
+    wanted = replace(wanted, test_below=replica.machine.test_below)
+    # One order more than a page shows whether another page follows.
+    found = await unarchived.find(wanted, count + 1)
+
+    archive = replica.archive
+    archived = await _from_postgres(replica, archive.find(wanted, count)) if archive else []
+    current = [replica.machine.marked(record) for record in archived if record.order_id not in unarchived.read_ids]
+    found += filter(wanted.includes, current)
+    found.sort(key=wanted.rank)
+
+    last = _end_of_page(wanted, count, found, archived)
+    page = [record for record in found if last is None or wanted.rank(record) <= wanted.rank(last)]
+    return pb.ListOrdersResponse(
+        orders=[order_record_to_proto(record, with_delivery=True) for record in page],
+        next=last.position if last else 0,
+        is_filtered=True,
+    )
+
+
+async def _from_postgres(replica: Replica, query: Awaitable[_T]) -> _T:
+    message = "PostgreSQL cannot list the orders now: try again later"
+    with replica.postgres_errors("cannot list orders from PostgreSQL", message):
+        return await query
+
+
+async def _unarchived(replica: Replica, context: Any, *, with_pending: bool) -> UnarchivedOrders:
+    await replica.confirm_leadership(context)
+    return UnarchivedOrders(replica.machine, with_pending=with_pending)
 
 
 def _end_of_page(
