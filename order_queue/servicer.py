@@ -82,7 +82,7 @@ class OrderQueueServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
         """Any node can return the outcome of a completed order without a bill, because the outcome is final.
 
         The order itself can still be refunded, shipped or erased. Callers that show it or act on it set
-        `with_delivery` or `check_bill`, so that read needs the leader, like that of any other order.
+        `from_leader`. Any other order is always read from the leader.
         """
         order_id = validation.order_id(request.order_id)
         deadline = poll_deadline(request.wait_ms, context)
@@ -95,8 +95,7 @@ class OrderQueueServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
             self._check_bill(order_id)
         # The second lookup finds an evicted order. A restarted leader may also have replayed an Evict meanwhile.
         record = await self._until_completed(order_id, deadline) or await self._replica.read(order_id)
-        is_shown = request.with_delivery or request.check_bill
-        can_change = record is not None and (is_shown or record.bill or not record.ended_index)
+        can_change = record is not None and (_wants_leader(request) or record.bill or not record.ended_index)
         if can_change and not request.may_be_stale:
             await self._replica.confirm_leadership(context)
             record = await self._replica.read(order_id)
@@ -267,6 +266,13 @@ class OrderQueueServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
             applied = self._node.status.last_applied
             log.info("orders handed out", order_ids=order_ids, epoch=self._claims.epoch, applied=applied)
         return records
+
+
+def _wants_leader(request: pb.GetOrderRequest) -> bool:
+    if request.HasField("from_leader"):
+        return request.from_leader
+    # Callers up to release 1.0 lack that field, and rely on these two instead.
+    return request.with_delivery or request.check_bill
 
 
 def _record_for_lab(record: OrderRecord) -> None:

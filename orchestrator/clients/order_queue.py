@@ -117,16 +117,19 @@ class BlockingOrderQueue:
         may_be_stale: bool = False,
         check_bill: bool = False,
         with_delivery: bool = False,
+        from_leader: bool = False,
     ) -> OrderRecord:
         """Returns the order, waiting up to `wait_s` while it is in progress. Raises NotFound.
 
         A read with `may_be_stale` is cheaper, but can miss the latest changes. With `check_bill`, the provider is
         soon asked whether the bill was paid. The record has the encrypted address only `with_delivery`.
+        Unless `from_leader` is set, a completed order without a bill may lack a later refund or shipment.
         """
         request = pb.GetOrderRequest(
             order_id=order_id,
             wait_ms=int(wait_s * 1_000),
             may_be_stale=may_be_stale,
+            from_leader=from_leader,
             check_bill=check_bill,
             with_delivery=with_delivery,
         )

@@ -123,20 +123,27 @@ class OrderLookup:
 
     def order(self, order_id: str, *, wait_s: float, with_delivery: bool = False) -> OrderRecord:
         """Returns the order, waiting up to `wait_s` for it to complete. Raises OrderNotFound, ComponentUnavailable."""
-        record = self._find(order_id, check_bill=True, with_delivery=with_delivery)
+        record = self._find(order_id, from_leader=True, check_bill=True, with_delivery=with_delivery)
         if record.bill is not None:
             wait_s = max(wait_s, _BILL_WAIT_S)
         latest = self.wait_for_completion(record, Deadline(wait_s, self._shutdown)) if wait_s > 0 else record
         if with_delivery and latest is not record:
-            return self._find(order_id, check_bill=False, with_delivery=True)
+            return self._find(order_id, from_leader=True, with_delivery=True)
         return latest
 
-    def _find(self, order_id: str, *, check_bill: bool, with_delivery: bool = False) -> OrderRecord:
+    def _find(
+        self, order_id: str, *, from_leader: bool, check_bill: bool = False, with_delivery: bool = False
+    ) -> OrderRecord:
         if not ORDER_ID.fullmatch(order_id):
             raise OrderNotFound("This is not a valid order id.")
         try:
             return self._queue.get_order(
-                order_id, wait_s=0, timeout_s=CALL_TIMEOUT_S, check_bill=check_bill, with_delivery=with_delivery
+                order_id,
+                wait_s=0,
+                timeout_s=CALL_TIMEOUT_S,
+                from_leader=from_leader,
+                check_bill=check_bill,
+                with_delivery=with_delivery,
             )
         except NotFound:
             raise OrderNotFound("There is no order with this id.") from None

@@ -22,7 +22,7 @@ class CancellingLookup(OrderLookup):
         Raises OrderNotFound, NotCancellable, ComponentUnavailable.
         """
         deadline = Deadline(self._limits.wait_s, self._shutdown)
-        record = self._find(order_id, check_bill=False)
+        record = self._find(order_id, from_leader=False)
         is_hosted = record.order is None or record.order.instrument.method.is_hosted
         if not (is_hosted or any_method):
             raise NotCancellable(_ASK_THE_SHOP)

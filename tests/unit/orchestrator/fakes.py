@@ -235,6 +235,7 @@ class FakeQueue(BlockingOrderQueue):
         may_be_stale: bool = False,
         check_bill: bool = False,
         with_delivery: bool = False,
+        from_leader: bool = False,
     ) -> OrderRecord:
         self.bill_checks += check_bill
 
