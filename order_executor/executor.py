@@ -13,6 +13,8 @@ log = get_logger()
 
 
 class Executor:
+    """Follows the election, and runs one `LeaderEpoch` at a time. A follower does no work on orders."""
+
     def __init__(self, election: Election, new_epoch: Callable[[int], LeaderEpoch]) -> None:
         # This attribute is None while the node is not the leader.
         self.leading: LeaderEpoch | None = None
@@ -52,7 +54,8 @@ class Executor:
         Call this method only while this node is the leader and is ready.
         """
         was_abandoned = self.leading is not None and self.leading.has_abandoned(attempt)
-        epoch, decisions = self._election.status.epoch, self._election.decisions
+        epoch = self._election.status.epoch
+        decisions = self._election.decisions
         return resolve(attempt, epoch=epoch, log=decisions, was_abandoned=was_abandoned)
 
     async def _lead(self, epoch: int) -> None:

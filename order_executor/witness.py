@@ -20,6 +20,8 @@ _INTERRUPTED: Final = (
 
 
 class ExecutorWitness(witness_pb2_grpc.WitnessServiceServicer):
+    """Tells the queue's leader what the decision log knows, and refills the log after an accepted loss."""
+
     def __init__(self, election: Election, kind: str, payment: StubChannel, participants: tuple[str, ...]) -> None:
         """`kind` is EXECUTOR_ELECTION, and `payment` is a channel to the payment service."""
         self._election = election

@@ -1,1 +1,17 @@
+"""The order queue: a priority queue, replicated with Raft, that holds each accepted order until it has a result.
+
+The orchestrator enqueues an order and waits for its outcome. The executors' leader claims it, runs two-phase commit,
+and reports the result. A claim removes nothing, so an order survives the executor that took it.
+
+Read in this order:
+
+1. queue_commands.py: the three commands in the log.
+2. queue_machine.py and order_heap.py: the state that every node derives from them.
+3. claims.py: which orders an executor is working on. Only the leader knows this.
+4. servicer.py: the RPCs.
+5. node.py: how one process is assembled.
+
+shop/ has all that happens to an order after its completion. witnesses/ stops the shop if a store has lost data.
+"""
+
 import utils.moved  # noqa: F401 it registers the released module paths

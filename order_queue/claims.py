@@ -22,6 +22,8 @@ log = get_logger()
 
 
 class Claims:
+    """The orders that the executors' leader holds, and the one poll that may receive more."""
+
     def __init__(self) -> None:
         self.epoch = 0
         # How often the epoch was forgotten.

@@ -129,7 +129,8 @@ def run(data_directory: Path, arguments: argparse.Namespace) -> None:
 def _customers(data_directory: Path, arguments: argparse.Namespace) -> CustomerData | None:
     """Loads the keys from the local shop or the environment. Exits if they are missing and the action needs them."""
     try:
-        keys, file = from_environment(_Keys), data_directory / "secrets" / "order_id_key"
+        keys = from_environment(_Keys)
+        file = data_directory / "secrets" / "order_id_key"
         is_local = not (arguments.nodes or is_remote()) and file.exists()
         if order_id_key := file.read_text() if is_local else keys.order_id_key:
             return CustomerData(order_id_key, keys.delivery_key)
@@ -156,7 +157,8 @@ def _act(shop: Shop, slips_folder: Path, arguments: argparse.Namespace) -> None:
     operator = operator_of(arguments) or "owner"
     match arguments.action:
         case "show":
-            record, time_zone = orders.get_order(shop, arguments.order_id), read_settings_or_warn(shop).time_zone
+            record = orders.get_order(shop, arguments.order_id)
+            time_zone = read_settings_or_warn(shop).time_zone
             show_order(record, time_zone)
             show_withdrawals(record, shop.customers, time_zone)
             show_delivery(record, shop.customers)
@@ -168,13 +170,15 @@ def _act(shop: Shop, slips_folder: Path, arguments: argparse.Namespace) -> None:
             _show_packing(packing.reprint(shop, slips_folder, arguments.again, read_settings_or_warn(shop)), if_empty)
         case "pack":
             show = functools.partial(_show_packing, if_empty="There is nothing to pack.")
-            only, settings = arguments.order_id or None, read_settings_or_warn(shop)
+            only = arguments.order_id or None
+            settings = read_settings_or_warn(shop)
             packing.pack(shop, slips_folder, operator=operator, only=only, deliver=show, settings=settings)
         case "slips":
             result = packing.save_slips(shop, slips_folder, arguments.order_id or None, read_settings_or_warn(shop))
             _show_packing(result, "There is nothing to pack.")
         case "unsend":
-            ids, name = arguments.order_id, arguments.packing_list
+            ids = arguments.order_id
+            name = arguments.packing_list
             if not packing.mark_not_shipped(shop, ids, packing_list=name, operator=operator, on_progress=_show_unsent):
                 print("No shipped order is on this packing list.")
         case "erase" if arguments.contact is None:

@@ -32,7 +32,8 @@ def show_emails(record: OrderRecord) -> None:
 
 def _contact(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     record = delivery.correct_contact(shop, given.order_id, given.contact, operator=operator)
-    number, details = record.number, shop.require_customers().delivery(record)
+    number = record.number
+    details = shop.require_customers().delivery(record)
     assert details is not None
     say(f"The contact of order {number} is now {details.customer.contact}")
     if "@" in details.customer.contact and any(email.can_be_resent for email in emails.emails_of(record)):
@@ -41,7 +42,8 @@ def _contact(shop: Shop, given: argparse.Namespace, operator: str) -> None:
 
 
 def _resend(shop: Shop, given: argparse.Namespace, operator: str) -> None:
-    before, settings = orders.get_order(shop, given.order_id), None
+    before = orders.get_order(shop, given.order_id)
+    settings = None
     with contextlib.suppress(ShopError):
         settings = read_settings(shop)
     copy = emails.send_again(shop, given.order_id, given.message, operator=operator, settings=settings)

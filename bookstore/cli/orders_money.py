@@ -28,7 +28,14 @@ _WAIT_S_MAX: Final = 86_400
 
 
 def add_parsers(actions: Commands) -> None:
+    _add_payment_parsers(actions)
+    _add_refund_parsers(actions)
+    for name in ("payment", "reverse", "settle", "paid", "cancel", "refund"):
+        summary = "how long to wait (default: 30)"
+        actions.choices[name].add_argument("--wait", type=_seconds, default=_WAIT_S, metavar="SECONDS", help=summary)
 
+
+def _add_payment_parsers(actions: Commands) -> None:
     payment = add_change(actions, "payment", "record one payment, in addition to earlier ones", _payment)
     payment.add_argument("--amount", required=True, help="the amount of this payment, in the order's currency")
     payment.add_argument("--method", choices=TENDERS, help="how the money arrived (default: the order's method)")
@@ -48,6 +55,9 @@ def add_parsers(actions: Commands) -> None:
     how.add_argument("--repay", metavar="AMOUNT", help="owe the customer the amount that was paid too much")
     paid = add_change(actions, "paid", "set the total that an unpaid order has received", _paid)
     paid.add_argument("--amount", required=True, help="the total received so far, in the order's currency")
+
+
+def _add_refund_parsers(actions: Commands) -> None:
     cancel = add_change(actions, "cancel", "cancel an unpaid order, and return its copies to stock", _cancel)
     cancel.add_argument("--returned", action="store_true", help="its books had left the shop, and have come back")
     refund = add_change(actions, "refund", "refund an approved order, in full or in part", _refund)
@@ -67,9 +77,6 @@ def add_parsers(actions: Commands) -> None:
     add_change(
         actions, "release", "approve an order that a notice or a fraud review holds, so that it can be packed", _release
     )
-    for parser in (payment, reverse, settle, paid, cancel, refund):
-        summary = "how long to wait (default: 30)"
-        parser.add_argument("--wait", type=_seconds, default=_WAIT_S, metavar="SECONDS", help=summary)
 
 
 def _seconds(text: str) -> float:
@@ -81,7 +88,8 @@ def _seconds(text: str) -> float:
 
 def _paid(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     before = orders.get_order(shop, given.order_id)
-    earlier_cents, number = bills.require_bill(before).received_cents, before.number
+    earlier_cents = bills.require_bill(before).received_cents
+    number = before.number
     others = f"`orders payment {number} --amount AMOUNT` adds a payment, and {_how_to_reverse(number)}"
     try:
         record = bills.record_payment(shop, given.order_id, given.amount, operator=operator, wait_s=given.wait)
@@ -98,7 +106,8 @@ def _paid(shop: Shop, given: argparse.Namespace, operator: str) -> None:
 
 
 def _payment(shop: Shop, given: argparse.Namespace, operator: str) -> None:
-    before, tender = orders.get_order(shop, given.order_id), TENDERS.get(given.method)
+    before = orders.get_order(shop, given.order_id)
+    tender = TENDERS.get(given.method)
     key = bills.payment_key(before, given.amount, tender, given.key)
     time_zone = read_settings_or_warn(shop).time_zone if given.arrived else ""
     record = bills.add_payment(
@@ -143,8 +152,10 @@ def _settle(shop: Shop, given: argparse.Namespace, operator: str) -> None:
 
 def _standing(record: OrderRecord) -> str:
     """Says where the order's money stands, and which commands come next."""
-    bill, number = bills.require_bill(record), record.number
-    received, difference = money(record, bill.received_cents), money(record, abs(bill.difference_cents))
+    bill = bills.require_bill(record)
+    number = record.number
+    received = money(record, bill.received_cents)
+    difference = money(record, abs(bill.difference_cents))
     if bill.closing:
         advice = "Nothing is owed to the customer."
         if (left_cents := bill.received_cents - bill.refunded_cents) > 0:
@@ -263,7 +274,8 @@ def _how_to_repay(record: OrderRecord, owed_cents: int) -> str:
 
 def _refunded(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     record = orders.get_order(shop, given.order_id)
-    before, number = bills.require_bill(record), record.number
+    before = bills.require_bill(record)
+    number = record.number
     bill = before
     if before.unreturned_cents:
         owed = [refund.refund_id for refund in before.refunds if refund.state in OWED]
@@ -279,7 +291,8 @@ def _refunded(shop: Shop, given: argparse.Namespace, operator: str) -> None:
 
 def _release(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     record = orders.get_order(shop, given.order_id)
-    notices, number = bills.require_bill(record).open_notices, record.number
+    notices = bills.require_bill(record).open_notices
+    number = record.number
     if not notices:
         print(f"No notice holds order {number}.")
         return

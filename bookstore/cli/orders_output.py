@@ -159,11 +159,19 @@ def _show_marks(record: OrderRecord, time_zone: str) -> None:
 
 
 def _show_contents(record: OrderRecord, order: QueuedOrder, time_zone: str) -> None:
-    amounts, is_billed = order.amounts, order.terms is not None
+    amounts = order.amounts
+    is_billed = order.terms is not None
     total = money(record, amounts.total_cents)
     if not is_billed and order.currency == CURRENCY_CODE:
         total = f"{amounts.total_cents} cents (€{format_cents(amounts.total_cents)})"
     say(f"  {', '.join(f'{item.quantity} × {item.display_title}' for item in order.items)}: {total}")
+    _show_lines(record, order)
+    _show_placement(record, order, time_zone)
+
+
+def _show_lines(record: OrderRecord, order: QueuedOrder) -> None:
+    amounts = order.amounts
+    is_billed = order.terms is not None
     for number, item in enumerate(order.items, 1):
         known = [f"{name} {text}" for name, text in (("SKU", item.sku), ("shelf", item.location)) if text]
         if is_billed:
@@ -176,8 +184,12 @@ def _show_contents(record: OrderRecord, order: QueuedOrder, time_zone: str) -> N
             say(f"  {line.kind}: {money(record, line.cents)}")
     if amounts.tax_percent:
         print(f"  the total includes {money(record, amounts.tax_cents)} tax at {amounts.tax_percent} %")
-    payment = order.instrument.method if is_billed else f"{order.instrument.brand} {order.instrument.last_four}"
-    if (terms := order.terms) and terms.operator:
+
+
+def _show_placement(record: OrderRecord, order: QueuedOrder, time_zone: str) -> None:
+    terms = order.terms
+    payment = order.instrument.method if terms else f"{order.instrument.brand} {order.instrument.last_four}"
+    if terms and terms.operator:
         say(f"  {origin(record).lower()}, entered by {terms.operator}" + " for practice" * terms.is_practice)
         payment = paid_by(record) if terms.tender else payment
     code = f", confirmation code {record.confirmation_code}" if record.confirmation_code else ""

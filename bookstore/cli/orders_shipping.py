@@ -59,7 +59,9 @@ def _collected(shop: Shop, given: argparse.Namespace, operator: str) -> None:
         record = collection.mark_not_collected(shop, given.order_id, operator=operator)
         print(f"Order {record.number} is marked as not collected. Its payments stay.")
         return
-    before, tender, name = orders.get_order(shop, given.order_id), TENDERS.get(given.method), packing.new_packing_list()
+    before = orders.get_order(shop, given.order_id)
+    tender = TENDERS.get(given.method)
+    name = packing.new_packing_list()
     record = collection.mark_collected(shop, given.order_id, operator=operator, packing_list=name, tender=tender)
     taken_cents = due_cents(before) - due_cents(record)
     payment = f"A payment of {money(record, taken_cents)} is recorded." if taken_cents else "No payment was added."
@@ -96,7 +98,8 @@ def _address(shop: Shop, given: argparse.Namespace, operator: str) -> None:
     if (old := shop.require_customers().delivery(record)) is None:
         show_delivery(record, shop.customers)
         sys.exit(f"Order {record.number} has no readable address. Nothing was changed.")
-    recipient, address = old.recipient if given.name is None else given.name, replace(old.address, **changes)
+    recipient = old.recipient if given.name is None else given.name
+    address = replace(old.address, **changes)
     record = delivery.correct_address(
         shop, given.order_id, recipient, address, before=record.delivery, operator=operator
     )

@@ -157,7 +157,8 @@ class BullyElection:
             if epoch is not None:
                 log.info("this node leads and is ready", epoch=epoch.number, decisions=self.decisions.retained_count)
                 recording.happened("epoch raised", epoch=epoch.number)
-                self._epoch, self._epoch_seen = epoch, max(self._epoch_seen, epoch.number)
+                self._epoch = epoch
+                self._epoch_seen = max(self._epoch_seen, epoch.number)
                 self._publish()
                 await self._watch(epoch)
         except Exception as error:  # noqa: BLE001 - any exception here is a bug

@@ -66,7 +66,8 @@ class Messenger:
             task.add_done_callback(calls.discard)
 
     async def close(self) -> None:
-        channels, self._channels = self._channels, {}
+        channels = self._channels
+        self._channels = {}
         for task in [task for calls in self._calls.values() for task in calls]:
             task.cancel()
         await self._router.close()

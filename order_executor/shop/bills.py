@@ -51,6 +51,8 @@ _Answer = pb.ReportBillResponse | ServiceError
 
 
 class Bills:
+    """The `BackgroundWork` that performs the steps of bills, and reports the provider's events to the queue."""
+
     def __init__(
         self,
         queue: BillServiceStub,
@@ -83,7 +85,8 @@ class Bills:
                 running.update(tasks.create_task(self._carry_out(task)) for task in response.tasks)
 
     async def _carry_out(self, task: pb.BillTask) -> None:
-        record, step = order_record_from_proto(task.record), struct_from_proto(task.step, Step)
+        record = order_record_from_proto(task.record)
+        step = struct_from_proto(task.step, Step)
         report = pb.ReportBillRequest(order_id=record.order_id, step=task.step)
         event: BillEvent | None = None
         try:
@@ -164,12 +167,15 @@ class Bills:
 
     async def _report_events(self, since_ms: int) -> bool:
         """Returns whether there was any event, and the queue has understood them all."""
-        request, found, is_ignored = pb.ListProviderEventsRequest(since_ms=since_ms), False, False
+        request = pb.ListProviderEventsRequest(since_ms=since_ms)
+        found = False
+        is_ignored = False
         early: list[pb.ReportBillRequest] = []
         while True:
             page = await self._page_of_events(request)
             for entry in page.entries:
-                report, found = pb.ReportBillRequest(order_id=entry.order_id, event=entry.event), True
+                report = pb.ReportBillRequest(order_id=entry.order_id, event=entry.event)
+                found = True
                 # An unknown order is normal here, because other shops may use the same account.
                 if isinstance(answer := await self._report(report), FailedPrecondition):
                     early.append(report)

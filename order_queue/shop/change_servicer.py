@@ -57,7 +57,8 @@ class OrderChanger:
         await self._replica.confirm_leadership(context)
         while True:
             record, is_archived = await self._current(order_id)
-            at_ms, version = now_ms(), max(self._machine.format, known_format)
+            at_ms = now_ms()
+            version = max(self._machine.format, known_format)
             try:
                 change.check(record)
                 if changed(record, change, Cause(record.changed_index + 1, at_ms, operator, version)) is None:
@@ -122,7 +123,8 @@ class ChangeServicer(change_pb2_grpc.ChangeServiceServicer):
 
     async def ChangeOrder(self, request: pb.ChangeOrderRequest, context: Any) -> pb.ChangeOrderResponse:
         deadline = poll_deadline(request.wait_ms, context)
-        order_id, change = validation.order_id(request.order_id), validation.change(request.change)
+        order_id = validation.order_id(request.order_id)
+        change = validation.change(request.change)
         # Without TLS, callers have no identity.
         callers = _CALLERS.get(change.by, ())
         if not callers or (context.caller is not None and context.caller.service not in callers):

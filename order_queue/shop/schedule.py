@@ -26,6 +26,8 @@ class _Entry:
 
 
 class Schedule(Generic[_Job]):
+    """The time at which each job is next due: after its lease, its pause or its backoff."""
+
     def __init__(self, wakeups: Wakeups, topic: str, *, lease_s: float, backoff_s_max: float) -> None:
         """`topic` is woken whenever there may be a new job."""
         self._wakeups = wakeups

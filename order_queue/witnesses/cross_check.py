@@ -269,7 +269,8 @@ class CrossCheck:
             else:
                 log.info("waiting for a witness", why=problem)
         was_stopped = self.is_stopped()
-        self._verdict, self._term = verdict, term
+        self._verdict = verdict
+        self._term = term
         self.gate.open_term = term if verdict.is_open else None
         if verdict.is_open and was_stopped:
             self._is_starting = False

@@ -39,7 +39,8 @@ class MarksStore(ArchiveStore):
         if (now := (term, await self.incarnation())) != self._scanned_in:
             await self._query(_CREATE)
             rows = await self._query(f"{_ORDERS} ORDER BY 3 DESC LIMIT 1", timeout_s=_SCAN_TIMEOUT_S)
-            self._scanned_in, self._last_changed = now, [KnownOrder(**row) for row in rows]
+            self._scanned_in = now
+            self._last_changed = [KnownOrder(**row) for row in rows]
         newest = [KnownOrder(**row) for row in await self._query(f"{_ORDERS} ORDER BY position DESC LIMIT 1")]
         rows = await self._query("SELECT identity, queue_index, database_index FROM shop_marks")
         marks = Marks(orders=[*newest, *self._last_changed], **(rows[0] if rows else {}))

@@ -66,7 +66,8 @@ def identity_in(heard: Heard, store: str) -> Identity:
 
 def identity_of(heard: Heard) -> Identity:
     """Returns the newer copy. If they are of two shops, the database's is right only if the queue agrees with it."""
-    database, postgres = identity_in(heard, DB_NODE), identity_in(heard, POSTGRES)
+    database = identity_in(heard, DB_NODE)
+    postgres = identity_in(heard, POSTGRES)
     if _are_of_two_shops(heard):
         return database if not heard[DB_NODE].is_behind else postgres
     return postgres if postgres.version > database.version else database
@@ -108,7 +109,8 @@ def about_database(heard: Heard) -> Iterator[Finding]:
     if (marks := heard.get(DB_NODE)) is None:
         return
     lost = "The database is empty" if marks.is_empty else "The database has lost its latest changes"
-    own, witnessed = identity_in(heard, DB_NODE), identity_in(heard, POSTGRES)
+    own = identity_in(heard, DB_NODE)
+    witnessed = identity_in(heard, POSTGRES)
     if marks.is_behind:
         yield Finding(store=DB_NODE, witness=ORDER_QUEUE, cause=f"{lost}, but the order queue has sold its books.")
     # An accepted loss raises the version, which outdates PostgreSQL's mark.

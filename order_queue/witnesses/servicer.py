@@ -48,7 +48,8 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
 
     async def CrossCheck(self, request: pb.CrossCheckRequest, context: Any) -> pb.Verdict:
         _check_claim(request, context.caller)
-        check, status = self._check, self._check.node.status
+        check = self._check
+        status = self._check.node.status
         if request.without_leader and status.leader_id is None:
             heard, unreachable = await check.collect()
             findings = list(rules.about_database(heard))[:1]
@@ -192,7 +193,8 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
     async def _adopt(self, records: list[OrderRecord]) -> int:
         """An order with open work goes back into memory, even if it was evicted. Of any other, the id suffices."""
         work = OpenWork()
-        active, ids = [], []
+        active = []
+        ids = []
         for record in records:
             work.track(record)
             known = pb.KnownOrder(order_id=record.order_id, changed_index=record.changed_index)

@@ -80,14 +80,22 @@ _PAYMENT_BADGES: Final = {
 
 
 class Order:
+    """An order's record, with the decrypted address and the facts that the templates show."""
+
     def __init__(self, record: OrderRecord) -> None:
-        self.record, self.id, self.number = record, record.order_id, record.number
+        self.record = record
+        self.id = record.order_id
+        self.number = record.number
         self.url = url_for("orders.show", order_id=self.id)
-        self.bill, self.items, self.currency = record.bill, record.items, record.currency
+        self.bill = record.bill
+        self.items = record.items
+        self.currency = record.currency
         self.delivery = shop().require_customers().delivery(record) if record.delivery else None
-        self.origin, self.is_counter_sale = order_facts.origin(record), order_facts.is_counter_sale(record)
+        self.origin = order_facts.origin(record)
+        self.is_counter_sale = order_facts.is_counter_sale(record)
         self.due_cents = order_facts.due_cents(record)
-        self.is_from_lab, self.is_charged_back = is_lab_order(record.order), is_charged_back(record)
+        self.is_from_lab = is_lab_order(record.order)
+        self.is_charged_back = is_charged_back(record)
         self.version = order_timeline.version(record)
         self.has_slip = self.delivery is not None and not parcels.why_no_slip(record)
         self.can_be_readdressed = record.fulfilment in UNSENT and bool(self.delivery and not self.delivery.collect)
@@ -129,7 +137,8 @@ class Order:
     @property
     def badges(self) -> list[tuple[str, str]]:
         """Returns pairs of a text and a tone: first the payment's, then the parcel's."""
-        record, badges = self.record, [self._payment_badge()]
+        record = self.record
+        badges = [self._payment_badge()]
         if record.is_withdrawn:
             badges.append(("Withdrawn", "bad"))
         elif record.has_hold(HoldReason.REVIEW):
@@ -147,7 +156,9 @@ class Order:
         return badges
 
     def _payment_badge(self) -> tuple[str, str]:
-        record, bill, payment = self.record, self.bill or Bill(), self.record.payment
+        record = self.record
+        bill = self.bill or Bill()
+        payment = self.record.payment
         if bill.difference_cents > 0:
             return "Overpaid", "bad"
         if order_facts.is_overdue(record):
@@ -176,12 +187,13 @@ def load(reference: str) -> Order:
 @blueprint.get("/")
 def index() -> str:
     """Personal data stays out of addresses: `search` is an encrypted query, and `customer` is the id of an order."""
-    view = given if (given := request.args.get("view", "")) in _VIEWS else ""
-    query, before = request.values.get("q", "").strip(), request.args.get("before", 0, type=int)
+    view = request.args.get("view", "")
+    if view not in _VIEWS:
+        view = ""
+    query = request.values.get("q", "").strip()
+    before = request.args.get("before", 0, type=int)
     if customer := request.args.get("customer"):
-        if (delivery := load(customer).delivery) is None:
-            raise NotFoundError("this order no longer shows who its customer is")
-        query = delivery.customer.contact
+        query = _contact_of(customer)
     try:
         if token := request.args.get("search"):
             query = _opened(token)
@@ -203,6 +215,13 @@ def index() -> str:
         rows=rows,
         page_size=PAGE_SIZE,
     )
+
+
+def _contact_of(order_id: str) -> str:
+    delivery = load(order_id).delivery
+    if delivery is None:
+        raise NotFoundError("this order no longer shows who its customer is")
+    return delivery.customer.contact
 
 
 def start_listing(*views: str) -> dict[str, Future[Any]]:
@@ -246,7 +265,8 @@ def _day(name: str) -> date | None:
 @blueprint.get("/<order_id>")
 def show(order_id: str) -> str:
     order = load(order_id)
-    delivery, record = order.delivery, order.record
+    delivery = order.delivery
+    record = order.record
     billing = delivery.billing_address if delivery else None
     return render_template(
         "orders/order.html",

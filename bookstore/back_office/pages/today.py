@@ -40,19 +40,22 @@ class _Chart:
         magnitude = 10 ** (len(str(largest)) - 1)
         # The step is a round amount, and the longest bar needs at most two steps.
         step = next(digit * magnitude for digit in range(1, 6) if 2 * digit * magnitude >= largest)
-        top, bottom = math.ceil(max(1, *amounts) / step), math.floor(min(0, *amounts) / step)
+        top = math.ceil(max(1, *amounts) / step)
+        bottom = math.floor(min(0, *amounts) / step)
         # The amounts at the horizontal lines, from the top down. They are evenly spaced, and include 0.
         self.lines_cents = range(top * step, bottom * step - 1, -step)
 
     def y(self, amount_cents: int) -> float:
         """Returns the distance from the top, in percent."""
-        top, bottom = self.lines_cents[0], self.lines_cents[-1]
+        top = self.lines_cents[0]
+        bottom = self.lines_cents[-1]
         return round(100 * (top - amount_cents) / (top - bottom), 1)
 
 
 @blueprint.get("/")
 def index() -> str:
-    connection, pool = shop(), ThreadPoolExecutor(_THREADS)
+    connection = shop()
+    pool = ThreadPoolExecutor(_THREADS)
     calls = start_listing("to-pack", "ready", "unpaid", "withdrawn", "attention", "review")
     calls["late_mail"] = pool.submit(reports.orders_with_late_mail, connection)
     calls["backup"] = pool.submit(health.last_backup, connection)

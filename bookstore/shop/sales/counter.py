@@ -44,7 +44,8 @@ class FoundSale(NamedTuple):
 
 def takings(shop: Shop, day: date, time_zone: str = "") -> list[Takings]:
     """Returns the money that changed hands in the shop, including that for collected orders. Real money comes first."""
-    received, refunded = Counter[tuple[bool, str, str]](), Counter[tuple[bool, str, str]]()
+    received = Counter[tuple[bool, str, str]]()
+    refunded = Counter[tuple[bool, str, str]]()
     for one in accounts.entry_sums(shop, day, day, time_zone):
         if one.kind.is_money and one.method in _METHODS:
             totals = received if one.kind is EntryKind.PAYMENT else refunded
@@ -76,12 +77,15 @@ def find_sales(shop: Shop, code: str) -> list[FoundSale]:
     """Returns the order with this number or document, and then the latest sales of this ISBN, SKU or title."""
     found: dict[str, FoundSale] = {}
     with contextlib.suppress(InvalidInputError, NotFoundError):
-        if ORDER_ID.fullmatch(order_id := orders.resolve_order_id(shop, code)):
+        order_id = orders.resolve_order_id(shop, code)
+        if ORDER_ID.fullmatch(order_id):
             record = orders.get_order(shop, order_id)
             found[order_id] = FoundSale(record, list(range(1, len(record.items) + 1)))
     books = browsing.identify(shop, code, is_sale=False).items or browsing.find_books(shop, code).books[:_BOOKS_MAX]
     keys = {book.key for book in books}
-    records = [it for key in keys for it in levels.orders_of(shop, key) if it.fulfilment in WITH_CUSTOMER]
+    records: list[OrderRecord] = []
+    for key in keys:
+        records += [record for record in levels.orders_of(shop, key) if record.fulfilment in WITH_CUSTOMER]
     for record in sorted(records, key=lambda record: -record.position):
         left = keys & {item.title for item in record.items_left}
         if lines := [number for number, item in enumerate(record.items, 1) if item.title in left]:
@@ -124,7 +128,8 @@ def return_copies(
         wait_s=wait_s,
         shown_cents=shown_cents,
     )
-    record, tender = requested.record, tender or refund_tender(before)
+    record = requested.record
+    tender = tender or refund_tender(before)
     is_handed_over = not is_refunded_by_stripe(before) and tender is not Tender.TRANSFER
     if is_handed_over:
         record = bills.confirm_refunds(shop, order_id, [requested.refund_id], operator=operator, tender=tender)

@@ -36,7 +36,8 @@ def send_again(shop: Shop, order_id: str, number: int, *, operator: str, setting
 
     Pass None for `settings` if they cannot be read. Raises RefusedError if the copy could not be sent.
     """
-    record, index = get_order(shop, order_id), number - 1
+    record = get_order(shop, order_id)
+    index = number - 1
     if cause := why_not_again(record, index) or _why_no_address(shop, record, index, settings):
         raise RefusedError(f"message {number} of order {record.number} cannot be sent again: {cause}")
     changed = shop.change(order_id, ResendMail(index), operator=operator)
@@ -50,9 +51,12 @@ def _why_no_address(shop: Shop, record: OrderRecord, index: int, settings: ShopS
         return ""
     if mail.kind.is_for_owner:
         return "" if settings is None or mailbox(settings.email) else "the shop's settings have no email address"
-    customers, withdrawal = shop.require_customers(), withdrawal_of(record, mail)
-    if withdrawal and (statement := customers.statement(record, withdrawal)) and mailbox(statement.email):
+    customers = shop.require_customers()
+    withdrawal = withdrawal_of(record, mail)
+    statement = customers.statement(record, withdrawal) if withdrawal else None
+    if statement and mailbox(statement.email):
         return ""
-    if (delivery := customers.delivery(record)) is None:
+    delivery = customers.delivery(record)
+    if delivery is None:
         return "the customer's address was encrypted with another key"
     return "" if mailbox(delivery.customer.contact) else "the order has no email address. Correct its contact first"

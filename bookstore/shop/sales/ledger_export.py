@@ -79,7 +79,8 @@ def _lines(shop: Shop, start_ms: int, end_ms: int) -> Iterator[_Line]:
 
 def _row(line: _Line, columns: Sequence[str], time_zone: str) -> list[Value]:
     """Methods and countries are written as codes, because a later version may name them differently."""
-    entry, summand = line.entry, line.summand
+    entry = line.entry
+    summand = line.summand
     day, time = local_datetime(entry.at_ms, time_zone).isoformat().split("T")
     cells: dict[str, Value] = {
         "date": day,

@@ -23,14 +23,17 @@ def set_note(shop: Shop, order_id: str, text: str, *, version: str, operator: st
 
     `version` is the `note_version` of the record that the operator saw. Raises RefusedError if it is out of date.
     """
-    customers, lines = shop.require_customers(), [spelling.line(line) for line in text.strip().splitlines()]
-    if len(text := "\n".join(lines)) > NOTE_LENGTH_MAX:
+    customers = shop.require_customers()
+    lines = [spelling.line(line) for line in text.strip().splitlines()]
+    text = "\n".join(lines)
+    if len(text) > NOTE_LENGTH_MAX:
         raise InvalidInputError(f"a note can have at most {NOTE_LENGTH_MAX:,} characters", argument="note")
     # A terminal with the wrong encoding yields surrogates.
     if any(unicodedata.category(character) in ("Cc", "Cs") for character in "".join(lines)):
         raise InvalidInputError("a note cannot have control characters or invalid Unicode", argument="note")
     record = get_order(shop, order_id)
-    if (saved := customers.note(record)) == text:
+    saved = customers.note(record)
+    if saved == text:
         return record
     if record.is_erased:
         raise _refused("the customer's data was erased")

@@ -77,7 +77,8 @@ def describe(trace: Mapping[str, Any]) -> OrderHistory:
     ]
     events = []
     for event in trace["events"]:
-        host, name = event["host"], event["event"]
+        host = event["host"]
+        name = event["event"]
         if event.get("attempt") not in abandoned:
             sentence = _SENTENCES.get(f"{host} {name}") or _SENTENCES.get(name) or f"{{host}}: {name}."
             events.append(sentence.format(host=host.capitalize()))

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from bookstore.shop.connection import Shop
 from bookstore.shop.errors import InvalidInputError, NotFoundError
 from bookstore.shop.sales.orders import OrderFilter, OrderPage, find_orders, resolve_order_id
+from shop_rules.record.order_record import OrderRecord
 from utils.domain import spelling
 from utils.domain.order import ORDER_ID
 
@@ -28,12 +29,22 @@ def search_orders(
     """
     if len(query) > QUERY_LENGTH_MAX:
         raise InvalidInputError(f"a search can have at most {QUERY_LENGTH_MAX} characters", argument="query")
-    filters = _meanings(shop, query, wanted) if (query := spelling.line(query)) else [wanted]
+    query = spelling.line(query)
+    filters = _meanings(shop, query, wanted) if query else [wanted]
     pages = [find_orders(shop, each, time_zone=time_zone, before=before, count=count) for each in filters]
-    found = {record.order_id: record for page in pages for record in page.orders}
+    return _merged(pages, count)
+
+
+def _merged(pages: list[OrderPage], count: int) -> OrderPage:
+    found: dict[str, OrderRecord] = {}
+    for page in pages:
+        found |= {record.order_id: record for record in page.orders}
     newest = sorted(found.values(), key=lambda record: record.position, reverse=True)
     # The next page starts where the first of the searches stopped. Anything older may have gaps.
-    stop = max([page.before for page in pages] + [newest[count - 1].position if len(newest) > count else 0])
+    stops = [page.before for page in pages]
+    if len(newest) > count:
+        stops.append(newest[count - 1].position)
+    stop = max(stops, default=0)
     records = [record for record in newest if record.position >= stop]
     # If the page ends before the comparison of addresses did, the next page continues that comparison.
     compared_to = max((page.compared_to for page in pages if page.compared_to > stop), default=0)

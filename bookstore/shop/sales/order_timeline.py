@@ -127,7 +127,8 @@ def _checkout_events(record: OrderRecord) -> Iterator[Event]:
 
 
 def _item_event(record: OrderRecord, item: TimelineItem) -> Event:
-    bill, details = record.bill or Bill(), list(item.texts)
+    bill = record.bill or Bill()
+    details = list(item.texts)
     text = _SENTENCES.get(item.kind, f"{item.kind.replace('_', ' ').capitalize()}.")
     text = text.format(amount=money(record, item.amount_cents))
     match item.kind:

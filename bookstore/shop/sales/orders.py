@@ -173,9 +173,13 @@ def find_orders(shop: Shop, wanted: OrderFilter, *, time_zone: str = "", before:
     request = _request(shop, wanted, time_zone)
     matches = _matcher(shop, request, wanted.contact, wanted.customer)
     # One more order than the page holds shows whether there is a next page.
-    request.newest_first, request.before, request.count = True, before, 0 if request.or_with_address else count + 1
+    request.newest_first = True
+    request.before = before
+    request.count = 0 if request.or_with_address else count + 1
     found: list[OrderRecord] = []
-    deadline, compared, compared_to = time.monotonic() + _SEARCH_TIMEOUT_S, 0, 0
+    deadline = time.monotonic() + _SEARCH_TIMEOUT_S
+    compared = 0
+    compared_to = 0
     while True:
         page = shop.run(shop.fulfilment.ListOrders, request, timeout=FULFILMENT_TIMEOUT_S)
         if not page.is_filtered:
@@ -187,9 +191,11 @@ def find_orders(shop: Shop, wanted: OrderFilter, *, time_zone: str = "", before:
             return _page(found, count, compared_to=compared_to, is_last=not page.next)
         if time.monotonic() > deadline:
             raise UnavailableError("the search takes too long just now: try again in a few minutes")
-        request.before, compared = page.next, compared + len(page.orders)
+        request.before = page.next
+        compared = compared + len(page.orders)
         if request.or_with_address and compared >= _ADDRESSES_COMPARED_MAX:
-            request.or_with_address, compared_to = False, page.next
+            request.or_with_address = False
+            compared_to = page.next
 
 
 def check_days(first_day: date, last_day: date) -> None:
@@ -219,14 +225,9 @@ def _request(shop: Shop, wanted: OrderFilter, time_zone: str) -> ListOrdersReque
         check_days(wanted.first_day, wanted.last_day)
     first = max(filter(None, (wanted.day, wanted.first_day)), default=None)
     last = min(filter(None, (wanted.day, wanted.last_day)), default=None)
-    lists = [*wanted.lists, *(name.replace("_", "-") for name in _FLAGS if getattr(wanted, name))]
-    if wanted.sent is not None:
-        lists.append("sent" if wanted.sent else "to-send")
-    if unknown := sorted(set(lists) - LISTS.keys()):
-        raise InvalidInputError(f"there is no list {unknown[0]!r}", argument="lists")
     return ListOrdersRequest(
         status=wanted.state or "",
-        lists=lists,
+        lists=_list_names(wanted),
         document=wanted.document,
         placed_from_ms=day_start_ms(first, time_zone) if first else 0,
         placed_before_ms=day_start_ms(last, time_zone, days_later=1) if last else 0,
@@ -238,6 +239,16 @@ def _request(shop: Shop, wanted: OrderFilter, time_zone: str) -> ListOrdersReque
         due_before_ms=time.time_ns() // 1_000_000 if wanted.overdue else 0,
         from_lab=None if wanted.id_prefix and not wanted.lab else wanted.lab,
     )
+
+
+def _list_names(wanted: OrderFilter) -> list[str]:
+    """Returns the filter's lists, including those that its released flags stand for."""
+    lists = [*wanted.lists, *(name.replace("_", "-") for name in _FLAGS if getattr(wanted, name))]
+    if wanted.sent is not None:
+        lists.append("sent" if wanted.sent else "to-send")
+    if unknown := sorted(set(lists) - LISTS.keys()):
+        raise InvalidInputError(f"there is no list {unknown[0]!r}", argument="lists")
+    return lists
 
 
 def _matcher(

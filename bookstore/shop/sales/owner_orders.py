@@ -183,7 +183,8 @@ def _items(shop: Shop, copies: Mapping[str, int], settings: ShopSettings) -> tup
 
 
 def _too_few(line: Line) -> str:
-    title, left = line.item.display_title, line.book.copies
+    title = line.item.display_title
+    left = line.book.copies
     return f"Only {left} of {line.item.quantity} copies of “{title}” are left." if left else f"“{title}” is sold out."
 
 
@@ -212,7 +213,8 @@ def _place(
     *,
     wait_s: float,
 ) -> OrderRecord:
-    order_id, wait_ms = order_id_of(shop, key), max(0, int(wait_s * 1_000))
+    order_id = order_id_of(shop, key)
+    wait_ms = max(0, int(wait_s * 1_000))
     fingerprint = shop.require_customers().keyed_hash("fingerprint", msgspec.json.encode(content))
     try:
         # The lookup comes first, because an earlier call's order stands even if prices or settings have changed since.

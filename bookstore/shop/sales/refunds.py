@@ -86,7 +86,8 @@ def _require_shown(record: OrderRecord, change: Change, shown_cents: int | None)
         after = change.apply(record, Cause(0, 0, "", change.since))
     except ChangeRefusedError as error:
         raise RefusedError(f"order {record.number}: {with_amounts(str(error))}") from None
-    old, new = record.bill, after.bill
+    old = record.bill
+    new = after.bill
     cents = old.refundable_cents - new.refundable_cents if old and new else record.order.amount_cents
     if after != record and cents != shown_cents:
         raise OtherAmountError(record, cents)
@@ -134,13 +135,9 @@ def refund_part(
     key is derived from the other arguments, so repeating a call never refunds twice. Raises OtherAmountError.
     """
     before = get_order(shop, order_id)
-    bill, items = require_bill(before), before.items
-    counts: dict[str, int] = {}
-    for book, count in copies:
-        if not 0 < count <= QUANTITY_MAX:
-            raise InvalidInputError(f"the number of copies must be from 1 to {QUANTITY_MAX}", argument="copies")
-        title = find_item(items, book, _keys_with_isbn(shop, items, book)).title
-        counts[title] = counts.get(title, 0) + count
+    bill = require_bill(before)
+    items = before.items
+    counts = _copies_by_key(shop, items, copies)
     if amount is not None:
         amount_cents = amount_in_currency_of(before, amount)
     elif counts or delivery:
@@ -180,7 +177,8 @@ def find_item(items: Sequence[PricedItem], book: str, keys: Collection[str] = ()
     "line 2" is always a line, and "2" can also be a title or an SKU. An empty text selects the only line. The items
     with these `keys` match, too. Raises InvalidInputError, which lists the lines.
     """
-    wanted, lines = spelling.key(book), list(enumerate(items, 1))
+    wanted = spelling.key(book)
+    lines = list(enumerate(items, 1))
     found = [item for number, item in lines if wanted == f"line{number}"] or [
         item for number, item in lines if wanted == str(number) or _is_named(item, wanted) or item.title in keys
     ]
@@ -199,6 +197,16 @@ def _is_named(item: PricedItem, wanted: str) -> bool:
     # A label is the title, and then the format and the condition in parentheses.
     names = (item.sku, item.display_title, item.label.rpartition(" (")[0])
     return wanted != "" and wanted in map(spelling.key, names)
+
+
+def _copies_by_key(shop: Shop, items: Sequence[PricedItem], copies: Sequence[tuple[str, int]]) -> dict[str, int]:
+    counts: dict[str, int] = {}
+    for book, count in copies:
+        if not 0 < count <= QUANTITY_MAX:
+            raise InvalidInputError(f"the number of copies must be from 1 to {QUANTITY_MAX}", argument="copies")
+        title = find_item(items, book, _keys_with_isbn(shop, items, book)).title
+        counts[title] = counts.get(title, 0) + count
+    return counts
 
 
 def _keys_with_isbn(shop: Shop, items: Sequence[PricedItem], book: str) -> set[str]:

@@ -59,13 +59,15 @@ def check(caller: Caller, settings: ShopSettings) -> Checked:
     offered = offer(settings)
     customer = Customer(spelling.line(caller.name), spelling.code(caller.contact))
     address = Address(*(normalize(getattr(caller.address, name)) for name, normalize in ADDRESS_SPELLING.items()))
-    named, country = options_named(offered.delivery, caller.delivery), country_code(address.country) or ""
+    named = options_named(offered.delivery, caller.delivery)
+    country = country_code(address.country) or ""
     option = next(iter(options_serving(named, country or None)), None)
     mistakes = dict(_customer_mistakes(customer))
     if not named:
         mistakes["delivery"] = "Choose one of the shop's delivery options."
     elif option and option.collect:
-        address, country = _NO_ADDRESS, IN_SHOP
+        address = _NO_ADDRESS
+        country = IN_SHOP
     else:
         mistakes.update(_parcel_mistakes(address, option, caller.payment))
     if caller.payment not in (PaymentMethod.ON_COLLECTION, offered.prepayment and PaymentMethod.PREPAYMENT):

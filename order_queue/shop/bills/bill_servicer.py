@@ -76,14 +76,16 @@ class BillServicer(billing_pb2_grpc.BillServiceServicer):
         return pb.PollBillsResponse(tasks=[self._task(order_id, step) for order_id, step in taken])
 
     async def ReportBill(self, request: pb.ReportBillRequest, context: Any) -> pb.ReportBillResponse:
-        order_id, event = validation.order_id(request.order_id), validation.report(request.event)
+        order_id = validation.order_id(request.order_id)
+        event = validation.report(request.event)
         self._replica.leading_term()
         if isinstance(event, bill_events.NotOpened) and event.reason:
             event = bill_events.NotOpened(event.reason, self._is_repeat(order_id, event.reason))
         if event is not None:
             await self._apply_report(order_id, event, context)
         if request.HasField("step"):
-            tried, needed = struct_from_proto(request.step, Step), self._machine.work.steps.get(order_id)
+            tried = struct_from_proto(request.step, Step)
+            needed = self._machine.work.steps.get(order_id)
             if needed != tried:
                 self._schedule.finish((order_id, tried))
             elif tried.kind in (StepKind.READ, StepKind.READ_REFUND):

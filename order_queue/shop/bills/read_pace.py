@@ -53,7 +53,8 @@ class ReadPace:
     def pause_after_read(self, order_id: str, due_at_ms: int, steps: Mapping[str, Step]) -> float:
         """`steps` has the current step of every bill, and this order's is a read."""
         self._reads = {key: reads for key, reads in self._reads.items() if steps.get(key) == reads.step}
-        now, left_s = loop_time(), max(0.0, due_at_ms / 1_000 + _EXPIRY_MARGIN_S - time.time())
+        now = loop_time()
+        left_s = max(0.0, due_at_ms / 1_000 + _EXPIRY_MARGIN_S - time.time())
         reads = self._reads.setdefault(order_id, _Reads(steps[order_id], now, now + left_s))
         if reads.step.kind is StepKind.READ_REFUND:
             return max(self.interval_s * _PENDING_REFUND_FACTOR, self._share * (now - reads.began_at))
@@ -61,7 +62,8 @@ class ReadPace:
             pause_s = min(max(self.interval_s, self._share * (now - reads.began_at)), reads.expires_at - now)
         else:
             pause_s = max(self.interval_s, min(self._share * (now - reads.expires_at), _OVERDUE_PAUSE_S_MAX))
-        reads.pause, reads.count = (now, now + pause_s), reads.count + 1
+        reads.pause = (now, now + pause_s)
+        reads.count = reads.count + 1
         return pause_s
 
     def pause_after_look(self, order_id: str) -> float | None:
@@ -72,8 +74,11 @@ class ReadPace:
         is_quick = now - reads.looked_at < _QUICK_LOOK_S
         has_arrived = is_quick and not reads.was_quick_look and reads.arrivals < _ARRIVALS_MAX
         if reads.arrived_at is None or has_arrived:
-            reads.arrived_at, reads.arrivals, reads.count = now, reads.arrivals + 1, 1
-        reads.looked_at, reads.was_quick_look = now, is_quick
+            reads.arrived_at = now
+            reads.arrivals = reads.arrivals + 1
+            reads.count = 1
+        reads.looked_at = now
+        reads.was_quick_look = is_quick
         if reads.pause is None:
             return None
         read_at, due_at = reads.pause

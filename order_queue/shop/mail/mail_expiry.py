@@ -22,7 +22,8 @@ _BATCH: Final = 100
 
 class MailExpiry:
     def __init__(self, machine: ShopMachine, store: RecordStore | None) -> None:
-        self._machine, self._store = machine, store
+        self._machine = machine
+        self._store = store
         # When this node first saw each change that has waiting email, by the change's log index.
         self._seen_at: dict[int, float] = {}
 

@@ -36,6 +36,8 @@ class _Refusal:
 
 
 class MailStatus:
+    """The orchestrators' latest reports, failed logins and refused messages."""
+
     def __init__(self) -> None:
         # By id, in the order of their first reports.
         self._mailers: dict[str, _Mailer] = {}
@@ -53,7 +55,9 @@ class MailStatus:
         if status.login_pause_ms and (earlier is None or status.failed_logins > mailer.status.failed_logins):
             start = earlier[0] if earlier else now
             self._failed_logins[status.account] = (start + status.login_pause_ms / 1_000, status.problem)
-        mailer.status, mailer.reported_at, mailer.has_turn = status, now, False
+        mailer.status = status
+        mailer.reported_at = now
+        mailer.has_turn = False
         if failed := self._failed_logins.get(status.account):
             return pb.ReportMailerResponse(login_pause_ms=round((failed[0] - now) * 1_000), problem=failed[1])
         is_free = not any(it.has_turn for it in self._mailers.values() if it.status.account == status.account)

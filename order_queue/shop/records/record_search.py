@@ -132,10 +132,10 @@ WHERE key COLLATE "C" > %(after)s AND {is_wanted} GROUP BY 1 ORDER BY 1 LIMIT %(
 
 
 def columns(record: OrderRecord) -> _Row:
-    titles, sale = titles_of(record), sale_of_record(record)
-    # The last two "trigrams" of a title are shorter, so that every part of a title is the start of some trigram.
-    trigrams = {title[start : start + 3] for title in titles.split() for start in range(len(title))}
-    committed, changing = committed_copies(record), changing_copies(record)
+    titles = titles_of(record)
+    sale = sale_of_record(record)
+    committed = committed_copies(record)
+    changing = changing_copies(record)
     entries = entries_of(record)
     return {
         "status": status_of(record),
@@ -143,7 +143,7 @@ def columns(record: OrderRecord) -> _Row:
         "needs_review": LISTS["review"](record),
         "has_waiting_mail": LISTS["mail-waiting"](record),
         "titles": titles,
-        "title_trigrams": " ".join(trigrams),
+        "title_trigrams": " ".join(_trigrams(titles)),
         # Only earlier versions read these three, which they may do during an upgrade.
         "paid_cents": sale.paid_cents,
         "refunded_cents": sale.refunded_cents,
@@ -161,12 +161,7 @@ def columns(record: OrderRecord) -> _Row:
 
 async def find(cursor: _Cursor, wanted: OrderFilter, count: int, *, is_derived: bool) -> list[_Row]:
     """Returns the first `count` rows and their ties. Unless `is_derived`, the conditions on `COLUMNS` are left out."""
-    known = _CONDITIONS | _DERIVED_CONDITIONS if is_derived else _CONDITIONS
-    conditions = [condition for name, condition in known.items() if getattr(wanted, name)]
-    lists = _LISTS | _DERIVED_LISTS if is_derived else _LISTS
-    conditions += [lists[name] for name in wanted.all_lists if name in lists]
-    if wanted.from_lab is not None:
-        conditions.append(_IS_FROM_LAB if wanted.from_lab else f"NOT {_IS_FROM_LAB}")
+    conditions = _sorted_conditions(wanted, is_derived=is_derived)
     end_ms = wanted.placed_before_ms or TIME_MS_MAX
     values = msgspec.structs.asdict(wanted) | {"start": _time(wanted.placed_from_ms), "end": _time(end_ms)}
     values |= {"count": count, "nearby": _NEARBY, "trigrams": _trigram_query(wanted.title_part), "tags": _tags(wanted)}
@@ -226,6 +221,17 @@ async def _positions(cursor: _Cursor, first: date, end: date) -> _Row:
     return {"lowest": min(found, default=0), "highest": max(found, default=0)}
 
 
+def _sorted_conditions(wanted: OrderFilter, *, is_derived: bool) -> list[str]:
+    """Returns the conditions that PostgreSQL can check while it reads by position."""
+    known = _CONDITIONS | _DERIVED_CONDITIONS if is_derived else _CONDITIONS
+    conditions = [condition for name, condition in known.items() if getattr(wanted, name)]
+    lists = _LISTS | _DERIVED_LISTS if is_derived else _LISTS
+    conditions += [lists[name] for name in wanted.all_lists if name in lists]
+    if wanted.from_lab is not None:
+        conditions.append(_IS_FROM_LAB if wanted.from_lab else f"NOT {_IS_FROM_LAB}")
+    return conditions
+
+
 def _unsorted_conditions(wanted: OrderFilter, *, is_derived: bool) -> dict[str, str]:
     """Maps each condition that has no sorted index to a condition with which another index finds its candidates."""
     conditions: dict[str, str] = {}
@@ -248,6 +254,14 @@ def _tags(wanted: OrderFilter) -> list[str]:
     return [*(name for name in wanted.lists if name in _TAGGED), *filter(None, [wanted.document])]
 
 
+def _trigrams(titles: str) -> set[str]:
+    """The last two "trigrams" of a title are shorter, so that every part of a title is the start of some trigram."""
+    trigrams: set[str] = set()
+    for title in titles.split():
+        trigrams.update(title[start : start + 3] for start in range(len(title)))
+    return trigrams
+
+
 def _trigram_query(title: str) -> str:
     return " & ".join(title[start : start + 3] for start in range(len(title) - 2)) or f"{title}:*"
 
@@ -259,9 +273,11 @@ async def _first(cursor: _Cursor, where: str, order: str, unsorted: dict[str, st
         return await _rows(cursor, f"SELECT * FROM order_records WHERE {where} {page}", values)
     # A GIN or GiST index returns all matches, unsorted. That is slow for a bestseller, but a bestseller fills the
     # page from the nearest orders. PostgreSQL's statistics cannot tell the two cases apart.
-    matches, is_candidate = " AND ".join(unsorted), " AND ".join(unsorted.values())
+    matches = " AND ".join(unsorted)
+    is_candidate = " AND ".join(unsorted.values())
     select = f"SELECT position, titles, items, committed_copies, entry_times, tags FROM order_records WHERE {where}"
-    nearby, indexed = f"{select} {order} LIMIT %(nearby)s", f"{select} AND {is_candidate} OFFSET 0"
+    nearby = f"{select} {order} LIMIT %(nearby)s"
+    indexed = f"{select} AND {is_candidate} OFFSET 0"
     for candidates in (nearby, indexed):
         query = f"SELECT position FROM ({candidates}) AS candidates WHERE {matches} {order} LIMIT %(count)s"
         positions = [row["position"] for row in await _rows(cursor, query, values)]

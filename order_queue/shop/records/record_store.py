@@ -139,8 +139,9 @@ class EntrySums(msgspec.Struct, frozen=True):
 
 
 class RecordStore:
-    """Connects on first use, and reconnects after any failure. Calls are serialized on one connection.
+    """Writes, reads and searches the completed orders in PostgreSQL.
 
+    It connects on first use, and reconnects after any failure. Calls are serialized on one connection.
     Every method may raise one of STORE_ERRORS.
     """
 
