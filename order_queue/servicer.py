@@ -269,10 +269,13 @@ class OrderQueueServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
 
 
 def _wants_leader(request: pb.GetOrderRequest) -> bool:
+    if request.with_delivery:
+        # A follower could return an address that has been corrected or erased.
+        return True
     if request.HasField("from_leader"):
         return request.from_leader
-    # Callers up to release 1.0 lack that field, and rely on these two instead.
-    return request.with_delivery or request.check_bill
+    # Callers up to release 1.0 lack that field, and rely on this one instead.
+    return request.check_bill
 
 
 def _record_for_lab(record: OrderRecord) -> None:

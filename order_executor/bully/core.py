@@ -75,7 +75,9 @@ def rank(node_id: str) -> tuple[int, str]:
 
 
 class BullyCore:
-    """Call `start` first, then `step` for each message and `tick` for each tick.
+    """One node's state in the Bully election.
+
+    Call `start` first, then `step` for each message and `tick` for each tick.
 
     Each method returns the messages to send.
     """

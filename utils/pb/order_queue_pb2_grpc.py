@@ -103,7 +103,7 @@ class OrderQueueServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def GetOrder(self, request, context):
-        """The read is linearizable, except that without from_leader, any node returns a completed order that
+        """The read is linearizable, except that without with_delivery or from_leader, any node returns a completed order that
         has no bill. Its outcome is final, but a later refund or shipment may be missing. NOT_FOUND for an unknown order.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)

@@ -128,7 +128,7 @@ def resolve_order_id(shop: Shop, reference: str) -> str:
 
 def get_order(shop: Shop, order_id: str) -> OrderRecord:
     """Returns the order with its encrypted delivery data. Raises NotFoundError."""
-    request = GetOrderRequest(order_id=order_id, with_delivery=True, from_leader=True)
+    request = GetOrderRequest(order_id=order_id, with_delivery=True)
     return shop.run_for_order(shop.queue.GetOrder, request, timeout=TIMEOUT_S)
 
 
