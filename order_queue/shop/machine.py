@@ -210,14 +210,13 @@ class ShopMachine(RetainedOrders):
             pending=self.queue.snapshot(),
             ended=[],
             unrecorded=[],
-            forgotten=self._evicted.dump(),
             test_below=self.test_below,
             events_read_to_ms=self.events_read_to_ms,
             ledger=replace(self.ledger, issued=self.ledger.issued.copy()),
             format=self.format,
             skipped=self.skipped,
         )
-        return CapturedState(state, self._completed.capture(), self._unrecorded.copy())
+        return CapturedState(state, self._completed.capture(), self._unrecorded.copy(), self._evicted.capture())
 
     def _change(self, index: int, command: commands.ChangeOrder) -> commands.ChangeResult:
         order_id, bounds = command.order_id, command.bounds

@@ -61,5 +61,4 @@ class MemoryUse:
 
     @property
     def _evicted_peak_bytes(self) -> int:
-        # A capture copies the ids once more.
-        return self.evicted_orders * _EVICTED_ID_BYTES * (_COPIES + 1)
+        return self.evicted_orders * _EVICTED_ID_BYTES * _COPIES

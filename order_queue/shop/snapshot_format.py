@@ -10,6 +10,7 @@ import io
 import itertools
 import struct
 import zlib
+from array import array
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final, TypeVar
@@ -57,7 +58,6 @@ _PAGED_MARK: Final = b"\xc1"
 _PART_HEADER: Final = struct.Struct(">BI")
 _PENDING_PER_PART: Final = 50
 _UNRECORDED_PER_PART: Final = 1_000
-_EVICTED_BYTES_PER_PART: Final = 1024 * 1024
 
 
 class _Part(enum.IntEnum):
@@ -70,15 +70,21 @@ class _Part(enum.IntEnum):
 
 @dataclass(frozen=True)
 class CapturedState:
-    """A copy of the state, which any thread may encode. `pages` and `unrecorded` stand in for the lists of `state`."""
+    """A copy of the state, which any thread may encode. The other fields hold what `state` leaves empty."""
 
     state: QueueState
     pages: list[Page]
     # Log indexes by order id.
     unrecorded: dict[str, int]
+    evicted: "list[array[int]]"
 
     def encode_flat(self) -> bytes:
-        state = replace(self.state, ended=list(encoded_records(self.pages)), unrecorded=list(self._unrecorded_pairs()))
+        state = replace(
+            self.state,
+            ended=list(encoded_records(self.pages)),
+            unrecorded=list(self._unrecorded_pairs()),
+            forgotten=b"".join(self.evicted),
+        )
         return SNAPSHOT.encode(state, version=max(_FLAT_SINCE, state.format))
 
     def encode_paged(self) -> bytes:
@@ -90,14 +96,14 @@ class CapturedState:
         return output.getvalue()
 
     def _parts(self) -> Iterator[tuple[_Part, bytes]]:
-        yield _Part.STATE, _pack(replace(self.state, pending=[], forgotten=b""))
+        yield _Part.STATE, _pack(replace(self.state, pending=[]))
         for records in _batches(self.state.pending, _PENDING_PER_PART):
             yield _Part.PENDING, _pack(records)
         for pairs in _batches(self._unrecorded_pairs(), _UNRECORDED_PER_PART):
             yield _Part.UNRECORDED, _pack(pairs)
         # The ids are random, so they do not compress.
-        for start in range(0, len(self.state.forgotten), _EVICTED_BYTES_PER_PART):
-            yield _Part.EVICTED, self.state.forgotten[start : start + _EVICTED_BYTES_PER_PART]
+        for ids in self.evicted:
+            yield _Part.EVICTED, ids.tobytes()
         for page in self.pages:
             yield _Part.PAGE, compressed(page)
 

@@ -15,10 +15,16 @@ class OrderIds:
     def __init__(self, dump: bytes = b"") -> None:
         """Restores a set from the output of `dump()`. Raises ValueError if the bytes are truncated."""
         self._buckets: dict[int, array[int]] = {}
+        # The keys of the buckets that a capture may still read. Such a bucket is copied before it changes.
+        self._shared: set[int] = set()
         ids = array("Q")
         ids.frombytes(dump)
-        for number in ids:
-            self._bucket(number).append(number)
+        start = 0
+        while start < len(ids):
+            key = _first_digits(ids[start])
+            end = bisect_left(ids, key + 1, lo=start, key=_first_digits)
+            self._buckets[key] = ids[start:end]
+            start = end
         self._count = len(ids)
 
     def add(self, order_id: str) -> None:
@@ -40,6 +46,11 @@ class OrderIds:
         """Serializes the set. Equal sets give equal bytes on machines with the same byte order."""
         return b"".join(self._buckets[first_digits].tobytes() for first_digits in sorted(self._buckets))
 
+    def capture(self) -> "list[array[int]]":
+        """Returns the pieces of `dump()` without copying them. Later changes do not affect them."""
+        self._shared = set(self._buckets)
+        return [self._buckets[key] for key in sorted(self._buckets)]
+
     def __contains__(self, order_id: str) -> bool:
         number = int(order_id[:_DIGITS], 16)
         bucket = self._buckets.get(_first_digits(number), ())
@@ -50,7 +61,11 @@ class OrderIds:
         return self._count
 
     def _bucket(self, number: int) -> "array[int]":
-        return self._buckets.setdefault(_first_digits(number), array("Q"))
+        key = _first_digits(number)
+        if key in self._shared:
+            self._shared.remove(key)
+            self._buckets[key] = self._buckets[key][:]
+        return self._buckets.setdefault(key, array("Q"))
 
 
 def _first_digits(number: int) -> int:
