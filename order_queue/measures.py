@@ -16,12 +16,13 @@ def watch(node: Consensus, machine: ShopMachine, counting: CountingMachine) -> N
         return counting.totals() if node.status.ready else None
 
     def completed() -> list[Figure]:
-        if (found := totals()) is None:
+        found = totals()
+        if found is None:
             return []
-        return [
-            (sum(orders for (its_state, _), orders in found.items() if its_state == state), {"state": state})
-            for state in (OrderState.APPROVED.value, OrderState.REJECTED.value)
-        ]
+        by_state = {OrderState.APPROVED.value: 0, OrderState.REJECTED.value: 0}
+        for (state, _), orders in found.items():
+            by_state[state] += orders
+        return [(orders, {"state": state}) for state, orders in by_state.items()]
 
     def rejected() -> list[Figure]:
         found = totals() or {}

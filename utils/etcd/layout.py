@@ -66,13 +66,19 @@ _snapshot_decoder = msgspec.msgpack.Decoder(SnapshotPointer)
 
 
 class Layout:
+    """The keys of one cluster. It builds their transactions and decodes the responses, without any I/O."""
+
     def __init__(self, cluster_id: str) -> None:
         root = b"%b%d/%b/" % (_ROOT, VERSION, cluster_id.encode())
         # Followers watch this key range, which changes whenever the leader changes or the log grows.
-        self.watch_start, self.watch_end = root + b"now/", root + b"now0"
-        self._leader, self._head = self.watch_start + b"leader", self.watch_start + b"head"
-        self._log, self._log_end = root + b"log/", root + b"log0"
-        self._snapshot, self._chunks = root + b"snapshot", root + b"snapshots/"
+        self.watch_start = root + b"now/"
+        self.watch_end = root + b"now0"
+        self._leader = self.watch_start + b"leader"
+        self._head = self.watch_start + b"head"
+        self._log = root + b"log/"
+        self._log_end = root + b"log0"
+        self._snapshot = root + b"snapshot"
+        self._chunks = root + b"snapshots/"
 
     def look(self, after: int) -> pb.TxnRequest:
         """Reads the leader, the last log index, the snapshot pointer, and the commands that follow index `after`.

@@ -46,7 +46,9 @@ _FOLLOWER_READ_S_MAX = 0.5
 
 
 class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
-    """Use a node from one event loop only. Stop the node before stopping its RPC server.
+    """A `ConsensusNode` whose log is in etcd.
+
+    Use a node from one event loop only. Stop the node before stopping its RPC server.
 
     Nodes that use etcd do not send messages to each other, so GetRaftStatus is the only RaftService method they serve.
     """
@@ -128,14 +130,17 @@ class EtcdNode(raft_pb2_grpc.RaftServiceServicer):
     @property
     def status(self) -> RaftStatus:
         """Reports no leader if etcd has been unreachable for a whole lease period."""
-        leads, is_ready = False, False
-        leader, term = self._leader, self._term
-        if (leading := self._leading) is not None:
+        leading = self._leading
+        if leading is None:
+            leads = is_ready = False
+            term = self._term
+            is_stale = time.monotonic() - self._last_read_at > self._config.etcd_lease_s
+            leader = None if is_stale else self._leader
+        else:
             leads = leading.lease.is_held
             is_ready = leads and not leading.is_resigning
-            leader, term = (self._self if leads else None), leading.term
-        elif time.monotonic() - self._last_read_at > self._config.etcd_lease_s:
-            leader = None
+            term = leading.term
+            leader = self._self if leads else None
         return RaftStatus(
             node_id=self._config.node_id,
             role=RaftRole.LEADER if leads else RaftRole.FOLLOWER,

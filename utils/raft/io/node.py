@@ -38,7 +38,10 @@ LIMITS = CoreLimits(committed_per_ready=256)
 
 
 class RaftNode:
-    """Use a node from one event loop only. Stop the node before stopping its RPC server."""
+    """One member of a Raft cluster, with its disk, its connections and its state machine.
+
+    Use a node from one event loop only. Stop the node before stopping its RPC server.
+    """
 
     def __init__(
         self,

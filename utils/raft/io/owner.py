@@ -110,36 +110,16 @@ class Owner:
             self.applier.restore(stored.snapshot)
         except FormatTooNewError as error:
             raise error.at(f"the snapshot in {self._config.data_dir}") from None
-        config, hard_state = self._config, stored.hard_state
-        if config.join and hard_state.doubt is Doubt.EMPTY:
-            # RAFT_JOIN says that the cluster exists, so this node must not help to found one.
-            hard_state = HardState(hard_state.current_term, hard_state.voted_for, Doubt.DAMAGED)
-        # A node that recovers may be an initial voter that has lost its disk, and then no log entry lists the voters.
-        # If it is a new node instead, it stays in doubt until it has such an entry.
-        knows_voters = is_initial_voter or not config.join or (config.recovers and len(config.peers) > 1)
-        self.core = RaftCore(
-            node_id=config.node_id,
-            voters=config.peers if knows_voters else {},
-            hard_state=hard_state,
-            snapshot=stored.snapshot,
-            base=stored.base,
-            entries=stored.entries,
-            random_ticks=self._random_ticks,
-            election_ticks=self._election_ticks,
-            heartbeat_ticks=self._heartbeat_ticks,
-            limits=self._limits,
-            may_be_new=bool(config.join) and not is_initial_voter,
-            new_founding_id=self._random_ticks(1, FOUNDING_ID_MAX),
-        )
-        log.info("this node has read its log", term=hard_state.current_term, last_log_index=self.core.last_index)
-        if hard_state.doubt:
-            log.info("this node counts in no majority until its peers confirm its data", doubt=hard_state.doubt.name)
+        self.core = self._restored_core(stored, is_initial_voter=is_initial_voter)
+        log.info("this node has read its log", term=self.core.current_term, last_log_index=self.core.last_index)
+        if self.core.doubt:
+            log.info("this node counts in no majority until its peers confirm its data", doubt=self.core.doubt.name)
         self._addresses.configured = self.core.configuration.members
         self._recorder.started(self.core)
         self._writer.start()
         # A round serves many requests, so it must not inherit the context variables of the task that calls `wake`.
-        loop, context = asyncio.get_running_loop(), copy_context()
-        self._begin_round = partial(loop.call_soon, self._round, self.core, context=context)
+        loop = asyncio.get_running_loop()
+        self._begin_round = partial(loop.call_soon, self._round, self.core, context=copy_context())
         self._ticker.start()
         self._publish()
         self.wake()
@@ -222,6 +202,30 @@ class Owner:
             last_log_term=core.last_term,
             founding_id=core.founding_id,
             disk_problem=self._disk.problem,
+        )
+
+    def _restored_core(self, stored: StoredState, *, is_initial_voter: bool) -> RaftCore:
+        config = self._config
+        hard_state = stored.hard_state
+        if config.join and hard_state.doubt is Doubt.EMPTY:
+            # RAFT_JOIN says that the cluster exists, so this node must not help to found one.
+            hard_state = HardState(hard_state.current_term, hard_state.voted_for, Doubt.DAMAGED)
+        # A node that recovers may be an initial voter that has lost its disk, and then no log entry lists the voters.
+        # If it is a new node instead, it stays in doubt until it has such an entry.
+        knows_voters = is_initial_voter or not config.join or (config.recovers and len(config.peers) > 1)
+        return RaftCore(
+            node_id=config.node_id,
+            voters=config.peers if knows_voters else {},
+            hard_state=hard_state,
+            snapshot=stored.snapshot,
+            base=stored.base,
+            entries=stored.entries,
+            random_ticks=self._random_ticks,
+            election_ticks=self._election_ticks,
+            heartbeat_ticks=self._heartbeat_ticks,
+            limits=self._limits,
+            may_be_new=bool(config.join) and not is_initial_voter,
+            new_founding_id=self._random_ticks(1, FOUNDING_ID_MAX),
         )
 
     def _round(self, core: RaftCore) -> None:

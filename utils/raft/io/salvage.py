@@ -15,7 +15,8 @@ _CAUSE: Final = "cause.txt"
 
 def intact_records(files: Files, paths: Sequence[Path]) -> tuple[LogBase, list[Frame]]:
     """Returns the newest log's base, and its records up to the first one that is broken or missing."""
-    base, sequence = LogBase(), 1
+    base = LogBase()
+    sequence = 1
     frames: list[Frame] = []
     for path in paths:
         try:
@@ -24,10 +25,13 @@ def intact_records(files: Files, paths: Sequence[Path]) -> tuple[LogBase, list[F
         except LogDamagedError:
             continue
         if header.base is not None:
-            base, frames, sequence = header.base, [], header.first_sequence
+            base = header.base
+            frames = []
+            sequence = header.first_sequence
         while (frame := read_frame(data, position)) is not None and frame.sequence == sequence:
             frames.append(frame)
-            position, sequence = frame.end, sequence + 1
+            position = frame.end
+            sequence += 1
     return base, frames
 
 

@@ -107,6 +107,8 @@ _decode = msgspec.msgpack.Decoder(_RecordWithFlags).decode
 
 
 class FileStorage:
+    """The `Storage` of a real node: log files and one snapshot, in a directory that it locks."""
+
     def __init__(
         self,
         directory: Path,

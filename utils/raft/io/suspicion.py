@@ -15,6 +15,8 @@ _PROBE_TIMEOUT_S = 5.0
 
 
 class Suspicion:
+    """A failure detector that probes the leader when its stream closes."""
+
     def __init__(self, suspect: Callable[[str], None]) -> None:
         """`suspect(peer)` is called when a peer's stream has closed and nothing is listening at the peer's address."""
         self._suspect = suspect

@@ -24,6 +24,8 @@ _FULL_RETRY_S = 0.5
 
 
 class LogWriter:
+    """A queue of Readies, and the task that makes them durable in order."""
+
     def __init__(
         self, storage: Storage, written: Callable[[Sequence[Ready]], None], full: Callable[[bool], None]
     ) -> None:
