@@ -86,7 +86,8 @@ class TimelineItem(msgspec.Struct, frozen=True, omit_defaults=True):
     texts: Personal[tuple[str, ...]] = ()
 
 
-class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True):
+# A record is never part of a cycle, and scanning 10,000 pending ones would pause the queue for 50 ms.
+class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     """The queue's record of an order.
 
     An order is completed exactly once. After that, it can be refunded or shipped, and its personal data can be erased.

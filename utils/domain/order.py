@@ -131,7 +131,7 @@ BRAND_TEST_APPROVED: Final = "test-approved"
 BRAND_TEST_DECLINED: Final = "test-declined"
 
 
-class PaymentInstrument(msgspec.Struct, frozen=True):
+class PaymentInstrument(msgspec.Struct, frozen=True, gc=False):
     """The only details of a card or bank account that are kept after verification."""
 
     method: PaymentMethod
@@ -218,7 +218,7 @@ class BillTerms(msgspec.Struct, frozen=True, omit_defaults=True):
         return bool(self.seller or self.country or self.operator or self.tender or self.is_practice)
 
 
-class QueuedOrder(msgspec.Struct, HasAmounts, frozen=True):
+class QueuedOrder(msgspec.Struct, HasAmounts, frozen=True, gc=False):
     """An accepted order, which is executed exactly as it was priced and verified."""
 
     order_id: str
