@@ -101,12 +101,31 @@ class _SheetScanner:
         return self._marks
 
     def _start(self, name: str, attributes: dict[str, str]) -> None:
+        # Cells and values are handled inline, because a method call for each would slow down the scan.
         tag = _local(name) if ":" in name else name
         match tag:
             case "c":
-                self._start_cell(attributes)
+                self._cell = attributes
+                self._value = None
+                # A reference looks like "B7". A cell without one follows the previous cell.
+                reference = attributes.get("r")
+                if reference:
+                    letters = reference.rstrip("0123456789")
+                    self._row = int(reference[len(letters) :]) - 1
+                    self._column = column_index_from_string(letters) - 1
+                else:
+                    self._column += 1
+                is_error = attributes.get("t") == "e"
+                if is_error:
+                    self._parser.EndElementHandler = self._end
             case "v" | "is":
-                self._start_value()
+                is_number = self._cell.get("t", "n") == "n"
+                unit = self._units.get(self._cell.get("s", "0")) if is_number else None
+                self._marks.add(self._row, self._column, unit)
+                is_formula_or_error = self._parser.EndElementHandler is not None
+                if is_formula_or_error:
+                    self._value = []
+                    self._parser.CharacterDataHandler = self._value.append
             case "f":
                 # A formula may lack its result, which shows only at the end of the cell.
                 self._parser.EndElementHandler = self._end
@@ -119,30 +138,6 @@ class _SheetScanner:
         else:
             self._row += 1
         self._column = -1
-
-    def _start_cell(self, attributes: dict[str, str]) -> None:
-        self._cell = attributes
-        self._value = None
-        # A cell without a reference, such as "B7", follows the previous one.
-        reference = attributes.get("r")
-        if reference:
-            letters = reference.rstrip("0123456789")
-            self._row = int(reference[len(letters) :]) - 1
-            self._column = column_index_from_string(letters) - 1
-        else:
-            self._column += 1
-        is_error = attributes.get("t") == "e"
-        if is_error:
-            self._parser.EndElementHandler = self._end
-
-    def _start_value(self) -> None:
-        is_number = self._cell.get("t", "n") == "n"
-        unit = self._units.get(self._cell.get("s", "0")) if is_number else None
-        self._marks.add(self._row, self._column, unit)
-        is_formula_or_error = self._parser.EndElementHandler is not None
-        if is_formula_or_error:
-            self._value = []
-            self._parser.CharacterDataHandler = self._value.append
 
     def _end(self, name: str) -> None:
         if _local(name) != "c":
