@@ -32,6 +32,7 @@ def test_the_link_opens_the_invoice_and_its_secret_goes_nowhere() -> None:
     with (
         capture_logs() as logs,
         mock.patch.object(tracing, "request", return_value=nullcontext()) as span,
+        mock.patch.object(tracing, "is_on", return_value=True),
         mock.patch.object(tracing, "here", return_value=True),
     ):
         response = shop.client.get(LINKS.document_path(order_id, 2))

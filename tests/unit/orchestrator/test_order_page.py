@@ -294,6 +294,7 @@ def test_the_secret_goes_nowhere(ending: str, method: str, failures: int) -> Non
     with (
         capture_logs() as logs,
         mock.patch.object(tracing, "request", return_value=nullcontext()) as span,
+        mock.patch.object(tracing, "is_on", return_value=True),
         mock.patch.object(tracing, "here", return_value=True),
         mock.patch.object(metrics, "record") as metric,
     ):
