@@ -95,15 +95,16 @@ class Admission:
     def schedule_retry(self, at_least_s: int) -> int:
         """Returns the Retry-After for a refused checkout, and counts its client as part of the backlog until then.
 
-        The delay is uniform over the time that the backlog needs. Clients thus return at about twice the rate at which
-        orders complete: often enough to keep the slots busy, and rarely enough that refusing them costs little.
+        The delay is random, from half to all of the time that the backlog needs. Clients thus return a third faster
+        than orders complete: often enough to keep the slots busy, and rarely enough that refusing them costs little.
         """
         now = int(self._clock())
         for past in [second for second in self._due_back if second <= now]:
             del self._due_back[past]
         # By Little's law, a slot becomes free every `_held_s / _slots` seconds.
         backlog_s = int(self._due_back.total() * self._held_s / self._slots)
-        delay_s = random.randint(at_least_s, min(at_least_s + backlog_s, RETRY_AFTER_S_MAX))
+        spread_s = min(backlog_s, RETRY_AFTER_S_MAX - at_least_s)
+        delay_s = at_least_s + random.randint(spread_s // 2, spread_s)
         self._due_back[now + delay_s] += 1
         return delay_s
 

@@ -155,5 +155,5 @@ async def test_a_backlog_returns_fast_enough_to_keep_the_shop_busy_but_not_much_
         refusals += refused
     assert max(due_at) <= now
     # With a constant delay of one second, the average customer would be refused 14 times.
-    assert refusals < 3 * customers
+    assert refusals < 2 * customers
     assert gate.schedule_retry(at_least_s=1) == 1
