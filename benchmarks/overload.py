@@ -3,7 +3,7 @@
 python -m benchmarks.overload [SHOP ...] [--start-load N] [--plot FILE.svg]
 
 A closed loop first measures the calm rate. In the burst, arrivals then rise from that rate to three times as much
-within 30 s. In the recovery, they stay at half the calm rate until the backlog has gone, for at most two minutes.
+within 30 s. In the recovery, they stay at half the calm rate until the backlog has gone, or the goal is missed.
 
 A SHOP is `ours`, `polling` (ours, with clients that always poll), a rival of benchmarks/comparison.py, or a commit.
 """
@@ -39,7 +39,6 @@ RECOVERY_LOAD: Final = 0.5
 GOAL: Final = 0.8
 CALM_S: Final = 10
 BURST_S: Final = 30
-RECOVERY_S_MAX: Final = 120
 _POLLING: Final = "polling"
 _LABELS: Final = {OURS: "bookstore", _POLLING: "bookstore, polled", "dbos-batch": "DBOS", "dbos-steps": "DBOS"}
 _SAMPLES_PER_POINT: Final = 5
@@ -107,6 +106,13 @@ def _load_at(seconds: float, start_load: float) -> float:
     return start_load + (PEAK_LOAD - start_load) * seconds / BURST_S
 
 
+def _recovery_s_max(start_load: float) -> int:
+    """Returns how long a shop that just meets the goal needs for its backlog."""
+    mean_load = (start_load + PEAK_LOAD) / 2
+    backlog_s = (mean_load - GOAL) * BURST_S
+    return round(backlog_s / (GOAL - RECOVERY_LOAD))
+
+
 async def _drive(crowd: Crowd, start_load: float) -> Run:
     async def sample_after(seconds: float) -> Sample:
         await asyncio.sleep(seconds)
@@ -122,7 +128,7 @@ async def _drive(crowd: Crowd, start_load: float) -> Run:
         raise RuntimeError(f"the calm shop completed no order: {crowd.counts}")
     crowd.waits_s.clear()
     arrivals = asyncio.create_task(crowd.keep_arriving(lambda at_s: run.calm_per_s * _load_at(at_s, start_load)))
-    for second in range(1, BURST_S + RECOVERY_S_MAX + 1):
+    for second in range(1, BURST_S + _recovery_s_max(start_load) + 1):
         run.samples.append(await sample_after(calm.at_s + second - time.monotonic()))
         if run.has_recovered:
             break
@@ -174,7 +180,7 @@ def chart(curves: dict[str, list[Point]], start_load: float) -> str:
     completed = {f"completed: {_LABELS.get(name, name)}": curve for name, curve in curves.items()}
     return line_chart(
         {"offered": offered, **completed},
-        x_title="seconds since the start of the burst; a line ends when its backlog has gone, or at 150 s",
+        x_title="seconds since the start of the burst; a line ends when its backlog has gone, or at the time limit",
         y_title="orders/s ÷ the shop's calm rate",
         steps=(15, 0.5),
     )
