@@ -16,7 +16,7 @@ from bookstore.shop.sales.order_facts import due_cents, money, unshipped_leftove
 from shop_rules.accounts.ledger import entries_of
 from shop_rules.changes.money import KeepRest
 from shop_rules.orders.order_status import OrderProblem, has_problem
-from shop_rules.record.bill import OWED, RETURNED, BillState, RefundState
+from shop_rules.record.bill import OWED, RETURNED, Bill, BillState, RefundState
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.order_states import FulfilmentState, Transition
 from utils.domain.money import format_cents
@@ -153,33 +153,44 @@ def _settle(shop: Shop, given: argparse.Namespace, operator: str) -> None:
 def _standing(record: OrderRecord) -> str:
     """Says where the order's money stands, and which commands come next."""
     bill = bills.require_bill(record)
+    if bill.closing:
+        return _standing_when_cancelled(record, bill)
+    if due_cents(record) or bill.difference_cents:
+        return _standing_with_difference(record, bill)
+    paid = f"Order {record.number} is paid: {money(record, bill.received_cents)} received."
+    if bill.owed_cents:
+        return f"{paid} {_how_to_repay(record, bill.owed_cents)}"
+    return f"{paid} It has refunds: `orders show` lists them." if bill.refunds else paid
+
+
+def _standing_when_cancelled(record: OrderRecord, bill: Bill) -> str:
+    advice = "Nothing is owed to the customer."
+    left_cents = bill.received_cents - bill.refunded_cents
+    if left_cents > 0:
+        advice = f"{_how_to_repay(record, left_cents)} If you mistyped, {_how_to_reverse(record.number)}"
+    received = money(record, bill.received_cents)
+    return f"Order {record.number} was cancelled, and stays cancelled. It has received {received}. {advice}"
+
+
+def _standing_with_difference(record: OrderRecord, bill: Bill) -> str:
     number = record.number
     received = money(record, bill.received_cents)
     difference = money(record, abs(bill.difference_cents))
-    if bill.closing:
-        advice = "Nothing is owed to the customer."
-        if (left_cents := bill.received_cents - bill.refunded_cents) > 0:
-            advice = f"{_how_to_repay(record, left_cents)} If you mistyped, {_how_to_reverse(number)}"
-        return f"Order {number} was cancelled, and stays cancelled. It has received {received}. {advice}"
     exact = format_cents(abs(bill.difference_cents), record.currency)
     state = "paid" if bill.is_paid else "still unpaid"
     start = f"Order {number} is {state}. {received} is recorded, but the bill is {money(record, bill.price_cents)}"
-    if due_cents(record):
-        returned = f" If the books come back, run `orders cancel {number} --returned`."
-        return (
-            f"{start}: {difference} is missing. When it arrives, run `orders payment {number} --amount {exact}`. "
-            f"To do without it, run `orders settle {number} --write-off {exact}`."
-            f"{returned if record.allows(Transition.RETURN_UNPAID) else ''}"
-        )
-    if bill.difference_cents:
+    if not due_cents(record):
         return (
             f"{start}: that is {difference} too much. Run `orders settle {number}` with `--repay {exact}` or "
             f"`--keep {exact}`. If you mistyped, {_how_to_reverse(number)}"
         )
-    paid = f"Order {number} is paid: {received} received."
-    if bill.owed_cents:
-        return f"{paid} {_how_to_repay(record, bill.owed_cents)}"
-    return f"{paid} It has refunds: `orders show` lists them." if bill.refunds else paid
+    text = (
+        f"{start}: {difference} is missing. When it arrives, run `orders payment {number} --amount {exact}`. "
+        f"To do without it, run `orders settle {number} --write-off {exact}`."
+    )
+    if record.allows(Transition.RETURN_UNPAID):
+        text += f" If the books come back, run `orders cancel {number} --returned`."
+    return text
 
 
 def _how_to_reverse(number: str) -> str:

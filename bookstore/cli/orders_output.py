@@ -33,8 +33,9 @@ from shop_rules.invoices.document import title_of
 from shop_rules.orders.order_status import status_of
 from shop_rules.record.bill import OWED, Bill, BillRefund, BillState, RefundState
 from shop_rules.record.entries import EntryKind
-from shop_rules.record.order_record import OrderRecord, OrderState
+from shop_rules.record.order_record import OrderRecord, OrderState, WholeRefund
 from shop_rules.record.order_states import FulfilmentState
+from shop_rules.record.withdrawal import Withdrawal
 from shop_rules.settings.schema import ShopSettings
 from shop_rules.text import addresses
 from utils.domain.money import CURRENCY_CODE, format_cents
@@ -112,22 +113,35 @@ def show_order(record: OrderRecord, time_zone: str = "") -> None:
     if record.order is not None:
         _show_contents(record, record.order, time_zone)
     print(f"  order number {record.number}")
-    for reason in record.reasons:
-        say(f"  {reason.message} ({reason.code})")
-    for reason in record.order.review_reasons if record.order else ():
-        say(f"  flagged as possible fraud: {reason.message}")
-    if (bill := record.bill) is not None:
-        _show_bill(record, bill, time_zone)
-    elif refund := record.refund:
-        in_utc = f"{datetime.fromtimestamp(refund.requested_at_ms / 1_000, UTC):%Y-%m-%d %H:%M:%S} UTC"
-        at = local_time(refund.requested_at_ms, time_zone) if time_zone else in_utc
-        copies = "the copies return to stock" if refund.restock else "the copies are lost"
-        say(f"  refund requested by {refund.operator} at {at}: {refund.reason}")
-        print(f"  {copies}; " + (f"done, {refund.refund_code}" if refund.refund_code else "not done yet"))
+    _show_reasons(record)
+    if record.bill is not None:
+        _show_bill(record, record.bill, time_zone)
+    elif record.refund:
+        _show_simulated_refund(record.refund, time_zone)
     _show_entries(record, time_zone)
     _show_marks(record, time_zone)
     if record.mails:
-        print(f"  email: {', '.join(f'{mail.kind} ({mail.state})' for mail in record.mails)}")
+        mails = ", ".join(f"{mail.kind} ({mail.state})" for mail in record.mails)
+        print(f"  email: {mails}")
+
+
+def _show_reasons(record: OrderRecord) -> None:
+    for reason in record.reasons:
+        say(f"  {reason.message} ({reason.code})")
+    if record.order is not None:
+        for reason in record.order.review_reasons:
+            say(f"  flagged as possible fraud: {reason.message}")
+
+
+def _show_simulated_refund(refund: WholeRefund, time_zone: str) -> None:
+    if time_zone:
+        at = local_time(refund.requested_at_ms, time_zone)
+    else:
+        at = f"{datetime.fromtimestamp(refund.requested_at_ms / 1_000, UTC):%Y-%m-%d %H:%M:%S} UTC"
+    say(f"  refund requested by {refund.operator} at {at}: {refund.reason}")
+    copies = "the copies return to stock" if refund.restock else "the copies are lost"
+    progress = f"done, {refund.refund_code}" if refund.refund_code else "not done yet"
+    print(f"  {copies}; {progress}")
 
 
 def _show_entries(record: OrderRecord, time_zone: str) -> None:
@@ -251,21 +265,33 @@ def _show_refund(record: OrderRecord, bill: Bill, refund: BillRefund, time_zone:
 
 
 def show_withdrawals(record: OrderRecord, customers: CustomerData | None, time_zone: str) -> None:
-    for one in record.withdrawals:
-        state = "open" if one in unsettled(record) else "the order is cancelled or refunded"
-        if one.closed_at_ms:
-            state = f"dealt with by {one.closed_by} at {local_time(one.closed_at_ms, time_zone)}"
-        kind = "withdrawal" if one.is_verified else "unverified withdrawal"
-        say(f"  {kind} received at {local_time(one.at_ms, time_zone)}: {state}")
-        if statement := customers and customers.statement(record, one):
-            say(f"    from {', '.join(filter(None, (statement.name, statement.email)))}")
-            if statement.comment:
-                say(f"    comment: {statement.comment}")
-        else:
-            print(f"    the statement is {'encrypted with another key' if one.statement else 'erased'}")
-    if due_ms := refund_by_ms(record, time_zone):
+    for withdrawal in record.withdrawals:
+        kind = "withdrawal" if withdrawal.is_verified else "unverified withdrawal"
+        state = _withdrawal_state(record, withdrawal, time_zone)
+        say(f"  {kind} received at {local_time(withdrawal.at_ms, time_zone)}: {state}")
+        _show_statement(record, withdrawal, customers)
+    due_ms = refund_by_ms(record, time_zone)
+    if due_ms:
         hold = "" if record.is_sent else "the order is held; "
         print(f"  {hold}the 14 days for a refund end on {local_time(due_ms, time_zone)[:10]}")
+
+
+def _withdrawal_state(record: OrderRecord, withdrawal: Withdrawal, time_zone: str) -> str:
+    if withdrawal.closed_at_ms:
+        return f"dealt with by {withdrawal.closed_by} at {local_time(withdrawal.closed_at_ms, time_zone)}"
+    return "open" if withdrawal in unsettled(record) else "the order is cancelled or refunded"
+
+
+def _show_statement(record: OrderRecord, withdrawal: Withdrawal, customers: CustomerData | None) -> None:
+    statement = customers.statement(record, withdrawal) if customers else None
+    if statement is None:
+        cause = "encrypted with another key" if withdrawal.statement else "erased"
+        print(f"    the statement is {cause}")
+        return
+    sender = ", ".join(filter(None, (statement.name, statement.email)))
+    say(f"    from {sender}")
+    if statement.comment:
+        say(f"    comment: {statement.comment}")
 
 
 def show_note(record: OrderRecord, customers: CustomerData | None) -> None:

@@ -144,23 +144,43 @@ def refund_part(
         amount_cents = sum(counts.get(item.title, 0) * item.unit_price_cents for item in items)
     else:
         raise InvalidInputError("a partial refund needs copies, the delivery or an amount")
-    # The reason is normalized, because somebody who types the command again may spell it slightly differently.
-    identity = key or (amount_cents, sorted(counts.items()), spelling.key(reason), *(["delivery"] if delivery else []))
+
+    identity = key or _default_identity(amount_cents, counts, reason, delivery=delivery)
     request_key = hashlib.sha256(msgspec.json.encode(identity)).hexdigest()
     refund_id = refund_id_of(order_id, request_key)
     # The response's `is_new` cannot tell a repeated call from a retry within this call.
     earlier = bill.find_refund(refund_id)
     if amount is None:
-        # Goodwill or a write-off may have left less than the price.
-        price_cents = amount_cents + (before.order.shipping_cents if delivery and before.order else 0)
-        amount_cents = min(price_cents, bill.refundable_cents + (earlier.amount_cents if earlier else 0))
+        if delivery and before.order:
+            amount_cents += before.order.shipping_cents
+        # Goodwill or a write-off may have left less than the price. A repeated call must not count its own refund.
+        own_cents = earlier.amount_cents if earlier else 0
+        amount_cents = min(amount_cents, bill.refundable_cents + own_cents)
     is_other = earlier and (earlier.copies, earlier.delivery, earlier.amount_cents) != (counts, delivery, amount_cents)
     if key and is_other:
         raise RefusedError(f"the key {key!r} was used for another refund of this order", argument="key")
-    restock = restock or _are_missing(shop, before, counts)
-    event = Refund(request_key, operator, reason, restock, counts, amount_cents, delivery or msgspec.UNSET)
+
+    event = Refund(
+        key=request_key,
+        operator=operator,
+        reason=reason,
+        restock=restock or _are_missing(shop, before, counts),
+        copies=counts,
+        amount_cents=amount_cents,
+        delivery=delivery or msgspec.UNSET,
+    )
     _require_shown(before, EditBill(event), shown_cents)
-    return PartialRefund(change_bill(shop, order_id, event, operator, wait_s), refund_id, earlier is not None)
+    after = change_bill(shop, order_id, event, operator, wait_s)
+    return PartialRefund(after, refund_id, is_repeat=earlier is not None)
+
+
+def _default_identity(amount_cents: int, counts: dict[str, int], reason: str, *, delivery: bool) -> list[object]:
+    """Returns the values by which a repeated refund without a key is recognised."""
+    # The reason is normalized, because somebody who types the command again may spell it slightly differently.
+    identity: list[object] = [amount_cents, sorted(counts.items()), spelling.key(reason)]
+    if delivery:
+        identity.append("delivery")
+    return identity
 
 
 def delivery_left_cents(record: OrderRecord) -> int:
