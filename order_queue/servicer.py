@@ -9,7 +9,7 @@ from order_queue import queue_commands as commands
 from order_queue.measures import measure
 from order_queue.shop import validation
 from order_queue.shop.capacity import capacity_problem
-from order_queue.shop.replica import Replica, known, now_ms, poll_deadline, queue_full, remaining_s
+from order_queue.shop.replica import NodeServicer, known, now_ms, poll_deadline, queue_full, remaining_s
 from order_queue.shop.wakeups import WORK, completion_of
 from shop_rules.convert import order_record_to_proto
 from shop_rules.record.order_record import OrderRecord, OrderState
@@ -29,19 +29,12 @@ _STARVING_POSITIONS_PER_ORDER: Final = 3
 _STARVING_POSITIONS_MIN: Final = 30_000
 
 
-class OrderQueueServicer(order_queue_pb2_grpc.OrderQueueServiceServicer):
+class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceServicer):
     """Serves the orchestrators and the executors. Every method is idempotent, because ClusterChannel may retry."""
 
     def __init__(self, *shared: Any, check_bill: Callable[[str], None] = lambda _: None, **options: Any) -> None:
         """Takes the arguments of `Replica`. `check_bill` brings forward the next read of an order's payment page."""
-        replica = Replica(*shared, **options)
-        self._replica = replica
-        self._node = replica.node
-        self._machine = replica.machine
-        self._queue = replica.machine.queue
-        self._claims = replica.claims
-        self._wakeups = replica.wakeups
-        self._bounds = replica.bounds
+        super().__init__(*shared, **options)
         self._check_bill = check_bill
 
     async def Enqueue(self, request: pb.EnqueueRequest, context: Any) -> pb.EnqueueResponse:

@@ -125,6 +125,20 @@ class Replica:
         self._outage.end()
 
 
+class NodeServicer:
+    """The released base class of OrderQueueServicer. It builds a `Replica`, whereas other servicers are given one."""
+
+    def __init__(self, *shared: Any, **options: Any) -> None:
+        replica = Replica(*shared, **options)
+        self._replica = replica
+        self._node = replica.node
+        self._machine = replica.machine
+        self._queue = replica.machine.queue
+        self._claims = replica.claims
+        self._wakeups = replica.wakeups
+        self._bounds = replica.bounds
+
+
 def known(order_id: str, record: OrderRecord | None) -> OrderRecord:
     """Returns the record, or raises NotFound if there is none."""
     if record is None:
