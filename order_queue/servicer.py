@@ -8,7 +8,6 @@ from typing import Any, Final
 from order_queue import queue_commands as commands
 from order_queue.measures import measure
 from order_queue.shop import validation
-from order_queue.shop.capacity import capacity_problem
 from order_queue.shop.replica import NodeServicer, known, now_ms, poll_deadline, queue_full, remaining_s
 from order_queue.shop.wakeups import WORK, completion_of
 from shop_rules.convert import order_record_to_proto
@@ -176,7 +175,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
             ],
             pending=self._queue.pending_count,
             ended=self._machine.completed_count,
-            capacity_problem=capacity_problem(self._machine, self._bounds),
+            capacity_problem=self._replica.capacity_problem(),
         )
 
     async def _until_completed(self, order_id: str, deadline: float) -> OrderRecord | None:

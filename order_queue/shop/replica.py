@@ -7,6 +7,7 @@ from typing import Any
 
 from order_queue.claims import Claims
 from order_queue.shop import commands, log_format
+from order_queue.shop.capacity import capacity_problem
 from order_queue.shop.machine import ShopMachine
 from order_queue.shop.records.archive_keeper import ArchiveKeeper, CatchingUpError
 from order_queue.shop.records.record_store import STORE_ERRORS, RecordStore
@@ -75,6 +76,9 @@ class Replica:
     @property
     def last_applied(self) -> int:
         return self.node.status.last_applied + self.machine.skipped
+
+    def capacity_problem(self) -> str:
+        return capacity_problem(self.machine, self.bounds)
 
     async def propose(self, command: log_format.LoggedCommand, context: CallContext | None) -> Any:
         with raft_errors():

@@ -102,7 +102,7 @@ def frame_end(data: bytes, position: int) -> int | None:
     magic, length, _, payload_crc, header_crc = _HEADER.unpack_from(data, position)
     if magic != _MAGIC or zlib.crc32(data[position : position + _CHECKED_BYTES]) != header_crc:
         return None
-    end = position + HEADER_BYTES + length
+    end: int = position + HEADER_BYTES + length
     payload = memoryview(data)[position + HEADER_BYTES : end]
     if end > len(data) or zlib.crc32(payload) != payload_crc:
         return None
