@@ -101,7 +101,7 @@ class ShopMachine(RetainedOrders):
         self.format = state.format
         self.skipped = state.skipped
         self.last_command = None
-        self._reload(state, pages)
+        self._reload(state.ended, pages, state.unrecorded, state.forgotten)
         self.queue.restore(state.pending)
 
     def record(self, order_id: str) -> OrderRecord | None:

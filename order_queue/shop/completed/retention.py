@@ -11,7 +11,6 @@ from order_queue.shop import commands
 from order_queue.shop.completed.evicted_changes import EvictedChanges
 from order_queue.shop.completed.open_work import OpenWork
 from order_queue.shop.completed.record_pages import RecordPages, decode_record
-from order_queue.shop.snapshot_format import QueueState
 from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.domain.order_ids import OrderIds
 
@@ -158,15 +157,17 @@ class RetainedOrders:
             self._evicted.add(order_id)
         return commands.Evicted(len(evicted))
 
-    def _reload(self, state: QueueState, pages: Iterable[bytes]) -> None:
-        """Replaces the completed orders with those of a snapshot, and empties `state.ended`."""
+    def _reload(
+        self, encoded: list[bytes], pages: Iterable[bytes], unrecorded: list[tuple[int, str]], evicted: bytes
+    ) -> None:
+        """Replaces the completed orders with those of a snapshot, and empties `encoded`."""
         self._completed = RecordPages()
         self._completed_ids_by_position = {}
-        self._unrecorded = {order_id: index for index, order_id in state.unrecorded}
-        self._evicted = OrderIds(state.forgotten)
+        self._unrecorded = {order_id: index for index, order_id in unrecorded}
+        self._evicted = OrderIds(evicted)
         self.work = OpenWork()
         requested: list[tuple[int, str]] = []
-        for record in self._refill(state.ended, pages):
+        for record in self._refill(encoded, pages):
             self._index(record)
             if record.refund is not None and not record.refund.done_index:
                 requested.append((record.refund.requested_index, record.order_id))
