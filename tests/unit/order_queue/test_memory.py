@@ -83,7 +83,12 @@ def test_a_large_state_is_captured_whole_and_unaffected_by_later_commands(large_
     queue.machine.restore(large_snapshot)
     encode = capture(WakingMachine(queue.machine, queue.wakeups))
     queue.execute(queue.machine.first_pending(1)[0].order_id)
-    queue.commit(words.rejection(2, bounds=NO_BOUNDS), ClosePeriod(7), words.mark_recorded(10**6), words.evict(10**6))
+    queue.commit(
+        words.rejection(2, bounds=NO_BOUNDS),
+        ClosePeriod(7),
+        words.mark_recorded(10**6),
+        words.evict(10**6, orders_max=10**6),
+    )
     queue.machine.ledger.issued["INV"] = 1
     paged = encode()
     assert len(paged) < len(large_snapshot) / 2
