@@ -117,9 +117,11 @@ class CrossCheckServicer(witness_pb2_grpc.CrossCheckServiceServicer):
         missing = await self._recover_queue(heard) if ORDER_QUEUE in stores else []
         interrupted = self._interrupted(heard)
         if ORDER_EXECUTOR in stores:
-            await check.stubs[ORDER_EXECUTOR].Settle(pb.SettleRequest(interrupted=interrupted), timeout=RAFT_TIMEOUT_S)
+            stranded = _stranded(interrupted, verdict, heard)
+            await check.stubs[ORDER_EXECUTOR].Settle(pb.SettleRequest(interrupted=stranded), timeout=RAFT_TIMEOUT_S)
             check.claims.forget_epoch()
-            if rejected := [order for order in interrupted if not order.is_committed]:
+            rejected = [order for order in stranded if not order.is_committed]
+            if rejected:
                 missing.append(f"These orders were interrupted, and are rejected: {_numbers(rejected)}.")
         reached = self._machine.last_command
         if reached is None:
@@ -225,6 +227,18 @@ def _check_claim(request: pb.CrossCheckRequest, caller: spiffe.Identity | None) 
     """With `takes_orders` and a wrong key, any caller could stop the shop. `caller` is None without TLS."""
     if request.takes_orders and caller is not None and caller.service != ORCHESTRATOR:
         raise PermissionDenied(f"{caller.uri} takes no orders: only the orchestrator may set takes_orders")
+
+
+def _stranded(interrupted: list[pb.KnownOrder], verdict: pb.Verdict, heard: Heard) -> list[pb.KnownOrder]:
+    """Returns the orders that the executors cannot complete by themselves.
+
+    If no witness has accused them, they are already working again. They can then complete every undecided order, unless
+    a participant has seen an attempt from a higher epoch.
+    """
+    if any(finding.store == ORDER_EXECUTOR for finding in verdict.findings):
+        return interrupted
+    epoch = heard[ORDER_EXECUTOR].epoch
+    return [order for order in interrupted if order.is_committed or order.attempt.epoch > epoch]
 
 
 def _known_orders(heard: Heard) -> Iterator[pb.KnownOrder]:

@@ -139,3 +139,9 @@ def overlooks_a_slow_process(patch: pytest.MonkeyPatch) -> None:
 def takes_damage_for_another_engine(patch: pytest.MonkeyPatch) -> None:
     """Mutant: a node whose files were truncated refuses to start."""
     patch.setattr("utils.cluster.engines._engine_named", lambda pinned, _kind: pinned)
+
+
+@mutant(killer=f"{_WITNESSES}a_recovery_rejects_no_order_that_the_executors_can_still_complete")
+def rejects_running_orders(patch: pytest.MonkeyPatch) -> None:
+    """Mutant: `cluster recover` rejects the orders that the recovered executors have just begun."""
+    patch.setattr("order_queue.witnesses.servicer._stranded", lambda interrupted, *_: interrupted)

@@ -245,6 +245,18 @@ async def test_interrupted_orders_can_complete_after_an_accepted_loss(stores: St
         stores.queue.claims.begin("executor", 1, ())
 
 
+async def test_a_recovery_rejects_no_order_that_the_executors_can_still_complete(stores: Stores) -> None:
+    await stores.sell(1)
+    epoch = (await stores.witnesses[EXECUTORS].GetMarks(pb.GetMarksRequest(), None)).epoch
+    for number, attempt_epoch in ((2, epoch), (3, epoch + 1)):
+        position = (await stores.propose(words.enqueue(number))).record.position
+        attempt = Attempt(words.order_id(number), attempt_epoch, 1)
+        await stores.write(Prepare((OrderedCopies(attempt, position, {"Book A": 1}),), 0))
+    await stores.accept(EXECUTORS)
+    rejected = [decision.order_id for decision in stores.decisions.unfinished() if not decision.commit]
+    assert rejected == [words.order_id(3)]
+
+
 async def test_a_restarted_queue_waits_for_the_database_but_not_for_the_others(stores: Stores) -> None:
     await stores.sell(1)
     stores.lose(QUEUE, keeping=2)
