@@ -146,7 +146,7 @@ def test_changed_order_leaves_no_cancellation_above_the_new_payment(
     second = {"orderId": ORDER_ID[::-1]}
     state = DUE | second
     page.route(f"**/v2/orders/{second['orderId']}", lambda route: route.fulfill(json=state))
-    shop.checkout_responses = [(200, second)]
+    shop.checkout_responses = [(200, second | {"status": "PENDING"})]
     hook(page, "terms-accepted").check()
     press(page)
     page.wait_for_url(PAY_URL)

@@ -192,7 +192,9 @@ class RealPayment:
     def _restore(self, state: Tables) -> None:
         for name, rows in zip(_TABLES, state, strict=True):
             self._database.execute(f"DELETE FROM {name}")
-            self._database.executemany(f"INSERT INTO {name} VALUES (?, ?, ?)", rows)
+            for row in rows:
+                placeholders = ", ".join("?" * len(row))
+                self._database.execute(f"INSERT INTO {name} VALUES ({placeholders})", row)
 
 
 class RealLog:

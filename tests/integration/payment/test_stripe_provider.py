@@ -487,8 +487,8 @@ async def test_checks_recover_by_themselves(provider, stripe, monkeypatch) -> No
 
 
 def test_every_field_that_is_read_exists_in_the_sdks_types() -> None:
-    for name in ("Session", "PaymentIntent", "Refund", "Dispute", "Event"):
-        theirs = getattr(sdk.checkout if name == "Session" else sdk, name)
+    for name in ("Session", "PaymentIntent", "StripeRefund", "StripeDispute", "StripeEvent"):
+        theirs = getattr(sdk.checkout if name == "Session" else sdk, name.removeprefix("Stripe"))
         assert set(getattr(stripe_objects, name).__struct_fields__) <= theirs.__annotations__.keys()
     method = sdk.Dispute.PaymentMethodDetails
     for name, theirs in (

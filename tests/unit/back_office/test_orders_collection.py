@@ -48,7 +48,7 @@ def test_both_marks_can_be_undone(office: LocalOffice) -> None:
     assert "Paid Collected" in office.submit(page, "Mark as collected").text
 
 
-@pytest.mark.parametrize("lost", ["Book", "Ship"])
+@pytest.mark.parametrize("lost", ["RecordBooking", "Ship"])
 def test_an_interrupted_collection_takes_the_rest_once(office: LocalOffice, lost: str) -> None:
     queue, number = office.queue, order(office)
     queue.output("payment", number, "--amount", "10")

@@ -64,7 +64,7 @@ def test_only_the_difference_that_the_owner_saw_is_written_off(office: LocalOffi
 
 @pytest.mark.parametrize("amount", ["10.00", "27.90"])
 def test_a_payment_whose_response_was_lost_is_recorded_once(office: LocalOffice, amount: str) -> None:
-    number, office.queue.lose = office.queue.order(), "Book"
+    number, office.queue.lose = office.queue.order(), "RecordBooking"
     page = office.submit(press(office, number, "Record payment", amount=amount), "Record payment")
     assert "not recorded twice" in page.text
     assert f"Received £{amount}" in page.text
@@ -103,7 +103,7 @@ def test_each_event_keeps_its_own_amount_time_and_author(office: LocalOffice) ->
 
 def test_the_command_adds_an_equal_payment_only_with_a_key_or_after_a_reversal(office: LocalOffice) -> None:
     queue = office.queue
-    number, queue.lose = queue.order(), "Book"
+    number, queue.lose = queue.order(), "RecordBooking"
     pay = ("payment", number, "--method", "cash", "--operator", "Ann", "--amount")
     assert "safe to repeat" in queue.run(*pay, "10")[1]
     assert "not recorded twice" in queue.output(*pay, "10.00")

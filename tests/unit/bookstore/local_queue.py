@@ -60,7 +60,7 @@ class LocalQueue:
         async def call(request: Any, timeout: float) -> Any:
             if name == "CrossCheck":
                 return self.verdict
-            if (change := name_of(name, request)) in ("EditBill", "Book", "RefundAll", "ReturnUnpaid"):
+            if (change := name_of(name, request)) in ("EditBill", "RecordBooking", "RefundAll", "ReturnUnpaid"):
                 # The first call makes the change, and the second returns the record after the executors' work.
                 request.wait_ms = 0
                 await self.harness.call(name, request)

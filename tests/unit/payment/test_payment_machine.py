@@ -3,31 +3,26 @@
 import contextlib
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from payment.commits import Commit, Commits
 from payment.config import PaymentNodeConfig, read_config
 from payment.payment_machine import (
-    COMMAND,
-    Change,
-    ChargedOrder,
-    Command,
     Decide,
     PaymentMachine,
-    Prepare,
     RefundPayment,
     Restore,
 )
 from payment.payments import Charge
 from tests.unit.payment.local_payment import GATEWAY
-from tests.unit.two_phase_commit_participant.builders import CARD, abort, attempt, commit, order_id
+from tests.unit.payment.machine_commands import SIMULATED, apply, prepare
+from tests.unit.two_phase_commit_participant.builders import abort, attempt, commit, order_id
 from utils.config import ConfigError
 from utils.domain.order import PaymentInstrument, PaymentMethod
 from utils.two_phase_commit.messages import VoteKind
 
-SIMULATED, REAL = Charge(700, CARD), Charge(700, PaymentInstrument(PaymentMethod.STRIPE, "", ""))
+REAL = Charge(700, PaymentInstrument(PaymentMethod.STRIPE, "", ""))
 
 
 @pytest.fixture
@@ -35,14 +30,6 @@ def machine() -> Iterator[PaymentMachine]:
     made = PaymentMachine()
     with contextlib.closing(made.journal):
         yield made
-
-
-def apply(machine: PaymentMachine, change: Change) -> Any:
-    return machine.apply(1, COMMAND.encode(Command(GATEWAY, change)))
-
-
-def prepare(machine: PaymentMachine, order: int, charge: Charge, finished_below: int = 0) -> VoteKind:
-    return apply(machine, Prepare((ChargedOrder(attempt(order=order), order, charge),), finished_below))[0].kind
 
 
 def test_the_state_does_not_grow_with_the_orders_of_a_live_shop(machine: PaymentMachine) -> None:

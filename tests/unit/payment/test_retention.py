@@ -16,7 +16,7 @@ from payment.replicated_payments import ReplicatedPayments
 from payment.retention import PAYMENTS_MAX
 from payment.servicer import PaymentServicer
 from tests.unit.payment.local_payment import GATEWAY
-from tests.unit.payment.test_payment_machine import SIMULATED, apply, prepare
+from tests.unit.payment.machine_commands import SIMULATED, apply, prepare
 from tests.unit.two_phase_commit_participant.builders import attempt, commit, order_id, transaction
 from utils.pb.payment_pb2 import GetFormatResponse
 from utils.pb.witness_pb2 import GetMarksRequest
