@@ -23,6 +23,10 @@ class Relay:
         self._moves = 0
         self._is_dead = False
         self._ends: list[asyncio.StreamWriter] = []
+        self.connections = 0
+        # While this is clear, new connections wait, as they do for a server that gets no CPU time.
+        self.accepting = asyncio.Event()
+        self.accepting.set()
 
     async def __aenter__(self) -> Self:
         self._server = await asyncio.start_server(self._connected, "127.0.0.1", 0)
@@ -47,6 +51,8 @@ class Relay:
     async def _connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         moves = self._moves
         self._ends.append(writer)
+        self.connections += 1
+        await self.accepting.wait()
         try:
             upstream_reader, upstream_writer = await asyncio.open_connection("127.0.0.1", self._port)
         except OSError:

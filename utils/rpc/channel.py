@@ -7,6 +7,7 @@ timeout, and either returns the peer's response or raises an error from `utils.r
 |---|---|---|
 | is slow, but answers pings | wait until their timeout | use the same stream |
 | closes or refuses the connection | raise Unreachable | reconnect |
+| takes over CONNECT_WAIT_S to connect | raise Unreachable | raise it immediately, while the handshake continues |
 | has no DNS record for hours | raise Unreachable | resolve the name again, at least every REOPEN_S |
 | is silent for SILENCE_S_MAX | raise Unreachable | resolve the name again and use a new connection |
 
@@ -28,18 +29,20 @@ from utils.observe.counters import count
 from utils.pb import multiplex_pb2, multiplex_pb2_grpc
 from utils.rpc.errors import STOPPING, DeadlineExceeded, ServiceError, Unavailable, Unreachable, from_status
 from utils.rpc.outbox import Outbox
-from utils.rpc.transport import Credentials, open_channel, own_credentials
+from utils.rpc.transport import CONNECT_TIMEOUT_S, Credentials, open_channel, own_credentials
 
 # Small writes to a paused (SIGSTOP) or partitioned peer keep succeeding, so only unanswered pings reveal the failure.
 PING_INTERVAL_S = 0.5
 SILENCE_S_MAX = 1.5
+# Calls wait this long for a connection, so that they still have time to try another node.
+CONNECT_WAIT_S = 1.0
 # A ping that takes longer is late. The peer does no work for it, so the link may be faulty (utils.rpc.detours).
 LATE_S = 0.2
 # A failover uses streams that were idle. Without pings, it would wait for the silence of each dead one in turn.
 _IDLE_PING_INTERVAL_S = 5.0
 # gRPC backs off for up to 2 minutes while a name does not resolve, and no option limits that. So a channel that keeps
-# failing starts afresh at this interval.
-REOPEN_S = 5.0
+# failing starts afresh at this interval. A shorter one would interrupt handshakes.
+REOPEN_S = CONNECT_TIMEOUT_S
 # A channel lingers only while this many calls are in flight, like commit_siblings of PostgreSQL's group commit.
 LINGER_CALLS_MIN = 4
 # An older call is a long poll, or waits for a failed peer. It does not show that the caller is busy.
@@ -91,7 +94,7 @@ class Channel(StubChannel):
         self._credentials = credentials or own_credentials()
         self._draining: set[asyncio.Task[None]] = set()
         self._stream: _Stream | None = None
-        self._contact = _Contact(pings_when_idle=pings_when_idle)
+        self._contact = _Contact(self._is_connecting, pings_when_idle=pings_when_idle)
         self._closed = False
         self._open()
 
@@ -115,6 +118,8 @@ class Channel(StubChannel):
             raise Unreachable(f"{self.address} is unavailable: the channel was closed")
         if expired := self._credentials.expiry_error():
             raise Unavailable(f"{method} was not called: {expired}")
+        if self._is_connection_overdue():
+            raise Unreachable(f"{self.address} is unavailable: still connecting")
         return await self._live_stream().call(method, request, timeout_s)
 
     def ping(self) -> None:
@@ -164,8 +169,17 @@ class Channel(StubChannel):
             return False
         return self._stream.fell_silent or time.monotonic() - self._opened_at > REOPEN_S
 
+    def _is_connecting(self) -> bool:
+        return self._grpc_channel.get_state() is grpc.ChannelConnectivity.CONNECTING
+
+    def _is_connection_overdue(self) -> bool:
+        if not self._contact.was_slow_to_connect or time.monotonic() - self._opened_at > REOPEN_S:
+            return False
+        return self._is_connecting()
+
     def _open(self) -> None:
         self._opened_at = time.monotonic()
+        self._contact.was_slow_to_connect = False
         self._version = self._credentials.version
         self._grpc_channel = open_channel(self.address, self._credentials)
         self._exchange = multiplex_pb2_grpc.MultiplexServiceStub(self._grpc_channel).Exchange
@@ -197,6 +211,8 @@ async def _drain_and_close(stream: "_Stream | None", grpc_channel: grpc.aio.Chan
 class _Contact:
     """How the successive streams of a channel watch the peer, and what they have learned about it."""
 
+    is_connecting: Callable[[], bool]
+    was_slow_to_connect: bool = False
     failed_at: float | None = None
     pings_when_idle: bool = True
     on_late: Callable[[], None] | None = None
@@ -299,7 +315,7 @@ class _Stream:
         why = "the channel was closed"
         try:
             async with asyncio.TaskGroup() as group:
-                for part in (self._write, self._read, self._watch):
+                for part in (self._write, self._read, self._watch, self._expect_connection):
                     group.create_task(part())
         except ExceptionGroup as errors:
             error = errors.exceptions[0]
@@ -362,6 +378,12 @@ class _Stream:
         self._is_peer_stopping = True
         self._contact.failed_at = self._loop.time()
         return self._unreachable(STOPPING)
+
+    async def _expect_connection(self) -> None:
+        await asyncio.sleep(CONNECT_WAIT_S)
+        if not self._is_open and self._contact.is_connecting():
+            self._contact.was_slow_to_connect = True
+            raise Unavailable(f"not connected after {CONNECT_WAIT_S} s")
 
     async def _watch(self) -> None:
         loop = self._loop

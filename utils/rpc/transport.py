@@ -14,6 +14,9 @@ from utils.identity.spiffe import Identity
 from utils.observe import metrics
 
 MESSAGE_BYTES_MAX = 16 * 1024 * 1024
+# A TLS handshake costs as much as many calls. If a starved machine abandoned slow handshakes and began new ones, they
+# would use up its CPU time, and keep it starved. So callers may stop waiting earlier, but the handshake continues.
+CONNECT_TIMEOUT_S = 5.0
 
 _LIMITS = [
     ("grpc.max_receive_message_length", MESSAGE_BYTES_MAX),
@@ -38,9 +41,8 @@ CHANNEL_OPTIONS = [
     # Reconnect quickly when a peer recovers, possibly at a new address.
     ("grpc.initial_reconnect_backoff_ms", 50),
     ("grpc.max_reconnect_backoff_ms", 500),
-    # Despite its name, this option is the connect timeout. With the default value, a call to a peer that drops packets
-    # would stall for 20 s.
-    ("grpc.min_reconnect_backoff_ms", 1_000),
+    # Despite its name, this option is the connect timeout. If the peer drops packets, TCP_USER_TIMEOUT expires first.
+    ("grpc.min_reconnect_backoff_ms", int(CONNECT_TIMEOUT_S * 1_000)),
     # With keepalive on, gRPC sets TCP_USER_TIMEOUT to the keepalive timeout, so Linux closes a connection whose data is
     # not acknowledged. Raft's one-way streams need that: a peer that returned at a new address is heard on its own
     # stream, while ours still leads to the old address. Servers accept at most one idle ping in 5 minutes.

@@ -232,6 +232,28 @@ async def test_an_unresponsive_connection_is_replaced(double: PaymentDouble, ser
         await channel.close()
 
 
+async def test_calls_stop_waiting_for_a_slow_handshake_but_do_not_start_another(server: RpcServer) -> None:
+    """Repeated handshakes would keep a starved machine starved."""
+    async with Relay(server.port) as relay, contextlib.aclosing(Channel(relay.address)) as channel:
+
+        async def is_served() -> bool:
+            with contextlib.suppress(errors.Unreachable):
+                await stub_of(channel).GetPayment(Get(), timeout=20)
+                return True
+            return False
+
+        relay.accepting.clear()
+        with pytest.raises(errors.Unreachable, match="not connected after"):
+            await stub_of(channel).GetPayment(Get(), timeout=20)
+        # This delay is the fault.
+        await asyncio.sleep(0.3)
+        with pytest.raises(errors.Unreachable, match="still connecting"):
+            await stub_of(channel).GetPayment(Get(), timeout=20)
+        relay.accepting.set()
+        await eventually_async(is_served, "the handshake completes")
+        assert relay.connections == 1
+
+
 async def test_a_connection_that_dies_while_idle_costs_no_call(
     server: RpcServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:

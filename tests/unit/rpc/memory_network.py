@@ -8,6 +8,7 @@ from types import SimpleNamespace
 from typing import Any
 from unittest import mock
 
+import grpc
 import pytest
 
 from tests.integration.rpc.payment_double import PaymentDouble
@@ -59,7 +60,11 @@ class MemoryNetwork:
         def exchange() -> _Exchange:
             return _Exchange(self, host.name, address)
 
-        return SimpleNamespace(close=lambda: asyncio.sleep(0), stream_stream=lambda *_, **__: exchange)
+        return SimpleNamespace(
+            close=lambda: asyncio.sleep(0),
+            stream_stream=lambda *_, **__: exchange,
+            get_state=lambda: grpc.ChannelConnectivity.READY,
+        )
 
 
 class _Pipe:

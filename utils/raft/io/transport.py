@@ -16,7 +16,7 @@ from utils.raft.core.messages import RaftMessage
 from utils.raft.io.addresses import Addresses
 from utils.raft.io.codec import message_to_proto
 from utils.rpc.outbox import BATCH_BYTES_MAX, Outbox
-from utils.rpc.transport import Credentials, backoff_s, open_channel, own_credentials
+from utils.rpc.transport import CONNECT_TIMEOUT_S, Credentials, backoff_s, open_channel, own_credentials
 
 log = get_logger()
 
@@ -174,7 +174,7 @@ class _PeerLink:
             await self._failed(ConnectionError(await connection.stream.details() or "the peer closed the stream"))
             connection = None
         if connection is None or connection.credentials_version is not self._credentials.version:
-            connection = await self._connect(_SILENCE_S_MAX)
+            connection = await self._connect(CONNECT_TIMEOUT_S)
         elif messages and now - self._written_at > _SILENCE_S_MAX:
             # A stream between two followers is idle until an election, and may have died silently meanwhile. A new
             # connection rules that out in milliseconds. But it needs DNS, so the old one stays if that fails.

@@ -79,6 +79,15 @@ class Channel:
     def unary_unary(self, *_: Any, **_options: Any) -> None:
         """A generated stub asks for all its methods, but the services multiplex their unary calls."""
 
+    def get_state(self) -> grpc.ChannelConnectivity:
+        if self._connection is not None:
+            return grpc.ChannelConnectivity.READY
+        if self._error:
+            return grpc.ChannelConnectivity.TRANSIENT_FAILURE
+        if self._connecting is not None:
+            return grpc.ChannelConnectivity.CONNECTING
+        return grpc.ChannelConnectivity.IDLE
+
     async def close(self) -> None:
         if self._connecting is not None:
             self._connecting.cancel()

@@ -9,10 +9,11 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from tests.faults.system.world.loop import HostProcess, SystemLoop, current_process
+from utils.rpc.transport import CONNECT_TIMEOUT_S
 
 SLOW_LINK_US: Final = 400_000
 _RESETS_PER_MESSAGE: Final = 0.5
-_CONNECT_TIMEOUT_S: Final = 1.0
+_SYN_RETRANSMISSION_S: Final = 1.0
 _DNS_TIMEOUT_S: Final = 10.0
 _RETRANSMISSION_US: Final = 200_000
 # TCP_USER_TIMEOUT: how long each side waits for the acknowledgement of its data.
@@ -96,16 +97,19 @@ class Network:
         client = current_process().name
         name = self._names[ip]
         await self.round_trip(client, name)
+        waited_s = 0.0
+        while self.is_unanswered(client, name):
+            await asyncio.sleep(_SYN_RETRANSMISSION_S)
+            waited_s += _SYN_RETRANSMISSION_S
+            if waited_s >= _CLIENT_TIMEOUT_US / 1_000_000:
+                raise TimeoutError("connect timed out")
         server = self.listeners.get(name)
-        if self.is_unanswered(client, name):
-            await asyncio.sleep(_CONNECT_TIMEOUT_S)
-            raise TimeoutError("connect timed out")
         if server is None or LinkFault.DEAD in self.faults[client, name]:
             raise ConnectionRefusedError("Connection refused")
         if server.is_stopped:
             responded = asyncio.Event()
             self.loop.call_in(server, responded.set)
-            async with asyncio.timeout(_CONNECT_TIMEOUT_S):
+            async with asyncio.timeout(CONNECT_TIMEOUT_S):
                 await responded.wait()
         return server
 

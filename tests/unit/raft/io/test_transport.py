@@ -134,6 +134,7 @@ class Counted(RaftServicer):
 def pause(monkeypatch: pytest.MonkeyPatch) -> Any:
     """Sets the silence timeout to 60 s, and returns a function that advances the clock once all is sent."""
     monkeypatch.setattr(module, "_SILENCE_S_MAX", 60.0)
+    monkeypatch.setattr(module, "CONNECT_TIMEOUT_S", 60.0)
     monkeypatch.setattr(module, "_REPLACE_S_MAX", 60.0)
     monkeypatch.setattr(module, "_KEEP_OPEN_INTERVAL_S", 10_000.0)
     write, writes = module._PeerLink._write, []
@@ -203,6 +204,21 @@ async def test_the_first_vote_request_arrives_while_no_new_connection_can_be_ope
         monkeypatch.setattr(module, "open_channel", lambda *_: open_channel(f"127.0.0.1:{closed_port}"))
         transport.send([_message(1)])
         await eventually_async(inbox.messages.qsize, "the request arrives")
+        assert await inbox.next() == _message(1)
+
+
+async def test_a_slow_handshake_is_not_abandoned() -> None:
+    inbox = Inbox()
+    async with (
+        _served(_servicer(inbox)) as port,
+        Relay(port) as relay,
+        _transport(int(relay.address.rpartition(":")[2])) as transport,
+    ):
+        relay.accepting.clear()
+        transport.send([_message(1)])
+        # This delay is the fault.
+        await asyncio.sleep(module._SILENCE_S_MAX + 0.2)
+        relay.accepting.set()
         assert await inbox.next() == _message(1)
 
 
