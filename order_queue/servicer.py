@@ -26,6 +26,10 @@ log = get_logger()
 # An order starves once the log has grown past it by this many entries for each order that the queue can hold.
 _STARVING_POSITIONS_PER_ORDER: Final = 3
 _STARVING_POSITIONS_MIN: Final = 30_000
+_STARVING: Final = (
+    "The order queue refuses new orders, because its oldest order has waited too long. "
+    "It accepts them again once the executors have reached that order."
+)
 
 
 class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceServicer):
@@ -175,7 +179,7 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
             ],
             pending=self._queue.pending_count,
             ended=self._machine.completed_count,
-            capacity_problem=self._replica.capacity_problem(),
+            capacity_problem=_STARVING if self._starvation() else self._replica.capacity_problem(),
         )
 
     async def _until_completed(self, order_id: str, deadline: float) -> OrderRecord | None:
