@@ -14,6 +14,7 @@ from orchestrator.routes import Routes
 from orchestrator.shop.responses import error_response, json_response, problem_response
 from orchestrator.web.canned import METRIC_LABELS, PROBLEM
 from orchestrator.web.origins import OWN_ORIGIN, accept_own_origin, origin_patterns
+from orchestrator.web.wsgi import ARRIVED_AT
 from utils.observe import metrics, tracing
 from utils.observe.logging import get_logger
 
@@ -109,7 +110,8 @@ def _defect(error: Exception) -> Response:
 
 
 def _begin() -> None:
-    g.began_at = time.monotonic()
+    # The latency includes the wait for a slot or a thread, which is most of it under overload.
+    g.began_at = request.environ.get(ARRIVED_AT) or time.monotonic()
     # The edge (edge.py) has its refusals rendered here, so that all error responses have the same format.
     if (problem := request.environ.get(PROBLEM)) is not None:
         raise problem

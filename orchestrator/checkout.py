@@ -268,7 +268,7 @@ def _refusal(sale: Sale, order: QueuedOrder, error: ResourceExhausted) -> proble
     if over_shop_limit is not None:
         return over_shop_limit
     log.warning("the queue refuses new orders", order_id=order.order_id, error=error.message)
-    return problems.QueueFull("We have too many orders right now; nothing was ordered. Please try again later.")
+    return problems.QueueFull(problems.QUEUE_IS_FULL)
 
 
 def _verified(priced: PricedCheckout, verdict: Verdict) -> QueuedOrder:

@@ -4,7 +4,7 @@ A 5xx status never means that an order was rejected.
 """
 
 from collections.abc import Sequence
-from typing import ClassVar, Self
+from typing import ClassVar, Final, Self
 
 from shop_rules.catalogue import CatalogueBook
 from utils.domain.order import Reason
@@ -158,6 +158,9 @@ class Overloaded(Problem, status=503, code="overloaded", retry_after_s=1):
 
 class ComponentUnavailable(Problem, status=503, code="unavailable", retry_after_s=2):
     """A required service is unavailable, and nothing was ordered."""
+
+
+QUEUE_IS_FULL: Final = "We have too many orders right now; this request ordered nothing. Please try again later."
 
 
 class QueueFull(Problem, status=503, code="queue_full", retry_after_s=5):

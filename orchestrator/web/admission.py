@@ -19,7 +19,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Final
 
-from orchestrator.model.problems import Overloaded, QueueFull
+from orchestrator.model.problems import QUEUE_IS_FULL, Overloaded, QueueFull
 from orchestrator.web.waiting_room import WaitingRoom
 from orchestrator.web.wsgi import Receive
 
@@ -36,7 +36,6 @@ RETRY_AFTER_S_MAX: Final = 60
 # After the order queue has reported that it is full, checkouts are refused for this long without being verified.
 FULL_PAUSE_S: Final = 1.0
 KEYS_MAX: Final = 4_096
-_FULL: Final = "We have too many orders right now; this request ordered nothing. Please try again later."
 
 
 @dataclass(eq=False)
@@ -76,7 +75,7 @@ class Admission:
         await self._room.acquire(receive)
         if self._clock() < self._full_until:
             self._room.release()
-            raise QueueFull(_FULL)
+            raise QueueFull(QUEUE_IS_FULL)
         slot = Slot()
         expiry = asyncio.get_running_loop().call_later(LEASE_S, self._release, slot)
         self._leases[slot] = (self._clock(), expiry)

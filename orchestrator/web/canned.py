@@ -6,11 +6,12 @@ error, and follows the shop's settings, but nearly always costs only a dictionar
 
 import asyncio
 import re
+import time
 from typing import Any, Final
 from wsgiref.types import WSGIApplication, WSGIEnvironment
 
 from orchestrator.model.problems import Problem
-from orchestrator.web.wsgi import WsgiResponse, environ, run_app
+from orchestrator.web.wsgi import ARRIVED_AT, WsgiResponse, environ, run_app
 from utils.observe import metrics
 
 # The WSGI environ key that marks a refused request. Its value is the Problem to respond with.
@@ -36,7 +37,7 @@ class CannedResponses:
         path = _ID_IN_PATH.sub(rb"\1/any", scope["raw_path"])
         headers = tuple((name, value) for name, value in scope["headers"] if name.startswith(_RELEVANT_HEADERS))
         key = (scope["method"], path, headers, problem and problem.message)
-        response = self._reuse(key)
+        response = self._reuse(key, scope[ARRIVED_AT])
         if response is not None:
             return response
         # The application sees only what is in the key, so the response has nothing of one visitor's.
@@ -51,7 +52,7 @@ class CannedResponses:
 
     async def _render(self, key: object, variables: WSGIEnvironment) -> WsgiResponse:
         # Requests that arrive together all miss the cache before the first of their tasks runs.
-        response = self._reuse(key)
+        response = self._reuse(key, variables[ARRIVED_AT])
         if response is not None:
             return response
         labels: dict[str, Any] = {}
@@ -61,10 +62,10 @@ class CannedResponses:
             asyncio.get_running_loop().call_later(FRESH_S, self._responses.pop, key)
         return response
 
-    def _reuse(self, key: object) -> WsgiResponse | None:
+    def _reuse(self, key: object, arrived_at: float) -> WsgiResponse | None:
         if key not in self._responses:
             return None
         response, labels = self._responses[key]
         # The alert on errors must count every refusal.
-        metrics.record("http.server.request.duration", 0, labels)
+        metrics.record("http.server.request.duration", time.monotonic() - arrived_at, labels)
         return response

@@ -8,6 +8,7 @@ the orders that the shop has already accepted.
 """
 
 import asyncio
+import time
 from collections import Counter
 from collections.abc import Generator, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -29,7 +30,16 @@ from orchestrator.web.canned import PROBLEM as PROBLEM, CannedResponses  # noqa:
 from orchestrator.web.lanes import storefront_lanes
 from orchestrator.web.proxies import TrustedProxies
 from orchestrator.web.waiting_room import BUSY
-from orchestrator.web.wsgi import Receive, Send, WsgiResponse, disconnection, environ, run_app, send_beginning
+from orchestrator.web.wsgi import (
+    ARRIVED_AT,
+    Receive,
+    Send,
+    WsgiResponse,
+    disconnection,
+    environ,
+    run_app,
+    send_beginning,
+)
 from utils.observe import metrics
 from utils.observe.logging import get_logger
 
@@ -132,6 +142,7 @@ class Edge:
 
     async def __call__(self, scope: dict[str, Any], receive: Receive, send: Send) -> None:
         """Handles one request as an ASGI 3 application. The scope must be of type "http"."""
+        scope[ARRIVED_AT] = time.monotonic()
         is_still_sending = False
         self._open += 1
         self._is_idle.clear()

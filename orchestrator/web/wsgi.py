@@ -11,6 +11,8 @@ from wsgiref.types import WSGIApplication, WSGIEnvironment
 Receive = Callable[[], Awaitable[dict[str, Any]]]
 Send = Callable[[dict[str, Any]], Awaitable[None]]
 
+# In an ASGI scope and a WSGI environ, this key has the monotonic time at which the request reached the edge.
+ARRIVED_AT: Final = "bookstore.arrived_at"
 _CONSTANT_VARIABLES: Final[WSGIEnvironment] = {
     "SCRIPT_NAME": "",
     "SERVER_PROTOCOL": "HTTP/1.1",
@@ -68,6 +70,7 @@ def environ(scope: dict[str, Any], body: bytes) -> WSGIEnvironment:
         "CONTENT_LENGTH": str(len(body)),
         "wsgi.url_scheme": scope["scheme"],
         "wsgi.input": BytesIO(body),
+        ARRIVED_AT: scope.get(ARRIVED_AT),
     }
     for name, value in scope["headers"]:
         # WSGI maps `X_Name` and `X-Name` to the same key, so a header with an underscore could spoof another.

@@ -3,6 +3,7 @@
 import asyncio
 import json
 import random
+import time
 from collections.abc import AsyncIterator
 from concurrent.futures import Future
 from unittest import mock
@@ -157,3 +158,14 @@ async def test_a_backlog_returns_fast_enough_to_keep_the_shop_busy_but_not_much_
     # With a constant delay of one second, the average customer would be refused 14 times.
     assert refusals < 2 * customers
     assert gate.schedule_retry(at_least_s=1) == 1
+
+
+async def test_the_latency_metric_includes_the_time_at_the_edge(shop: BusyShop) -> None:
+    """The responses are an acceptance, a rendered refusal and a cached one."""
+    with mock.patch("orchestrator.web.edge.time") as clock, mock.patch("utils.observe.metrics.record") as record:
+        clock.monotonic.return_value = time.monotonic() - 100
+        await shop.fill()
+        assert [await shop.status_of(checkout()) for _ in range(2)] == [503, 503]
+    durations_s = [call.args[1] for call in record.call_args_list if call.args[0] == "http.server.request.duration"]
+    assert len(durations_s) == 3
+    assert min(durations_s) >= 100
