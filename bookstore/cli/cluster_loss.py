@@ -7,6 +7,7 @@ from typing import Final
 
 from bookstore.shop.checks import witnesses
 from bookstore.shop.checks.clusters import FormatCommand
+from utils.identity.permissions import ORDER_EXECUTOR
 from utils.pb.witness_pb2 import AcceptStoreLossRequest, AnnounceQueueLossRequest
 from utils.pb.witness_pb2_grpc import CrossCheckServiceStub
 from utils.rpc.errors import FailedPrecondition, ServiceError
@@ -52,7 +53,8 @@ async def accept(queue: CrossCheckServiceStub, store: str, command: FormatComman
         return
     except ServiceError as error:
         sys.exit(f"The loss is not accepted yet: {error.message}. To try again, {later}.")
-    if verdict.findings:
+    # Even without a finding, recovered executors may have to reject the orders that were interrupted.
+    if verdict.findings or store == ORDER_EXECUTOR:
         print(*accepted.missing, sep="\n")
     else:
         print("The other stores know of nothing that is missing.")
