@@ -13,7 +13,7 @@ const FAULTS = {
   pause: ["Pause it", "It keeps its memory and connections, and does nothing."],
   cut: ["Partition it", "All packets to it and from it are dropped."],
   deafen: ["One-way partition", "It can send, but all packets to it are dropped."],
-  slow: ["Slow network", "Every fourth packet is lost and has to be retransmitted."],
+  slow: ["Slow network", "A random quarter of the packets is lost and has to be retransmitted."],
   disk: ["Slow disk", "It is restarted, and each fsync takes 0.2 s longer."],
 };
 const FAULTS_AT_POINT = {
