@@ -143,6 +143,7 @@ x-order-queue: &order-queue
 x-order-queue-environment: &order-queue-environment
   <<: [*addresses, *raft]
   PORT: 50054
+  QUEUE_MEMORY_MIB: 1024
   BILL_READ_INTERVAL_S: ${BILL_READ_INTERVAL_S:-}
   DATABASE_URL_FILE: /run/secrets/database_url
   RAFT_PEERS: order_queue_1=order_queue_1:50054,order_queue_2=order_queue_2:50054,order_queue_3=order_queue_3:50054

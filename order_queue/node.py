@@ -75,6 +75,8 @@ class QueueNode:
         )
         self._witnesses: dict[str, ClusterChannel] = {}
         self._check = self._add_cross_check() if config.recovery == "on" and config.db_nodes else None
+        if config.recovery == "on" and not config.db_nodes:
+            log.warning("DB_NODES is not set, so this node cannot notice that a store has lost its data")
         # Everything that reads or changes orders uses this node, so nothing passes while the witnesses object.
         self._node: Consensus = self.consensus
         if self._check is not None:
