@@ -1,4 +1,4 @@
-"""The installed wheel runs a shop from any directory: it imports a book list and sells a book."""
+"""Installed from a wheel or a git URL, the package runs a shop from any directory, and sells an imported book."""
 
 import os
 import shutil
@@ -52,14 +52,17 @@ class Shopkeeper:
         return output
 
 
-@pytest.fixture(scope="module")
-def shopkeeper(tmp_path_factory: pytest.TempPathFactory) -> Shopkeeper:
+@pytest.fixture(scope="module", params=["wheel", "git"])
+def shopkeeper(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Shopkeeper:
     home = tmp_path_factory.mktemp("home")
     person = Shopkeeper(home)
-    uv("build", "--wheel", "--out-dir", str(home))
-    (wheel,) = home.glob("*.whl")
+    if request.param == "wheel":
+        uv("build", "--wheel", "--out-dir", str(home))
+        (package,) = map(str, home.glob("*.whl"))
+    else:
+        package = f"git+file://{ROOT}"
     uv("venv", str(home / "installed"))
-    uv("pip", "install", "--python", str(person.python), str(wheel))
+    uv("pip", "install", "--python", str(person.python), package)
     return person
 
 
@@ -96,11 +99,6 @@ def test_an_imported_book_is_sold(shopkeeper: Shopkeeper, orchestrator: str) -> 
 
 
 def test_the_newest_packages_can_load_the_encoder(shopkeeper: Shopkeeper) -> None:
-    """Installing the wheel ignores the lock file, so users get the newest version of each dependency."""
+    """Installing the package ignores the lock file, so users get the newest version of each dependency."""
     load = "import sys, suggestions.minilm as m; m.MiniLmEncoder(m.Path(sys.argv[1])).encode(['whales'])"
     subprocess.run([shopkeeper.python, "-I", "-c", load, model_files()], check=True, timeout=300)
-
-
-def test_a_git_url_gives_the_same_command(shopkeeper: Shopkeeper) -> None:
-    uv("pip", "install", "--python", str(shopkeeper.python), "--no-deps", "--reinstall", f"git+file://{ROOT}")
-    assert "import" in shopkeeper.run("books", "--help")

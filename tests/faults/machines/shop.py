@@ -79,7 +79,7 @@ class Shop:
         self._apply_secrets(_RELEASED_CODE)
         self._kubectl("apply", "--kustomize", _OVERLAY)
         self._finish_installation()
-        # The guide of release 0.5 asked for this ConfigMap. It stays, as in a real shop.
+        # The guide of release 0.5 asked for this ConfigMap, so an older shop still has it.
         self._kubectl("apply", "--filename", _MANIFESTS / "joining.yaml")
 
     def upgrade(self, say: Callable[[str], None]) -> None:
