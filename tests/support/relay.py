@@ -10,8 +10,8 @@ import pytest
 def notice_silence_quickly(monkeypatch: pytest.MonkeyPatch) -> float:
     """Shortens the channels' silence limit, and returns it."""
     silence_s = 0.45
-    monkeypatch.setattr("utils.rpc.channel.PING_INTERVAL_S", silence_s / 3)
-    monkeypatch.setattr("utils.rpc.channel.SILENCE_S_MAX", silence_s)
+    monkeypatch.setattr("utils.rpc.stream.PING_INTERVAL_S", silence_s / 3)
+    monkeypatch.setattr("utils.rpc.stream.SILENCE_S_MAX", silence_s)
     return silence_s
 
 

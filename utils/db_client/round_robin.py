@@ -17,7 +17,7 @@ from utils.rpc.errors import DeadlineExceeded, Unauthenticated, Unavailable
 
 # This is longer than a replica tries to catch up before it refuses a read.
 TRY_TIMEOUT_S = 1.0
-# This is longer than a channel needs to find out that its peer is silent (utils.rpc.channel.SILENCE_S_MAX).
+# This is longer than a channel needs to find out that its peer is silent (utils.rpc.stream.SILENCE_S_MAX).
 SKIP_S = 2.0
 
 

@@ -24,8 +24,9 @@ from utils.observe import tracing
 from utils.observe.logging import get_logger
 from utils.pb import links_pb2 as pb
 from utils.pb.links_pb2_grpc import LinkServiceStub
-from utils.rpc.channel import LATE_S, Channel, StubChannel
+from utils.rpc.channel import Channel, StubChannel
 from utils.rpc.errors import DeadlineExceeded, ServiceError, Unavailable, Unreachable, from_status
+from utils.rpc.stream import LATE_S
 
 log = get_logger()
 

@@ -11,10 +11,11 @@ from utils.pb import links_pb2 as pb
 from utils.pb.links_pb2_grpc import LinkServiceServicer, LinkServiceStub
 from utils.pb.multiplex_pb2 import Outcome
 from utils.pb.servicers import add_servicers
-from utils.rpc.channel import LATE_S, Channel
+from utils.rpc.channel import Channel
 from utils.rpc.detours import COMPARE_INTERVAL_S, Origin, responds
 from utils.rpc.errors import InvalidArgument, PermissionDenied, ServiceError, to_status
 from utils.rpc.server import RpcServer
+from utils.rpc.stream import LATE_S
 
 # A link works if this many pings in a row each return within LATE_S. A single one may pass between two resets.
 _PINGS: Final = 4

@@ -15,9 +15,10 @@ from babel.lists import format_list
 
 from utils.pb import links_pb2 as pb
 from utils.pb.links_pb2_grpc import LinkServiceStub
-from utils.rpc.channel import LATE_S, Channel, StubChannel
+from utils.rpc.channel import Channel, StubChannel
 from utils.rpc.detours import responds
 from utils.rpc.errors import ServiceError
+from utils.rpc.stream import LATE_S
 from utils.rpc.transport import Credentials
 
 _TIMEOUT_S: Final = 2.0

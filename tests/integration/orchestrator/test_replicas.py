@@ -75,8 +75,8 @@ def test_checkout_readiness_does_not_wait_for_a_silent_minority(
 ) -> None:
     # With these timeouts, a probe that waited for the silent address would outlast the test.
     monkeypatch.setattr(probes, "_TIMEOUT_S", 3_600)
-    monkeypatch.setattr("utils.rpc.channel.SILENCE_S_MAX", 3_600)
-    monkeypatch.setattr("utils.rpc.channel.CONNECT_WAIT_S", 3_600)
+    monkeypatch.setattr("utils.rpc.stream.SILENCE_S_MAX", 3_600)
+    monkeypatch.setattr("utils.rpc.stream.CONNECT_WAIT_S", 3_600)
     monkeypatch.setattr("utils.rpc.transport.CHANNEL_OPTIONS", [("grpc.min_reconnect_backoff_ms", 3_600_000)])
     both = f"{silent}, {cluster.address}"
     client = start(TRANSACTION_VERIFICATION=both, FRAUD_DETECTION=both, ORDER_QUEUE=f"{both},{cluster.address}")

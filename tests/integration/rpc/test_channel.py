@@ -15,8 +15,9 @@ from tests.integration.rpc.serving import Get, serve, stub_of
 from tests.support.relay import Relay, notice_silence_quickly
 from tests.support.waiting import eventually_async
 from utils.rpc import errors
-from utils.rpc.channel import LINGER_CALLS_MIN, Channel
+from utils.rpc.channel import Channel
 from utils.rpc.server import RpcServer
+from utils.rpc.stream import LINGER_CALLS_MIN
 
 
 @pytest.fixture
@@ -258,7 +259,7 @@ async def test_a_connection_that_dies_while_idle_costs_no_call(
     server: RpcServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """An executor that leads again calls the queue and the participants over the connections of its last term."""
-    monkeypatch.setattr("utils.rpc.channel._IDLE_PING_INTERVAL_S", 0.1)
+    monkeypatch.setattr("utils.rpc.stream._IDLE_PING_INTERVAL_S", 0.1)
     async with Relay(server.port) as relay, contextlib.aclosing(Channel(relay.address)) as channel:
         await stub_of(channel).GetPayment(Get(order_id="before"), timeout=20)
         relay.move()
@@ -290,7 +291,7 @@ async def test_calls_that_end_before_the_silence_limit_still_leave_a_dead_connec
 async def test_a_channel_lingers_only_while_several_recent_calls_are_in_flight(
     server: RpcServer, double: PaymentDouble, monkeypatch: pytest.MonkeyPatch, are_calls_recent: bool
 ) -> None:
-    monkeypatch.setattr("utils.rpc.channel.LINGER_CALL_AGE_S_MAX", 3_600 if are_calls_recent else 0)
+    monkeypatch.setattr("utils.rpc.stream.LINGER_CALL_AGE_S_MAX", 3_600 if are_calls_recent else 0)
     channel = Channel(f"127.0.0.1:{server.port}", linger_s=3_600)
     stub = stub_of(channel)
     double.block("slow")
