@@ -7,10 +7,12 @@ import shutil
 import subprocess
 import sys
 import threading
+from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 
 import httpx
 import pytest
@@ -18,6 +20,7 @@ import pytest
 from bookstore.launcher.system import free_ports
 from bookstore.testing.shop_client import order_body
 from deploy.compose_file import ROOT
+from shop_rules.catalogue import sample_books
 from tests.deploy.compose.compose import Compose, docker
 from tests.support.needs import skip_without
 from tests.support.waiting import eventually
@@ -109,7 +112,7 @@ class Swarm:
         return body
 
     def stock(self, title: str) -> int:
-        url = f"{self.orchestrator_url}/api/database/stock/{title}"
+        url = f"{self.orchestrator_url}/api/database/stock/{quote(title)}"
         copies: int = httpx.get(url, timeout=10, trust_env=False).json()["stock"]
         return copies
 
@@ -188,16 +191,20 @@ def test_payment_is_reachable_only_in_its_own_network(swarm: Swarm) -> None:
 @on_both_engines
 def test_orders_continue_while_a_setting_changes(swarm: Swarm) -> None:
     """All executors are replaced, one after the other, and every order is approved."""
-    before = swarm.stock("Harry Potter")
+    # A fast machine sells out a title during the update, so the customer continues with the next one.
+    before = {book.key: swarm.stock(book.key) for book in sample_books()}
     containers = {swarm.container(f"order_executor_{number}") for number in (1, 2, 3)}
     changed = threading.Event()
 
-    def customer() -> int:
-        placed = 0
-        while not changed.is_set():
-            assert swarm.order("Harry Potter")["status"] == "Order Approved"
-            placed += 1
-        return placed
+    def customer() -> Counter[str]:
+        placed: Counter[str] = Counter()
+        for title in Counter(before).elements():
+            if changed.is_set():
+                return placed
+            response = swarm.order(title)
+            assert response["status"] == "Order Approved", response
+            placed[title] += 1
+        pytest.fail("the shop was sold out before the update ended")
 
     with ThreadPoolExecutor(1) as threads:
         customers = threads.submit(customer)
@@ -206,6 +213,6 @@ def test_orders_continue_while_a_setting_changes(swarm: Swarm) -> None:
         finally:
             changed.set()
         placed = customers.result()
-    assert placed > 10
+    assert placed.total() > 10
     assert not containers & {swarm.container(f"order_executor_{number}") for number in (1, 2, 3)}
-    assert swarm.stock("Harry Potter") == before - placed
+    assert {title: before[title] - swarm.stock(title) for title in placed} == placed
