@@ -5,6 +5,7 @@ Raft tolerates lost, delayed and duplicated messages. Sending therefore never bl
 
 import asyncio
 import contextlib
+import math
 from collections.abc import Collection, Iterator, Sequence
 from typing import Protocol
 
@@ -28,7 +29,7 @@ MESSAGES_WAITING_MAX = 128
 _SILENCE_S_MAX = 1.5
 # How long a message may wait for a new connection, while there is an idle one that probably works.
 _REPLACE_S_MAX = 0.1
-# Each member gets an empty batch this often, so that a connection exists when an election needs it.
+# An idle link gets an empty batch this often, so that a connection exists when an election needs it.
 _KEEP_OPEN_INTERVAL_S = 2.0
 # The maximum number of outgoing streams. It is larger than any cluster, because a node also responds to non-members.
 LINKS_MAX = 64
@@ -94,7 +95,7 @@ class GrpcTransport:
         for peer in addresses.configured:
             link = self._links.get(peer) or self._open(peer)
             if link is not None:
-                link.send(None)
+                link.keep_open()
         self._keep_open_later(addresses)
 
     def _open(self, peer: str) -> "_PeerLink | None":
@@ -130,7 +131,7 @@ class _PeerLink:
         self._connection: _Connection | None = None
         # Each failed attempt moves on to the peer's next address.
         self._attempts = 0
-        self._written_at = 0.0
+        self._written_at = -math.inf
         self._unanswered_since: float | None = None
         # The number of stream failures since the peer last responded. A successful write does not reset the count,
         # because the peer may still reject what was written.
@@ -138,10 +139,15 @@ class _PeerLink:
         self._has_written = False
         self._streaming = asyncio.create_task(self._stream())
 
-    def send(self, message: RaftMessage | None) -> None:
-        """With None, the link only makes sure that it is connected."""
+    def send(self, message: RaftMessage) -> None:
         if len(self._outbox) < MESSAGES_WAITING_MAX:
             self._outbox.put(message)
+
+    def keep_open(self) -> None:
+        """Sends an empty batch, unless heartbeats or other messages keep the link connected anyway."""
+        idle_s = asyncio.get_running_loop().time() - self._written_at
+        if idle_s >= _KEEP_OPEN_INTERVAL_S and not len(self._outbox):
+            self._outbox.put(None)
 
     def heard(self) -> None:
         self._unanswered_since = None

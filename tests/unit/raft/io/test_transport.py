@@ -207,6 +207,17 @@ async def test_the_first_vote_request_arrives_while_no_new_connection_can_be_ope
         assert await inbox.next() == _message(1)
 
 
+@pytest.mark.parametrize(("idle_s", "empty_batches"), [(1, 0), (10_001, 1)])
+async def test_only_an_idle_link_gets_an_empty_batch(pause: Any, idle_s: float, empty_batches: int) -> None:
+    inbox = Inbox()
+    async with _served(_servicer(inbox)) as port, _transport(port) as transport:
+        await _deliver(_message(1), transport, inbox)
+        await pause(transport, idle_s)
+        link = transport._links["node_2"]
+        link.keep_open()
+        assert len(link._outbox) == empty_batches
+
+
 async def test_a_slow_handshake_is_not_abandoned() -> None:
     inbox = Inbox()
     async with (
