@@ -110,7 +110,7 @@ def _defect(error: Exception) -> Response:
 
 
 def _begin() -> None:
-    # The latency includes the wait for a slot or a thread, which is most of it under overload.
+    # The latency includes the wait for a slot or a thread. Otherwise an overloaded shop would look fast.
     g.began_at = request.environ.get(ARRIVED_AT) or time.monotonic()
     # The edge (edge.py) has its refusals rendered here, so that all error responses have the same format.
     if (problem := request.environ.get(PROBLEM)) is not None:

@@ -1,5 +1,6 @@
 """The stream that carries a channel's calls in batches, and detects a silent peer with pings.
 
+utils/pb/multiplex.proto defines its messages.
 Silence is measured from the first unanswered message, even if its call has since timed out or been cancelled.
 """
 

@@ -14,8 +14,8 @@ from utils.identity.spiffe import Identity
 from utils.observe import metrics
 
 MESSAGE_BYTES_MAX = 16 * 1024 * 1024
-# A TLS handshake costs as much as many calls. If a starved machine abandoned slow handshakes and began new ones, they
-# would use up its CPU time, and keep it starved. So callers may stop waiting earlier, but the handshake continues.
+# A TLS handshake costs far more CPU time than a call. With a short timeout, an overloaded machine would keep repeating
+# handshakes, and so stay overloaded. Calls stop waiting earlier (CONNECT_WAIT_S in stream.py).
 CONNECT_TIMEOUT_S = 5.0
 
 _LIMITS = [
@@ -41,7 +41,8 @@ CHANNEL_OPTIONS = [
     # Reconnect quickly when a peer recovers, possibly at a new address.
     ("grpc.initial_reconnect_backoff_ms", 50),
     ("grpc.max_reconnect_backoff_ms", 500),
-    # Despite its name, this option is the connect timeout. If the peer drops packets, TCP_USER_TIMEOUT expires first.
+    # Despite its name, this option is the connect timeout. If the peer drops packets, Linux gives up earlier, after
+    # the keepalive timeout below.
     ("grpc.min_reconnect_backoff_ms", int(CONNECT_TIMEOUT_S * 1_000)),
     # With keepalive on, gRPC sets TCP_USER_TIMEOUT to the keepalive timeout, so Linux closes a connection whose data is
     # not acknowledged. Raft's one-way streams need that: a peer that returned at a new address is heard on its own
