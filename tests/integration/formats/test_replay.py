@@ -35,13 +35,15 @@ sys.stdout.buffer.write(machine.snapshot())
         ("34aec63", 13, 600),
         ("62656be", 14, 400),
         ("3636c48", 15, 400),
+        ("a8c005e", 16, 400),
     ],
 )
 def test_a_released_log_replays_to_the_same_orders(tmp_path: Path, commit: str, version: int, orders: int) -> None:
     log = ReleasedLog(version, seed=version)
     for number in range(1, orders + 1):
         log.add_order(number, opens_ledger=number > orders / 5)
-    code = released_code(tmp_path, "order_queue", "utils", commit=commit)
+    packages = ["order_queue", "utils", *(["shop_rules"] if version >= 16 else [])]
+    code = released_code(tmp_path, *packages, commit=commit)
     script = [sys.executable, "-c", _REPLAY]
     released, replayed = ShopMachine(), ShopMachine()
     released.restore(subprocess.check_output(script, input=msgspec.msgpack.encode(log.entries), cwd=code))
