@@ -44,10 +44,13 @@ class Certificates:
 
     async def keep_renewing(self) -> None:
         from utils.identity.authority import CHECK_INTERVAL  # noqa: PLC0415
+        from utils.identity.distribution import WallClockTimer  # noqa: PLC0415
 
+        timer = WallClockTimer(CHECK_INTERVAL, self._authorities.now)
         while True:
-            await asyncio.sleep(CHECK_INTERVAL.total_seconds())
-            await asyncio.to_thread(self.issue)
+            await asyncio.sleep(timer.poll_s)
+            if timer.poll():
+                await asyncio.to_thread(self.issue)
 
     def configure(self, spec: ProcessSpec) -> ProcessSpec:
         """Returns `spec` with the settings for its certificate."""

@@ -16,7 +16,7 @@ from pathlib import Path
 from utils.config import ConfigError, from_environment
 from utils.identity.authority import CHECK_INTERVAL, Authorities
 from utils.identity.config import AuthorityConfig
-from utils.identity.distribution import distribute
+from utils.identity.distribution import WallClockTimer, distribute
 from utils.identity.files import TlsFiles
 
 
@@ -63,8 +63,10 @@ def _keep(authorities: Authorities, config: AuthorityConfig) -> None:
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: stopping.set())
     shortest = min(authorities.lifetime / 8, authorities.overlap / 2 or authorities.lifetime, CHECK_INTERVAL)
-    while not stopping.wait(shortest.total_seconds()):
-        _issue(authorities, config)
+    timer = WallClockTimer(shortest, authorities.now)
+    while not stopping.wait(timer.poll_s):
+        if timer.poll():
+            _issue(authorities, config)
 
 
 def _show(directory: Path) -> None:

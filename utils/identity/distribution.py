@@ -1,7 +1,8 @@
 """Writes and renews the TLS files of each process (see utils.identity.files)."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+from datetime import datetime, timedelta
 from pathlib import Path
 
 from utils.config import ConfigError
@@ -12,6 +13,7 @@ from utils.storage.durable_files import write_file
 
 # Every certificate includes these hosts, because health checks and published ports use loopback.
 LOOPBACK = ("localhost", "127.0.0.1")
+_POLL_S_MAX = 2.0
 
 
 @dataclass(frozen=True)
@@ -32,6 +34,24 @@ class CertificateOwner:
             raise ValueError(f"{text!r} is not service/node or service/node=host,host")
         hosts = [host.strip() for host in listed.split(",") if host.strip()] or [node_id]
         return cls(Identity(service, node_id), frozenset((*hosts, *LOOPBACK)))
+
+
+class WallClockTimer:
+    """An interval that includes the time in which the machine sleeps, as a certificate's lifetime does."""
+
+    def __init__(self, interval: timedelta, now: Callable[[], datetime]) -> None:
+        self.poll_s = min(interval.total_seconds(), _POLL_S_MAX)
+        self._interval = interval
+        self._now = now
+        self._began_at = now()
+
+    def poll(self) -> bool:
+        """Returns True, and starts again, if the clock has moved by the interval in either direction."""
+        now = self._now()
+        if abs(now - self._began_at) < self._interval:
+            return False
+        self._began_at = now
+        return True
 
 
 def distribute(authorities: Authorities, owners: Iterable[CertificateOwner], to: Path) -> list[Identity]:

@@ -49,8 +49,11 @@ class TlsFiles:
         return self._material
 
     def expiry_error(self) -> str | None:
-        """Returns an error message if the certificate that `current` last returned has expired, otherwise None."""
-        return self._material.certificate.expiry_error(datetime.now(UTC), f" in {self._directory}")
+        """Returns an error message if the certificate has expired and the files hold no valid one, otherwise None."""
+        now = datetime.now(UTC)
+        if now < self._material.certificate.not_after:
+            return None
+        return self.current().certificate.expiry_error(now, f" in {self._directory}")
 
     def _read_again(self, stamp: tuple[tuple[int, int], ...]) -> None:
         self._stamp = stamp

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator
+from contextlib import aclosing
 from datetime import datetime, timedelta, tzinfo
 from pathlib import Path
 
@@ -211,6 +212,17 @@ async def test_calls_on_an_open_connection_fail_once_the_certificate_expires(
     monkeypatch.setattr("utils.identity.files.datetime", InAYear)
     with pytest.raises(errors.Unavailable, match=r"expired at .* renew it with"):
         await call(server, ours)
+    assert double.calls == 1
+
+
+async def test_a_channel_whose_certificate_has_expired_finds_the_renewed_one(
+    server: RpcServer, identities: Identities, double: PaymentDouble, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with aclosing(Channel(f"127.0.0.1:{server.port}", identities.of(OPERATOR))) as channel:
+        monkeypatch.setattr("utils.identity.files.datetime", InAYear)
+        identities.authorities.lifetime = timedelta(days=366)
+        identities.renew()
+        await stub_of(channel).GetPayment(Get(), timeout=10)
     assert double.calls == 1
 
 
