@@ -3,13 +3,16 @@
 from collections.abc import Collection, Sequence
 from typing import Any, Final
 
+from pgvector import Vector
+
 from suggestions import queries
 from suggestions.book_rows import plain_sku, plain_title
 from suggestions.encoder import ENGLISH, Model
 from suggestions.listings import Listing
-from suggestions.postgres import Postgres, TableMissingError
+from suggestions.postgres import Postgres, TableMissingError, execute_with_vectors
 from utils.domain.order import Book
 from utils.domain.spelling import without_accents
+from utils.storage.postgres import Connection
 
 # Recommendations use only this many of a customer's latest orders, because older orders barely improve them.
 _ORDERS_MAX: Final = 50
@@ -40,8 +43,18 @@ class BookStore(Postgres):
         self, vector: Sequence[float], limit: int, *, distance_max: float, timeout_s: float
     ) -> tuple[Book, ...]:
         """Returns the nearest books, up to a cosine distance of `distance_max`."""
-        parameters = {"model": self._model, "vector": str(list(vector)), "limit": limit, "distance_max": distance_max}
-        return await self._books(queries.NEAREST_TO_VECTOR, parameters, timeout_s)
+        parameters = {
+            "model": self._model,
+            "vector": Vector(list(vector)),
+            "limit": limit,
+            "distance_max": distance_max,
+        }
+
+        async def search(connection: Connection) -> tuple[Book, ...]:
+            cursor = await execute_with_vectors(connection, queries.NEAREST_TO_VECTOR, parameters)
+            return tuple(Book(*row) for row in await cursor.fetchall())
+
+        return await self.run(search, timeout_s)
 
     async def exactly(self, text: str, isbn: str = "", *, timeout_s: float) -> tuple[Listing, ...]:
         """Returns exact matches: first by SKU, then by ISBN, then by title."""

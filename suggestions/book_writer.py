@@ -5,11 +5,12 @@ from pathlib import Path
 from typing import Any, Final
 
 import msgspec
+from pgvector import Vector
 
 from shop_rules.catalogue import CatalogueBook
 from suggestions.book_rows import BookRow, digest_of, row_of, text_of
 from suggestions.encoder import ENGLISH, Model
-from suggestions.postgres import Postgres, TableMissingError
+from suggestions.postgres import Postgres, TableMissingError, execute_with_vectors
 from utils.domain.spelling import without_accents
 from utils.storage.schema import migrate
 
@@ -62,8 +63,8 @@ _UPSERT_BOOKS: Final = """
 # The join skips books that were deleted while their vectors were being computed.
 _UPSERT_VECTORS: Final = """
     INSERT INTO book_embeddings (book_id, model, text_sha256, embedding)
-    SELECT book_id, %(model)s, digest, embedding::vector
-    FROM unnest(%(book_ids)s::text[], %(digests)s::bytea[], %(vectors)b::text[]) AS given (book_id, digest, embedding)
+    SELECT book_id, %(model)s, digest, embedding
+    FROM unnest(%(book_ids)s::text[], %(digests)s::bytea[], %(vectors)b::vector[]) AS given (book_id, digest, embedding)
         JOIN books USING (book_id)
     ORDER BY book_id
     FOR KEY SHARE OF books
@@ -150,9 +151,11 @@ class BookWriter(Postgres):
             "model": self._model,
             "book_ids": list(texts),
             "digests": [digest_of(text) for text in texts.values()],
-            "vectors": [msgspec.json.encode(vector).decode() for vector in vectors],
+            "vectors": [Vector(list(vector)) for vector in vectors],
         }
-        await self._execute(_UPSERT_VECTORS, parameters)
+        await self.run(
+            lambda connection: execute_with_vectors(connection, _UPSERT_VECTORS, parameters), WRITE_TIMEOUT_S
+        )
 
     async def _stored(self, book_ids: list[str]) -> dict[str, tuple[BookRow, bytes | None]]:
         rows = await self.fetch(_STORED, {"model": self._model, "book_ids": book_ids}, WRITE_TIMEOUT_S)

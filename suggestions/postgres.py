@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, Final, TypeVar
 
 import psycopg
+from pgvector.psycopg import register_vector_async
 from psycopg.rows import TupleRow
 
 from utils.observe import metrics
@@ -26,6 +27,16 @@ class StoreUnavailableError(Exception):
 
 class TableMissingError(StoreUnavailableError):
     """A query named a table that does not exist."""
+
+
+async def execute_with_vectors(
+    connection: Connection, statement: str, parameters: dict[str, Any]
+) -> psycopg.AsyncCursor[TupleRow]:
+    """Runs a statement whose parameters include `pgvector.Vector`s."""
+    # The adapter needs the type's OID, and a connection may be older than the migration that creates the type.
+    if connection.adapters.types.get("vector") is None:
+        await register_vector_async(connection)
+    return await connection.execute(statement, parameters)
 
 
 class Postgres:

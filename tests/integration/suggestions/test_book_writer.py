@@ -1,6 +1,7 @@
 """BookWriter finds the rows that have changed, and the previous release can still use its tables."""
 
 import asyncio
+import contextlib
 from typing import Any
 
 import msgspec
@@ -12,6 +13,7 @@ from suggestions.book_rows import digest_of, text_of
 from suggestions.book_store import BookStore
 from suggestions.book_writer import STEPS, BookWriter
 from suggestions.encoder import MODEL, MULTILINGUAL
+from suggestions.postgres import StoreUnavailableError
 from tests.integration.suggestions.examples import BOOKS, VECTORS, A, B, C, D, save, seed, titles_near
 from tests.support.postgres import PostgresServer
 
@@ -55,6 +57,25 @@ async def test_another_model_needs_its_own_vectors(writer: BookWriter, postgres:
     finally:
         await other.close()
         await store.close()
+
+
+async def test_a_search_recovers_after_the_vector_type_is_created_again(writer: BookWriter, store: BookStore) -> None:
+    """Restoring a dump gives the type another OID than the one that open connections know."""
+
+    async def nearest() -> object:
+        return await store.nearest_to_vector(VECTORS[A], 1, distance_max=2, timeout_s=10)
+
+    await seed(writer, A)
+    await save(writer, A)
+    assert await nearest() == (A.book,)
+    await writer.run(lambda connection: connection.execute("DROP SCHEMA public CASCADE; CREATE SCHEMA public"), 10)
+    await seed(writer, B)
+    with contextlib.suppress(StoreUnavailableError):
+        await save(writer, B)
+    await save(writer, B)
+    with contextlib.suppress(StoreUnavailableError):
+        await nearest()
+    assert await nearest() == (B.book,)
 
 
 async def test_the_vector_of_a_deleted_book_is_skipped(writer: BookWriter) -> None:
