@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from flask import Blueprint, Flask, Response, g, request
+from flask.ctx import AppContext
 from flask_cors import CORS
 from werkzeug.exceptions import HTTPException
 
@@ -58,15 +59,15 @@ class _Application(Flask):
         """No view or hook is a coroutine, so Flask need not inspect each of them for each request."""
         return func
 
-    def full_dispatch_request(self) -> Response:
-        """Wraps the request, including its error handling, in a tracing span."""
+    def full_dispatch_request(self, *ctx: AppContext) -> Response:
+        """Wraps the request, including its error handling, in a tracing span. Flask passes `ctx` from 3.2 on."""
         # Do not trace health checks or requests refused by edge.py, because they would flood the traces.
         if not tracing.is_on() or request.path in _HEALTH_PATHS or PROBLEM in request.environ:
-            return super().full_dispatch_request()
+            return super().full_dispatch_request(*ctx)
         route = request.url_rule and _route()
         attributes: dict[str, Any] = {"http.request.method": _method(), "http.route": route}
         with tracing.request(f"{_method()} {route or ''}".rstrip(), request.headers.get("traceparent", ""), attributes):
-            response = super().full_dispatch_request()
+            response = super().full_dispatch_request(*ctx)
             if tracing.here():
                 attributes["url.scheme"], attributes["url.path"] = request.scheme, _traced_path(response)
                 attributes["http.response.status_code"] = response.status_code

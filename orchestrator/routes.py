@@ -292,11 +292,12 @@ def _body() -> dict[str, Any]:
     return decode_object(request.get_data())
 
 
-def _preferences() -> set[str]:
+def _preferences() -> list[str]:
     """Returns the tokens of the Prefer header (RFC 7240) in lower case, such as "respond-async" and "wait=10"."""
-    return {part.strip().lower() for part in request.headers.get("Prefer", "").split(",")}
+    return [part.strip().lower() for part in request.headers.get("Prefer", "").split(",")]
 
 
 def _wait_s() -> float:
+    """Of a repeated preference, only the first counts (RFC 7240, section 2)."""
     waits = [int(match[1]) for part in _preferences() if (match := _WAIT.fullmatch(part))]
-    return float(min([*waits, WAIT_S_MAX])) if waits else 0.0
+    return float(min(waits[0], WAIT_S_MAX)) if waits else 0.0

@@ -284,7 +284,16 @@ def test_a_slash_at_the_end_of_an_order_s_path_is_harmless(shop: Shop) -> None:
 
 
 @pytest.mark.parametrize(
-    ("prefer", "ended"), [("wait=5", True), ("wait=5000", True), ("wait=0", False), ("wait=x", False), ("", False)]
+    ("prefer", "ended"),
+    [
+        ("wait=5", True),
+        ("wait=5000", True),
+        ("wait=0", False),
+        ("wait=x", False),
+        ("", False),
+        ("wait=5, wait=0", True),
+        ("wait=0, wait=5", False),
+    ],
 )
 def test_prefer_wait_waits_for_the_order_to_complete(shop: Shop, prefer: str, ended: bool) -> None:
     location = shop.post("/v2/checkout").headers["Location"]
