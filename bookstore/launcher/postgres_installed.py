@@ -6,7 +6,7 @@ import subprocess
 from pathlib import Path
 from typing import Final, NamedTuple
 
-MAJORS: Final = range(15, 19)
+MAJOR_MIN: Final = 15
 # This version added the HNSW index.
 PGVECTOR_MIN: Final = (0, 5)
 # Debian, Red Hat, Homebrew and Postgres.app keep the server's programs off the PATH.
@@ -48,7 +48,7 @@ def major_of(folder: Path) -> int | None:
 
 
 def _problem(folder: Path, major: int) -> str:
-    if major not in MAJORS:
+    if major < MAJOR_MIN:
         return "is not supported"
     if not os.access(folder / "initdb", os.X_OK):
         return "lacks initdb"

@@ -1,7 +1,8 @@
 """`python -m bookstore.launcher.postgres_programs [--quick]` prints the folder of PostgreSQL's programs.
 
 They are those in POSTGRES_BIN, or else a download from conda-forge, or else those of an installation with pgvector.
-The download is stored in the virtual environment, or in the user's cache if there is none.
+The download is stored in the virtual environment, or in the user's cache if there is none. If that folder moves, the
+same packages are installed again, which needs no network while they are in rattler's cache.
 """
 
 import asyncio
@@ -18,7 +19,9 @@ from typing import IO, Final
 import httpx
 from platformdirs import user_cache_path
 
-from bookstore.launcher.postgres_installed import MAJORS, installations, major_of
+from bookstore.launcher.postgres_installed import MAJOR_MIN, installations, major_of
+
+_log = logging.getLogger(__name__)
 
 CHANNEL: Final = "conda-forge"
 # The major version is pinned, because another major version of PostgreSQL could not read the existing data.
@@ -63,7 +66,7 @@ def programs(major: int | None = None, *, is_quick: bool = False) -> Path:
             if not installed.problem:
                 return installed.folder
             reasons.append(f"PostgreSQL {installed.major} in {installed.folder} {installed.problem}.")
-    versions = major or f"{MAJORS[0]} to {MAJORS[-1]}"
+    versions = major or f"{MAJOR_MIN} or later"
     remedy = f"Install PostgreSQL {versions} with pgvector, or name the folder of its programs in {VARIABLE}."
     raise NoProgramsError(" ".join([*reasons, remedy]))
 
@@ -82,12 +85,22 @@ def _downloaded(*, is_quick: bool) -> Path:
     complete = _HOME / "complete"
     if not complete.exists():
         _require_response(QUICK_RESPONSE_TIMEOUT_S if is_quick else RESPONSE_TIMEOUT_S)
+    if not _is_usable(complete):
         timeout_s = QUICK_FETCH_TIMEOUT_S if is_quick else FETCH_TIMEOUT_S
         try:
             asyncio.run(asyncio.wait_for(_install(complete), timeout_s))
         except TimeoutError:
             raise TimeoutError(f"the download timed out after {timeout_s:g} s") from None
     return _HOME / "bin"
+
+
+def _is_usable(complete: Path) -> bool:
+    """An installation writes its path into the programs and into libpq.pc, and works only at that path."""
+    try:
+        first_line = (_HOME / "lib/pkgconfig/libpq.pc").read_bytes().partition(b"\n")[0]
+        return complete.exists() and _HOME.samefile(os.fsdecode(first_line.removeprefix(b"prefix=")))
+    except OSError:
+        return False
 
 
 def _require_response(timeout_s: float) -> None:
@@ -119,12 +132,18 @@ async def _install(complete: Path) -> None:
     _HOME.parent.mkdir(parents=True, exist_ok=True)
     with _HOME.with_suffix(".lock").open("ab") as lock:
         await _acquire(lock)
-        if complete.exists():  # noqa: ASYNC240
+        if _is_usable(complete):
             # Another process completed the installation while this one waited for the lock.
             return
-        logging.getLogger(__name__).warning("Fetching PostgreSQL from %s (40 MB)...", CHANNEL)
+        packages: list[rattler.RepoDataRecord]
+        if complete.exists():  # noqa: ASYNC240
+            _log.warning("Installing PostgreSQL again, because its folder has moved...")
+            complete.unlink()  # noqa: ASYNC240
+            packages = [rattler.PrefixRecord.from_path(path) for path in _HOME.glob("conda-meta/*.json")]
+        else:
+            _log.warning("Fetching PostgreSQL from %s (40 MB)...", CHANNEL)
+            packages = await rattler.solve([CHANNEL], PACKAGES, virtual_packages=rattler.VirtualPackage.detect())
         shutil.rmtree(_HOME, ignore_errors=True)
-        packages = await rattler.solve([CHANNEL], PACKAGES, virtual_packages=rattler.VirtualPackage.detect())
         await rattler.install(packages, target_prefix=_HOME, show_progress=False)
         complete.touch()  # noqa: ASYNC240
 

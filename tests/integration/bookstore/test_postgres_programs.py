@@ -13,6 +13,10 @@ from bookstore.launcher.system import HOST, free_ports
 from tests.support.needs import needs
 from tests.support.postgres import programs_or_skip
 
+needs_conda_forge = needs(
+    "conda-forge", is_there=(postgres_programs._HOME / "complete").exists(), otherwise="conda-forge is out of reach"
+)
+
 
 def test_postgres_bin_selects_the_binaries(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     mine = tmp_path / "meine Programme"
@@ -48,7 +52,7 @@ def test_the_download_from_an_unresponsive_registry_times_out(monkeypatch: pytes
             programs()
 
 
-@needs("conda-forge", is_there=(postgres_programs._HOME / "complete").exists(), otherwise="conda-forge is out of reach")
+@needs_conda_forge
 @pytest.mark.usefixtures("_bare_machine")
 def test_a_failed_installation_is_retried_once_for_concurrent_callers(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
@@ -65,3 +69,17 @@ def test_a_failed_installation_is_retried_once_for_concurrent_callers(
     said = subprocess.run([folders[0] / "postgres", "--version"], capture_output=True, text=True, check=True).stdout
     assert said.startswith("postgres (PostgreSQL) 18.")
     assert (tmp_path / "postgresql" / "share" / "extension" / "vector.control").exists()
+
+
+@needs_conda_forge
+@pytest.mark.usefixtures("_bare_machine")
+def test_a_moved_download_is_repaired_without_the_registry(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    moved = programs().parent.rename(tmp_path / "meine Bücher")
+    (closed_port,) = free_ports(["registry"]).values()
+    monkeypatch.setattr(postgres_programs, "CHANNEL", f"http://{HOST}:{closed_port}/conda-forge")
+    monkeypatch.setattr(postgres_programs, "_HOME", moved)
+    options = subprocess.check_output([programs() / "pg_config", "--configure"], text=True)
+    # The server does not start without its time zones.
+    assert f"--with-system-tzdata={moved}/share/zoneinfo" in options
+    monkeypatch.delattr(postgres_programs, "_install")
+    assert programs() == moved / "bin"

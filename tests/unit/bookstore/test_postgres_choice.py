@@ -54,6 +54,11 @@ def test_the_newest_installation_with_pgvector_replaces_the_download(tmp_path: P
     assert programs() == wanted
 
 
+def test_an_installation_may_be_newer_than_the_download(tmp_path: Path) -> None:
+    folder = install(tmp_path, 19)
+    assert programs() == folder
+
+
 def test_a_link_on_the_path_leads_to_its_installation(tmp_path: Path) -> None:
     folder = install(tmp_path / "elsewhere", 17)
     (tmp_path / "postgres").symlink_to(folder / "postgres")
