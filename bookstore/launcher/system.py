@@ -7,6 +7,7 @@ import shutil
 import sys
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
+from importlib.metadata import version
 from pathlib import Path
 from typing import Final, Literal
 
@@ -211,12 +212,17 @@ def _shared_environment(data_directory: Path, ports: Mapping[str, int], database
         "OPENBLAS_NUM_THREADS": "1",
         # gRPC's own log lines are not in our log format.
         "GRPC_VERBOSITY": "ERROR",
-        # gRPC's older I/O poller uses a sixth less CPU time per call, and wakes fewer threads.
-        "GRPC_EXPERIMENTS": "-event_engine_client,-event_engine_listener",
+        "GRPC_EXPERIMENTS": _grpc_experiments(),
         "PYTHONUNBUFFERED": "1",
         # Make Python read files as UTF-8 in every locale.
         "PYTHONUTF8": "1",
     }
+
+
+def _grpc_experiments() -> str:
+    """Selects gRPC's older I/O poller, which uses a sixth less CPU time per call. Servers lost it in 1.86."""
+    has_older_poller = version("grpcio").startswith("1.85.")
+    return "-event_engine_client,-event_engine_listener" if has_older_poller else ""
 
 
 def _addresses(nodes: tuple[str, ...], ports: Mapping[str, int]) -> str:

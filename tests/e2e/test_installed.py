@@ -3,6 +3,7 @@
 import os
 import shutil
 import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -52,17 +53,21 @@ class Shopkeeper:
         return output
 
 
-@pytest.fixture(scope="module", params=["wheel", "git"])
+@pytest.fixture(scope="module", params=["wheel", "wheel with the lowest dependencies", "git"])
 def shopkeeper(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Shopkeeper:
     home = tmp_path_factory.mktemp("home")
     person = Shopkeeper(home)
-    if request.param == "wheel":
+    if request.param.startswith("wheel"):
         uv("build", "--wheel", "--out-dir", str(home))
         (package,) = map(str, home.glob("*.whl"))
     else:
         package = f"git+file://{ROOT}"
-    uv("venv", str(home / "installed"))
-    uv("pip", "install", "--python", str(person.python), package)
+    uv("venv", "--python", sys.executable, str(home / "installed"))
+    install = ("pip", "install", "--python", str(person.python))
+    if "lowest" in request.param:
+        # A newer Python needs later versions than the declared ones, which would not compile.
+        uv(*install, "--resolution", "lowest-direct", "--only-binary", ":all:", "--requirement", "pyproject.toml")
+    uv(*install, package)
     return person
 
 
@@ -96,9 +101,10 @@ def test_an_imported_book_is_sold(shopkeeper: Shopkeeper, orchestrator: str) -> 
         assert response["status"] == "Order Approved", response
         assert "packing slips are ready" in shopkeeper.run("orders", "pack")
         assert "1 changed, 1 unchanged" in shopkeeper.run("books", "import", "books.csv", "--again")
+    assert "Unknown experiment" not in (shopkeeper.data / "logs" / f"{ORCHESTRATOR}.log").read_text()
 
 
-def test_the_newest_packages_can_load_the_encoder(shopkeeper: Shopkeeper) -> None:
-    """Installing the package ignores the lock file, so users get the newest version of each dependency."""
+def test_the_installed_packages_can_load_the_encoder(shopkeeper: Shopkeeper) -> None:
+    """Installing the package ignores the lock file, so users get other versions than the other tests use."""
     load = "import sys, suggestions.minilm as m; m.MiniLmEncoder(m.Path(sys.argv[1])).encode(['whales'])"
     subprocess.run([shopkeeper.python, "-I", "-c", load, model_files()], check=True, timeout=300)

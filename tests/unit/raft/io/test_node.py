@@ -141,6 +141,8 @@ async def test_a_state_machine_that_raises_ends_the_process(exits: "asyncio.Queu
             proposal = asyncio.create_task(node.propose(b"", timeout_s=_WAIT_S))
             assert (await exits.get())[0] == 70
         assert not proposal.done()
+    # The stop has failed the proposal, but its task may not have run since.
+    await asyncio.wait([proposal], timeout=1)
     assert isinstance(proposal.exception(), OutcomeUnknownError)
 
 

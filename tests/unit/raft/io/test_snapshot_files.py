@@ -1,5 +1,6 @@
 """Tests snapshot files and log compaction. For power cuts at every step, see tests/faults/simulation."""
 
+import io
 import random
 import tracemalloc
 from pathlib import Path
@@ -196,4 +197,4 @@ def test_a_snapshot_of_several_pieces_is_read_without_a_second_copy(tmp_path: Pa
     finally:
         tracemalloc.stop()
     assert found == written
-    assert peak_bytes < 1.1 * len(written.data)
+    assert peak_bytes - io.DEFAULT_BUFFER_SIZE < 1.09 * len(written.data)
