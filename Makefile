@@ -1,17 +1,21 @@
-# Each target installs what it needs. It requires only Python 3.11+, make and a package registry.
+# Each target installs what it needs. It requires only Python 3, make and a package registry.
 .PHONY: bench-ratios bench-rush bench-against bench-instructions bench-catalogue bench-orders bench-pages bench-growth bench-memory bench-telemetry sbom audit help setup up up-bully site animation screenshots down reset status test test-integration test-all test-fast check format proto bench bench-fraud bench-suggest bench-raft chaos chaos-outages chaos-compose chaos-machines soak last-copy sim mutants planted model mark handout grades linearizability golden messages
 .DEFAULT_GOAL := help
 
-export UV_PYTHON_DOWNLOADS := never
+# The lock has wheels for these versions and those between them. CI tests both.
+OLDEST_PYTHON := 3.11
+NEWEST_PYTHON := 3.15
+
 # Without precompiled bytecode, each of dozens of processes would compile the packages that it imports.
 export UV_COMPILE_BYTECODE := 1
 # The user may have set these variables for other programs.
-export UV_PROJECT_ENVIRONMENT := .venv
+export UV_PROJECT_ENVIRONMENT = $(VENV)
 unexport $(filter-out PYTHON,$(filter PYTHON%,$(.VARIABLES)))
 VENV := .venv
 PYTHON := $(VENV)/bin/python
 # If uv is not installed, it is installed into a separate virtual environment.
-UV := $(shell command -v uv 2>/dev/null || echo $(VENV)-uv/bin/uv)
+UV_VENV := .venv-uv
+UV := $(shell command -v uv 2>/dev/null || echo $(UV_VENV)/bin/uv)
 # uv takes the lock for outdated if the user has a mirror or a cut-off date, so it reads the lock without their settings.
 EXPORT_LOCK = env -i PATH="$$PATH" HOME="$$HOME" "$(UV)" export --quiet --locked --no-config --no-cache --offline --python $(PYTHON)
 # The lock has fixed every version and hash, so `exclude-newer` has nothing to choose. An older uv accepts only a date.
@@ -21,10 +25,26 @@ NO_CUT_OFF = $(shell "$(UV)" pip sync --exclude-newer false --offline --help >/d
 # from the lock's addresses. If pip had to install uv, pip's mirror is passed on.
 define install_packages
 $(EXPORT_LOCK) $(1) >$(VENV)/requirements.txt || { echo "If you have changed pyproject.toml, run 'uv lock --no-config'."; exit 1; }
-mirror=$${UV_INDEX_URL:-$${PIP_INDEX_URL:-$$($(VENV)-uv/bin/pip config get global.index-url 2>/dev/null)}}; \
-	if [ -n "$$mirror" ] && [ "$(UV)" = $(VENV)-uv/bin/uv ]; then export UV_INDEX_URL="$$mirror"; fi; \
+mirror=$${UV_INDEX_URL:-$${PIP_INDEX_URL:-$$($(UV_VENV)/bin/python -m pip config get global.index-url 2>/dev/null)}}; \
+	if [ -n "$$mirror" ] && [ "$(UV)" = $(UV_VENV)/bin/uv ]; then export UV_INDEX_URL="$$mirror"; fi; \
 	"$(UV)" pip sync --quiet --require-hashes --exclude-newer $(NO_CUT_OFF) --python $(PYTHON) $(VENV)/requirements.txt
 endef
+
+# This program prints the path of the Python that runs it, and fails if the lock has no wheels for that Python.
+IF_SUPPORTED = import sys; \
+	oldest, newest = (tuple(map(int, version.split("."))) for version in ("$(OLDEST_PYTHON)", "$(NEWEST_PYTHON)")); \
+	assert oldest <= sys.version_info[:2] <= newest and sys.implementation.name == "cpython" and "t" not in sys.abiflags; \
+	print(sys.executable)
+SUPPORTED = cpython>=$(OLDEST_PYTHON),<=$(NEWEST_PYTHON).999
+NO_PYTHON = { echo "Install Python $(OLDEST_PYTHON) to $(NEWEST_PYTHON), on Debian and Ubuntu with python3-venv, and run make again." >&2; exit 1; }
+
+# After an upgrade of the system's Python, the environment's Python is gone, or looks for packages in another folder.
+# An environment that is not relocatable would break when the clone moves.
+VENV_WORKS := $(shell grep -qs '^relocatable = true' $(VENV)/pyvenv.cfg \
+	&& $(PYTHON) -I -c '$(IF_SUPPORTED); import os, site; os.stat(site.getsitepackages()[0])' >/dev/null 2>&1 && echo yes)
+ifndef VENV_WORKS
+.PHONY: $(VENV)/.complete
+endif
 
 # `make help` shows these targets first, and each other target under the `##@` heading above it.
 MAIN_TARGETS := up status down test check chaos bench docs
@@ -46,11 +66,17 @@ utils/pb/order_pb2.pyi: $(VENV)/.complete utils/pb/generate.py $(wildcard utils/
 	@$(PYTHON) -m utils.pb.generate --stubs
 
 $(VENV)/.complete: pyproject.toml uv.lock
-	@python3 -c 'import sys; v = sys.version_info[:2]; sys.exit(0 if v >= (3, 11) else f"Python 3.11 or later is needed, and python3 is {v[0]}.{v[1]}: install a newer one, or put it first on PATH")'
-	@test -x "$(UV)" || (echo "Installing uv..." && python3 -m venv $(VENV)-uv && $(VENV)-uv/bin/pip install --quiet --require-hashes --requirement docker/uv.txt)
+	@rm -f $@
+	@if [ -f $(UV_VENV)/pyvenv.cfg ] && ! $(UV_VENV)/bin/python -m pip --version >/dev/null 2>&1; then rm -rf $(UV_VENV); fi
+	@test -x "$(UV)" || { echo "Installing uv..."; python3 -m venv $(UV_VENV) || $(NO_PYTHON); \
+		$(UV_VENV)/bin/python -m pip install --quiet --disable-pip-version-check --require-hashes --requirement docker/uv.txt; }
 	@echo "Installing packages (under a minute the first time)..."
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null \
-		|| UV_VENV_CLEAR=1 "$(UV)" venv --quiet --python "$$(python3 -c 'import sys; print(sys.executable)')" $(VENV)
+ifndef VENV_WORKS
+# The downloaded PostgreSQL stays. If python3 is not supported, uv finds or downloads another version.
+	@rm -rf $(addprefix $(VENV)/,pyvenv.cfg bin lib lib64)
+	@python=$$(python3 -c '$(IF_SUPPORTED)' 2>/dev/null || echo '$(SUPPORTED)'); \
+		"$(UV)" venv --quiet --relocatable --allow-existing --python "$$python" $(VENV) || $(NO_PYTHON)
+endif
 	@$(call install_packages)
 	@echo "Installing PostgreSQL..."
 	@$(PYTHON) -m bookstore.launcher.postgres_programs --quick >/dev/null || echo "'make up' tries again. A new demonstration also runs without it."
@@ -75,14 +101,17 @@ status: setup ## Shows every process, its health and its memory
 ##@ Test
 
 # A worker runs one file at a time. Most tests wait for processes, so there may be more workers than cores.
-PYTEST := $(PYTHON) -m pytest -p no:schemathesis --dist loadgroup --no-loadscope-reorder
+PYTEST_OPTIONS := -p no:schemathesis --dist loadgroup --no-loadscope-reorder
+PYTEST := $(PYTHON) -m pytest $(PYTEST_OPTIONS)
 FIRST_TESTS := tests/promises tests/unit
 OTHER_TESTS := $(addprefix --ignore=,$(FIRST_TESTS)) tests
 TEST_WORKERS := 2
+# CI runs `make test` in a second environment, which has the newest Python.
+TEST_VENV := $(VENV)
 
 test: setup ## Tests every promise of the README on a running bookstore, and runs the unit tests
 	@echo "Testing every promise of the README on a separate bookstore, and running the unit tests..."
-	@$(PYTEST) -n $(TEST_WORKERS) $(FIRST_TESTS)
+	@$(TEST_VENV)/bin/python -m pytest $(PYTEST_OPTIONS) -n $(TEST_WORKERS) $(FIRST_TESTS)
 	@echo "All tests passed, except for any that are listed as skipped. CI also runs 'make test-integration'."
 
 test-fast: setup ## Runs the tests that start no whole bookstore, for daily work
@@ -125,7 +154,7 @@ test-all-variants: setup ## Part of test-all: Compose with the other elections, 
 
 ##@ Check and generate code
 
-check: setup ## Checks style, types, import rules, generated code, the public Python API and the manual's links
+check: setup ## Checks style, types, import rules, dependencies, generated code, the public Python API and the manual's links
 	@$(VENV)/bin/ruff format --check .
 	@$(VENV)/bin/ruff check .
 	@$(MAKE) --no-print-directory -j 2 check-types check-interfaces
@@ -139,6 +168,7 @@ check-types: setup
 
 check-interfaces: setup
 	@$(VENV)/bin/lint-imports
+	@$(VENV)/bin/deptry .
 	@$(PYTHON) -m utils.pb.generate --check
 	@$(PYTHON) -m tests.support.public_api
 	@$(PYTHON) -m docs.builder --check

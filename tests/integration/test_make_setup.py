@@ -1,9 +1,13 @@
-"""The Makefile installs the locked packages whatever the user has set for uv. The project here has one package."""
+"""The Makefile installs the locked packages whatever the user's Python and uv settings are, and repairs its own work.
+
+The project here has one package.
+"""
 
 import hashlib
 import os
 import shutil
 import subprocess
+import sys
 import threading
 import zipfile
 from collections.abc import Iterator
@@ -49,13 +53,14 @@ def write_wheel(path: Path, source: str) -> None:
         wheel.writestr("leaflet.py", source)
         wheel.writestr("leaflet-1.0.dist-info/METADATA", "Metadata-Version: 2.1\nName: leaflet\nVersion: 1.0\n")
         wheel.writestr("leaflet-1.0.dist-info/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n")
+        wheel.writestr("leaflet-1.0.dist-info/entry_points.txt", "[console_scripts]\nleaflet = leaflet:main\n")
         wheel.writestr("leaflet-1.0.dist-info/RECORD", "")
 
 
 @pytest.fixture
 def mirror(tmp_path: Path) -> Iterator[str]:
     """Writes the project into `tmp_path`, and yields the URL of a mirror that has its package."""
-    write_wheel(tmp_path / WHEEL, "")
+    write_wheel(tmp_path / WHEEL, "def main(): print('read me')")
     digest = hashlib.sha256((tmp_path / WHEEL).read_bytes()).hexdigest()
     handler = partial(SimpleHTTPRequestHandler, directory=tmp_path)
     with ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
@@ -69,9 +74,11 @@ def mirror(tmp_path: Path) -> Iterator[str]:
         server.shutdown()
 
 
-def install(project: Path, **variables: str) -> subprocess.CompletedProcess[str]:
-    command = ["make", "--file", str(ROOT / "Makefile"), ".venv/.complete", "UV=.venv-uv/bin/uv"]
-    environment = {"PATH": os.environ["PATH"], "HOME": str(project), **variables}
+def install(project: Path, *arguments: str, **variables: str) -> subprocess.CompletedProcess[str]:
+    command = ["make", "--file", str(ROOT / "Makefile"), ".venv/.complete", "UV=.venv-uv/bin/uv", *arguments]
+    # A test may put a python3 of its own into `bin`.
+    path = os.pathsep.join([str(project / "bin"), str(Path(sys.executable).resolve().parent), os.environ["PATH"]])
+    environment = {"PATH": path, "HOME": str(project), "UV_PYTHON_DOWNLOADS": "never", **variables}
     return subprocess.run(command, cwd=project, env=environment, capture_output=True, text=True, check=False)
 
 
@@ -105,3 +112,47 @@ def test_an_outdated_lock_is_refused(tmp_path: Path, mirror: str) -> None:
     outcome = install(tmp_path, UV_DEFAULT_INDEX=mirror)
     assert outcome.returncode
     assert "run 'uv lock --no-config'" in outcome.stdout
+
+
+def leaflet(project: Path) -> str:
+    return subprocess.check_output([project / ".venv/bin/leaflet"], text=True).strip()
+
+
+def test_a_moved_clone_needs_no_installation(tmp_path: Path, mirror: str) -> None:
+    install(tmp_path, UV_DEFAULT_INDEX=mirror)
+    moved = tmp_path.rename(tmp_path.with_name(f"{tmp_path.name} moved"))
+    assert "Installing" not in install(moved).stdout
+    assert leaflet(moved) == "read me"
+
+
+@pytest.mark.parametrize("python", ["is removed", "has another version"])
+def test_an_upgrade_of_python_is_repaired_and_postgresql_stays(tmp_path: Path, mirror: str, python: str) -> None:
+    install(tmp_path, UV_DEFAULT_INDEX=mirror)
+    venv = tmp_path / ".venv"
+    (venv / "postgresql").mkdir()
+    if python == "is removed":
+        (venv / "bin/python").unlink()
+        (venv / "bin/python").symlink_to(tmp_path / "removed")
+    else:
+        next(venv.glob("lib/python3.*")).rename(venv / "lib/python3.0")
+    outcome = install(tmp_path, UV_DEFAULT_INDEX=mirror)
+    assert leaflet(tmp_path) == "read me", outcome.stderr
+    assert (venv / "postgresql").exists()
+
+
+@pytest.mark.parametrize("version", [(3, 9), (3, 99)])
+def test_another_python_replaces_an_unsupported_python3(tmp_path: Path, mirror: str, version: tuple[int, int]) -> None:
+    python3 = tmp_path / "bin/python3"
+    python3.parent.mkdir()
+    pretence = f"import sys; sys.version_info = {version}; sys.executable = sys.argv[0]; exec(sys.argv[2])"
+    python3.write_text(f"#!{Path(sys.executable).resolve()}\n{pretence}")
+    python3.chmod(0o755)
+    outcome = install(tmp_path, UV_DEFAULT_INDEX=mirror)
+    assert is_installed(tmp_path), outcome.stderr
+
+
+@pytest.mark.usefixtures("mirror")
+def test_without_a_supported_python_the_user_is_told_what_to_install(tmp_path: Path) -> None:
+    outcome = install(tmp_path, "OLDEST_PYTHON=3.98", "NEWEST_PYTHON=3.99")
+    assert outcome.returncode
+    assert "Install Python 3.98 to 3.99," in outcome.stderr
