@@ -893,7 +893,7 @@ components:
         deviceLanguage: {$ref: "#/components/schemas/Line"}
       example:
         user: {name: Ada Lovelace, contact: ada@example.com}
-        creditCard: {number: "4111111111111111", expirationDate: 12/34, cvv: "123"}
+        creditCard: {number: "4111111111111111", expirationDate: 12/99, cvv: "123"}
         items:
           - {name: Book A, quantity: 1}
           - {name: Book B, quantity: 2}
