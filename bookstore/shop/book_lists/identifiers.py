@@ -79,6 +79,9 @@ def _digits(cell: Cell) -> str:
     if _ROUNDED.fullmatch(text):
         raise CellError(_LOST_DIGITS)
     digits = text if text.isdecimal() else spelling.compact(_DECORATION.sub("", text)).upper()
+    # Programs that need a number write zeros for a book without one. Thirteen zeros even have a valid check digit.
+    if set(digits) == {"0"}:
+        raise NoIsbnError("is not an ISBN")
     # A GTIN-14 is an EAN with a leading zero.
     return digits.removeprefix("0") if len(digits) == 14 else digits
 

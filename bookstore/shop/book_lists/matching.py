@@ -2,9 +2,10 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import product
-from typing import Final
+from typing import Final, Literal
 
 from bookstore.shop.book_lists import names
+from bookstore.shop.book_lists.remarks import is_withdrawing
 from bookstore.shop.book_lists.rows import BookRow
 from bookstore.shop.shop_book import ShopBook
 from shop_rules.catalogue.works import author_key
@@ -22,7 +23,7 @@ class BookIndex:
     def __init__(self, books: Sequence[ShopBook], rows: Sequence[BookRow]) -> None:
         ids = {row.book_id for row in rows if row.book_id}
         self._keys_by_id = {book.book_id: book.key for book in books if ids and book.book_id in ids}
-        self._states_conditions = any(row.condition for row in rows)
+        self._states_conditions = any(row.condition and not _has_status_as_condition(row) for row in rows)
         self.by_key: dict[str, ShopBook] = {}
         self._by_sku: dict[str, ShopBook] = {}
         # Books are grouped by the identifiers they have: an SKU, an ISBN, both or neither. A row with a new SKU cannot
@@ -61,21 +62,28 @@ class BookIndex:
             raise _contradiction("ISBN", edition)
         copies = self._books(isbn, without_sku=bool(row.sku))
         found = [book for book in copies if self._may_be(row, book) and (not row.title or _fits_title(row, book))]
-        if not found and row.title:
+        if row.title and not any(_has_condition(row, book) for book in found):
             titled = self._books(_title_keys(row), without_sku=bool(row.sku), without_isbn=bool(row.isbn))
-            found = [book for book in titled if self._may_be(row, book) and _fits_author(row, book)]
-        return _closest(row, found)
+            namesakes = [book for book in titled if self._may_be(row, book) and _fits_author(row, book)]
+            found = [book for book in namesakes if _has_condition(row, book)] or found or namesakes
+        closest = _closest(row, found)
+        if closest and not _has_condition(row, closest) and _may_be_new_copy(row, closest):
+            raise MatchError(
+                f"could be a new copy, or {closest.describe()}: add the condition “New”, or that copy's condition"
+            )
+        return closest
 
     def similar(self, row: BookRow) -> ShopBook | None:
         """Returns any book with the row's ISBN or title."""
         return next(self._books([*_isbn_keys(row.isbn), *_title_keys(row)]), None)
 
     def _may_be(self, row: BookRow, book: ShopBook) -> bool:
-        # A row without a condition means a new copy. A list of scans or sales has no conditions at all, so its row can
-        # also mean a used copy.
-        if not _has_condition(row, book) and (self._states_conditions or _offers_copies(row, book)):
+        if not _agree(names.format_key(row.format), names.format_key(book.details.format)):
             return False
-        return _agree(names.format_key(row.format), names.format_key(book.details.format))
+        if _has_condition(row, book) or _has_status_as_condition(row):
+            return True
+        # A row without a condition means a new copy. If the list has no conditions at all, it can also mean a used one.
+        return not self._states_conditions and not _is_new_stock(row, book)
 
     def _books(self, keys: list[str], *, without_sku: bool = False, without_isbn: bool = False) -> Iterator[ShopBook]:
         for key, has_sku, has_isbn in product(keys, (False, True), (False, True)):
@@ -139,12 +147,33 @@ def _has_condition(row: BookRow, book: ShopBook) -> bool:
     return names.condition_key(row.condition) == names.condition_key(book.details.condition)
 
 
-def _offers_copies(row: BookRow, book: ShopBook) -> bool:
-    """Returns whether the row has a price, a delivery, or more copies than a count of the used book would find."""
+def _has_status_as_condition(row: BookRow) -> bool:
+    """Returns whether a word such as "sold" has replaced the condition, which is therefore unknown."""
+    return row.for_sale is False and is_withdrawing(row.condition)
+
+
+def _is_new_stock(row: BookRow, used: ShopBook) -> bool:
+    """Returns whether the row is a delivery, is from a price list, or has more copies than a count would find."""
     if row.for_sale is False:
         return False
-    has_price = row.price_cents is not None and "price_cents" not in row.defaulted
-    return has_price or row.copies_added is not None or (row.copies or 0) > max(book.copies, 1)
+    is_price_only = _stated(row, "price_cents") is not None and _stated(row, "copies") is None and not row.copies
+    return is_price_only or row.copies_added is not None or (row.copies or 0) > max(used.copies, 1)
+
+
+def _may_be_new_copy(row: BookRow, used: ShopBook) -> bool:
+    """Returns whether the row's price casts doubt on its match with the used book.
+
+    A lower price for the same stock is a markdown. Any other change of price could as well describe a new copy.
+    """
+    price_cents = _stated(row, "price_cents")
+    if row.for_sale is False or price_cents is None or price_cents == used.price_cents:
+        return False
+    has_same_stock = _stated(row, "copies") == used.copies and not used.details.removed
+    return not has_same_stock or price_cents > used.price_cents
+
+
+def _stated(row: BookRow, field: Literal["price_cents", "copies"]) -> int | None:
+    return None if field in row.defaulted else getattr(row, field)
 
 
 def _agree(value: str, other: str) -> bool:

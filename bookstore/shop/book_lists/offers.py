@@ -38,6 +38,8 @@ _FLAGS: Final = {
     "withdrawn": {"yes": "not for sale"},
     "in_stock": {"yes": "in stock", "no": "out of stock"},
 }
+# Some sellers overwrite these attributes with "sold".
+_MAY_HOLD_STATUS: Final = {"location": "a shelf", "condition": "a condition"}
 
 
 class Offer(msgspec.Struct, frozen=True, gc=False):
@@ -204,14 +206,14 @@ def _statuses(record: Record) -> dict[str, Entry]:
                 statuses.setdefault(flags.get(status, status), entry)
     if record.first("sold_on", texts.line) and status_of(record.text("sold_on")) != "no":
         statuses.setdefault("not for sale", record.cells["sold_on"][0])
-    # Some sellers write "sold" in the location column. Do not look for such words in a location that was entered in
-    # this shop.
-    locations = () if record.is_strict or "id" in record.cells else record.cells.get("location", ())
-    for entry in (*record.cells.get("remarks", ()), *locations):
-        if is_withdrawing(str(entry[1])):
-            statuses.setdefault("not for sale", entry)
-        elif entry in locations and has_phrase(words_of(str(entry[1])), DATA.withdrawing_remarks):
-            record.remark(entry, "may mean that the book is not for sale", "It is read only as a shelf")
+    # Do not look for a status in an attribute that was entered in this shop.
+    attributes = {} if record.is_strict or "id" in record.cells else _MAY_HOLD_STATUS
+    for role in ("remarks", *attributes):
+        for entry in record.cells.get(role, ()):
+            if is_withdrawing(str(entry[1])):
+                statuses.setdefault("not for sale", entry)
+            elif role in attributes and has_phrase(words_of(str(entry[1])), DATA.withdrawing_remarks):
+                record.remark(entry, "may mean that the book is not for sale", f"It is read only as {attributes[role]}")
     return statuses
 
 

@@ -119,6 +119,40 @@ def test_a_list_without_conditions_can_take_a_used_copy_off_sale(cells: dict[str
     assert change.before == USED
 
 
+@pytest.mark.parametrize("isbn", [ISBN, ""])
+@pytest.mark.parametrize("price_cents", [1_200, USED.price_cents])
+def test_a_stock_list_without_conditions_does_not_offer_a_used_copy_twice(isbn: str, price_cents: int) -> None:
+    (book,) = Comparison([BookRow(2, "Solaris", "", isbn, price_cents, 1)], [USED]).listed_books()
+    assert (book.key, book.details.condition, book.price_cents, book.copies) == (USED.key, "Good", price_cents, 1)
+
+
+@pytest.mark.parametrize(
+    ("used", "price_cents", "defaulted"),
+    [
+        (USED, 1_800, ()),
+        (USED, 1_200, ("copies",)),
+        (replace(USED, copies=0), 1_200, ()),
+        (USED.with_details(removed=True), 1_200, ()),
+    ],
+)
+def test_a_row_that_could_be_the_used_copy_or_a_new_one_needs_its_condition(
+    used: ShopBook, price_cents: int, defaulted: tuple[str, ...]
+) -> None:
+    compared = Comparison([BookRow(2, "Solaris", "", ISBN, price_cents, 1, defaulted=defaulted)], [used])
+    assert compared.changes == []
+    assert "could be a new copy, or “Solaris”" in compared.problems[0].message
+
+
+def test_a_row_without_a_condition_means_the_new_copy_although_only_the_used_one_has_its_isbn() -> None:
+    (book,) = after(Comparison([BookRow(2, "Solaris", "", ISBN, 1_200, 1)], [USED, SOLARIS.with_details(isbn="")]))
+    assert book.key == SOLARIS.key
+
+
+def test_a_copy_whose_condition_was_overwritten_with_sold_goes_off_sale() -> None:
+    rows = [BookRow(2, "Solaris", condition="Sold", for_sale=False), BookRow(3, "Emma", condition="New")]
+    assert USED.with_details(removed=True) in after(Comparison(rows, [USED, EMMA]))
+
+
 def test_only_one_row_can_give_its_sku_to_a_book_without_one() -> None:
     rows = [BookRow(2, "Solaris", "", ISBN, 300, 1, sku=sku) for sku in ("S1", "S2")]
     assert [change.is_new for change in Comparison(rows, SHOP).changes] == [False, True]

@@ -143,3 +143,16 @@ def test_a_name_with_a_replacement_character_is_refused(cells: str) -> None:
 def test_an_attribute_without_a_field_is_reported() -> None:
     found = read("Type,Name,Published,Regular price,Attribute 1 name,Attribute 1 value(s)", "simple,Kelp,1,9,Wear,Used")
     assert "Row 2: the attribute “Wear” with the value “Used” is not imported." in found.notes
+
+
+@pytest.mark.parametrize("heading", ["ISBN", "Barcode"])
+@pytest.mark.parametrize("zeros", ["0", "0.0", "0-00-000000-0", "0000000000000"])
+def test_zeros_mean_that_a_book_has_no_isbn(heading: str, zeros: str) -> None:
+    found = read(f"Title,{heading},Price,Copies", f"Old One,{zeros},4,1", f"Older One,{zeros},5,1")
+    assert values(found, "title", "isbn") == [("Old One", ""), ("Older One", "")]
+
+
+def test_a_status_in_place_of_the_condition_takes_the_book_off_sale() -> None:
+    found = read("Title,Price,Copies,Condition", "Hazel,5,1,sold", "Rowan,6,1,Good", "Ash,7,1,Sold as seen")
+    assert values(found, "title", "for_sale") == [("Hazel", False), ("Rowan", None), ("Ash", None)]
+    assert "“Sold as seen” may mean that the book is not for sale" in found.notes[-1]
