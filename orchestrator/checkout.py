@@ -9,6 +9,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final, Protocol
 
+from msgspec.structs import replace
+
 from orchestrator.clients.groups import OrderGroups
 from orchestrator.clients.order_queue import BlockingOrderQueue
 from orchestrator.deadline import Deadline, ShutdownDeadline
@@ -27,6 +29,7 @@ from orchestrator.status.recent_orders import RecentOrders
 from orchestrator.verification import Verdict
 from shop_rules.record.order_record import OrderRecord, OrderState
 from utils.domain.order import QueuedOrder, UnpaidLimits
+from utils.domain.reasons import may_quote_request, without_typed_text
 from utils.observe.logging import get_logger
 from utils.rpc.errors import NotFound, ResourceExhausted, ServiceError
 from utils.rpc.transport import backoff_s
@@ -156,7 +159,7 @@ class CheckoutFlow(OrderLookup):
 
         def accept_once() -> OrderRecord:
             earlier = self._earlier(ticket, may_be_stale=True) if self._recent.needs_lookup(ticket.order_id) else None
-            if earlier is None:
+            if earlier is None or _lacks_typed_text(earlier):
                 try:
                     return place()
                 except _NOTHING_ORDERED:
@@ -226,10 +229,11 @@ class CheckoutFlow(OrderLookup):
 
     def _reject(self, ticket: Ticket, fingerprint: bytes, verdict: Verdict) -> OrderRecord:
         """Records the rejection in the queue, so that a retry gets the same response."""
+        stored = without_typed_text(verdict.reasons)
         timeout_s = ticket.accept_by.remaining_s(CALL_TIMEOUT_S if ticket.keyed else _BEST_EFFORT_TIMEOUT_S)
         try:
             record = self._queue.record_rejection(
-                ticket.order_id, fingerprint, verdict.reasons, verdict.risk_score, verdict.history, timeout_s=timeout_s
+                ticket.order_id, fingerprint, stored, verdict.risk_score, verdict.history, timeout_s=timeout_s
             )
         except (*TRANSIENT, ResourceExhausted) as error:
             log.warning("a rejection could not be recorded", order_id=ticket.order_id, error=error.message)
@@ -243,6 +247,8 @@ class CheckoutFlow(OrderLookup):
                 reasons=verdict.reasons,
                 risk_score=verdict.risk_score,
             )
+        if record.reasons == stored:
+            record = replace(record, reasons=verdict.reasons)
         return _same_body(record, fingerprint)
 
     def _earlier(self, ticket: Ticket, *, may_be_stale: bool) -> OrderRecord | None:
@@ -274,6 +280,11 @@ def _refusal(sale: Sale, order: QueuedOrder, error: ResourceExhausted) -> proble
 def _verified(priced: PricedCheckout, verdict: Verdict) -> QueuedOrder:
     assert verdict.instrument is not None, "verification passed an order without a means of payment"
     return priced.accepted(verdict.instrument, verdict.books, verdict.risk_score, verdict.clock, verdict.review_reasons)
+
+
+def _lacks_typed_text(record: OrderRecord) -> bool:
+    """Whether a retry must be verified again to get the first response's wording. The stored outcome still stands."""
+    return record.order is None and any(map(may_quote_request, record.reasons))
 
 
 def _same_body(record: OrderRecord, fingerprint: bytes) -> OrderRecord:

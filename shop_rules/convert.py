@@ -11,6 +11,7 @@ from shop_rules.billing.bookings import Booking
 from shop_rules.record.bill import RETURNED
 from shop_rules.record.order_record import OrderRecord, OrderState, WholeRefund
 from utils.domain.lab_orders import is_lab_order
+from utils.domain.reasons import without_typed_text
 from utils.pb import bill_pb2, ledger_pb2, order_queue_pb2
 from utils.rpc.convert import queued_order_from_proto, queued_order_to_proto, reason_from_proto, reason_to_proto
 from utils.rpc.errors import InvalidArgument
@@ -30,13 +31,15 @@ _PART_TYPES = {field.name: field.type for field in fields(OrderRecord)}
 def order_record_to_proto(record: OrderRecord, *, with_delivery: bool = False) -> order_queue_pb2.OrderRecord:
     """Omits the encrypted delivery details, note and statements unless `with_delivery` is set."""
     refund = record.refund or _whole_refund(record)
+    # Releases up to 1.1 stored typed text in reasons. Clearing it in the record would need a new log format.
+    reasons = without_typed_text(record.reasons) if record.is_erased else record.reasons
     parts = _parts_to_builtins(record, with_statements=with_delivery)
     # The parts for which the protobuf message has no field travel in `more_fields`.
     known, more = split(parts, order_queue_pb2.OrderRecord.DESCRIPTOR)
     return order_queue_pb2.OrderRecord(
         state=_STATES_TO_PROTO[record.state],
         order=None if record.order is None else queued_order_to_proto(record.order),
-        reasons=[reason_to_proto(reason) for reason in record.reasons],
+        reasons=[reason_to_proto(reason) for reason in reasons],
         refund=None if refund is None else flat_to_proto(refund, order_queue_pb2.Refund),
         erased=record.erased_index > 0,
         delivery=record.delivery if with_delivery else b"",

@@ -146,7 +146,10 @@ class Book(msgspec.Struct, frozen=True):
 
 
 class Reason(msgspec.Struct, frozen=True):
-    """Why an order was rejected. `message` is for the customer. `field` is a JSON pointer (RFC 6901) or empty."""
+    """Why an order was rejected. `message` is for the customer. `field` is a JSON pointer (RFC 6901) or empty.
+
+    If the message quotes the request, reasons.py needs another one to store in its place.
+    """
 
     code: str
     message: str

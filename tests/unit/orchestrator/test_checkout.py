@@ -8,6 +8,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from fraud_detection.rules import Suspect, Thresholds, assess
 from orchestrator.checkout import CheckoutLimits, Ticket
 from orchestrator.identity import Identities
 from orchestrator.model.problems import (
@@ -23,6 +24,7 @@ from orchestrator.shop.checkout import ShopCheckout
 from orchestrator.status.recent_orders import AVAILABLE_S, REMEMBERED_MAX, RecentOrders
 from orchestrator.verification import Verdict
 from order_queue.shop import commands
+from shop_rules.convert import order_record_to_proto
 from shop_rules.record.order_record import OrderRecord, OrderState
 from tests.support.waiting import TIMEOUT_S
 from tests.unit.orchestrator.fakes import (
@@ -42,8 +44,9 @@ from tests.unit.orchestrator.fakes import (
 from tests.unit.order_queue import words
 from utils.clocks.vector_clock import VectorClock
 from utils.domain.delivery import Delivery
-from utils.domain.order import OrderItem, PricedItem, Reason
+from utils.domain.order import Address, Customer, OrderItem, PricedItem, Reason
 from utils.rpc.errors import DeadlineExceeded, InvalidArgument, ResourceExhausted
+from utils.verification import rules
 
 REJECTED = Verdict((Reason("card_expired", "The card has expired."),), 9, VectorClock(), None, ())
 
@@ -528,3 +531,35 @@ def test_a_ticket_records_whether_it_has_an_idempotency_key() -> None:
     shop = Shop()
     tickets: list[Ticket] = [shop.checkout.begin(None), shop.checkout.begin("key")]
     assert [ticket.keyed for ticket in tickets] == [False, True]
+
+
+def quoting_reasons() -> tuple[Reason, ...]:
+    """Returns the real rules' reasons for orders that have "Estonia" in every field."""
+    address = Address(*["Estonia"] * 5)
+    reasons = [
+        *rules.check_items([OrderItem("Estonia", 0)], ["Estonia"]),
+        *rules.check_user(Customer("Estonia", "Estonia"), address, terms_accepted=False, shipping_address=address),
+    ]
+    for domain in ("estonia.test", "estonia.mailinator.com"):
+        suspect = Suspect(Customer("Estonia", f"estonia@{domain}"), address, (), 100, None)
+        reasons += assess(suspect, Thresholds(reject_score=70, review_score=40, copies_max=100)).user_reasons
+    return tuple(reasons)
+
+
+def test_a_rejection_quotes_the_request_in_every_response_to_it_but_is_stored_without_typed_text() -> None:
+    reasons = quoting_reasons()
+    assert sum("estonia" in reason.message.lower() for reason in reasons) == 5
+    shop = Shop(Verdict(reasons, 9, VectorClock(), None, ()))
+    assert [shop.order("key").reasons for _ in range(2)] == [reasons] * 2
+    (stored,) = shop.queue.records.values()
+    assert b"estonia" not in msgspec.msgpack.encode(stored).lower()
+    assert [(it.code, it.field) for it in stored.reasons] == [(it.code, it.field) for it in reasons]
+    assert stored.reasons[0].message == "The basket has a book that we do not sell."
+
+    shop.verifier.verdict = PASSED
+    assert shop.order("key") == stored
+
+
+def test_an_erased_rejection_of_an_earlier_release_shows_no_typed_text() -> None:
+    record = OrderRecord(words.order_id(1), OrderState.REJECTED, 1, b"", reasons=quoting_reasons(), erased_index=2)
+    assert "estonia" not in str(order_record_to_proto(record)).lower()
