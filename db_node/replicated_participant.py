@@ -47,7 +47,8 @@ class ReplicatedParticipant(ReplicatedRecords[Quantities], Inventory):
             return Compensated(story=result)
         is_unknown = result.reason in (RefusalReason.NOT_COMMITTED, RefusalReason.KEY_UNKNOWN)
         if is_unknown and precedes_accepted_loss(self._machine, compensation.position):
-            # This stock was never reduced for the order, so adding its copies could oversell them.
+            # This stock was never reduced for the order, so adding its copies could oversell them. The response has no
+            # event, which tells the executors that nothing was restocked.
             log.warning("no copies were restocked, because the sale was lost", order_id=compensation.order_id)
             return Compensated()
         raise FailedPrecondition(result.message, reason=result.reason)

@@ -14,6 +14,7 @@ from bookstore.shop.owner_money import with_amounts
 from bookstore.shop.sales import bills, orders, refunds
 from bookstore.shop.sales.order_facts import due_cents, money, unshipped_leftovers
 from shop_rules.accounts.ledger import entries_of
+from shop_rules.billing.lost_sales import NOT_RESTOCKED, is_restock_skipped
 from shop_rules.changes.money import KeepRest
 from shop_rules.orders.order_status import OrderProblem, has_problem
 from shop_rules.record.bill import OWED, RETURNED, Bill, BillState, RefundState
@@ -258,7 +259,10 @@ def _report(record: OrderRecord, wait_s: float, refund_id: str = "") -> None:
         if not bill.restocked:
             sys.exit(_not_complete("cancellation", wait_s))
         money_note = "" if bill.received_cents else " Nothing was paid, so nothing is refunded."
-        print(f"Order {record.number} is cancelled, and its copies are back in stock.{money_note}")
+        if is_restock_skipped(bill):
+            print(f"Order {record.number} is cancelled.{money_note} {NOT_RESTOCKED}")
+        else:
+            print(f"Order {record.number} is cancelled, and its copies are back in stock.{money_note}")
     if RefundState.REQUESTED in states or any(refund.awaits_restock for refund in requested):
         sys.exit(_not_complete("refund", wait_s))
     if bill.is_disputed and not bill.owed_cents and states.intersection(OWED):

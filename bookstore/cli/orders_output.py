@@ -29,6 +29,7 @@ from bookstore.shop.sales.order_timeline import CLOSINGS
 from bookstore.shop.sales.withdrawals import refund_by_ms, unsettled
 from bookstore.shop.settings import read_settings
 from shop_rules.accounts.ledger import entries_of, paid_by
+from shop_rules.billing.lost_sales import is_restock_skipped
 from shop_rules.invoices.document import title_of
 from shop_rules.orders.order_status import status_of
 from shop_rules.record.bill import OWED, Bill, BillRefund, BillState, RefundState
@@ -258,7 +259,9 @@ def _show_refund(record: OrderRecord, bill: Bill, refund: BillRefund, time_zone:
     say(f"    requested{by} at {local_time(refund.requested_at_ms, time_zone)}: {refund.reason}".removesuffix(": "))
     items = [item for item in record.items if item.title in refund.copies]
     if books := ", ".join(f"{refund.copies[item.title]} × {item.display_title}" for item in items):
-        stock = "back in stock" if refund.restocked else "returning to stock" if refund.restock else "not restocked"
+        stock = "back in stock" if refund.restocked else "returning to stock"
+        if not refund.restock or is_restock_skipped(bill, refund.refund_id):
+            stock = "not restocked"
         say(f"    {books}: {stock}")
     if refund.delivery:
         print(f"    for the {charge_name(record)}")

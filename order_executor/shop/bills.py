@@ -8,6 +8,7 @@ shows that it is done. Steps are idempotent and late events are harmless, so a d
 | The payment service, the provider or a participant is slow or down. | The queue repeats the step, with a backoff. |
 | The queue is slow or down. | The report is retried. The provider still has the money, or the refund. |
 | The queue's leader is too old to know disputes. | The mark stays, so the events are listed again. |
+| The database has lost the sale, and responds without an event. | The bill gets a notice, and the step is done. |
 | This leader crashes. | The next leader gets every step again, and reads events from the queue's mark on. |
 """
 
@@ -23,6 +24,7 @@ from order_executor.failing_steps import FailingSteps
 from order_executor.retry_policy import OPERATION_TIMEOUT_S, REFUND_POLL_WAIT_S, until_answered
 from shop_rules.billing.bill_events import BillEvent, NotOpened, Restocked
 from shop_rules.billing.bill_steps import Step, StepKind
+from shop_rules.billing.lost_sales import skipped_restock
 from shop_rules.convert import event_from_proto, event_to_proto, order_record_from_proto
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.order_states import PaymentState
@@ -36,7 +38,7 @@ from utils.rpc.errors import DeadlineExceeded, FailedPrecondition, InvalidArgume
 from utils.rpc.mirror import struct_from_proto
 from utils.rpc.transport import backoff_s
 from utils.two_phase_commit.io.participant_service import Participant
-from utils.two_phase_commit.messages import Compensation
+from utils.two_phase_commit.messages import Compensated, Compensation
 
 log = get_logger()
 
@@ -121,21 +123,26 @@ class Bills:
             copies = next(refund.copies for refund in record.bill.refunds if refund.refund_id == refund_id)
             items = tuple(replace(item, quantity=copies[item.title]) for item in whole.items if item.title in copies)
             part = replace(whole, items=items, refund_id=refund_id)
-        await self._undo(DATABASE, part)
+        restock = await self._undo(DATABASE, part)
+        if not restock.story:
+            # The notice goes first: a crash then repeats the step, and nobody sees the bill restocked without it.
+            notice = event_to_proto(skipped_restock(refund_id))
+            await self._report(pb.ReportBillRequest(order_id=record.order_id, event=notice))
         # Other participants can undo only a whole order.
         if record.payment is not PaymentState.PAID:
             for name in self._participants.keys() - {DATABASE, PAYMENT}:
                 await self._undo(name, whole)
         return Restocked(refund_id)
 
-    async def _undo(self, participant: str, compensation: Compensation) -> None:
+    async def _undo(self, participant: str, compensation: Compensation) -> Compensated:
         step = f"undo at {participant}"
         try:
-            await self._participants[participant].compensate(compensation)
+            compensated = await self._participants[participant].compensate(compensation)
         except ServiceError as error:
             self._failing.failed(compensation.order_id, step, error)
             raise
         self._failing.succeeded(compensation.order_id, step)
+        return compensated
 
     async def _report(self, report: pb.ReportBillRequest) -> _Answer:
         """Retries until the queue responds. Returns the queue's response or its refusal."""

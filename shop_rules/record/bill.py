@@ -124,7 +124,7 @@ class Bill(msgspec.Struct, frozen=True, omit_defaults=True):
     received_at_ms: int = 0
     is_paid: bool = False
     closing: Closing | None = None
-    # True once the copies of a closed bill are back in the inventory.
+    # True once the copies of a closed bill are back in the inventory, or cannot return (billing/lost_sales.py).
     restocked: bool = False
     refunds: tuple[BillRefund, ...] = ()
     notices: tuple[Notice, ...] = ()

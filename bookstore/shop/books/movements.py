@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 from bookstore.shop.books import checkpoints, levels
 from bookstore.shop.connection import Shop
 from bookstore.shop.shop_book import ShopBook
+from shop_rules.billing.lost_sales import is_restock_skipped
 from shop_rules.orders.copies import ordered_copies, taken_copies
 from shop_rules.record.bill import Closing
 from shop_rules.record.order_record import OrderRecord, OrderState
@@ -50,11 +51,13 @@ def _of_order(record: OrderRecord, key: str) -> Iterator[MovementLine]:
     yield MovementLine(MovementKind.SALE, -copies, record.accepted_at_ms, operator or "Customer", record)
     if record.refund and not taken_copies(record):
         yield MovementLine(MovementKind.RETURN, copies, record.refund.requested_at_ms, record.refund.operator, record)
-    if bill and bill.restocked:
+    if bill is None:
+        return
+    if bill.restocked and not is_restock_skipped(bill):
         # A bill from before the ledger does not record when it was closed, or by whom.
         at_ms = bill.closed_at_ms or (bill.due_at_ms if bill.closing is Closing.EXPIRED else 0)
         author = "Customer" if bill.closing is Closing.WITHDRAWN else bill.closed_by
         yield MovementLine(MovementKind.RETURN, copies, at_ms, author, record)
-    for refund in bill.refunds if bill else ():
-        if refund.restocked and key in refund.copies:
+    for refund in bill.refunds:
+        if refund.restocked and key in refund.copies and not is_restock_skipped(bill, refund.refund_id):
             yield MovementLine(MovementKind.RETURN, refund.copies[key], refund.requested_at_ms, refund.operator, record)

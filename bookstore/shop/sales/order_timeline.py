@@ -10,6 +10,7 @@ from bookstore.shop.owner_money import with_amounts
 from bookstore.shop.sales.accounts import method_label
 from bookstore.shop.sales.order_facts import charge_name, is_counter_sale, money, sandbox_warning
 from shop_rules.accounts.ledger import entries_of
+from shop_rules.billing.lost_sales import is_restock_skipped
 from shop_rules.orders.timeline import timeline_of
 from shop_rules.record.bill import OWED, RETURNED, Bill, Closing, RefundState
 from shop_rules.record.entries import Entry, EntryKind
@@ -137,7 +138,9 @@ def _item_event(record: OrderRecord, item: TimelineItem) -> Event:
         case "refund_request" if refund := bill.find_refund(item.subject):
             if refund.state is RefundState.REPAID and not item.amount_cents:
                 text = "A refund was requested, and later replaced by one in Stripe's dashboard."
-            stock = "restocked" if refund.restocked else "being restocked" if refund.restock else "not restocked"
+            stock = "restocked" if refund.restocked else "being restocked"
+            if not refund.restock or is_restock_skipped(bill, refund.refund_id):
+                stock = "not restocked"
             books = (book for book in record.items if book.title in refund.copies)
             details += (f"{refund.copies[book.title]} × {book.display_title}: {stock}" for book in books)
             details.append(f"For the {charge_name(record)}" * refund.delivery)
@@ -146,7 +149,7 @@ def _item_event(record: OrderRecord, item: TimelineItem) -> Event:
             details.append("The books were restocked." * record.refund.restock)
         case "closing":
             text = f"{CLOSINGS[Closing(item.subject)].capitalize()}."
-            if bill.restocked and bill.closing == item.subject:
+            if bill.restocked and bill.closing == item.subject and not is_restock_skipped(bill):
                 details.append(f"The books {'came back, and ' * record.is_sent}were restocked.")
         case "hold" | "notice":
             details.append(with_amounts(bill.notices[int(item.subject)].text))

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from order_queue.shop import commands
 from shop_rules.billing import bill_events as events
+from shop_rules.billing.lost_sales import skipped_restock
 from shop_rules.changes.outbox import FinishMail
 from shop_rules.record.bill import BillState, RefundState
 from shop_rules.record.mail import MailState
@@ -354,3 +355,16 @@ def test_a_sandbox_payment_is_not_taken_for_real_money(queue: LocalQueue) -> Non
     assert warning in queue.output("show", number)
     assert warning in "".join(queue.run("pack"))
     assert exported(queue)[number]["payment"] == warning
+
+
+def test_no_command_says_that_the_copies_of_a_lost_sale_are_back_in_stock(queue: LocalQueue) -> None:
+    unpaid, paid = queue.order(), queue.paid_order()
+    queue.happens(unpaid, skipped_restock())
+    assert queue.output("cancel", unpaid) == (
+        f"Order {unpaid} is cancelled. Nothing was paid, so nothing is refunded. "
+        "The copies were not restocked, because the database has lost their sale. Count these books again.\n"
+    )
+    queue.happens(paid, skipped_restock(events.refund_id_of(queue.record(paid).order_id, events.WHOLE)))
+    refunded = queue.output("refund", paid, "--reason", "Unwanted.")
+    assert ": not restocked" in refunded
+    assert "back in stock" not in refunded

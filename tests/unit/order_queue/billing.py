@@ -16,6 +16,8 @@ from shop_rules.record.mail import MailState
 from shop_rules.record.order_record import OrderRecord
 from tests.unit.order_queue import words
 from tests.unit.order_queue.harness import Context, Harness
+from utils.clocks.history import DATABASE, append_event
+from utils.clocks.vector_clock import VectorClock
 from utils.domain.order import QueuedOrder
 from utils.pb import bill_pb2, billing_pb2 as pb, outbox_pb2
 from utils.rpc.errors import Unavailable
@@ -109,4 +111,4 @@ class Peer:
     async def compensate(self, compensation: Compensation) -> Compensated:
         self._fail()
         self.compensations.append(compensation)
-        return Compensated()
+        return Compensated(story=append_event((), DATABASE, "restocked", VectorClock()))

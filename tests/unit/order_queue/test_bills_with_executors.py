@@ -9,14 +9,21 @@ import pytest
 from msgspec.structs import replace
 
 from bookstore.backup import restore
+from bookstore.shop.books import movements
+from bookstore.shop.sales.order_timeline import timeline
+from db_node.database_machine import DatabaseMachine
+from db_node.replicated_participant import ReplicatedParticipant
+from db_node.witness import IDENTITY_KEY
 from order_executor.shop.bills import Bills
 from shop_rules.billing import bill_events as events
+from shop_rules.billing.bill_steps import next_step
 from shop_rules.convert import event_to_proto
 from shop_rules.record.bill import BillState, Closing, DisputeState, RefundState
 from tests.support.order_queue import stub_of
 from tests.unit.order_queue import words
 from tests.unit.order_queue.billing import FIRST, OPENED, PAID, Peer, Queue
 from utils.clocks.history import DATABASE, PAYMENT
+from utils.domain.movements import MovementKind
 from utils.domain.order import PaymentMethod
 from utils.pb import billing_pb2 as pb
 
@@ -55,6 +62,37 @@ async def test_a_partial_refund_restocks_only_its_copies_and_only_in_the_databas
     assert (queue.record.bill.state, queue.record.bill.refunded_cents) == (BillState.PAID, 1_250)
     assert [(one.items[0].quantity, one.refund_id) for one in database.compensations] == [(1, refund_id)]
     assert loyalty.compensations == []
+    assert queue.record.bill.notices == ()
+
+
+def database_after_a_loss() -> ReplicatedParticipant:
+    machine = DatabaseMachine()
+    machine.keyspace.write(IDENTITY_KEY, '{"accepted": {"db_node": 1000}}', None)
+    node = mock.Mock(propose=mock.AsyncMock(side_effect=lambda command, **_: machine.apply(1, command)))
+    return ReplicatedParticipant(node, machine)
+
+
+@pytest.mark.parametrize(
+    "history",
+    [[events.Cancel()], [events.Received(2_999), events.Refund("one", restock=True, copies={"Book A": 1})]],
+    ids=["cancelled", "refunded"],
+)
+async def test_the_owner_hears_that_the_copies_of_a_lost_sale_were_not_restocked(
+    history: list[events.BillEvent],
+) -> None:
+    queue = Queue(words.billed(1, PaymentMethod.PREPAYMENT))
+    queue.happen(*history)
+    owed = events.RefundReported(RefundState.OWED, events.refund_id_of(FIRST, "one"))
+    provider = Peer({"close": events.Expired(), "refund": owed})
+    async with executing(queue, provider, **{DATABASE: database_after_a_loss()}):
+        pass
+    assert next_step(queue.record.bill) is None
+    assert [notice.text for notice in queue.record.bill.open_notices] == [
+        "The copies were not restocked, because the database has lost their sale. Count these books again."
+    ]
+    details = [detail for event in timeline(queue.record) for detail in event.details]
+    assert all("not restocked" in detail for detail in details if "restocked" in detail)
+    assert [line.kind for line in movements._of_order(queue.record, "Book A")] == [MovementKind.SALE]
 
 
 async def test_foreign_events_are_skipped_and_an_early_one_is_reported_again() -> None:
