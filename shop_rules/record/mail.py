@@ -30,7 +30,7 @@ class MailKind(enum.StrEnum):
 class MailState(enum.StrEnum):
     WAITING = "waiting"
     SENT = "sent"
-    # The mail server refused the recipient permanently.
+    # The address is invalid, or the mail server refused it permanently.
     UNDELIVERABLE = "undeliverable"
     # There is no address to write to, or the message is no longer true.
     SKIPPED = "skipped"

@@ -6,13 +6,13 @@ from typing import Literal
 
 import phonenumbers
 
+from utils.domain.mailbox import is_email
 from utils.domain.order import Address, Customer, OrderItem, Reason
 from utils.i18n.countries import may_be_country
 from utils.verification.address_rules import address_rules
 
 # Only the format of an email address or phone number is checked. Proving that the contact exists would require sending
 # a message.
-_EMAIL = re.compile(r"[^@\s]+@[^@\s.]+(\.[^@\s.]+)*\.[^@\s.]{2,}")
 _PHONE = re.compile(r"\(?\+?[0-9 ().\-/]{6,30}")
 _PHONE_DIGITS = range(6, 16)  # E.164 allows at most 15 digits in a phone number.
 
@@ -69,7 +69,7 @@ def check_terms(*, accepted: bool) -> Iterator[Reason]:
 
 def is_contact(text: str) -> bool:
     """Returns whether the text looks like an email address or a phone number."""
-    if _EMAIL.fullmatch(text):
+    if is_email(text):
         return True
     number = _without_extension(text)
     return bool(_PHONE.fullmatch(number)) and sum(character.isdigit() for character in number) in _PHONE_DIGITS

@@ -10,7 +10,6 @@ from bookstore.shop.sales.orders import get_order
 from bookstore.shop.settings import read_settings
 from shop_rules.changes.change import Change
 from shop_rules.changes.personal_data import CorrectAddress, CorrectContact, digest
-from shop_rules.mail.mailbox import mailbox
 from shop_rules.record.order_record import OrderRecord, OrderState
 from shop_rules.settings.charges import charges_for, options_named, options_serving
 from transaction_verification.rules import check_address, is_contact
@@ -61,7 +60,7 @@ def correct_contact(shop: Shop, order_id: str, contact: str, *, operator: str) -
     Raises InvalidInputError, and RefusedError if the order cannot be changed.
     """
     customers, contact = shop.require_customers(), spelling.code(contact)
-    if not is_contact(contact) or ("@" in contact and not mailbox(contact)):
+    if not is_contact(contact):
         raise InvalidInputError("Enter one email address, like ada@example.com, or a phone number.", argument="contact")
     record, customer_hash = get_order(shop, order_id), customers.hash_of(contact)
     old = _readable(record, customers.delivery(record), "contact")

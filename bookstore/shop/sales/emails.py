@@ -7,10 +7,10 @@ from bookstore.shop.errors import RefusedError
 from bookstore.shop.sales import order_timeline
 from bookstore.shop.sales.orders import get_order
 from shop_rules.changes.outbox import ResendMail
-from shop_rules.mail.mailbox import mailbox
 from shop_rules.mail.outbox import why_not_again, withdrawal_of
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.settings.schema import ShopSettings
+from utils.domain.mailbox import mailbox
 
 
 class Email(NamedTuple):

@@ -6,7 +6,6 @@ from typing import Final, NamedTuple
 from msgspec.structs import asdict, replace
 
 from bookstore.shop.errors import InvalidInputError
-from shop_rules.mail.mailbox import mailbox
 from shop_rules.settings.charges import options_named, options_serving
 from shop_rules.settings.schema import DeliveryOption, Prepayment, ShopSettings
 from transaction_verification.rules import check_address, is_contact
@@ -84,7 +83,7 @@ def _customer_mistakes(customer: Customer) -> Iterator[tuple[str, str]]:
     if not customer.name:
         yield "name", "Enter the customer's name."
     contact = customer.contact[:TEXT_LENGTH_MAX]
-    if not is_contact(contact) or ("@" in contact and not mailbox(contact)):
+    if not is_contact(contact):
         yield "contact", "Enter one email address, like ada@example.com, or a phone number."
 
 

@@ -23,6 +23,7 @@ from bookstore.shop.settings_file.problems import problem, problem_of
 from shop_rules.settings.schema import EVERYWHERE
 from shop_rules.text.money_text import parse_amount
 from utils.domain import spelling
+from utils.domain.mailbox import mailbox
 from utils.domain.order import TITLE_LENGTH_MAX
 from utils.i18n.countries import country_code
 
@@ -55,7 +56,7 @@ def lines(value: object, length_max: int = 500) -> str:
 
 def email(value: object) -> str:
     address = spelling.code(line(value, 254))
-    if not _EMAIL.fullmatch(address):
+    if not (_EMAIL.fullmatch(address) and mailbox(address)):
         raise ValueError(problem("email", value=quoted(address)))
     return address
 

@@ -12,10 +12,10 @@ from typing import Final
 from orchestrator.model.problems import ComponentUnavailable, OrderNotFound
 from orchestrator.shop.customers.customer_requests import CustomerRequests
 from orchestrator.web.rate_limit import RateLimit
-from shop_rules.mail.mailbox import mailbox
 from shop_rules.record.order_number import order_number
 from shop_rules.record.order_record import OrderRecord
 from shop_rules.record.withdrawal import Statement
+from utils.domain.mailbox import mailbox
 from utils.observe.logging import get_logger
 from utils.verification.phones import has_phone
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any, Final
 
-from orchestrator.shop.mail.message import Composer, Message, SkippedError
+from orchestrator.shop.mail.message import Composer, InvalidAddressError, Message, SkippedError
 from orchestrator.shop.mail.monitor import PAUSE_S_FIRST, PAUSE_S_MAX, Monitor
 from orchestrator.shop.mail.outbox import Outbox
 from orchestrator.shop.mail.replies import Blame
@@ -103,12 +103,12 @@ class Mailer:
             message = await asyncio.to_thread(build, settings)
             async with self._connections:
                 await self._smtp.send(message)
+        except (InvalidAddressError, RecipientRefusedError) as error:
+            about.warning("email is undeliverable", why=str(error))
+            return MailState.UNDELIVERABLE, None
         except SkippedError as error:
             about.info("email skipped", why=str(error))
             return MailState.SKIPPED, None
-        except RecipientRefusedError as error:
-            about.warning("email is undeliverable", why=str(error))
-            return MailState.UNDELIVERABLE, None
         except SendError as error:
             about.warning("email waits", why=str(error))
             if isinstance(error, ServerUnusableError):

@@ -16,7 +16,6 @@ from typing import Final
 from orchestrator.shop.mail.content import Content, logo_id, render, render_acknowledgement
 from orchestrator.shop.mail.smtp_url import SmtpServer
 from orchestrator.shop.order_links import OrderLinks
-from shop_rules.mail.mailbox import mailbox
 from shop_rules.mail.outbox import is_current, withdrawal_of
 from shop_rules.record.mail import Mail, MailKind
 from shop_rules.record.order_record import OrderRecord
@@ -24,6 +23,7 @@ from shop_rules.record.withdrawal import Statement, statement_owner
 from shop_rules.sealed_texts import open_texts
 from shop_rules.settings.schema import ShopSettings
 from utils.domain.delivery import Delivery
+from utils.domain.mailbox import mailbox
 from utils.domain.order import Confidential
 from utils.storage.sealing import Sealer
 
@@ -43,6 +43,10 @@ class Message(Confidential, frozen=True):
 
 class SkippedError(Exception):
     """The message must not be sent. The text says why, and can be logged."""
+
+
+class InvalidAddressError(SkippedError):
+    """The recipient expects email, but gave an address to which none can be sent. The owner must correct it."""
 
 
 def message_id(order_id: str, number: int) -> str:
@@ -67,8 +71,9 @@ class Composer:
             raise SkippedError("the order has changed since")
         record = open_texts(record, self.sealer)
         delivery, statement = _personal_data(record, mail, self.sealer)
-        own = delivery and not (statement and statement.is_other_address) and mailbox(delivery.customer.contact)
-        customer = own or (statement and mailbox(statement.email)) or None
+        contact = delivery.customer.contact if delivery else ""
+        own = not (statement and statement.is_other_address) and mailbox(contact)
+        customer = statement.email if statement and not own else contact
         parties = _parties(customer, settings, is_for_owner=mail.kind.is_for_owner)
         if (withdrawal := withdrawal_of(record, mail)) and statement and not (own or mail.kind.is_for_owner):
             content = render_acknowledgement(record.number, statement, withdrawal.at_ms, settings)
@@ -85,7 +90,7 @@ class Composer:
 
         The Message-ID follows from `token`, which must be random, and the same for every attempt.
         """
-        parties = _parties(mailbox(statement.email), settings, is_for_owner=is_for_owner)
+        parties = _parties(statement.email, settings, is_for_owner=is_for_owner)
         content = render_acknowledgement(number, statement, at_ms, settings, is_for_owner=is_for_owner)
         return self._message(content, message_id(token, 0), parties, settings)
 
@@ -112,13 +117,13 @@ class Composer:
         return Message(sender, recipient, message.as_bytes())
 
 
-def _parties(customer: str | None, settings: ShopSettings, *, is_for_owner: bool) -> _Parties:
-    """Raises SkippedError."""
-    owner = mailbox(settings.email)
-    recipient, reply_to = (owner, customer) if is_for_owner else (customer, owner)
-    if not recipient:
-        raise SkippedError("the settings have no email" if is_for_owner else "the contact is no email address")
-    return recipient, reply_to
+def _parties(customer: str, settings: ShopSettings, *, is_for_owner: bool) -> _Parties:
+    """`customer` is the contact as it was typed, which may be a phone number. Raises SkippedError."""
+    recipient, reply_to = (settings.email, customer) if is_for_owner else (customer, settings.email)
+    if address := mailbox(recipient):
+        return address, mailbox(reply_to)
+    why = "the settings have no email" if is_for_owner else "the contact is no email address"
+    raise InvalidAddressError(why) if "@" in recipient else SkippedError(why)
 
 
 def _personal_data(record: OrderRecord, mail: Mail, sealer: Sealer) -> tuple[Delivery | None, Statement | None]:

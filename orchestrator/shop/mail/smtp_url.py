@@ -6,8 +6,8 @@ import re
 from dataclasses import dataclass, field
 from urllib.parse import unquote, urlsplit
 
-from shop_rules.mail.mailbox import mailbox
 from utils.config import ConfigError
+from utils.domain.mailbox import mailbox
 
 
 class Security(enum.Enum):

@@ -3,6 +3,8 @@
 import asyncio
 from pathlib import Path
 
+import pytest
+
 from bookstore.shop.connection import Shop
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.fulfilment import delivery
@@ -20,11 +22,12 @@ def repair(addresses: list[str]) -> None:
         emails.send_again(shop, order_id(1), 1, operator="olga", settings=None)
 
 
-async def test_the_copy_reaches_the_corrected_address_with_a_new_message_id(tmp_path: Path) -> None:
+@pytest.mark.parametrize("typed", ["anm@example.org", "ann@example.co,uk"], ids=["refused", "invalid"])
+async def test_the_copy_reaches_the_corrected_address_with_a_new_message_id(tmp_path: Path, typed: str) -> None:
     with MailServer() as server:
         server.refusals["anm@example.org"] = "550 5.1.1 No such user"
         async with local_queue(tmp_path) as queue, mailing(queue, server.url):
-            await sell(queue, 1, "anm@example.org")
+            await sell(queue, 1, typed)
             await outbox_becomes(queue, 1, "undeliverable", "skipped")
             await asyncio.to_thread(repair, [queue.address(node) for node in NODE_IDS])
             await outbox_becomes(queue, 1, "undeliverable", "skipped", "sent")

@@ -98,6 +98,7 @@ MISTAKES = [
     ('BE = "6"', '"*" = "none"', "tax.by_country.*: “none” is not a percentage"),
     ("[tax]", '[tax]\nhome_country = "*"', "tax.home_country: “*” is not a two-letter ISO 3166 country code"),
     ("https://", "", "url: “heron-quill.example” is not a web address"),
+    ("orders@", "orders@my_", "email: “orders@my_heron-quill.example” is not one plain email address"),
     ("orders@", "Shop <orders@", "email: “Shop <orders@heron-quill.example” is not one plain email address"),
     ('"Heron & Quill"', '"Heron\\nQuill"', "name: must be one line"),
     ("14 Mill", "\\u001b[2J", "address: has the control character U+001B"),

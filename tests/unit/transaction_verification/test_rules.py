@@ -83,7 +83,8 @@ def test_plausible_contacts_pass(contact: str) -> None:
     [
         "john", "john@", "@example.com", "john@example", "john@.com", "john@example..com", "john@exa mple.com",
         "a@b@c.com", "john@example.c", "12345", "+", "------", "1234567890123456", "+372 5555 5555 ext",
-        "٣٧٢٥٥٥٥٥٥٥٥", "()" * 10,
+        "٣٧٢٥٥٥٥٥٥٥٥", "()" * 10, "ann,lee@example.com", "ann@example.co,uk", "ann..lee@example.com",
+        "ann.@example.com", "ann@my_host.com", "ann(home)@example.com", "ann.lee@example",
     ],
 )  # fmt: skip
 def test_implausible_contacts_are_refused(contact: str) -> None:
