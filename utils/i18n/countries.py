@@ -7,6 +7,7 @@ ISO's in all languages of pycountry.
 import gettext
 import itertools
 import re
+import unicodedata
 from collections.abc import Iterable, Iterator
 from functools import cache
 from pathlib import Path
@@ -14,8 +15,9 @@ from typing import Final
 
 import pycountry
 from babel import Locale
+from phonenumbers import country_code_for_region
 
-from utils.domain.spelling import key
+from utils.domain.spelling import key, line
 from utils.i18n.translation import LANGUAGES, names_locale
 
 # Neither ISO nor CLDR has these common names. They are normalised with `_english_key`.
@@ -26,11 +28,44 @@ _ALIASES: Final = {
     "bosnia": "BA", "trinidad": "TT", "palestine": "PS", "drcongo": "CD", "drc": "CD", "kosova": "XK", "kosove": "XK",
     "grossbritannien": "GB", "schottland": "GB", "nordirland": "GB", "angleterre": "GB", "grandebretagne": "GB",
     "ecosse": "GB", "inglaterra": "GB", "granbretana": "GB", "escocia": "GB", "hollande": "NL", "holanda": "NL",
-    "eeuu": "US", "brd": "DE",
+    "eeuu": "US", "brd": "DE", "republicofchina": "TW", "chinarepublicof": "TW", "dprk": "KP", "prc": "CN", "rok": "KR",
+    "zaire": "CD", "rdc": "CD", "congodrc": "CD", "congordc": "CD", "congozaire": "CD", "congorepublic": "CG",
+    "democraticrepublicofcongo": "CD", "hongkongsar": "HK", "macaosar": "MO", "macausar": "MO", "bonaire": "BQ",
+    "saba": "BQ", "sinteustatius": "BQ", "svalbard": "SJ", "janmayen": "SJ", "belizecity": "BZ", "djibouticity": "DJ",
+    "guatemalacity": "GT", "kuwaitcity": "KW", "luxembourgcity": "LU", "mexicocity": "MX", "monacocity": "MC",
+    "panamacity": "PA", "singaporecity": "SG", "sarhongkong": "HK", "sarmacao": "MO", "englandandwales": "GB",
+    "southernireland": "IE", "lao": "LA", "السودان": "SD",
 }  # fmt: skip
 _UMLAUTS: Final = str.maketrans({"ä": "ae", "ö": "oe", "ü": "ue"})
-# The optional parts of a country's name, such as "Republic of" or the "(Malvinas)" in "Falkland Islands (Malvinas)".
-_FORMAL: Final = re.compile(r"\b(the|(republic|kingdom|commonwealth) of|sar|city)\b|\(.*\)", re.IGNORECASE)
+# The parts that people leave out of an official name, such as the "(Malvinas)" in "Falkland Islands (Malvinas)".
+# They are never removed from typed text, where they can change the country: the Republic of China is not China.
+_OPTIONAL: Final = re.compile(r"\b((republic|kingdom|commonwealth) of|sar|city)\b|\(.*\)", re.IGNORECASE)
+_TITLES: Final = ("republicof", "kingdomof", "commonwealthof")
+_REMARK: Final = re.compile(r"\(((?:[^()]|\([^()]*\))*)\)")
+_REMARKS_MAX: Final = 3
+# Maps a country to the places that people write beside it, although they have their own codes.
+_TERRITORIES: Final = {
+    "AU": ("CC", "CX", "HM", "NF"),
+    "CN": ("HK", "MO", "TW"),
+    "DK": ("FO", "GL"),
+    "FI": ("AX",),
+    "FR": ("BL", "GF", "GP", "MF", "MQ", "NC", "PF", "PM", "RE", "TF", "WF", "YT"),
+    "GB": ("AI", "BM", "FK", "GG", "GI", "GS", "IM", "IO", "JE", "KY", "MS", "PN", "SH", "TC", "VG"),
+    "NL": ("AW", "BQ", "CW", "SX"),
+    "NO": ("BV", "SJ"),
+    "NZ": ("CK", "NU", "TK"),
+    "US": ("AS", "GU", "MP", "PR", "UM", "VI"),
+}
+# These countries share a name with a place that has another code, so an unknown remark may mean that place.
+_AMBIGUOUS: Final = frozenset({*_TERRITORIES, "CG", "CY", "DM", "GE", "GN", "GY", "IE", "KR", "MF", "SD", "SX", "WS"})
+# ISO lists Taiwan, Åland and Ulster as regions, but addresses there can have another country's code.
+_DOUBTFUL_REGIONS: Final = ("CN-TW", "FI-01", "IE-U")
+# People leave out the ends of ISO's "London, City of" and "Beijing Shi".
+_REGION_SUFFIX: Final = re.compile(r"(,.*| \[.*| Shi| Sheng)$")
+# Remarks that change no country. The pattern applies to the result of `_english_key`.
+_NEUTRAL: Final = re.compile(
+    r"(mainland|continental|contiguous|metropol(e|itan|itaine)|country|eu|europe|rep(ublic)?|kingdom)?"
+)
 # A form's country drop-down often has a placeholder entry that starts with one of these words.
 _PLACEHOLDERS: Final = ("select", "choose", "pleaseselect", "pleasechoose", "pickacountry")
 _NOTHING: Final = frozenset({"country", "yourcountry", "none", "null", "undefined"})
@@ -43,12 +78,14 @@ def may_be_country(text: str) -> bool:
 
 
 def country_code(text: str) -> str | None:
-    """Returns one of CODES, or None if the country is not known."""
-    return (
-        _in_storefront_languages().get(key(text))
-        or _in_english().get(_english_key(text))
-        or _in_other_languages().get(text.strip().casefold())
-    )
+    """Returns one of CODES, or None if the country is unknown or ambiguous."""
+    if code := _look_up(text):
+        return code
+    remarks = list(_REMARK.finditer(text))
+    if not 0 < len(remarks) <= _REMARKS_MAX:
+        return None
+    last = remarks[-1]
+    return _with_remark(text[: last.start()] + text[last.end() :], last[1])
 
 
 def country_of_address(address: str) -> str | None:
@@ -67,16 +104,70 @@ def translated_country_name(code: str) -> str:
     return str(names_locale().territories.get(code, code))
 
 
+def _look_up(name: str) -> str | None:
+    return (
+        _in_storefront_languages().get(key(name))
+        or _in_english().get(_english_key(name))
+        or _as_code(name)
+        or _in_other_languages().get(line(name).casefold())
+    )
+
+
+def _as_code(text: str) -> str | None:
+    """Accents and slashes count here: "Mỹ" is Vietnamese for the United States, and "N/A" is not Namibia."""
+    has_accent = any(map(unicodedata.combining, unicodedata.normalize("NFD", text)))
+    if has_accent or "/" in text:
+        return None
+    written = _english_key(text).upper()
+    return written if written in CODES else _BY_ALPHA_3.get(written)
+
+
+def _with_remark(name: str, remark: str) -> str | None:
+    """Reads a name together with a remark in brackets, which can confirm, change or contradict it."""
+    # An alphabetical list inverts names, as in "Ireland (Northern)".
+    if inverted := _look_up(f"{remark} {name.strip()}"):
+        return inverted
+    code = country_code(name)
+    if code is None:
+        return None
+    other = _look_up(remark)
+    if other in _TERRITORIES.get(code, ()):
+        return other
+    if other == code or code in _TERRITORIES.get(other or "", ()) or _describes(code, remark):
+        return code
+    return None if other or code in _AMBIGUOUS else code
+
+
+def _describes(code: str, remark: str) -> bool:
+    """Whether the remark is a neutral word, or the country's calling code, or one of its regions."""
+    written = _english_key(remark)
+    if _NEUTRAL.fullmatch(written) or written == str(country_code_for_region(code)):
+        return True
+    return written in _regions(code)
+
+
+@cache
+def _regions(code: str) -> set[str]:
+    names = []
+    for region in pycountry.subdivisions.get(country_code=code) or ():
+        if region.code not in _DOUBTFUL_REGIONS:
+            names += [region.name, _REGION_SUFFIX.sub("", region.name), region.code.removeprefix(code)]
+    return set(map(_english_key, names))
+
+
 @cache
 def _in_english() -> dict[str, str]:
-    names = []
+    full_names, short_names = [], []
     for code in CODES:
-        names += [(name, code) for name in (code, country_name(code), *_NAMES.get(code, ()))]
-    names += [(country.alpha_3, country.alpha_2) for country in pycountry.countries]
-    keys = []
-    for name, code in names:
-        keys += [(_english_key(spelling), code) for spelling in _spellings(name)]
-    return _ALIASES | _unambiguous(keys)
+        for name in (country_name(code), *_NAMES.get(code, ())):
+            for spelling in _spellings(name):
+                full_names.append((_english_key(spelling), code))
+                short_names.append((_english_key(_OPTIONAL.sub("", spelling)), code))
+    names = _ALIASES | _unambiguous(short_names) | _unambiguous(full_names)
+    titled = {}
+    for (name, code), title in itertools.product(names.items(), _TITLES):
+        titled[title + name] = titled[name + title] = code
+    return titled | names
 
 
 def _spellings(name: str) -> Iterator[str]:
@@ -106,12 +197,12 @@ def _in_other_languages() -> dict[str, str]:
     for file in Path(pycountry.LOCALES_DIR).glob("*/LC_MESSAGES/iso3166-1.mo"):
         with file.open("rb") as opened:
             translate = gettext.GNUTranslations(opened).gettext
-        names.update((translate(name).casefold(), code) for code, english in _NAMES.items() for name in english)
+        names.update((line(translate(name)).casefold(), code) for code, english in _NAMES.items() for name in english)
     return _unambiguous(names)
 
 
 def _english_key(name: str) -> str:
-    return key(_FORMAL.sub("", name))
+    return key(re.sub(r"(?i)\bthe\b", "", name))
 
 
 def _unambiguous(names: Iterable[tuple[str, str]]) -> dict[str, str]:
@@ -129,5 +220,6 @@ _NAMES: Final = {
     ]
     for country in pycountry.countries
 }
+_BY_ALPHA_3: Final[dict[str, str]] = {country.alpha_3: country.alpha_2 for country in pycountry.countries}
 # The alpha-2 codes of ISO 3166. Kosovo has none, but CLDR, postal services and Stripe all use XK.
 CODES: Final = (*_NAMES, "XK")
