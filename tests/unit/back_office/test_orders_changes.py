@@ -82,6 +82,15 @@ def test_an_order_whose_address_changed_after_printing_is_not_shipped_with_the_o
     assert opened(office, moved).value("tracking_url") == LINK
 
 
+def test_each_line_of_a_street_has_a_box_of_one_line(office: LocalOffice) -> None:
+    number = office.queue.paid_order()
+    form = opened(office, number, "/address")
+    assert "<textarea" not in form.html
+    office.submit(form, "Save address", street="2 Oak St", street2="Flat 3")
+    saved = opened(office, number, "/address")
+    assert (saved.value("street"), saved.value("street2")) == ("2 Oak St", "Flat 3")
+
+
 def test_an_address_is_checked_and_a_stale_one_is_not_saved(office: LocalOffice) -> None:
     number = office.queue.paid_order()
     stale = opened(office, number, "/address")
