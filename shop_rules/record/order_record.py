@@ -139,6 +139,9 @@ class OrderRecord(msgspec.Struct, frozen=True, omit_defaults=True, gc=False):
     withdrawals: tuple[Withdrawal, ...] = ()
     # Read it with `timeline.timeline_of`, because an order stores none until it is changed.
     timeline: tuple[TimelineItem, ...] = ()
+    # The log has no time for an order that verification rejected, so this says when PostgreSQL received the order.
+    # It is set only in responses to ListOrders, and never stored.
+    recorded_at_ms: int = 0
 
     @property
     def number(self) -> str:

@@ -87,6 +87,7 @@ class Order:
         self.id = record.order_id
         self.number = record.number
         self.url = url_for("orders.show", order_id=self.id)
+        self.placed_at_ms = record.accepted_at_ms or record.recorded_at_ms
         self.bill = record.bill
         self.items = record.items
         self.currency = record.currency
@@ -283,13 +284,24 @@ def show(order_id: str) -> str:
         note_version=notes.note_version(record),
         acknowledgement_of=acknowledgement_of,
         statements=[(one, shop().require_customers().statement(record, one)) for one in record.withdrawals],
-        events=order_timeline.timeline(record),
+        events=order_timeline.timeline(_dated(record)),
         changes=office().store.activity(PAGE_SIZE, link=order.url),
         emails=emails.emails_of(record),
         undelivered=undelivered(record),
         missing=levels.missing_copies(shop(), record, timeout_s=levels.DISPLAY_TIMEOUT_S),
         has_leftovers=bool(order_facts.unshipped_leftovers(record)),
     )
+
+
+def _dated(record: OrderRecord) -> OrderRecord:
+    """Only a list has the time of an order that verification rejected. The page also works while lists fail."""
+    if record.order is not None:
+        return record
+    pool = ThreadPoolExecutor(1)
+    call = pool.submit(orders.find_orders, shop(), OrderFilter(), before=record.position + 1, count=1)
+    pool.shutdown(wait=False)
+    page: OrderPage = results({"page": call}, _COUNT_WAIT_S)["page"] or OrderPage([])
+    return next((listed for listed in page.orders if listed.order_id == record.order_id), record)
 
 
 @blueprint.get("/slips")

@@ -116,7 +116,7 @@ def _checkout_events(record: OrderRecord) -> Iterator[Event]:
     order = record.order
     operator = order.terms.operator if order and order.terms else ""
     how = "entered at the counter" if is_counter_sale(record) else "taken by telephone" if operator else "placed"
-    yield _event(f"The order was {how}.", record.accepted_at_ms, operator)
+    yield _event(f"The order was {how}.", record.accepted_at_ms or record.recorded_at_ms, operator)
     if record.state is OrderState.REJECTED:
         yield Event("The order was rejected. Nothing was charged.", 0, tuple(each.message for each in record.reasons))
     if order and (reasons := order.review_reasons):

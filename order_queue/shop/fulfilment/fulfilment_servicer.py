@@ -157,6 +157,9 @@ async def list_orders(replica: Replica, request: pb.ListOrdersRequest, context: 
 
     last = _end_of_page(wanted, count, found, archived)
     page = [record for record in found if last is None or wanted.rank(record) <= wanted.rank(last)]
+    if archive and (undated := [record.order_id for record in page if record.order is None]):
+        times = await _from_postgres(replica, archive.recorded_times(undated))
+        page = [replace(record, recorded_at_ms=times.get(record.order_id, 0)) for record in page]
     return pb.ListOrdersResponse(
         orders=[order_record_to_proto(record, with_delivery=True) for record in page],
         next=last.position if last else 0,

@@ -66,7 +66,8 @@ _COLUMNS: Final = sorted({
 _MORE_FIELDS: Final = {
     field.name: field.default
     for field in (*msgspec.structs.fields(OrderRecord), *msgspec.structs.fields(QueuedOrder))
-    if field.name not in (*_COLUMNS, "order", "instrument", "accepted_at_ms", "is_test", "orders_ahead")
+    if field.name
+    not in (*_COLUMNS, "order", "instrument", "accepted_at_ms", "is_test", "orders_ahead", "recorded_at_ms")
 }
 
 # The `changed_index` check stops a deposed leader from overwriting a newer record.
@@ -225,6 +226,12 @@ class RecordStore:
         """
         rows = await self._query(_RECORDED_BEFORE, (age_s,))
         return int(rows[0]["ended_index"]) if rows else 0
+
+    async def recorded_times(self, order_ids: Sequence[str]) -> dict[str, int]:
+        """Returns when each order was first written, in Unix milliseconds. Unknown orders are left out."""
+        query = "SELECT order_id, recorded_at FROM order_records WHERE order_id = ANY(%s)"
+        rows = await self._query(query, (list(order_ids),))
+        return {row["order_id"]: round(row["recorded_at"].timestamp() * 1_000) for row in rows}
 
     async def outcomes(self, up_to_index: int, excluding: Sequence[str]) -> dict[tuple[str, str], int]:
         """Counts the orders that were completed up to a log index, by state and by the code of their first reason."""

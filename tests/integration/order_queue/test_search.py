@@ -447,3 +447,15 @@ def test_a_document_and_a_list_without_a_column_are_found_also_in_old_rows(
         assert history.page_sizes == [len(expected)]
     with pytest.raises(InvalidInputError, match="no list 'other'"):
         orders.list_orders(history.shop, OrderFilter(lists=("other",)))
+
+
+def test_a_list_dates_a_rejection_without_changing_its_stored_record(
+    history: History, postgres: PostgresServer
+) -> None:
+    history.record()
+    postgres.sql("UPDATE order_records SET recorded_at = to_timestamp(1900000000)")
+    (listed,) = orders.find_orders(history.shop, OrderFilter(state="rejected")).orders
+    assert listed.recorded_at_ms == 1_900_000_000_000
+    # An evicted record returns to the replicated log when it is changed.
+    stored = history.shop.run(history.store.read, listed.order_id)
+    assert stored == history.queue.harness.machine.record(listed.order_id)

@@ -7,14 +7,18 @@ from urllib.parse import unquote_plus
 import pytest
 from msgspec.structs import replace
 
+from bookstore.back_office import context
 from bookstore.back_office.pages import orders as pages
 from bookstore.shop.customers import CustomerData
 from bookstore.shop.errors import UnavailableError
 from shop_rules.billing import bill_events as events
 from shop_rules.catalogue.details import BookDetails, encode
+from shop_rules.settings.schema import ShopSettings
 from tests.unit.back_office.local_office import LocalOffice
 from tests.unit.back_office.order_pages import listed
 from tests.unit.bookstore.local_queue import ADA, LAB_BOOK, NOW_MS
+from tests.unit.order_queue import words
+from tests.unit.order_queue.harness import FakeArchive, Harness
 from utils.db_client.keys import details_key
 from utils.domain.amounts import AmountLine, Amounts
 from utils.domain.order import Address, Customer, PricedItem, Reason
@@ -37,6 +41,31 @@ def test_each_view_lists_its_orders_newest_first(office: LocalOffice) -> None:
     views = {"": [flagged, paid, unpaid], "unpaid": [unpaid], "to-pack": [paid], "review": [flagged], "shipped": []}
     assert {view: listed(office.get("/office/orders", view=view)) for view in views} == views
     assert "Ada 2 × Emma 1 × 1984 £27.90 Paid To pack" in office.get("/office/orders").text
+
+
+def test_a_rejected_order_has_its_date_and_shows_its_reason_under_its_status(
+    office: LocalOffice, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(context, "read_settings", mock.Mock(return_value=ShopSettings(time_zone="UTC")))
+    archive = FakeArchive()
+    queue = office.queue.harness = Harness(words.BOUNDS, archive)
+    queue.commit(words.rejection(1))
+    assert "No date yet Books not stored Rejected The card's number is not valid." in office.get("/office/orders").text
+
+    (record,) = queue.machine.first_unrecorded(1)
+    archive.records[record.order_id] = record
+    archive.recorded_at_ms = 1_584_446_400_000
+    queue.commit(words.mark_recorded(record.changed_index))
+
+    assert f"{record.number} 17 Mar 2020, 12:00" in office.get("/office/orders").text
+    assert "The order was placed. 17 Mar 2020, 12:00" in office.get(f"/office/orders/{record.order_id}").text
+    archive.failure = OSError("PostgreSQL is down")
+    assert "The order was placed. The order was rejected." in office.get(f"/office/orders/{record.order_id}").text
+
+
+def test_an_order_that_lacked_stock_shows_its_reason_too(office: LocalOffice) -> None:
+    office.queue.harness.commit(words.enqueue(1), words.complete(words.rejected(1)))
+    assert f"Rejected {words.NO_STOCK.message}" in office.get("/office/orders").text
 
 
 def test_a_tab_whose_count_fails_does_not_look_empty(office: LocalOffice) -> None:

@@ -24,6 +24,7 @@ class FakeArchive(RecordStore):
         self.failure: Exception | None = None
         # The result of `recorded_before`.
         self.old_index = 0
+        self.recorded_at_ms = 0
 
     async def read(self, order_id: str) -> OrderRecord | None:
         if self.failure is not None:
@@ -34,6 +35,9 @@ class FakeArchive(RecordStore):
         if self.failure is not None:
             raise self.failure
         return [record for record in self.records.values() if wanted.includes(record)][:count]
+
+    async def recorded_times(self, order_ids: list[str]) -> dict[str, int]:
+        return {order_id: self.recorded_at_ms for order_id in order_ids if order_id in self.records}
 
     async def recorded_before(self, age_s: float) -> int:
         if self.failure is not None:
