@@ -50,10 +50,10 @@ async def runs_raft(channel: Channel) -> bool:
 
 
 async def watch_queue(board: Board, addresses: Collection[str]) -> None:
-    """Publishes the first few pending orders on the board, as "queue"."""
+    """Publishes the first few pending orders and the latest completed ones on the board, as "queue" and "completed"."""
     async with contextlib.aclosing(ClusterChannel(list(addresses))) as channel:
         stub = order_queue_pb2_grpc.OrderQueueServiceStub(channel)
-        request = order_queue_pb2.ListPendingOrdersRequest(max_orders=QUEUE_SHOWN)
+        request = order_queue_pb2.ListPendingOrdersRequest(max_orders=QUEUE_SHOWN, max_completed=QUEUE_SHOWN)
         while True:
             try:
                 response = await stub.ListPendingOrders(request, timeout=1)
@@ -64,5 +64,10 @@ async def watch_queue(board: Board, addresses: Collection[str]) -> None:
                     {"id": order.order_id, "books": order.books, "position": order.position, "claimed": order.claimed}
                     for order in response.orders
                 ]
+                completed = [
+                    {"id": one.order_id, "books": one.books, "outcome": "approved" if one.approved else "rejected"}
+                    for one in response.completed
+                ]
                 board.put("queue", {"pending": response.pending, "ended": response.ended, "orders": orders})
+                board.put("completed", completed)
             await asyncio.sleep(SAMPLE_INTERVAL_S)

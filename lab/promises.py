@@ -88,7 +88,7 @@ class Promises:
     async def _check_stock(self) -> Promise:
         customers = self._customers
         if not customers.stocked:
-            return Promise("nothing sold yet")
+            return Promise("no simulated order yet")
         # Copy the counts before reading the stock. The stock must then reflect every order in the copy. It may or may
         # not reflect orders that are still open or are approved later.
         approved = customers.sold.copy()

@@ -180,7 +180,21 @@ class OrderQueueServicer(NodeServicer, order_queue_pb2_grpc.OrderQueueServiceSer
             pending=self._queue.pending_count,
             ended=self._machine.completed_count,
             capacity_problem=_STARVING if self._starvation() else self._replica.capacity_problem(),
+            completed=self._completed_for_lab(request.max_completed),
         )
+
+    def _completed_for_lab(self, orders_max: int) -> list[pb.CompletedOrder]:
+        # An id gives access to its order, so the lab gets none once the shop has gone live.
+        if self._machine.test_below:
+            return []
+        return [
+            pb.CompletedOrder(
+                order_id=record.order_id,
+                books=record.order.quantity if record.order else 0,
+                approved=record.state is OrderState.APPROVED,
+            )
+            for record in self._machine.latest_completed(min(orders_max, validation.HANDED_OUT_MAX))
+        ]
 
     async def _until_completed(self, order_id: str, deadline: float) -> OrderRecord | None:
         """Returns the record once the order is no longer in progress, or the deadline has passed. Raises NotLeader."""

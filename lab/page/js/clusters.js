@@ -57,6 +57,16 @@ export function drawClusters(frame) {
     drawLogs(cluster, names, nodes, frame);
     drawElections(cluster, names.length, nodes);
   }
+  drawLegend();
+}
+
+/** A colour stands for a term, so the legend takes its colours from the logs that are shown. */
+function drawLegend() {
+  const entries = byId("clusters").querySelectorAll('.panel:not([hidden]) .logs:not([hidden]) [data-entry="committed"]');
+  const colours = entries.length ? [...new Set([...entries].map((entry) => entry.dataset.colour))].sort() : [""];
+  setData(byId("legend"), { colour: colours.at(-1) });
+  setRows(byId("committed-keys"), colours, String, () => make("span", { class: "key", "data-entry": "committed" }),
+    (key, colour) => setData(key, { colour }));
 }
 
 function drawNode(name, node, size, frame) {

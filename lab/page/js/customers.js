@@ -7,6 +7,8 @@ import { recording } from "./recording.js";
 let isStreaming = false;
 // What the lab's own customers were told.
 let purchases = [];
+// The queue's latest completed orders, which include those from before the recording.
+let completed = [];
 
 export function showCustomers(customers) {
   isStreaming = customers.isStreaming;
@@ -20,13 +22,25 @@ export function showCustomers(customers) {
   setRows(byId("counts"), Object.entries(figures), ([name]) => name, ([name]) => make("div", {}, make("dt", {}, name), make("dd")),
     (row, [, figure]) => setText(row.lastChild, figure));
   purchases = customers.latest;
+  redrawIfLive();
+}
+
+export function showCompleted(orders) {
+  completed = orders;
+  redrawIfLive();
+}
+
+function redrawIfLive() {
   if (recording.mode === "live") drawOrders(recording.shown?.frame ?? { orders: [] });
 }
 
-/** Lists the recorded orders, which include those from the shop's page. */
+/** Lists the recorded orders, which include those from the shop's page, and then the earlier ones. */
 export function drawOrders(frame) {
   const told = purchases.filter((purchase) => recording.mode === "live" || (purchase.ended_ms && purchase.ended_ms <= frame.at_ms));
-  const orders = frame.orders.map((order) => ({ ...order, purchase: told.find((purchase) => purchase.order_id === order.id) }));
+  // A replay must not show an order before its recorded arrival.
+  const recorded = new Set([...frame.orders, ...recording.newest?.frame.orders ?? []].map(({ id }) => id));
+  const earlier = completed.filter(({ id }) => !recorded.has(id)).map((order) => ({ ...order, began_ms: 0 }));
+  const orders = [...frame.orders, ...earlier].map((order) => ({ ...order, purchase: told.find((purchase) => purchase.order_id === order.id) }));
   // An order that the orchestrator refuses reaches no service, so only its customer knows of it.
   const refused = told
     .filter((purchase) => ["rejected", "lost"].includes(purchase.state) && !orders.some((order) => order.purchase === purchase))
@@ -43,7 +57,7 @@ const orderRow = ({ id }) =>
     make("span", { class: "state" }));
 
 function updateOrder(row, { purchase, ...order }) {
-  const books = order.books ?? purchase?.copies;
+  const books = order.books || purchase?.copies;
   setText(row.children[1], purchase?.title.includes("last copy") ? "the last copy" : books ? count(books, "book") : "");
   const state = purchase?.ended_ms || purchase?.state === "lost" ? purchase.state : order.outcome;
   const took = order.ended_ms && order.began_ms ? ` in ${seconds(order.ended_ms - order.began_ms)}` : "";

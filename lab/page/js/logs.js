@@ -37,7 +37,7 @@ export function drawLogs(cluster, names, nodes, frame) {
   const parts = gap < 0 ? [indices] : [indices.slice(0, gap), indices.slice(gap + 1)];
   setText(table.caption, `Log indices ${parts.map((part) => `${number(part[0])}–${number(part.at(-1))}`).join(" and ")}`);
   indices.forEach((index, place) =>
-    setText(table.tHead.rows[0].cells[place + 1], index === GAP ? "…" : index < 1000 ? String(index) : `’${String(index).slice(-2)}`));
+    setText(table.tHead.rows[0].cells[place + 1], index === GAP ? "…" : index < 100 ? String(index) : `’${String(index).slice(-2)}`));
   setText(table.tFoot.rows[0].cells[0], entryText(names[0], best.last_index, termAt(best, best.last_index), frame));
   for (const name of names) {
     const node = nodes.get(name);

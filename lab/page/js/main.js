@@ -1,7 +1,7 @@
 // Dispatches each part of the lab's state to its view, from the event stream or a saved file, and draws the frames.
 
 import { drawClusters, showClusters } from "./clusters.js";
-import { drawOrders, showCustomers } from "./customers.js";
+import { drawOrders, showCompleted, showCustomers } from "./customers.js";
 import { drawEvents } from "./event_list.js";
 import { showExperiment, showUnavailableExperiments } from "./experiments.js";
 import { drawMessages } from "./messages.js";
@@ -27,6 +27,7 @@ const VIEWS = {
   customers: showCustomers,
   promise: showPromise,
   queue: showQueue,
+  completed: showCompleted,
   experiment: showExperiment,
 };
 

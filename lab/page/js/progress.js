@@ -18,7 +18,7 @@ export function drawProgress(frame) {
 }
 
 function drawVerification(order) {
-  setText(byId("verification").querySelector("small"), order ? `order ${order.id.slice(0, 8)}` : "no order yet");
+  setText(byId("verification").querySelector("small"), order ? `order ${order.id.slice(0, 8)}` : "no order recorded");
   setRows(byId("verification").querySelector("ol"), VERIFICATION.slice(1), (step) => step,
     (step) => make("li", { title: STEPS[step] }, make("strong", {}, step), " ", make("code")),
     (row, step) => {
@@ -39,7 +39,7 @@ function drawParticipant(participant, frame) {
   const node = participant === "payment" && frame.nodes["payment-service"];
   const fault = node && faultText(node, frame);
   const unlisted = standings.slice(STANDINGS_SHOWN).filter(isOpen).length;
-  setText(byId(participant).querySelector("small"), fault || (unlisted ? count(unlisted, "more open order") : standings.length ? "participant" : "no order yet"));
+  setText(byId(participant).querySelector("small"), fault || (unlisted ? count(unlisted, "more open order") : standings.length ? "participant" : "no order recorded"));
   setRows(byId(participant).querySelector("ul"), standings.slice(0, STANDINGS_SHOWN), (standing) => standing.order_id,
     ({ order_id }) => make("li", {}, make("code", {}, order_id.slice(0, 8)), " ", make("strong"), " ", make("span"), " ", make("span", { class: "hint" })),
     (row, standing) => {

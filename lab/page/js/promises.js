@@ -24,7 +24,7 @@ byId("promises").append(...Object.entries(PROMISES).map(([name, text]) =>
     make("strong", {}, text), make("span", { class: "mark" }, "… not checked"), make("span", { class: "figures" }))));
 
 export function showQueue(queue) {
-  const summary = queue ? `${count(queue.pending, "order")} waiting, ${queue.ended.toLocaleString("en")} completed` : "The queue has no reachable leader.";
+  const summary = queue ? `${count(queue.pending, "order")} waiting, ${queue.ended.toLocaleString("en")} completed since the shop was created` : "The queue has no reachable leader.";
   setText(byId("queue-summary"), summary);
   setRows(byId("queue"), queue?.orders ?? [], (order) => order.id, () => make("li"), (row, order) => {
     setText(row, `${count(order.books, "book")}, no. ${order.position.toLocaleString("en")}${order.claimed ? ", with an executor" : ""}`);

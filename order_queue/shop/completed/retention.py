@@ -66,8 +66,12 @@ class RetainedOrders:
         """Returns the ids of the completed orders that are still in memory."""
         return list(self._completed.heads)
 
+    def latest_completed(self, count: int) -> Iterator[OrderRecord]:
+        """Yields up to `count` of the completed orders that are still in memory, newest first."""
+        return map(self._completed.get, itertools.islice(reversed(self._completed.heads), count))
+
     def last_approved(self) -> OrderRecord | None:
-        records = map(self._completed.get, itertools.islice(reversed(self._completed.heads), _SEARCHED_MAX))
+        records = self.latest_completed(_SEARCHED_MAX)
         return next((record for record in records if record.state is OrderState.APPROVED), None)
 
     def evictable(self, up_to_index: int, orders_max: int) -> list[str]:

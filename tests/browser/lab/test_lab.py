@@ -16,6 +16,8 @@ from tests.support.waiting import eventually
 
 pytestmark = [pytest.mark.not_in_ci, pytest.mark.system, needs_chromium]
 
+# The orders of earlier tests are listed too, but without their duration.
+RECORDED_APPROVAL = "approved in"
 # Counts the messages of a kind that were sent up to the last drop, and never arrived. Heartbeats do not count.
 LOST_SINCE_RESTART = """async (message) => {
     const { entries } = (await import("./js/recording.js")).recording;
@@ -55,7 +57,7 @@ def test_a_killed_leader_is_replaced_and_an_order_is_approved_meanwhile(page: Pa
     new_leader = page.locator(f"#order_queue [data-role=leader]:not(#{killed})")
     expect(new_leader).to_have_count(1)
     assert leader(page, "order_queue")[1] > term
-    expect(page.locator("#latest .state").first).to_contain_text("approved")
+    expect(page.locator("#latest .state").first).to_contain_text(RECORDED_APPROVAL)
     page.get_by_role("button", name="End all faults").click()
     expect(page.locator(f"#{killed} .role")).to_contain_text("follower, term")
     expect(page.locator("#order_queue-elections li").first).to_contain_text("won with 2 of 3 votes")
@@ -68,7 +70,7 @@ def test_a_killed_leader_is_replaced_and_an_order_is_approved_meanwhile(page: Pa
 
 def test_a_real_commit_is_stepped_through(page: Page) -> None:
     page.get_by_role("button", name="One order").click()
-    expect(page.locator("#latest .state").first).to_contain_text("approved")
+    expect(page.locator("#latest .state").first).to_contain_text(RECORDED_APPROVAL)
     page.get_by_label("Position in the recording").press("Home")
     page.get_by_label("Step through").select_option("Votes and decisions")
     steps = [""]
@@ -104,7 +106,7 @@ def test_a_dropped_message_is_lost_and_the_order_still_completes(
         expect(events.get_by_text(f"{name} will lose the next incoming {message}")).to_have_count(times)
         page.get_by_role("button", name="One order").click()
         expect(events.get_by_text(f"{name} loses an incoming {message}")).to_have_count(times)
-        expect(page.locator("#latest [data-state=approved]")).to_have_count(times)
+        expect(page.locator("#latest [data-state=approved]", has_text=RECORDED_APPROVAL)).to_have_count(times)
         pids.add(system.state.process(name).pid)
     assert len(pids) == 1, "only the first drop may restart the process"
     assert page.evaluate(LOST_SINCE_RESTART, message) >= 2

@@ -298,6 +298,44 @@ def test_an_order_from_the_shop_can_be_followed(page: Page, lab: FakeLab) -> Non
     expect(row).to_have_count(0)
 
 
+def test_an_order_from_before_the_recording_is_listed_but_a_replay_shows_no_later_one(page: Page, lab: FakeLab) -> None:
+    ids = (scenes.SHOP_ORDER_ID, "e" * 32)
+    lab.put({"completed": [{"id": order_id, "books": 3, "outcome": "approved"} for order_id in ids]})
+    recorded, earlier = (page.locator("#latest li", has_text=order_id[:8]) for order_id in ids)
+    expect(earlier.locator("span")).to_have_text(["3 books", "approved"])
+    expect(recorded).to_have_count(1)
+    page.get_by_label("Position in the recording").press("Home")
+    expect(recorded).to_have_count(0)
+    earlier.get_by_role("button").click()
+    expect(page.get_by_role("dialog")).to_contain_text("The lab has no recording of this order")
+
+
+def test_each_count_says_which_orders_it_covers(page: Page) -> None:
+    expect(page.get_by_role("region", name="simulated orders only")).to_contain_text("1,223 accepted")
+    expect(page.get_by_role("region", name="all orders")).to_contain_text("1,221 completed since the shop was created")
+    expect(page.locator("section:has(#counts)")).to_contain_text("Orders from the shop's page do not count.")
+
+
+def test_the_stream_button_and_the_latest_order_are_near_the_top(page: Page) -> None:
+    for width in (1280, 1024, 390):
+        page.set_viewport_size({"width": width, "height": 800})
+        for part in (page.get_by_role("button", name="A steady stream"), page.locator("#latest li").first):
+            box = part.bounding_box()
+            assert box
+            assert box["y"] < 300, width
+
+
+def test_the_legend_has_the_colours_of_the_committed_entries(page: Page) -> None:
+    def colours(part: str) -> set[str]:
+        entries = page.locator(f"{part} [data-entry=committed]")
+        return set(entries.evaluate_all("(entries) => entries.map((entry) => getComputedStyle(entry).backgroundColor)"))
+
+    assert colours(".legend") == colours(".logs")
+    go_to(page, f"{OLD} is partitioned")
+    expect(page.locator(f"#{NEW} .role")).to_have_text("follower, term 4")
+    assert colours(".legend") == colours(".logs")
+
+
 def test_the_recording_is_bounded_but_keeps_what_is_shown_and_held(page: Page) -> None:
     kept = page.evaluate("""async () => {
         const { Recording, EVENTS_MAX } = await import("./js/recording.js");

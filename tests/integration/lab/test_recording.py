@@ -67,3 +67,14 @@ def test_an_order_is_recorded_in_causal_order_while_a_page_is_open(system: Runni
         first = {event["message"]: event["number"] for event in reversed(received)}
         assert first["Prepare"] < first["Vote"] < decided["number"] < first["Decide"] < first["Acknowledgement"]
     eventually(lambda: not file.exists(), "the recording ends with the last page")
+
+
+def test_a_page_learns_of_an_order_that_was_placed_before_it_opened(system: RunningSystem) -> None:
+    with Shopper(system.orchestrator_url) as shop:
+        order_id = shop.checkout("an order", shop.order("card")).json()["orderId"]
+    expected = {"id": order_id, "books": 1, "outcome": "approved"}
+    deadline = time.monotonic() + TIMEOUT_S
+    with httpx.stream("GET", f"{system.state.lab}events", timeout=60, trust_env=False) as page:
+        parts = (json.loads(line.removeprefix("data: ")) for line in page.iter_lines() if line.startswith("data: "))
+        while expected not in next(parts).get("completed", ()):
+            assert time.monotonic() < deadline, "the order is listed"

@@ -7,7 +7,7 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
-from order_queue.shop.commands import Bounds
+from order_queue.shop.commands import Bounds, SetLive
 from shop_rules.orders.order_filter import OrderFilter
 from shop_rules.orders.order_lists import LISTS
 from tests.support.order_queue import NO_BOUNDS
@@ -106,3 +106,14 @@ async def test_new_orders_are_refused_until_a_starving_order_is_handed_out(monke
     await queue.enqueue(5, quantity=2)
     assert await queue.poll() == [1]
     await queue.enqueue(6, quantity=2)
+
+
+async def test_the_latest_completed_orders_are_listed_until_the_shop_is_live() -> None:
+    queue = backlog(unrecorded=2, pending=1)
+    queue.commit(words.rejection(4))
+    request = ListPendingOrdersRequest(max_orders=1, max_completed=2)
+    listed = await queue.call("ListPendingOrders", request)
+    found = [(words.number_of(order.order_id), order.books, order.approved) for order in listed.completed]
+    assert found == [(4, 0, False), (2, 1, True)]
+    queue.commit(SetLive(True))
+    assert not (await queue.call("ListPendingOrders", request)).completed
