@@ -149,8 +149,8 @@ def _describes(code: str, remark: str) -> bool:
 @cache
 def _regions(code: str) -> set[str]:
     names = []
-    for region in pycountry.subdivisions.get(country_code=code) or ():
-        if region.code not in _DOUBTFUL_REGIONS:
+    for region in pycountry.subdivisions:
+        if region.country_code == code and region.code not in _DOUBTFUL_REGIONS:
             names += [region.name, _REGION_SUFFIX.sub("", region.name), region.code.removeprefix(code)]
     return set(map(_english_key, names))
 
