@@ -12,7 +12,8 @@ _MINUTE_MS: Final = 60_000
 INVOICE_LANGUAGES: Final = ("de", "es", "fr")
 # Edition 1 has added the date of supply, net prices, the payments, and the label of a collection fee.
 # Edition 2 does not round net prices to cents, and puts an address's second line above the street.
-EDITION: Final = 2
+# Edition 3 joins a house number in the second line to the street.
+EDITION: Final = 3
 
 
 def terms_for(order: QueuedOrder, settings: ShopSettings, country: str, storefront: str) -> BillTerms:

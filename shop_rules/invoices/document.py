@@ -128,7 +128,7 @@ def _customer_lines(delivery: Delivery | None, edition: int) -> tuple[str, ...]:
     if delivery is None:
         raise CannotOpenError
     address = delivery.billing_address or delivery.address
-    return tuple(address_lines(delivery.customer.name, address, street_first=edition < 2))
+    return tuple(address_lines(delivery.customer.name, address, street_first=edition < 2, joins_number=edition >= 3))
 
 
 def _sale(entries: Iterable[Entry]) -> Entry | None:

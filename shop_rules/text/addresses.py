@@ -17,20 +17,31 @@ from utils.i18n.countries import country_code, translated_country_name
 # In a format, %N is the name, %A the street, %C the city, %S the state, %Z the postal code, and %n a line break.
 _UNKNOWN_COUNTRY: Final = "%N%n%A%n%Z %C%n%S"
 _FIELD: Final = re.compile(r"%([A-Z])")
+# Such as "12a", "Nr. 3-5", "7/2/14" or "12, 3º". A parcel locker's customer number has at least six digits.
+_HOUSE_NUMBER: Final = re.compile(
+    r"(n[or°º]?\.? ?)?\d{1,4} ?([a-z]|bis|ter)?( ?[-–/] ?(\d{1,4}[a-z]?|[a-z]))*(,.*)?", re.IGNORECASE
+)
+# The main countries that write the house number before the street. The library's formats do not say.
+_NUMBER_FIRST: Final = frozenset({
+    "AU", "CA", "DZ", "FR", "GB", "GF", "GG", "GP", "HK", "IE", "IM", "IN", "JE", "LK", "LU", "MA", "MC", "MQ", "MT",
+    "MY", "NG", "NZ", "PH", "PK", "RE", "SG", "TH", "TN", "US", "VN", "ZA",
+})  # fmt: skip
 
 
-def address_lines(name: str, address: Address, *, street_first: bool = False) -> list[str]:
+def address_lines(name: str, address: Address, *, street_first: bool = False, joins_number: bool = True) -> list[str]:
     """Returns the lines of a label. The last is the country: in the current language, or as typed if it is unknown.
 
     The second line, such as a company or a parcel locker's customer number, stands between the name and the street.
-    With `street_first`, it always follows the street.
+    With `street_first`, it always follows the street. With `joins_number`, a second line that is the street's missing
+    house number joins the street.
     """
     code = country_code(address.country) or ""
-    streets = [address.street.strip(), address.street2.strip()]
+    street, second = address.street.strip(), address.street2.strip()
+    streets = [street, second]
     is_latin = _is_latin("".join((*streets, address.city, address.state)))
     layout, needs_state = _format(code, is_latin=is_latin)
     if not street_first and layout.index("%N") < layout.index("%A"):
-        streets.reverse()
+        streets = _street_lines(street, second, code) if joins_number else [second, street]
     typed = {"N": name, "A": "\n".join(streets), "C": address.city, "S": address.state, "Z": address.zip}
     values = {field: text.strip() for field, text in typed.items()}
     # Many customers repeat the city in the state field.
@@ -39,6 +50,16 @@ def address_lines(name: str, address: Address, *, street_first: bool = False) ->
     lines = [_filled(line, values, " " if is_latin else "") for line in _with_all_fields(layout, values).split("%n")]
     lines.append(translated_country_name(code) if code else address.country)
     return [line.strip() for line in "\n".join(lines).splitlines() if line.strip()]
+
+
+def _street_lines(street: str, second: str, country: str) -> list[str]:
+    if not _HOUSE_NUMBER.fullmatch(second):
+        return [second, street]
+    # If the street has its number already, the second one is a flat's, and the two must not run together.
+    first_word, last_word = street.partition(" ")[0], street.rpartition(" ")[2]
+    has_number = _HOUSE_NUMBER.fullmatch(first_word) or _HOUSE_NUMBER.fullmatch(last_word)
+    parts = [second, street] if country in _NUMBER_FIRST else [street, second]
+    return parts if has_number else [" ".join(parts)]
 
 
 def _is_latin(text: str) -> bool:

@@ -200,6 +200,15 @@ def test_net_prices_add_up_and_a_company_precedes_the_street_unless_the_invoice_
     assert f"Emma 30 £2.80 {net} net £84.00 Net £78.50" in invoice
 
 
+@pytest.mark.parametrize(("edition", "street"), [(2, "12a Hauptstraße"), (EDITION, "Hauptstraße 12a")])
+def test_a_house_number_follows_the_street_unless_the_invoice_was_issued_before(
+    office: LocalOffice, edition: int, street: str
+) -> None:
+    delivery = replace(ADA, address=replace(ADA.address, street="Hauptstraße", street2="12a", country="DE"))
+    number = office.queue.paid_order("prepayment", terms=replace(TERMS, edition=edition), delivery=delivery)
+    assert f"To Ada {street}" in issued(office, number)["INV-000001"].text
+
+
 def test_an_invoice_has_the_note_that_the_settings_had_when_the_order_was_placed(office: LocalOffice) -> None:
     settings = ShopSettings(tax=Tax(note="Exempt under <b>§ 19</b>."), prepayment=Prepayment("Moor Books"))
     terms = terms_for(office.queue.record(order(office)).order, settings, "GB", "")

@@ -65,3 +65,24 @@ def test_a_second_address_line_stands_between_the_name_and_the_street() -> None:
     assert address_lines("Ada", locker) == ["Ada", "12345678", "Packstation 142", "10115 Berlin", "Germany"]
     tokyo = Address("千代田1-1", "千代田区", "東京都", "100-0001", "JP", street2="さくらビル")
     assert address_lines("Ada", tokyo)[-4:-1] == ["千代田1-1", "さくらビル", "Ada"]
+
+
+@pytest.mark.parametrize(
+    ("street", "second", "country", "lines"),
+    [
+        ("Hauptstraße", "12a", "DE", ["Hauptstraße 12a"]),
+        ("Straße des 17. Juni", "Nr. 3-5", "DE", ["Straße des 17. Juni Nr. 3-5"]),
+        ("Graben", "7/2/14", "AT", ["Graben 7/2/14"]),
+        ("Calle Mayor", "12, 3º B", "ES", ["Calle Mayor 12, 3º B"]),
+        ("Packstation", "142", "DE", ["Packstation 142"]),
+        ("Hauptstraße 5", "12", "DE", ["Hauptstraße 5", "12"]),
+        ("rue de Rivoli", "12 bis", "FR", ["12 bis rue de Rivoli"]),
+        ("1 High Street", "4B", "GB", ["4B", "1 High Street"]),
+        ("Hauptstraße 5", "3M GmbH", "DE", ["3M GmbH", "Hauptstraße 5"]),
+        ("Packstation 142", "123 456", "DE", ["123 456", "Packstation 142"]),
+    ],
+)
+def test_a_house_number_in_the_second_line_joins_its_street(
+    street: str, second: str, country: str, lines: list[str]
+) -> None:
+    assert address_lines("Ada", Address(street, "", "", "", country, street2=second))[1:-1] == lines
